@@ -11,8 +11,6 @@ import re
 import subprocess
 from collections import namedtuple
 
-from scenario import HERE
-
 # Receipts and locks of runs; see docs/safety.md.
 BOOKS = "/var/lib/runbook"
 # Files that useradd writes. Those with `-` are its backups.
@@ -80,7 +78,7 @@ class HostLook:
 def look(lab, paths=()):
     """Observes all hosts in parallel. `paths` are files whose content is read too."""
     command = ["sh", "-c", LOOK, "look", *sorted(paths)]
-    asked = {h: subprocess.Popen([HERE / "lab", "exec", h, *command], env=lab.env, stdout=subprocess.PIPE) for h in lab.hosts}
+    asked = {h: subprocess.Popen([*lab.in_host(h), *command], env=lab.env, stdout=subprocess.PIPE) for h in lab.hosts}
     return {h: HostLook(p.communicate()[0]) for h, p in asked.items()}
 
 

@@ -10,6 +10,7 @@ import sys
 import tempfile
 import time
 
+from hosts import machine, names, network
 from hosts.base import etcd_archive
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -46,6 +47,8 @@ class Lab:
         self.env = dict(os.environ, LAB=name, ETCDCTL_API="3", NO_COLOR="1", LC_ALL="C.UTF-8")
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix=f"runbook-{name}-"))
         self.env["RUNBOOK_STATE_DIR"] = str(self.dir / "state")
+        # Like `lab run`, but without starting Python each time.
+        self.in_network = ["nsenter", f"--net={network.NAMESPACES / names.Lab(name).controller}"]
         kind = {"present": ["--etcd", version], "package": ["--packages", version], "archive": [], "kubernetes": ["--kubernetes"]}[install]
         self.lab("up", str(count), *kind, *options)
         self.bin = subprocess.run([HERE / "etcd-versions", "path", version], check=True, capture_output=True,
@@ -78,7 +81,7 @@ class Lab:
 
     def inside(self, *words, **more):
         """Runs a command in the controller's network namespace."""
-        return subprocess.run([HERE / "lab", "run", *words], env=self.env, capture_output=True, text=True, **more)
+        return subprocess.run([*self.in_network, *words], env=self.env, capture_output=True, text=True, **more)
 
     # Runs a command in a network that reaches the members.
     near_members = inside
@@ -119,8 +122,15 @@ class Lab:
         r = self.ctl("endpoint", "status", "-w", "json")
         return {s["Status"]["header"]["cluster_id"] for s in json.loads(r.stdout)}
 
+    def in_host(self, host):
+        """The start of a command line that runs on a host, like `lab exec`. The command fails if the host is off."""
+        try:
+            return machine.inside(names.Lab(self.name).host(host), [])
+        except names.LabError:
+            return ["false"]
+
     def on(self, host, command):
-        return self.lab("exec", host, "sh", "-c", command, check=False).stdout
+        return subprocess.run([*self.in_host(host), "sh", "-c", command], capture_output=True, text=True).stdout
 
     def use(self, inventory, members):
         """Switches to another inventory with these members."""
@@ -145,7 +155,7 @@ class Writer:
         pki = lab.dir / "pki/etcd"
         ends = [f"198.18.0.{10 + int(h[4:])}:2379" for h in hosts]
         words = [str(pki / f) for f in ("ca.crt", "client.crt", "client.key")] + ends
-        self.process = subprocess.Popen([HERE / "lab", "run", sys.executable, HERE / "writer.py", *words], env=lab.env,
+        self.process = subprocess.Popen([*lab.in_network, sys.executable, HERE / "writer.py", *words], env=lab.env,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def __enter__(self):
@@ -196,7 +206,7 @@ def deployed(lab):
 
 def killed(lab, words, title, inventory=None):
     """Kills runbook after the first host of a step has changed. Returns the run ID."""
-    process = subprocess.Popen([HERE / "lab", "run", RUNBOOK, *words, "-i", str(inventory or lab.inventory), "--yes", "--output", "plain"],
+    process = subprocess.Popen([*lab.in_network, RUNBOOK, *words, "-i", str(inventory or lab.inventory), "--yes", "--output", "plain"],
                                env=lab.env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     seen, there = [], False
     for line in process.stdout:
@@ -213,14 +223,14 @@ def killed(lab, words, title, inventory=None):
 
 def main(scenarios, usage):
     """Runs the scenarios named on the command line, or all of them. Returns the exit code."""
-    names = sys.argv[1:] or list(scenarios)
-    if names == ["--list"]:
+    chosen = sys.argv[1:] or list(scenarios)
+    if chosen == ["--list"]:
         print("\n".join(scenarios))
         return 0
-    if any(n not in scenarios for n in names):
+    if any(n not in scenarios for n in chosen):
         print(usage)
         return 64
-    for name in names:
+    for name in chosen:
         count = _failures(name, scenarios[name])
         if count:
             # Timing on a busy machine can make a scenario fail: run it once more, and report that.
@@ -236,9 +246,10 @@ def main(scenarios, usage):
 def _failures(name, scenario):
     """Runs a scenario, and returns the number of failed checks."""
     print(f"\n== {name}", flush=True)
-    before = len(failed)
+    before, started = len(failed), time.monotonic()
     try:
         scenario()
     except Exception as error:  # an exception counts as a failure, and the next scenario still runs
         fact(f"{name} ran to its end", False, repr(error))
+    print(f"      {name} took {time.monotonic() - started:.0f} s", flush=True)
     return len(failed) - before
