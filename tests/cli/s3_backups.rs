@@ -177,13 +177,12 @@ fn lists_only_complete_backups_if_an_upload_stalls_or_runbook_is_killed() {
     killed.kill();
     drop(stall);
     assert_eq!(valid(), 2);
-    // It still has the lock, so the next backup fails, but not silently.
     let runs = cluster.succeeds(&["runs"]).stdout;
     let unfinished = runs.lines().find(|line| line.ends_with("not finished"));
     let run = unfinished.unwrap().split(' ').next().unwrap();
-    cluster.sandbox.runbook(&BACKUP).assert_stderr(7, &[]);
-    let status = cluster.succeeds(&["status", "-i", "1.inv"]).stdout;
-    assert!(status.contains("to take a backup failed"), "{status}");
+    // It doesn't block the next one.
+    cluster.succeeds(&BACKUP);
+    cluster.etcdctl(&["put", "key", "resumed"]);
     cluster.succeeds(&["resume", run]);
-    assert_eq!(valid(), 3);
+    assert_eq!(valid(), 4);
 }

@@ -125,6 +125,13 @@ impl Plan {
         earlier.find(|step| step.skipped.is_none() && step.changing_hosts().next().is_some())
     }
 
+    /// Whether the run does nothing but save snapshots.
+    pub fn is_backup(&self) -> bool {
+        let work = self.all_steps().flat_map(|s| &s.work);
+        let mut actions = work.flat_map(|w| &w.actions);
+        self.has_changes() && actions.all(|a| matches!(a.action, Action::SaveSnapshot { .. }))
+    }
+
     /// Whether any action will change something, or may.
     pub fn has_changes(&self) -> bool {
         self.steps()

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use runbook_model::action::Outcome;
+use runbook_model::action::{Action, Outcome};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
@@ -353,7 +353,12 @@ impl SimWorld {
                 return Err(unreachable(host));
             };
             let lock = sim_host.locks.get(&order.cluster);
-            if lock.is_none_or(|l| l.run != order.run) {
+            let is_backup = !order.actions.is_empty()
+                && order
+                    .actions
+                    .iter()
+                    .all(|a| matches!(a, Action::SaveSnapshot { .. }));
+            if !is_backup && lock.is_none_or(|l| l.run != order.run) {
                 return Err(HostError::Fenced {
                     host: host.clone(),
                     lock: lock.cloned(),

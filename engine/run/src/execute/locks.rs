@@ -105,7 +105,7 @@ impl<W: World> Executor<W> {
             .filter(|h| !locked.contains(h))
             .cloned()
             .collect();
-        if missing.is_empty() {
+        if missing.is_empty() || self.plan.is_backup() {
             return Ok(BTreeMap::new());
         }
         let answers = self.lock_all(missing).await;

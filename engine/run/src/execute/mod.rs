@@ -337,7 +337,9 @@ impl<W: World> Executor<W> {
     fn needs_no_locks(&self, undo: Option<&str>) -> bool {
         let read_only = !self.plan.has_changes() && undo.is_none() && self.state.rollback.is_none();
         let fresh = self.state.locked.is_empty() && self.state.unresolved().is_empty();
-        read_only && fresh && !self.state.touched_anything() && !self.has_write_test()
+        let is_idle = read_only && fresh && !self.state.touched_anything();
+        // A killed backup must not block the next one, or a restore.
+        (is_idle || self.plan.is_backup()) && !self.has_write_test()
     }
 
     /// Whether a guard tests writes to the cluster. That must not happen while another run works on
