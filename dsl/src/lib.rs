@@ -36,5 +36,5 @@ pub mod test_spec;
 pub use check::{Analysis, Loader, LoaderError, analyze, check, check_file};
 pub use diagnostic::Diagnostic;
 pub use explain::{catalogue_markdown, explain};
-pub use format::format;
+pub use format::{format, format_cached};
 pub use parse::parse;

@@ -11,15 +11,23 @@ mod top_level;
 use crate::ast::ParsedFile;
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
-use crate::parse::parse;
+use crate::parse::{StepCache, parse_source};
 use crate::span::Span;
 use printer::Printer;
 
 /// Formats a runbook. Fails if it doesn't parse.
 pub fn format(text: &str) -> Result<String, Vec<Diagnostic>> {
-    let file = parse(text)?;
+    format_cached(text, &mut StepCache::default())
+}
+
+/// The same for an editor, which has parsed most of the text before.
+pub fn format_cached(text: &str, cache: &mut StepCache) -> Result<String, Vec<Diagnostic>> {
+    let file = parse_source(text, 0, Some(cache))?;
     let out = Printer::new(text, &file).file(&file);
-    match parse(&out) {
+    if out == text {
+        return Ok(out);
+    }
+    match parse_source(&out, 0, Some(cache)) {
         Ok(again) if is_equivalent(&file, &again) => Ok(out),
         // A bug in the formatter. Report it rather than change a runbook silently.
         _ => Err(vec![

@@ -59,7 +59,7 @@ impl Document {
     /// Nothing if the text doesn't parse: the diagnostics already say why.
     pub fn formatting_edits(&self) -> Value {
         let old = self.text.as_str();
-        match runbook_dsl::format(old) {
+        match runbook_dsl::format_cached(old, &mut self.steps.borrow_mut()) {
             Ok(new) if new != old => self.text.edits_to_json(vec![(0..old.len(), new)]),
             _ => json!([]),
         }
