@@ -89,3 +89,5 @@ TARGETS = {
     "check": 0.050,
 }
 MEMORY_MB = 64
+# The static binary must be as fast as the other one, apart from noise. Its start is in seconds.
+STATIC_FACTOR, STATIC_START = 1.1, 0.005

@@ -2,7 +2,7 @@
 
 from statistics import median
 
-from rows import MEMORY_MB, OURS, TARGETS
+from rows import MEMORY_MB, OURS, STATIC, STATIC_FACTOR, STATIC_START, TARGETS
 
 
 def seconds(value):
@@ -45,6 +45,11 @@ def verdicts(columns, samples):
     for column in columns:
         target = TARGETS.get(column.split()[0])
         ours = middle.get((OURS, column))
+        static = middle.get((STATIC, column))
+        if static and column == "start":
+            found.append((f"start, static binary: {seconds(static)}, at most {seconds(STATIC_START)}", static <= STATIC_START))
+        elif static and ours:
+            found.append((f"{column}, static binary: {static / ours:.2f} x the other one, at most {STATIC_FACTOR} x", static <= STATIC_FACTOR * ours))
         if target is None or ours is None:
             continue
         if isinstance(target, float):
@@ -55,7 +60,7 @@ def verdicts(columns, samples):
         if best is not None:
             found.append((f"{column}: {ours / best:.2f} x the best of {', '.join(peers)}, at most {factor} x",
                           ours <= factor * best))
-    memory = [sample.memory_mb for (row, _), taken in samples.items() if row == OURS for sample in taken]
+    memory = [sample.memory_mb for (row, _), taken in samples.items() if row in (OURS, STATIC) for sample in taken]
     if memory:
         found.append((f"memory: {max(memory):.0f} MB, at most {MEMORY_MB} MB", max(memory) <= MEMORY_MB))
     return found

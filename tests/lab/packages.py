@@ -1,4 +1,4 @@
-"""A package source on lab hosts, with small packages in several versions for the real apt and dpkg."""
+"""A package source on lab hosts, with small packages in several versions for the real apt, dnf and zypper."""
 
 # `package NAME VERSION [DEPENDENCY]`: each has a settings file and a service, which it starts and stops as Debian's
 # packages do. Version 2.0 can't be configured on a host with the file /etc/broken.
@@ -33,6 +33,58 @@ package node-agent 2.0
 echo 'deb [trusted=yes] file:/opt/source ./' >/etc/apt/sources.list.d/source.list
 apt-get update
 """
+
+# The same as RPMs, with scripts like Fedora's. Without dpkg's database, the host is no longer Debian to runbook.
+RPM_SOURCE = r"""
+set -e
+mkdir -p /opt/source /etc/rpm /etc/yum.repos.d /etc/zypp/repos.d /etc/dnf/vars && cd /opt/source
+rm /var/lib/dpkg/status
+echo '%_dbpath /var/lib/rpm' >/etc/rpm/macros
+echo 1 >/etc/dnf/vars/releasever
+package() {
+  cat >spec <<END
+Name: $1
+Version: $2
+Release: 1.el9_4
+Summary: test
+License: none
+BuildArch: noarch
+${3:+Requires: $3}
+$4
+%description
+%install
+mkdir -p %buildroot/etc %buildroot/usr/lib/systemd/system
+printf 'name=unset\nport=9100\n' >%buildroot/etc/$1.conf
+printf '[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n' >%buildroot/usr/lib/systemd/system/$1.service
+%preun
+[ \$1 != 0 ] || systemctl --no-reload disable --now $1
+%postun
+[ \$1 = 0 ] || systemctl try-restart $1
+%files
+%config(noreplace) /etc/$1.conf
+/usr/lib/systemd/system/$1.service
+END
+  rpmbuild --quiet -bb -D '_rpmdir /opt/source' -D '__os_install_post %nil' spec
+}
+package base 1.0 '' 'Provides: /bin/sh'
+package driver 1.0 '' 'Epoch: 2'
+package driver 2.0 firmware 'Epoch: 2'
+package firmware 1.0
+package etcd 1.0
+package etcd 2.0
+package old-agent 1.0
+package old-plugin 1.0 old-agent
+package node-agent 1.4 firmware
+package node-agent 2.0
+createrepo_c .
+printf '[source]\nname=source\nbaseurl=file:///opt/source\ngpgcheck=0\n' | tee /etc/yum.repos.d/source.repo >/etc/zypp/repos.d/source.repo
+rpm -i noarch/base-* noarch/old-* noarch/driver-1* noarch/etcd-1*
+systemctl enable --now old-agent driver
+echo edited=yes >>/etc/old-agent.conf
+"""
+RPM_TOOLS = [f"--include={name}" for name in ("rpm", "dnf", "zypper", "createrepo-c")]
+# Leaves one of the two package managers, with current lists.
+RPM_MANAGERS = {"dnf": "rm /usr/bin/zypper; dnf makecache", "zypper": "rm /usr/bin/dnf; zypper -n refresh"}
 
 
 def install(lab, *packages):

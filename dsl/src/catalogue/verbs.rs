@@ -184,7 +184,7 @@ pub static VERBS: &[VerbEntry] = &[
         undo: Some(
             "new packages and their dependencies are removed, and previous versions are installed again if the host's package lists still have them",
         ),
-        doc: "installs, upgrades or removes a package with apt, without starting or restarting its services",
+        doc: "installs, upgrades or removes a package, without starting or restarting its services",
         example: "package chrony version \"4.3*\"",
     },
     VerbEntry {

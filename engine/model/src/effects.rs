@@ -4,8 +4,15 @@
 //! find. The simulator's judge applies it to the hosts as they were before a run, and compares the
 //! result with the hosts after it.
 
+use std::collections::BTreeMap;
+
+use runbook_etcd::{Format, NextStart, SettingsFile};
+
 use crate::action::{Access, Action, FileContent, ServiceState};
-use crate::facts::{DataDirFacts, DataDirOrigin, DirFacts, FileFacts, FileKind, HostFacts};
+use crate::facts::{
+    DataDirFacts, DataDirOrigin, DirFacts, FileFacts, FileKind, HostFacts, ServiceFacts,
+    StaticPodFacts,
+};
 use crate::line::with_line;
 use crate::package::PackageChange;
 
@@ -130,6 +137,7 @@ fn create_directory(host: &mut HostFacts, path: &str, access: &Access) {
 /// Writes a file, which may change how a service starts next time.
 fn write_content(host: &mut HostFacts, path: &str, content: &FileContent, access: &Access) {
     write_file(host, path, access, content.facts());
+    add_stopped_pod(host, path, content);
     for service in host.services.values_mut() {
         let pod = service.static_pod.as_ref();
         let pod = pod.filter(|pod| pod.path() == path);
@@ -138,6 +146,30 @@ fn write_content(host: &mut HostFacts, path: &str, content: &FileContent, access
             next.file_changed(path, content.text().unwrap_or_default());
         }
     }
+}
+
+/// A new manifest, in a directory where runs keep those of stopped pods, brings such a pod.
+fn add_stopped_pod(host: &mut HostFacts, path: &str, content: &FileContent) -> Option<()> {
+    let (dir, name) = path.rsplit_once('/')?;
+    let (manifests, _run) = dir.rsplit_once(".runbook-")?;
+    let file = SettingsFile::new(
+        format!("{manifests}/{name}"),
+        Format::Manifest,
+        content.text()?,
+    );
+    let next_start = NextStart::from_manifest(&file, &BTreeMap::new()).ok()?;
+    let service = host.services.get_mut(name.strip_suffix(".yaml")?);
+    *service.filter(|service| service.static_pod.is_none())? = ServiceFacts {
+        exists: true,
+        active: "inactive".to_owned(),
+        next_start: Some(next_start),
+        static_pod: Some(StaticPodFacts {
+            manifest: file.path,
+            moved_to: Some(dir.to_owned()),
+        }),
+        ..ServiceFacts::default()
+    };
+    Some(())
 }
 
 /// Writes a file with the kind, size and content of `file`. A unit file brings a service.

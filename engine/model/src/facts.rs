@@ -9,6 +9,7 @@ use runbook_etcd::{NextStart, Settings};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
 pub use host_error::HostError;
@@ -207,10 +208,12 @@ pub struct HostFacts {
     pub packages: BTreeMap<String, Option<String>>,
     /// By package name: the versions in the host's package lists; no entry if it has no lists yet.
     pub offered_packages: BTreeMap<String, Vec<String>>,
-    /// By package name: the version that apt would upgrade it to; none if apt didn't say.
+    /// By package name: the version that it can be upgraded to; none without package lists.
     pub upgrades: Option<BTreeMap<String, String>>,
-    /// Whether dpkg manages the host's packages; known only if packages were requested.
-    pub has_dpkg: bool,
+    /// Known only if packages were requested.
+    pub package_manager: Option<PackageManager>,
+    /// Where the kubelet looks for manifests, if one is running.
+    pub static_pod_dir: Option<String>,
     /// By name: the value, with single spaces; no entry if the kernel has no such setting.
     pub sysctls: BTreeMap<String, String>,
     /// By requested path: the block devices under its file system, at the bottom of the stack; no

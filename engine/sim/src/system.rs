@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::facts::{HostFacts, ProbeRequest};
-use runbook_model::package::{PackageChange, version_matches};
+use runbook_model::package::{PackageChange, PackageManager, version_matches};
 use runbook_run::world::Order;
 
 use crate::actions::backup_key;
@@ -34,7 +34,7 @@ pub(crate) fn image(host: &SimHost) -> BTreeMap<String, String> {
 }
 
 pub(crate) fn add_facts(host: &SimHost, request: &ProbeRequest, facts: &mut HostFacts) {
-    facts.has_dpkg = true;
+    facts.package_manager = Some(PackageManager::Apt);
     for package in &request.packages {
         facts
             .packages

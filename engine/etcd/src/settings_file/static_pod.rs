@@ -133,6 +133,20 @@ fn mounts(spec: &Node, container: &Node) -> Vec<(String, String)> {
 }
 
 impl SettingsFile {
+    /// The manifest for a host with another IP address. Besides flags, probes and annotations have
+    /// it, too.
+    #[must_use]
+    pub fn with_address(&self, old: &str, new: &str) -> Self {
+        let is_separator = |c: char| !(c.is_ascii_alphanumeric() || c == '.' || old.contains(c));
+        let words = self.text.split_inclusive(is_separator).map(|word| {
+            match word.trim_end_matches(is_separator) == old {
+                true => word.replace(old, new),
+                false => word.to_owned(),
+            }
+        });
+        self.with_replaced(0..self.text.len(), &words.collect::<String>())
+    }
+
     /// The manifest with another image. Everything else stays as it is.
     ///
     /// # Errors

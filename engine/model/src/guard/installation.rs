@@ -245,6 +245,7 @@ fn like_others<'a>(
     for variable in [
         "etcd_client_port",
         "etcd_data_dir",
+        "etcd_pki_dir",
         "etcd_scheme",
         "etcd_user",
         "etcd_wal_dir",
@@ -312,13 +313,25 @@ impl View {
             let same_tool = |(other, _): &(MemberSpec, bool)| {
                 !member.settings_files.is_empty() && other.settings_files == member.settings_files
             };
-            has_data || listed.iter().any(|m| m.name == member.name) || running().any(same_tool)
+            // The cluster still lists the member of a host that was reinstalled.
+            let service = self
+                .facts(host)
+                .and_then(|facts| facts.services.get(&member.unit));
+            let is_listed = listed.iter().any(|m| m.name == member.name);
+            has_data || service.is_none_or(|s| s.exists) && (is_listed || running().any(same_tool))
         };
         let installed = self.specs.keys().map(|host| {
             // A unit without data, such as that of a new package, starts no member of a cluster.
             let found = found.get(host);
             let found = found.filter(|(member, running)| *running || is_installed(host, member));
-            let new = || like_others(&declared[host], running().map(|(member, _)| member));
+            let new = || {
+                let others = running().map(|(member, _)| member);
+                let mut member = like_others(&declared[host], others.clone());
+                member
+                    .settings_files
+                    .extend(self.new_manifest(&member, others));
+                member
+            };
             let mut member = found.map_or_else(new, |(member, _)| member.clone());
             if self.hosts.get(host).is_some_and(Result::is_err) {
                 self.use_listed_name(&mut member);
@@ -326,6 +339,20 @@ impl View {
             (host.clone(), member)
         });
         installed.collect()
+    }
+
+    /// Where a new member's manifest belongs, if others run in static pods and its host can, too.
+    fn new_manifest<'a>(
+        &self,
+        member: &MemberSpec,
+        mut others: impl Iterator<Item = &'a MemberSpec>,
+    ) -> Option<String> {
+        let dir = self.facts(&member.host)?.static_pod_dir.as_ref()?;
+        others.find_map(|other| {
+            let service = self.facts(&other.host)?.services.get(&other.unit)?;
+            service.static_pod.as_ref()
+        })?;
+        Some(format!("{dir}/{}.yaml", member.unit))
     }
 
     /// Takes a member's name from the member list. Its settings may be unreadable, or its host down.

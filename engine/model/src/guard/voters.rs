@@ -20,7 +20,12 @@ impl View {
             });
         let healthy = self.cluster.serving();
         let healthy = healthy.filter(|(_, s)| !s.is_learner && s.leader != 0);
-        let healthy = healthy.count().min(voters);
+        // Members of different clusters don't add up.
+        let ids: Vec<_> = healthy.map(|(_, s)| s.cluster_id).collect();
+        let sizes = ids
+            .iter()
+            .map(|id| ids.iter().filter(|other| *other == id).count());
+        let healthy = sizes.max().unwrap_or(0).min(voters);
         Quorum {
             voters,
             healthy,

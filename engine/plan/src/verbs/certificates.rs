@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use runbook_model::action::{Action, CertificateRequest, Rotation};
-use runbook_model::facts::ProbeRequest;
+use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::guard::listed_member;
 use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
 use runbook_model::plan::Change;
@@ -13,6 +13,7 @@ use runbook_pki::{CertificateAction, CertificateChange, CertificateId, PkiError,
 use super::file::{PlannedUpload, upload_file};
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::predict::next_settings;
 use crate::{host_files, member};
 
 /// Default validity of certificates, in days.
@@ -105,7 +106,23 @@ fn check_ca(context: &VerbContext<'_>, planned: &[CertificateChange]) -> PlanRes
 fn has_own_certificates(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     let issued = Layout::new(&spec.control_pki_dir).server(&spec.name).cert;
     let exists = context.call.run.files.exists(&issued.display().to_string());
-    !spec.settings_files.is_empty() && !exists && !is_created(context, &issued)
+    !spec.settings_files.is_empty()
+        && !exists
+        && !is_created(context, &issued)
+        && !lacks_certificate(context, spec)
+}
+
+/// Whether the member's settings name a certificate that its host didn't have before the run.
+fn lacks_certificate(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+    let found = || {
+        let settings = next_settings(context.view.facts(&spec.host)?, spec);
+        context
+            .observed
+            .facts(&spec.host)?
+            .files
+            .get(settings.get("cert-file")?)
+    };
+    found().is_some_and(|file| file.kind == FileKind::Absent)
 }
 
 fn keeps_certificates() -> Work {

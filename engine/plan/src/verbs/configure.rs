@@ -22,7 +22,8 @@ use crate::template::{self, CONFIG_TEMPLATE};
 use crate::{host_files, member, paths};
 
 /// Files in `etcd_pki_dir` that the configuration may name.
-const CERTIFICATES: [&str; 5] = ["ca.crt", "server.crt", "server.key", "peer.crt", "peer.key"];
+pub(super) const CERTIFICATES: [&str; 5] =
+    ["ca.crt", "server.crt", "server.key", "peer.crt", "peer.key"];
 
 /// The state for members that another tool installed.
 const CONVERTED: &str = "converted";

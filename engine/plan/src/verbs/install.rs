@@ -43,6 +43,10 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
             request.files = vec![digest_only(uploaded_archive(call))];
         }
     }
+    if let Some(path) = static_pod::first_place(call, spec) {
+        request.dirs.push(crate::paths::parent(&path).to_owned());
+        request.files.push(super::with_content(path));
+    }
     Ok(request)
 }
 
@@ -55,6 +59,9 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     if static_pod::find(context.facts, &spec.unit).is_some() {
         let version = context.call.text("version")?;
         return static_pod::install(context, spec, version.as_deref());
+    }
+    if let Some(path) = static_pod::first_place(&context.call, spec) {
+        return static_pod::create(context, spec, &path);
     }
     let wanted = target_version(context, spec)?;
     let from_inventory = match &spec.install {

@@ -2,7 +2,7 @@
 
 use runbook_model::action::Action;
 use runbook_model::facts::ProbeRequest;
-use runbook_model::package::{PackageChange, version_matches};
+use runbook_model::package::{PackageChange, PackageManager, version_matches};
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::{PlanResult, quoted};
@@ -22,16 +22,16 @@ enum Wanted {
 
 /// Only `install etcd` changes these packages, because it knows which versions are safe.
 pub(super) fn is_etcd(name: &str) -> bool {
-    name == "etcd" || super::install::PACKAGES.contains(&name)
+    ["etcd", "etcdctl", "etcdutl"].contains(&name) || super::install::PACKAGES.contains(&name)
 }
 
-/// Whether apt takes a name or a version literally. It would remove a package that ends in `-`.
+/// Whether a name or a version is taken literally. apt would remove a package that ends in `-`.
 fn is_plain(text: &str) -> bool {
     text.starts_with(|c: char| c.is_ascii_alphanumeric())
         && !text.ends_with('-')
         && text
             .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "+-.:~".contains(c))
+            .all(|c| c.is_ascii_alphanumeric() || "+-.:~_^".contains(c))
 }
 
 fn arguments(call: &VerbCall<'_>) -> PlanResult<(String, Wanted)> {
@@ -86,13 +86,13 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let (name, wanted) = arguments(&context.call)?;
-    if !context.facts.has_dpkg {
+    if context.facts.package_manager.is_none() {
         return refuse(
             format!(
-                "`package` needs apt and dpkg, which `{}` doesn't have",
+                "`package` needs apt, dnf or zypper, and `{}` has none of them",
                 context.call.host
             ),
-            "write `shell \"dnf -y install NAME\" check \"rpm -q NAME\"`",
+            "write `shell \"yum -y install NAME\" check \"rpm -q NAME\"`, with its package manager",
         );
     }
     let packages = match wanted {
@@ -106,6 +106,21 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     install(context, name, packages)
 }
 
+/// What people type on a host.
+struct Commands {
+    search: &'static str,
+    update: &'static str,
+}
+
+const fn commands(context: &VerbContext<'_>) -> Commands {
+    let (search, update) = match context.facts.package_manager {
+        Some(PackageManager::Dnf) => ("dnf search", "dnf makecache"),
+        Some(PackageManager::Zypper) => ("zypper search", "zypper refresh"),
+        Some(PackageManager::Apt) | None => ("apt-cache search", "apt-get update"),
+    };
+    Commands { search, update }
+}
+
 fn installed<'a>(context: &VerbContext<'a>, name: &str) -> Option<&'a str> {
     context.facts.packages.get(name)?.as_deref()
 }
@@ -114,8 +129,11 @@ fn installed<'a>(context: &VerbContext<'a>, name: &str) -> Option<&'a str> {
 fn upgrades(context: &VerbContext<'_>, name: &str) -> PlanResult<Versions> {
     let Some(upgrades) = &context.facts.upgrades else {
         return refuse(
-            format!("apt on `{}` can't list upgrades", context.call.host),
-            "run `apt-get update` and `apt-get check` there",
+            format!("`{}` can't list upgrades", context.call.host),
+            format!(
+                "run `{}` there, and fix what it reports",
+                commands(context).update
+            ),
         );
     };
     let chosen = upgrades
@@ -224,12 +242,18 @@ fn offered_instead<'a>(
     (!offered.iter().any(|found| version_matches(found, version))).then_some(offered)
 }
 
-/// Whether an earlier line changes apt's sources. The run then updates the lists.
+/// Whether an earlier line changes the package sources. The run then updates the lists.
 fn has_new_sources(context: &VerbContext<'_>) -> bool {
+    const SOURCES: [&str; 3] = [
+        "/etc/apt/sources.list",
+        "/etc/yum.repos.d/",
+        "/etc/zypp/repos.d/",
+    ];
     let before = context.observed.facts(context.call.host);
     context.facts.files.iter().any(|(path, file)| {
         let old = before.and_then(|facts| facts.files.get(path));
-        path.starts_with("/etc/apt/sources.list") && old.is_none_or(|old| old.sha256 != file.sha256)
+        SOURCES.iter().any(|source| path.starts_with(source))
+            && old.is_none_or(|old| old.sha256 != file.sha256)
     })
 }
 
@@ -242,13 +266,12 @@ fn check_offered(
         "the package lists of `{}` don't have `{package}`",
         context.call.host
     );
+    let Commands { search, update } = commands(context);
     match offered_instead(context, package, version).filter(|_| !has_new_sources(context)) {
         None => Ok(()),
         Some([]) => refuse(
             lacks,
-            format!(
-                "look up its name there with `apt-cache search {package}`, or run `apt-get update`"
-            ),
+            format!("look up its name there with `{search} {package}`, or run `{update}`"),
         ),
         Some(all @ [newest, ..]) => refuse(
             format!(
@@ -256,9 +279,7 @@ fn check_offered(
                 version.unwrap_or_default(),
                 quoted(&all.join(", "))
             ),
-            format!(
-                "write `package {package:?} version {newest:?}`, or run `apt-get update` there"
-            ),
+            format!("write `package {package:?} version {newest:?}`, or run `{update}` there"),
         ),
     }
 }

@@ -1,17 +1,23 @@
 //! `service` and `install` for static pods. With kubeadm, etcd and API servers have no unit: the
 //! kubelet reads their manifests.
 
-use runbook_etcd::{image_version, image_with_version};
+use std::net::IpAddr;
+
+use runbook_etcd::{
+    Format, SettingsError, SettingsFile, StaticPod, image_version, image_with_version,
+};
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::facts::{HostFacts, StaticPodFacts};
 use runbook_model::host::MemberSpec;
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 
+use super::configure::CERTIFICATES;
 use super::service::wait_s;
-use super::settings::{Installation, edit, settings_error};
-use super::{ActionDraft, VerbContext, Work, changes, unchanged};
-use crate::error::PlanResult;
+use super::settings::{Installation, check_secrets, edit, settings_error};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
+use crate::error::{PlanResult, quoted};
+use crate::{host_files, paths};
 
 /// Pulls an image before the pod stops, so that the member isn't down for longer than necessary.
 const PULL_IMAGE: &str = r#"if command -v crictl >/dev/null; then exec crictl pull "$IMAGE"; fi
@@ -31,9 +37,8 @@ pub(super) fn change_state(
     pod: &StaticPodFacts,
     state: ServiceState,
 ) -> ActionDraft {
-    let manifests = pod.manifest.rsplit_once('/').map_or("", |(dir, _)| dir);
-    // Not in the kubelet's directory: it runs every file there.
-    let own_backup_dir = format!("{manifests}.runbook-{}", context.call.run.id);
+    let manifests = paths::parent(&pod.manifest);
+    let own_backup_dir = backup_dir(&context.call, &pod.manifest);
     let backup_dir = pod.moved_to.clone().unwrap_or(own_backup_dir);
     let to = |state| Action::StaticPod {
         name: name.to_owned(),
@@ -93,11 +98,21 @@ pub(super) fn install(
         .map_err(|why| error(format!("the version of {image} can't be changed: {why}")))?;
     let manifest = installed.next_start.set_image(&new_image, &installed.texts);
     let manifest = manifest.map_err(|why| error(why.to_string()))?;
-    let pull = ActionDraft {
-        summary: format!("pull {new_image}"),
+    let mut work = Work::from(vec![pull(new_image)]);
+    work.append(edit(context, spec, vec![manifest])?);
+    work.notes.push(
+        "kubeadm sets its own image again at the next upgrade, unless its configuration has `etcd.local.imageTag`"
+            .to_owned(),
+    );
+    Ok(work)
+}
+
+fn pull(image: String) -> ActionDraft {
+    ActionDraft {
+        summary: format!("pull {image}"),
         action: Action::Shell {
             script: PULL_IMAGE.to_owned(),
-            env: vec![("IMAGE".to_owned(), new_image)],
+            env: vec![("IMAGE".to_owned(), image)],
             creates: None,
             check: Some(HAS_IMAGE.to_owned()),
             read_only: false,
@@ -106,12 +121,104 @@ pub(super) fn install(
             why: "the host may already have it".to_owned(),
         },
         undo: Vec::new(),
-    };
-    let mut work = Work::from(vec![pull]);
-    work.append(edit(context, spec, vec![manifest])?);
-    work.notes.push(
-        "kubeadm sets its own image again at the next upgrade, unless its configuration has `etcd.local.imageTag`"
-            .to_owned(),
-    );
+    }
+}
+
+/// Where this run keeps the manifest of a stopped pod. The kubelet would run any file in its own
+/// directory.
+fn backup_dir(call: &VerbCall<'_>, manifest: &str) -> String {
+    format!("{}.runbook-{}", paths::parent(manifest), call.run.id)
+}
+
+/// Where [`create`] writes the manifest, if the member has one.
+pub(super) fn first_place(call: &VerbCall<'_>, spec: &MemberSpec) -> Option<String> {
+    let name = format!("/{}.yaml", spec.unit);
+    let manifest = spec
+        .settings_files
+        .first()
+        .filter(|path| path.ends_with(&name))?;
+    Some(backup_dir(call, manifest) + &name)
+}
+
+/// `install etcd` for a new member: a stopped pod like that of another member.
+pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -> PlanResult<Work> {
+    let sibling = context.call.run.members.iter().find_map(|other| {
+        context.observed.member_process(&other.host)?;
+        let facts = context.observed.facts(&other.host)?;
+        let pod = find(facts, &other.unit)?;
+        let text = facts.files.get(&pod.path())?.content.as_deref()?;
+        Some((
+            other,
+            SettingsFile::new(&pod.manifest, Format::Manifest, text),
+        ))
+    });
+    let error = |why: String| settings_error(context, why);
+    let (other, manifest) =
+        sibling.ok_or_else(|| error("no running member has a manifest to copy".to_owned()))?;
+    let named = [spec, other]
+        .into_iter()
+        .find(|member| member.address.parse::<IpAddr>().is_err());
+    if let Some(MemberSpec { host, address, .. }) = named {
+        return refuse(
+            format!(
+                "a new manifest needs the IP address of `{host}`, not the name {}",
+                quoted(address)
+            ),
+            "set `etcd_address` of that host",
+        );
+    }
+    check_secrets(context, &manifest)?;
+    let (manifest, pod) = adapt(&manifest, other, spec).map_err(|why| {
+        error(format!(
+            "the manifest of `{}` can't be copied: {why}",
+            other.host
+        ))
+    })?;
+    let mut work = Work::from(vec![pull(pod.image)]);
+    let access = host_files::root_access;
+    work.actions.extend(host_files::create_missing_directory(
+        context.facts,
+        paths::parent(path),
+        access(0o700),
+    ));
+    work.actions.push(host_files::write_file(
+        context.facts,
+        path,
+        manifest.text.into(),
+        access(0o600),
+    ));
     Ok(work)
+}
+
+/// The manifest of `other`, with the name, addresses and files of a new member. `configure member`
+/// sets the rest.
+fn adapt(
+    manifest: &SettingsFile,
+    other: &MemberSpec,
+    spec: &MemberSpec,
+) -> Result<(SettingsFile, StaticPod), SettingsError> {
+    let mut new = manifest.with_address(&other.address, &spec.address);
+    for (flag, setting) in manifest.settings()?.iter() {
+        let value = match flag {
+            "advertise-client-urls" => spec.client_url(),
+            "initial-cluster" => setting.value.clone(),
+            _ if flag.ends_with("-file") => {
+                let name = CERTIFICATES
+                    .iter()
+                    .find(|name| other.pki_file(name) == setting.value);
+                spec.pki_file(name.ok_or_else(|| SettingsError {
+                    place: manifest.path.clone(),
+                    reason: format!("a new member wouldn't get {}", setting.value),
+                })?)
+            }
+            _ => continue,
+        };
+        new = new.set(flag, &value)?;
+    }
+    new = new
+        .set("name", &spec.name)?
+        .set("data-dir", &spec.data_dir)?;
+    let pod = StaticPod::read(&new)?;
+    pod.check_paths(&new.settings()?)?;
+    Ok((new, pod))
 }

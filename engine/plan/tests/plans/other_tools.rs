@@ -89,6 +89,8 @@ fn installed_by(tool: Tool, needs: &Needs) -> View {
     for (host, spec) in &needs.members {
         if host.as_str() > "etcd3" {
             view::make_newcomer(&mut view, host.as_str(), needs);
+            let facts = view.hosts.get_mut(host).unwrap().as_mut().unwrap();
+            facts.static_pod_dir = Some("/etc/kubernetes/manifests".to_owned());
             continue;
         }
         let Some(Ok(facts)) = view.hosts.get_mut(host) else {
@@ -212,6 +214,37 @@ fn new_members_are_configured_like_the_others() {
     assert!(
         of_others.all(|line| line.starts_with("ETCD_INITIAL_CLUSTER=")),
         "{text}"
+    );
+}
+
+#[test]
+fn a_new_control_plane_gets_a_static_pod() {
+    let dir = tempfile::tempdir().unwrap();
+    issue_certificates(dir.path(), view::NOW);
+    let plan = planned(kubeadm, "scale-up", hosts(dir.path(), 4, ""), &[]).unwrap();
+    let actions = plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions);
+    let written = actions.filter_map(|planned| match &planned.action {
+        Action::WriteFile { path, content, .. } if path.contains(".runbook-r1/") => content.text(),
+        _ => None,
+    });
+    let text = written.last().unwrap();
+    let own = kubeadm(plan.members.values().last().unwrap())
+        .0
+        .content
+        .unwrap();
+    let differences = text.lines().zip(own.lines()).filter(|(a, b)| a != b);
+    let differences: Vec<_> = differences
+        .map(|(line, _)| line.split('=').next().unwrap())
+        .collect();
+    assert_eq!(differences, ["    - --initial-cluster"]);
+    let changes = changes(&plan, "etcd4").join("\n");
+    assert!(
+        changes.contains("to /etc/kubernetes/pki/etcd/peer.key"),
+        "{changes}"
+    );
+    assert!(
+        changes.contains("start static pod etcd") && !changes.contains(".service"),
+        "{changes}"
     );
 }
 

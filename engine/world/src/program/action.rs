@@ -11,7 +11,12 @@ use crate::quote::{script_with, words};
 
 pub(super) const FILES: &str = include_str!("sh/files.sh");
 const SYSTEM: &str = include_str!("sh/system.sh");
-const PACKAGE: &str = include_str!("sh/package.sh");
+const PACKAGE: &str = concat!(
+    include_str!("sh/package_lists.sh"),
+    include_str!("sh/package.sh"),
+    include_str!("sh/deb.sh"),
+    include_str!("sh/rpm.sh")
+);
 const LINE: &str = include_str!("sh/line.sh");
 const SERVICE: &str = include_str!("sh/service.sh");
 const DATA_DIR: &str = include_str!("sh/data_dir.sh");

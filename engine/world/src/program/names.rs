@@ -39,7 +39,7 @@ pub fn normalize_path(value: &str) -> Result<String, BadValue> {
 /// Checks a name of a unit, package, user or member: letters, digits and `._:@+~\-`, not starting
 /// with `-`.
 pub fn check_name<'a>(what: &'static str, value: &'a str) -> Result<&'a str, BadValue> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._:@+~\\-".contains(c);
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._:@+~^\\-".contains(c);
     if value.is_empty()
         || value.starts_with('-')
         || value.len() > 255

@@ -11,7 +11,10 @@ use super::names::{check_name, normalize_path, path_component, sysctl_path};
 use super::{KnownTools, PRELUDE, ProgramContext, wrap_program};
 use crate::quote::{NulByte, script_with, word, words};
 
-const PROBE: &str = include_str!("sh/probe.sh");
+const PROBE: &str = concat!(
+    include_str!("sh/probe.sh"),
+    include_str!("sh/package_lists.sh")
+);
 const OWN_PROGRAM: &str = include_str!("sh/own_program.sh");
 /// The fixed parts of the program.
 #[cfg(test)]

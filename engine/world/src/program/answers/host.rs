@@ -1,6 +1,7 @@
 //! Operating system, tools, users and packages.
 
 use runbook_model::facts::Tool;
+use runbook_model::package::PackageManager;
 
 use super::{KnownTools, ProbeAnswers};
 use crate::frame::Frame;
@@ -57,7 +58,12 @@ impl ProbeAnswers<'_> {
     }
 
     pub(super) fn read_packages(&mut self, text: &str) {
-        self.facts.has_dpkg = true;
+        self.facts.package_manager = match text.lines().next() {
+            Some("apt") => Some(PackageManager::Apt),
+            Some("dnf") => Some(PackageManager::Dnf),
+            Some("zypper") => Some(PackageManager::Zypper),
+            _ => None,
+        };
         for line in text.lines() {
             if let [package, version, "installed"] = line.split(' ').collect::<Vec<_>>()[..] {
                 self.facts
@@ -70,8 +76,11 @@ impl ProbeAnswers<'_> {
     pub(super) fn read_upgrades(&mut self, text: &str) {
         let upgrades = self.facts.upgrades.get_or_insert_default();
         for line in text.lines() {
-            if let [package, old, new] = line.split(' ').collect::<Vec<_>>()[..] {
+            let words: Vec<_> = line.split(' ').collect();
+            if let [package, new, ..] = words[..] {
                 upgrades.insert(package.to_owned(), new.to_owned());
+            }
+            if let [package, _, old] = words[..] {
                 self.facts
                     .packages
                     .insert(package.to_owned(), Some(old.to_owned()));
@@ -87,7 +96,7 @@ impl ProbeAnswers<'_> {
         }
     }
 
-    /// Reads the output of `apt-cache madison`: ` etcd-server | 3.4.23-4+b4 | SOURCE`.
+    /// Reads lines like those of `apt-cache madison`: ` etcd-server | 3.4.23-4+b4 | SOURCE`.
     pub(super) fn read_offered_packages(&mut self, text: &str) {
         let offered = &mut self.facts.offered_packages;
         for package in self

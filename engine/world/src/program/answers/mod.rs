@@ -126,6 +126,7 @@ impl<'a> ProbeAnswers<'a> {
             "at-boot" => self.read_enabled(&frame.text()),
             "process" => self.read_process(frame),
             "static-pod" => self.read_static_pod(frame),
+            "kubelet" => self.facts.static_pod_dir = Some(frame.text()),
             "users" => self.read_users(&frame.payload),
             "packages" => self.read_packages(&frame.text()),
             "upgrades" => self.read_upgrades(&frame.text()),

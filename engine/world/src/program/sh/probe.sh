@@ -304,6 +304,10 @@ static_pods() {
     fi
     index=$((index + 1))
   done
+  if [ -d /etc/kubernetes ] && systemctl -q is-active kubelet 2>/dev/null; then
+    frame kubelet
+    printf '%s' "$manifests"
+  fi
 }
 
 # Prints the units, their drop-ins, and the files from which they read settings.
@@ -495,38 +499,6 @@ etcds() {
     frame etcd-config "${dir#/proc/}"
     head -c 65536 -- "$dir/root$config"
   done
-}
-
-# ask_apt COMMAND...: fails if there are no package lists. Downloads nothing.
-ask_apt() {
-  ls /var/lib/apt/lists/*Packages* >/dev/null 2>&1 || return 1
-  # root's apt would also write its cache.
-  [ "$(id -u)" != 0 ] || set -- setpriv --reuid=65534 --regid=65534 --clear-groups -- "$@"
-  "$@" 2>/dev/null
-}
-
-# packages NAME...: the installed versions, and those in the package lists.
-packages() {
-  command -v dpkg-query >/dev/null || return 0
-  frame packages
-  [ $# -gt 0 ] || return 0
-  dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' -- "$@" 2>/dev/null
-  offered=$(ask_apt apt-cache madison -- "$@") || return 0
-  frame offered-packages
-  printf '%s\n' "$offered"
-}
-
-# Name, installed version and new version of each package that can be upgraded.
-upgrades() {
-  if newer=$(ask_apt apt-get -s --with-new-pkgs upgrade); then
-    newer=$(printf '%s\n' "$newer" | sed -n 's/^Inst \([^ ]*\) \[\([^ ]*\)\] (\([^ ]*\) .*/\1 \2 \3/p')
-    frame upgrades
-    printf '%s\n' "$newer"
-  else
-    newer=
-  fi
-  # shellcheck disable=SC2046 # Names of packages.
-  packages $(printf '%s\n' "$newer" | cut -d ' ' -f 1)
 }
 
 # kernel_setting INDEX FILE

@@ -1,0 +1,75 @@
+# Asks apt, dnf or zypper about packages, without downloading anything.
+
+PACKAGE_MANAGER=
+if [ -s /var/lib/dpkg/status ] && command -v dpkg-query >/dev/null; then PACKAGE_MANAGER=apt
+elif command -v zypper >/dev/null; then PACKAGE_MANAGER=zypper
+elif command -v dnf >/dev/null; then PACKAGE_MANAGER=dnf
+fi
+
+# packages NAME...: the installed versions, and those in the package lists.
+packages() {
+  [ -n "$PACKAGE_MANAGER" ] || return 0
+  frame packages
+  printf '%s\n' "$PACKAGE_MANAGER"
+  [ $# -gt 0 ] || return 0
+  case $PACKAGE_MANAGER in
+    apt) dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n' -- "$@" 2>/dev/null ;;
+    # Kernels are installed in several versions. The last line counts.
+    *) rpm -q --qf '%{NAME} %{EVR} installed\n' -- "$@" 2>/dev/null | sort -V ;;
+  esac
+  offered=$("${PACKAGE_MANAGER}_versions" "$@") || return 0
+  frame offered-packages
+  printf '%s\n' "$offered"
+}
+
+upgrades() {
+  if [ -n "$PACKAGE_MANAGER" ] && newer=$("${PACKAGE_MANAGER}_upgrades"); then
+    frame upgrades
+    printf '%s\n' "$newer"
+  else
+    newer=
+  fi
+  # shellcheck disable=SC2046 # Names of packages.
+  packages $(printf '%s\n' "$newer" | cut -d ' ' -f 1)
+}
+
+# For each package manager, two functions that fail if the host has no package lists:
+#   *_versions NAME...  prints `NAME | VERSION` for each version in the lists, the newest first
+#   *_upgrades          prints `NAME VERSION` for each upgrade; apt adds the installed version
+
+ask_apt() {
+  ls /var/lib/apt/lists/*Packages* >/dev/null 2>&1 || return 1
+  # root's apt would also write its cache.
+  [ "$(id -u)" != 0 ] || set -- setpriv --reuid=65534 --regid=65534 --clear-groups -- "$@"
+  "$@" 2>/dev/null
+}
+
+apt_versions() { ask_apt apt-cache madison -- "$@"; }
+
+apt_upgrades() {
+  answer=$(ask_apt apt-get -s --with-new-pkgs upgrade) || return
+  printf '%s\n' "$answer" | sed -n 's/^Inst \([^ ]*\) \[\([^ ]*\)\] (\([^ ]*\) .*/\1 \3 \2/p'
+}
+
+ask_dnf() {
+  answer=$(dnf -q --cacheonly '--setopt=*.skip_if_unavailable=0' repoquery "$@" 2>/dev/null) || return
+  printf '%s\n' "$answer" | sort -ruV
+}
+
+dnf_versions() { ask_dnf --qf '%{name} | %{evr}\n' "$@"; }
+
+dnf_upgrades() { ask_dnf --qf '%{name} %{evr}\n' --upgrades --latest-limit=1; }
+
+# ask_zypper AWK_PROGRAM ARGUMENT...: runs the program on the rows of zypper's table.
+ask_zypper() {
+  ls /var/cache/zypp/raw/*/repodata >/dev/null 2>&1 || return 1
+  rows=$1
+  shift
+  # 104: nothing was found.
+  answer=$(zypper -n -q --no-refresh "$@" 2>/dev/null) || [ $? = 104 ] || return
+  printf '%s\n' "$answer" | awk -F ' *[|] *' "NF == 6 && \$1 != \"S\" && $rows"
+}
+
+zypper_versions() { ask_zypper '$6 !~ /^[(]System/ { print $2 " | " $4 }' search -s -x -t package "$@"; }
+
+zypper_upgrades() { ask_zypper '$1 == "v" { print $3, $5 }' list-updates; }
