@@ -43,7 +43,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
             request.files = vec![digest_only(uploaded_archive(call))];
         }
     }
-    if let Some(path) = static_pod::first_place(call, spec) {
+    if let Some(path) = static_pod::staging_path(call, spec) {
         request.dirs.push(crate::paths::parent(&path).to_owned());
         request.files.push(super::with_content(path));
     }
@@ -60,7 +60,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         let version = context.call.text("version")?;
         return static_pod::install(context, spec, version.as_deref());
     }
-    if let Some(path) = static_pod::first_place(&context.call, spec) {
+    if let Some(path) = static_pod::staging_path(&context.call, spec) {
         return static_pod::create(context, spec, &path);
     }
     let wanted = target_version(context, spec)?;

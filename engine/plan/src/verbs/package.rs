@@ -106,7 +106,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     install(context, name, packages)
 }
 
-/// What people type on a host.
+/// Commands that error messages suggest.
 struct Commands {
     search: &'static str,
     update: &'static str,

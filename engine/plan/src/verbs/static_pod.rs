@@ -131,7 +131,7 @@ fn backup_dir(call: &VerbCall<'_>, manifest: &str) -> String {
 }
 
 /// Where [`create`] writes the manifest, if the member has one.
-pub(super) fn first_place(call: &VerbCall<'_>, spec: &MemberSpec) -> Option<String> {
+pub(super) fn staging_path(call: &VerbCall<'_>, spec: &MemberSpec) -> Option<String> {
     let name = format!("/{}.yaml", spec.unit);
     let manifest = spec
         .settings_files
@@ -164,7 +164,7 @@ pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -
                 "a new manifest needs the IP address of `{host}`, not the name {}",
                 quoted(address)
             ),
-            "set `etcd_address` of that host",
+            "set `etcd_address` for that host",
         );
     }
     check_secrets(context, &manifest)?;

@@ -1,4 +1,4 @@
-# package.sh with apt.
+# The functions that package.sh uses on hosts with apt.
 
 deb_list() { dpkg-query -W -f '${binary:Package} ${db:Status-Status} ${Version}\n'; }
 

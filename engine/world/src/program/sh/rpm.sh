@@ -1,7 +1,11 @@
-# package.sh with dnf or zypper.
+# The functions that package.sh uses on hosts with dnf or zypper.
 
-# rpm lists imported keys as packages.
-rpm_list() { rpm -qa --qf '%{NAME} %{EVR}\n' | sed '/^gpg-pubkey /d'; }
+# Fails rather than print an incomplete list: the undo removes whatever wasn't in it.
+rpm_list() {
+  listed=$(rpm -qa --qf '%{NAME} %{EVR}\n') && [ -n "$listed" ] || return
+  # rpm lists imported keys as packages.
+  printf '%s\n' "$listed" | sed '/^gpg-pubkey /d'
+}
 
 # first_match VERSION: prints the first line that is this version, which may end in `*` or be empty.
 first_match() {
@@ -80,7 +84,8 @@ rpm_restore() {
   old=$(grep -vxFf "$LISTS.after" "$LISTS.before")
   # shellcheck disable=SC2086 # Names and versions.
   rpm_install $old
-  new=$(rpm_list | grep -xFf "$LISTS.after" | grep -vxFf "$LISTS.before" | tr ' ' -)
+  now=$(rpm_list) || fail 'the packages cannot be listed'
+  new=$(printf '%s\n' "$now" | grep -xFf "$LISTS.after" | grep -vxFf "$LISTS.before" | tr ' ' -)
   if [ -n "$new" ]; then
     # shellcheck disable=SC2086 # Names of packages.
     must rpm -e --allmatches -- $new
