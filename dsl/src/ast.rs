@@ -269,6 +269,8 @@ pub enum StepLine {
     /// `ensure`.
     Ensure(Ensure),
     Call(Call),
+    /// `for NAME in LIST`.
+    For(Node<String>, Node<Expr>, Block<Call>),
 }
 
 /// A verb with its arguments; labels are parsed as names.

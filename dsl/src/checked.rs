@@ -215,13 +215,7 @@ pub enum Item {
         span: Span,
     },
     /// `for NAME in LIST { ... }`. [`CheckedRunbook::unrolled`] replaces it by its items.
-    For {
-        /// Not a name that a runbook can declare, if the loop comes from a procedure.
-        name: String,
-        list: Node<Expr>,
-        items: Vec<Item>,
-        span: Span,
-    },
+    For { head: Loop, items: Vec<Item> },
     /// `confirm "..."`: asks the operator before continuing.
     Confirm {
         /// The question.
@@ -288,6 +282,16 @@ pub struct Call {
     pub variables: Vec<(String, Node<Expr>)>,
     /// The author's `undo { ... }`. It replaces the verb's built-in undo.
     pub undo: Option<Vec<Call>>,
+    /// The loop around it in its step. None after [`CheckedRunbook::unrolled`].
+    pub repeated: Option<Box<Loop>>,
+    pub span: Span,
+}
+
+/// `for NAME in LIST`.
+#[derive(Clone, Debug)]
+pub struct Loop {
+    pub name: String,
+    pub list: Node<Expr>,
     pub span: Span,
 }
 

@@ -7,20 +7,24 @@ import base64
 import subprocess
 
 from hosts.base import etcd_archive
-from scenario import Lab, only
+from scenario import Lab, deployed, only
 
 
 class Layout(Lab):
     """Three members that another tool installed."""
 
     version = "3.5.16"
-    # The version for `upgrade`.
-    newer = "3.5.16"
+    # The versions for `upgrade`, and for a `downgrade` after it.
+    newer, older = "3.5.36", "3.5.16"
     user = "etcd"
     pki_dir = "/etc/etcd/pki"
 
     def __init__(self, name, *options):
         super().__init__(name, 3, self.version, options=options)
+
+    @property
+    def settings_files(self):
+        return list(self.files(1))
 
     def address(self, n):
         return f"198.18.0.1{n}"
@@ -69,8 +73,8 @@ class Layout(Lab):
         """The inventory for a runbook. Some runbooks only do something if a variable is set."""
         if runbook == "set-quota":
             return only(self, self.members, etcd_quota_bytes="4GiB")
-        if runbook == "upgrade":
-            archive, sha256 = etcd_archive(self.newer)
+        if runbook in ("upgrade", "downgrade"):
+            archive, sha256 = etcd_archive(self.newer if runbook == "upgrade" else self.older)
             return only(self, self.members, etcd_install="archive", etcd_archive=archive, etcd_archive_sha256=sha256)
         return self.inventory
 
@@ -189,6 +193,13 @@ class Debian(Layout):
                 "User=etcd\nPermissionsStartOnly=true\nExecStart=/usr/local/bin/etcd $DAEMON_ARGS\nRestart=on-abnormal\n\n"
                 "[Install]\nWantedBy=multi-user.target\n")
         return {"/etc/default/etcd": (text, "644"), "/lib/systemd/system/etcd.service": (unit, "644")}
+
+
+class Own(Layout):
+    """What `deploy.etcdrb` installs, for comparison."""
+
+    settings_files = "/etc/etcd/etcd.conf", "/etc/systemd/system/etcd.service"
+    build = deployed
 
 
 LAYOUTS = {"kubespray": Kubespray, "kubespray-lan": KubesprayLan, "yaml": Yaml, "kubeasz": Kubeasz, "debian": Debian}

@@ -87,7 +87,9 @@ def one_address(lab, name):
     (ssh / "ssh").chmod(0o755)
     adopt = f"{RUNBOOK} adopt {lab.address(1)} -u ops --become -o new.inv"
     before = look(lab)
-    run = lambda command: lab.inside("env", f"PATH={ssh}:/usr/bin:/bin", "script", "-qec", command, "/dev/null", input="y\n", cwd=empty)
+    # Other labs have the same addresses, so their open connections must not be reused.
+    environment = f"PATH={ssh}:/usr/bin:/bin", f"XDG_RUNTIME_DIR={lab.dir}"
+    run = lambda command: lab.inside("env", *environment, "script", "-qec", command, "/dev/null", input="y\n", cwd=empty)
     started = time.monotonic()
     status = run(f"{RUNBOOK} status -i {lab.address(1)}, -u ops --become")
     fact(f"{name}: `status` with one address shows all members ({time.monotonic() - started:.1f} s)", "3 of 3 members healthy" in status.stdout, status)

@@ -176,7 +176,7 @@ need_test() {
 }
 
 need_lab() {
-  install_packages systemd-container mmdebstrap debian-archive-keyring iproute2 nftables util-linux procps \
+  install_packages systemd-container mmdebstrap debian-archive-keyring iproute2 nftables util-linux procps curl \
     openssh-client openssh-server
   need_pip
 }

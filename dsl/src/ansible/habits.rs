@@ -90,9 +90,9 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["loop", "with_items", "with_list", "item"],
-        advice: "write `for` around the step",
-        place: Place::Runbook,
-        example: "for dir in [\"/srv/a\", \"/srv/b\"] {\n  step \"Create {dir}\" on members {\n    directory dir mode 0750\n  }\n}",
+        advice: "write `for` around the line, or around whole steps",
+        place: Place::Step,
+        example: "for dir in [\"/srv/a\", \"/srv/b\"] {\n  directory dir mode 0750\n}",
     },
     Habit {
         words: &["register"],
@@ -212,7 +212,7 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["systemd", "systemd_service", "service", "started"],
-        advice: "a service is `running`, `stopped` or `restarted`",
+        advice: "a service is `running`, `stopped`, `restarted` or `reloaded`",
         place: Place::Step,
         example: "service chrony running enabled",
     },
@@ -265,10 +265,10 @@ pub static HABITS: &[Habit] = &[
         example: "upload \"ann.pub\" to \"/home/ann/.ssh/authorized_keys\" mode 0600 owner ann",
     },
     Habit {
-        words: &["reloaded", "daemon_reload"],
-        advice: "systemd reloads by itself when a unit is written; a service can only be restarted",
-        place: Place::Step,
-        example: "service rsyslog restarted if changed",
+        words: &["daemon_reload"],
+        advice: "remove it: systemd reads its units again whenever one is written",
+        place: Place::Runbook,
+        example: "",
     },
     Habit {
         words: &["stat"],

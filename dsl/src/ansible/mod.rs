@@ -157,7 +157,7 @@ fn explain_unknown_word(text: &str, problem: &Diagnostic) -> Option<Diagnostic> 
                 || matches!(
                     habit.words,
                     [
-                        "loop" | "register" | "notify" | "when" | "become" | "reloaded",
+                        "loop" | "register" | "notify" | "when" | "become" | "daemon_reload",
                         ..
                     ]
                 )

@@ -354,9 +354,9 @@ pub static KEYWORDS: &[KeywordEntry] = &[
     },
     KeywordEntry {
         name: "for",
-        places: &[Place::Runbook],
+        places: &[Place::Runbook, Place::Step],
         form: "for NAME in LIST { ... }",
-        doc: "Repeats lines of a runbook, an outage or a procedure for each value of a list, in its order. The plan shows every line with its values. The list is a list in brackets, a parameter of type `list(...)`, or a function such as `version-path`. Loops can't be nested, and templates don't see NAME.",
+        doc: "Repeats steps, or verbs in a step, for each value of a list, in its order. The plan shows every line with its values. The list is a list in brackets, a parameter of type `list(...)`, or a function such as `version-path`. Loops can't be nested, and templates don't see NAME.",
         example: "for dir in [\"/srv/a\", \"/srv/b\"] {\n  step \"Create {dir}\" on members parallel {\n    directory dir mode 0750\n  }\n}",
     },
     KeywordEntry {

@@ -17,6 +17,12 @@ const OWNER: Argument = optional(labeled(
     ArgumentType::WordOrText,
     "owner's name",
 ));
+const GROUP: Argument = optional(labeled(
+    "group",
+    "group",
+    ArgumentType::WordOrText,
+    "group's name; a new owner's own group by default",
+));
 const DATA_DIR: Argument = positional(
     "what",
     ArgumentType::Word(&["data-dir"]),
@@ -63,10 +69,11 @@ pub static VERBS: &[VerbEntry] = &[
             positional("path", PATH, "absolute path on the host"),
             MODE,
             OWNER,
+            GROUP,
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("a directory that the run created is removed if it's empty"),
-        doc: "creates a directory, or corrects its mode and owner",
+        doc: "creates a directory, or corrects its mode, owner and group",
         example: "directory \"/etc/etcd\" mode 0755 owner etcd",
     },
     VerbEntry {
@@ -81,6 +88,7 @@ pub static VERBS: &[VerbEntry] = &[
             labeled("to", "dest", PATH, "absolute path on the host"),
             MODE,
             OWNER,
+            GROUP,
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back, or is removed if it didn't exist"),
@@ -95,6 +103,7 @@ pub static VERBS: &[VerbEntry] = &[
             labeled("to", "dest", PATH, "absolute path on the host"),
             MODE,
             OWNER,
+            GROUP,
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back, or is removed if it didn't exist"),
@@ -312,7 +321,7 @@ pub static VERBS: &[VerbEntry] = &[
             ),
             positional(
                 "state",
-                ArgumentType::Word(&["running", "stopped", "restarted"]),
+                ArgumentType::Word(&["running", "stopped", "restarted", "reloaded"]),
                 "desired state",
             ),
             optional(positional(
@@ -324,12 +333,12 @@ pub static VERBS: &[VerbEntry] = &[
                 "if",
                 "if",
                 ArgumentType::Word(&["changed"]),
-                "restart only if an earlier line of this step changed something on the host; otherwise just make sure that it's running",
+                "restart or reload only if an earlier line of this step changed something on the host; otherwise just make sure that it's running",
             )),
         ],
         effects: &[VerbEffect::StopsVoter, VerbEffect::StartsMember],
         undo: Some("the service is running or stopped, enabled or disabled, as it was before"),
-        doc: "starts, stops or restarts a service",
+        doc: "starts, stops, restarts or reloads a service",
         example: "service etcd running enabled",
     },
     VerbEntry {

@@ -177,7 +177,7 @@ impl Checker<'_> {
                     )
                     .label(format!("this is {}", with_article(&ty)))
                     .help(match ty {
-                        Type::List(_) => "write one line for each value, or `for` around the step",
+                        Type::List(_) => "write one line for each value, or `for` around the line",
                         _ => "put the value in quotation marks: `\"{value}\"`",
                     }),
                 );
@@ -341,7 +341,10 @@ fn accepts(wanted: SimpleType, found: &Type, value: &Node<Expr>) -> bool {
             *found == Type::Sha256
                 || crate::parse::plain(value).is_some_and(|t| runbook_text::literal::is_sha256(&t))
         }
-        SimpleType::Version => *found == Type::Version,
+        SimpleType::Version => {
+            *found == Type::Version
+                || crate::parse::plain(value).is_some_and(|t| runbook_text::literal::is_version(&t))
+        }
         SimpleType::Versions => *found == Type::List(Box::new(Type::Version)),
         SimpleType::Snapshot => *found == Type::Snapshot,
         SimpleType::Secret => *found == Type::Secret,

@@ -6,7 +6,7 @@ use super::substitution::{Bindings, Substitution};
 use super::typing::{Evaluation, is_hosts, with_article};
 use crate::ast;
 use crate::catalogue::Type;
-use crate::checked::{CheckedRunbook, Item};
+use crate::checked::{Call, CheckedRunbook, Item, Loop};
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::Expr;
@@ -15,15 +15,47 @@ use crate::span::{Node, Span};
 /// Added to the name of a procedure's loop, so that it is unique: no name can end in it.
 const RENAMED: char = '\'';
 
+/// The name, the list and the lines.
+type LoopParts<'a, T> = (&'a Node<String>, &'a Node<Expr>, &'a ast::Block<T>);
+
 impl Checker<'_> {
-    /// Checks `for NAME in LIST { ... }`.
+    /// Checks a loop around steps.
     pub(super) fn check_loop(
         &mut self,
-        (name, list, block): (&Node<String>, &Node<Expr>, &ast::Block<ast::Item>),
+        parts: LoopParts<'_, ast::Item>,
         span: Span,
         out: &mut Vec<Item>,
         in_outage: bool,
     ) {
+        let mut items = Vec::new();
+        let head = self.check_loop_with(parts, span, |checker, line| {
+            checker.check_body_item(line, &mut items, in_outage);
+        });
+        out.extend(head.map(|head| Item::For { head, items }));
+    }
+
+    /// Checks a loop around verbs.
+    pub(super) fn check_step_loop(
+        &mut self,
+        parts: LoopParts<'_, ast::Call>,
+        span: Span,
+    ) -> Vec<Call> {
+        let mut calls = Vec::new();
+        let head = self.check_loop_with(parts, span, |checker, line| {
+            calls.extend(checker.check_verb_call(&line.value, line.span));
+        });
+        for call in &mut calls {
+            call.repeated = head.clone().map(Box::new);
+        }
+        calls
+    }
+
+    fn check_loop_with<T>(
+        &mut self,
+        (name, list, block): LoopParts<'_, T>,
+        span: Span,
+        mut check_line: impl FnMut(&mut Self, &Node<T>),
+    ) -> Option<Loop> {
         let head = Span {
             end: list.span.end,
             ..span
@@ -34,14 +66,14 @@ impl Checker<'_> {
                     .label("inside another loop")
                     .help("repeat the lines for one list, with all its values"),
             );
-            return;
+            return None;
         }
         let before = self.problems.len();
         let ty = self.type_of_values(list);
         let errors = self.problems.len();
         self.declare(name, SymbolKind::Loop, ty, false);
         if self.has_errors_since(errors) {
-            return;
+            return None;
         }
         let mut unique = name.value.clone();
         if let Some(bindings) = &mut self.scope.bindings {
@@ -51,9 +83,8 @@ impl Checker<'_> {
             bindings.insert(name.value.clone(), renamed);
         }
         self.loop_name = Some(unique.clone());
-        let mut items = Vec::new();
         for line in &block.lines {
-            self.check_body_item(line, &mut items, in_outage);
+            check_line(self, line);
         }
         self.loop_name = None;
         let is_used = self.scope.end(&name.value);
@@ -74,12 +105,11 @@ impl Checker<'_> {
                 .help("use it in the loop, or write the loop's lines once"),
             );
         }
-        out.push(Item::For {
+        Some(Loop {
             name: unique,
             list: list.clone(),
-            items,
             span: head,
-        });
+        })
     }
 
     /// The type of a list's values.
@@ -165,6 +195,7 @@ impl CheckedRunbook {
 fn has_loop(items: &[Item]) -> bool {
     items.iter().any(|item| match item {
         Item::For { .. } => true,
+        Item::Step(step) => step.calls.iter().any(|call| call.repeated.is_some()),
         Item::Outage { items, .. } | Item::ProcedureCall { items, .. } => has_loop(items),
         _ => false,
     })
@@ -178,22 +209,15 @@ fn unroll<E>(
     for item in items {
         let mut item = item.clone();
         match &mut item {
-            Item::For {
-                name, list, items, ..
-            } => {
-                let Some(values) = values(name, list)? else {
-                    out.append(items);
-                    continue;
-                };
-                for value in values {
-                    let value = Node::new(value, list.span);
-                    let bindings = Bindings::from([(name.clone(), value)]);
+            Item::For { head, items } => {
+                for bindings in rounds(head, values)? {
                     let mut round = items.clone();
                     Substitution::of_loop(&bindings).items(&mut round);
                     out.append(&mut round);
                 }
                 continue;
             }
+            Item::Step(step) => step.calls = unroll_calls(&step.calls, values)?,
             Item::Outage { items, .. } | Item::ProcedureCall { items, .. } => {
                 *items = unroll(items, values)?;
             }
@@ -202,4 +226,37 @@ fn unroll<E>(
         out.push(item);
     }
     Ok(out)
+}
+
+fn unroll_calls<E>(
+    calls: &[Call],
+    values: &mut impl FnMut(&str, &Node<Expr>) -> Result<Option<Vec<Expr>>, E>,
+) -> Result<Vec<Call>, E> {
+    let loop_of = |call: &Call| call.repeated.as_ref().map(|head| head.span);
+    let mut out = Vec::new();
+    for lines in calls.chunk_by(|a, b| loop_of(a) == loop_of(b)) {
+        let Some(head) = &lines[0].repeated else {
+            out.extend_from_slice(lines);
+            continue;
+        };
+        for bindings in rounds(head, values)? {
+            let mut round = lines.to_vec();
+            round.iter_mut().for_each(|call| call.repeated = None);
+            Substitution::of_loop(&bindings).calls(&mut round);
+            out.append(&mut round);
+        }
+    }
+    Ok(out)
+}
+
+/// What to replace in each round of a loop.
+fn rounds<E>(
+    head: &Loop,
+    values: &mut impl FnMut(&str, &Node<Expr>) -> Result<Option<Vec<Expr>>, E>,
+) -> Result<Vec<Bindings>, E> {
+    let bind = |value| Bindings::from([(head.name.clone(), Node::new(value, head.list.span))]);
+    Ok(match values(&head.name, &head.list)? {
+        Some(values) => values.into_iter().map(bind).collect(),
+        None => vec![Bindings::new()],
+    })
 }

@@ -359,6 +359,9 @@ fn count_lines(block: &Block<ast::Item>) -> usize {
         ast::Item::Step(step) => {
             let step_lines = step.block.lines.iter().map(|l| match &l.value {
                 ast::StepLine::Call(call) => of_call(call),
+                ast::StepLine::For(_, _, inner) => {
+                    1 + inner.lines.iter().map(|l| of_call(&l.value)).sum::<usize>()
+                }
                 _ => 1,
             });
             1 + step_lines.sum::<usize>()

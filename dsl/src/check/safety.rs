@@ -6,7 +6,9 @@ use super::reporter::ViolationReporter;
 use super::verbs::{is_etcd, may_be_etcd};
 use super::visitor::{Visitor, walk};
 use crate::catalogue::{GuardName, Verb};
-use crate::checked::{Call, CheckedRunbook, GuardUse, Item, OnFailure, Step, Strategy, Target};
+use crate::checked::{
+    Call, CheckedRunbook, GuardUse, Item, Loop, OnFailure, Step, Strategy, Target,
+};
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::Expr;
@@ -236,11 +238,9 @@ impl<'a> SafetyCheck<'a> {
         let on = self.reporter.target_name(&step.on.value);
         let help = match (rolling, guarded) {
             (true, _) => format!("add `require quorum-safe({on})` to the step"),
-            (false, true) => {
-                "write `rolling 1` or `rolling quorum-safe` instead of `parallel`".to_owned()
-            }
+            (false, true) => "make the step `rolling 1` or `rolling quorum-safe`".to_owned(),
             (false, false) => format!(
-                "write `rolling 1` instead of `parallel` and add `require quorum-safe({on})` to the step; or put the step in `outage \"why\" {{ ... }}`"
+                "make the step `rolling 1` and add `require quorum-safe({on})` to it; or put it in `outage \"why\" {{ ... }}`"
             ),
         };
         self.reporter.report(
@@ -455,7 +455,10 @@ fn item_span(item: &Item) -> Span {
     match item {
         Item::Step(step) => step.span,
         Item::Outage { span, .. }
-        | Item::For { span, .. }
+        | Item::For {
+            head: Loop { span, .. },
+            ..
+        }
         | Item::Confirm { span, .. }
         | Item::Irreversible { span, .. }
         | Item::ProcedureCall { span, .. } => *span,

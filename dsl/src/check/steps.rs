@@ -43,6 +43,10 @@ impl Checker<'_> {
                 ast::StepLine::Call(call) => {
                     out.calls.extend(self.check_verb_call(call, line.span))
                 }
+                ast::StepLine::For(name, list, block) => {
+                    out.calls
+                        .extend(self.check_step_loop((name, list, block), line.span));
+                }
             }
         }
         self.step_hosts = None;
@@ -156,7 +160,9 @@ impl Checker<'_> {
     /// `require` must come before the verbs, and `ensure` after them, as they are checked.
     fn check_line_order(&mut self, step: &ast::Step) {
         let lines = &step.block.lines;
-        let is_call = |s: &Node<ast::StepLine>| matches!(s.value, ast::StepLine::Call(_));
+        let is_call = |s: &Node<ast::StepLine>| {
+            matches!(s.value, ast::StepLine::Call(_) | ast::StepLine::For(..))
+        };
         let first_call = lines.iter().position(is_call);
         let last_call = lines.iter().rposition(is_call);
         for (i, line) in lines.iter().enumerate() {

@@ -53,8 +53,8 @@ impl<'a> Substitution<'a> {
                     self.expr(prompt);
                 }
                 Item::Ensure(guard) => self.guard(guard),
-                Item::For { list, items, .. } => {
-                    self.expr(list);
+                Item::For { head, items } => {
+                    self.expr(&mut head.list);
                     self.items(items);
                 }
                 Item::ProcedureCall {
@@ -85,13 +85,16 @@ impl<'a> Substitution<'a> {
         self.calls(&mut step.calls);
     }
 
-    fn calls(&mut self, calls: &mut [Call]) {
+    pub fn calls(&mut self, calls: &mut [Call]) {
         for call in calls {
             self.keep_parts = call.verb == Verb::Shell;
             self.arguments(call.verb.entry().arguments, &mut call.arguments);
             self.keep_parts = false;
             for (_, value) in &mut call.variables {
                 self.expr(value);
+            }
+            if let Some(head) = &mut call.repeated {
+                self.expr(&mut head.list);
             }
             if let Some(undo) = &mut call.undo {
                 self.calls(undo);

@@ -56,6 +56,7 @@ impl Checker<'_> {
             arguments,
             variables,
             undo,
+            repeated: None,
             span: span_without_undo(call),
         })
     }
@@ -263,8 +264,22 @@ impl Checker<'_> {
                 };
                 self.check_template("etcd.conf.j2", template_use);
             }
+            Verb::Service => self.check_reload(arguments),
             Verb::Shell => self.check_shell(arguments, variables, span),
             _ => {}
+        }
+    }
+
+    fn check_reload(&mut self, arguments: &NamedArguments) {
+        if let (Some(name), Some(state)) = (arguments.get("name"), arguments.get("state"))
+            && is_etcd(&name.value)
+            && matches!(&state.value, Expr::Name(word) if word == "reloaded")
+        {
+            self.report(
+                Diagnostic::new(Code::UnknownWord, "etcd can't be reloaded", state.span)
+                    .label("it reads its settings only when it starts")
+                    .help("write `restarted`"),
+            );
         }
     }
 

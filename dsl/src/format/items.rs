@@ -3,7 +3,8 @@
 use super::expr::type_ref;
 use super::printer::{FormatLine, Printer};
 use crate::ast::{Block, Ensure, Expect, FailureLine, Item, OnFailure, Param, Require, Target};
-use crate::span::Span;
+use crate::expr::Expr;
+use crate::span::{Node, Span};
 
 impl FormatLine for Item {
     fn columns(&self, printer: &Printer<'_>) -> Option<(&'static str, Vec<String>)> {
@@ -46,13 +47,7 @@ impl FormatLine for Item {
                 printer.out.push_str(&format!("outage {reason} "));
                 printer.block(block);
             }
-            Item::For(name, list, block) => {
-                let list = printer.expr(list);
-                printer
-                    .out
-                    .push_str(&format!("for {} in {list} ", name.value));
-                printer.block(block);
-            }
+            Item::For(name, list, block) => write_loop(printer, name, list, block),
             Item::Confirm(text) => {
                 let text = printer.expr(text);
                 printer.out.push_str(&format!("confirm {text}"));
@@ -164,6 +159,17 @@ pub(super) fn write_require(printer: &mut Printer<'_>, require: &Require) {
         out.push_str(&format!("\n{margin}override {}", name.value));
     }
     printer.out.push_str(&out);
+}
+
+pub(super) fn write_loop<T: FormatLine>(
+    printer: &mut Printer<'_>,
+    name: &Node<String>,
+    list: &Node<Expr>,
+    block: &Block<T>,
+) {
+    let head = format!("for {} in {} ", name.value, printer.expr(list));
+    printer.out.push_str(&head);
+    printer.block(block);
 }
 
 pub(super) fn write_ensure(printer: &mut Printer<'_>, ensure: &Ensure) {

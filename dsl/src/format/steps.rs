@@ -1,6 +1,6 @@
 //! Steps and their lines.
 
-use super::items::{write_ensure, write_require};
+use super::items::{write_ensure, write_loop, write_require};
 use super::printer::{FormatLine, Printer};
 use crate::ast::{Block, Call, Step, StepLine, StepOption};
 use crate::catalogue::VERBS;
@@ -65,6 +65,7 @@ impl FormatLine for StepLine {
     fn head_end(&self, span: Span) -> usize {
         match self {
             StepLine::Call(call) => call.head_end(span),
+            StepLine::For(_, _, block) => block.open.span.start,
             _ => span.end,
         }
     }
@@ -74,6 +75,7 @@ impl FormatLine for StepLine {
             StepLine::Require(require) => write_require(printer, require),
             StepLine::Ensure(ensure) => write_ensure(printer, ensure),
             StepLine::Call(call) => call.write(printer),
+            StepLine::For(name, list, block) => write_loop(printer, name, list, block),
         }
     }
 }

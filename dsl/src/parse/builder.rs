@@ -139,6 +139,7 @@ impl AstBuilder {
                 Rule::bad_step => self.bad_block::<StepLine>(part, Rule::only_step_head),
                 Rule::bad_outage => self.bad_block::<Item>(part, Rule::only_outage_head),
                 Rule::bad_for => self.bad_block::<Item>(part, Rule::only_for_head),
+                Rule::bad_for_verbs => self.bad_block::<Call>(part, Rule::only_for_head),
                 Rule::bad_item => {
                     self.report(syntax_errors::invalid_line(part.as_str(), span, T::KIND));
                 }
@@ -195,10 +196,7 @@ impl AstBuilder {
                 Item::Outage(reason, self.block(parts))
             }
             Rule::for_each => {
-                let head = parts.next()?;
-                let mut head = head.into_inner().filter(|p| !is_keyword(p.as_rule()));
-                let name = self.name(&head.next()?);
-                let list = self.expr(head.next()?);
+                let (name, list) = self.loop_head(parts.next()?)?;
                 Item::For(name, list, self.block(parts))
             }
             Rule::confirm => Item::Confirm(self.text(parts.next()?)),
@@ -209,6 +207,11 @@ impl AstBuilder {
             }),
             _ => return None,
         })
+    }
+
+    fn loop_head(&mut self, pair: Pair<'_, Rule>) -> Option<(Node<String>, Node<Expr>)> {
+        let mut parts = pair.into_inner().filter(|p| !is_keyword(p.as_rule()));
+        Some((self.name(&parts.next()?), self.expr(parts.next()?)))
     }
 
     pub(super) fn text(&mut self, pair: Pair<'_, Rule>) -> Node<Expr> {
@@ -466,6 +469,11 @@ impl ParseLine for StepLine {
             Rule::require => builder.require(pair).map(StepLine::Require),
             Rule::ensure => builder.ensure(pair).map(StepLine::Ensure),
             Rule::call => builder.call(pair).map(StepLine::Call),
+            Rule::for_verbs => {
+                let mut parts = pair.into_inner();
+                let (name, list) = builder.loop_head(parts.next()?)?;
+                Some(StepLine::For(name, list, builder.block(parts)))
+            }
             _ => None,
         }
     }
@@ -485,7 +493,7 @@ impl ParseLine for FailureLine {
 }
 
 impl ParseLine for Call {
-    const KIND: syntax_errors::LineKind = syntax_errors::LineKind::Undo;
+    const KIND: syntax_errors::LineKind = syntax_errors::LineKind::Verb;
     fn from_pair(builder: &mut AstBuilder, pair: Pair<'_, Rule>) -> Option<Self> {
         match pair.as_rule() {
             Rule::call => builder.call(pair),

@@ -27,7 +27,7 @@ pub(super) fn describe(rule: Rule) -> Option<&'static str> {
         Rule::optional => "`?`",
         Rule::default => "`=` with a default",
         Rule::guards | Rule::guard => "a guard such as `quorum-safe(members)`",
-        Rule::verb | Rule::call | Rule::good_undo_call | Rule::undo_call => "a verb",
+        Rule::verb | Rule::call | Rule::verb_line => "a verb",
         Rule::open => "`{`",
         Rule::colon => "`:`",
         Rule::equals => "`=`",
@@ -59,6 +59,7 @@ pub(super) fn describe(rule: Rule) -> Option<&'static str> {
         | Rule::bad_step
         | Rule::bad_outage
         | Rule::bad_for
+        | Rule::bad_for_verbs
         | Rule::bad_head
         | Rule::bad_item
         | Rule::stray
@@ -149,7 +150,7 @@ pub(super) fn describe(rule: Rule) -> Option<&'static str> {
         Rule::undo_on_failure => "`on failure undo`",
         Rule::when => "`when`",
         Rule::outage | Rule::outage_head => "`outage`",
-        Rule::for_each | Rule::for_head => "`for`",
+        Rule::for_each | Rule::for_verbs | Rule::for_head => "`for`",
         Rule::confirm => "`confirm`",
         Rule::irreversible => "`irreversible`",
         Rule::on_failure => "`on failure`",

@@ -65,6 +65,7 @@ shift!(StepLine {
     Self::Require(line) => [line],
     Self::Ensure(line) => [line],
     Self::Call(line) => [line],
+    Self::For(name, list, block) => [name, list, block],
 });
 shift!(StepOption {
     Self::Parallel | Self::RollingQuorumSafe | Self::LeaderLast => [],

@@ -16,8 +16,8 @@ pub(super) enum LineKind {
     Item,
     /// In a step.
     Step,
-    /// In an `undo`.
-    Undo,
+    /// In an `undo`, or in a step's loop.
+    Verb,
     /// In a test.
     Test,
 }
@@ -95,8 +95,7 @@ fn missing_block(text: &str, span: Span, rule: Rule) -> Diagnostic {
 pub(super) fn invalid_line(text: &str, span: Span, kind: LineKind) -> Diagnostic {
     let rule = match kind {
         LineKind::Item => Rule::only_item,
-        LineKind::Step => Rule::only_statement,
-        LineKind::Undo => Rule::only_statement,
+        LineKind::Step | LineKind::Verb => Rule::only_statement,
         LineKind::Test => Rule::only_test_line,
     };
     let word = first_word(text);
@@ -107,22 +106,12 @@ pub(super) fn invalid_line(text: &str, span: Span, kind: LineKind) -> Diagnostic
     if kind == LineKind::Test && !TEST_WORDS.contains(&word) && !word.is_empty() {
         return unknown_test_line(word, span);
     }
-    if kind == LineKind::Step && word == "for" {
-        let end = span.start + word.len();
-        return Diagnostic::new(
-            Code::Misplaced,
-            "a step can't contain a loop",
-            Span { end, ..span },
-        )
-        .label("inside a step")
-        .maybe_help(crate::ansible::habit("loop").map(|habit| habit.help()));
-    }
     match Grammar::parse(rule, text) {
         Err(error) => from_pest(&error, text, span.start),
         // The line is valid by itself, so it's a kind of line that isn't allowed here.
         Ok(_) => Diagnostic::new(Code::Syntax, "this isn't allowed here", span)
             .label("not a verb")
-            .help("`undo` can contain only verbs"),
+            .help("in a step, `undo` and `for` can contain only verbs"),
     }
 }
 

@@ -420,3 +420,22 @@ fn any_text() -> impl Strategy<Value = String> {
     ];
     (select(heads.to_vec()), pieces).prop_map(|(head, text)| head.to_owned() + &text)
 }
+
+#[test]
+fn replaces_only_whole_addresses() {
+    for (old, new, text) in [
+        (
+            "10.0.0.1",
+            "10.0.0.4",
+            "host: OWN\nurls: https://OWN:2379,https://10.0.0.12:2379",
+        ),
+        (
+            "fd00::1",
+            "fd00::4",
+            "host: OWN\nurls: https://[OWN]:2379,https://[fd00::1:2]:2379",
+        ),
+    ] {
+        let file = SettingsFile::new("etcd.yaml", Format::Manifest, text.replace("OWN", old));
+        assert_eq!(file.with_address(old, new).text, text.replace("OWN", new));
+    }
+}

@@ -1,6 +1,7 @@
 //! Definitions, references and renaming. The checker says which words mean which name: in
 //! `bump bump`, only the second one is the parameter.
 
+use runbook_dsl::checked::SourceText;
 use runbook_dsl::codes::Severity;
 use runbook_dsl::span::Span;
 use runbook_dsl::{Analysis, Diagnostic};
@@ -19,7 +20,7 @@ pub fn declaration_at(analysis: &Analysis, document: &Document, offset: usize) -
         return Some(found.declaration);
     }
     // The checker doesn't get to every name in a file with errors.
-    let may_guess = first_error(analysis).is_some();
+    let may_guess = first_error(&analysis.diagnostics).is_some();
     let declared = syntax
         .declarations(text.as_str())
         .into_iter()
@@ -99,8 +100,13 @@ pub fn rename(
         .into_iter()
         .map(edit)
         .collect();
-    let renamed = Document::new(document.uri.clone(), document.text.edited(&edits), None);
-    match first_error(workspace.analysis(&renamed)) {
+    let renamed = SourceText {
+        name: document.path(),
+        text: document.text.edited(&edits).as_str().to_owned(),
+    };
+    // Not `analysis`, which would fill a cache that no one reads.
+    let checked = runbook_dsl::check_file(renamed, &workspace.loader(document));
+    match first_error(&checked.err().unwrap_or_default()) {
         Some(error) => Err(format!("cannot rename `{old}` to `{new}`: {error}")),
         None => Ok(document.workspace_edit(edits)),
     }
@@ -110,7 +116,7 @@ pub fn rename(
 fn renamable(analysis: &Analysis, document: &Document, offset: usize) -> Result<Span, String> {
     let declaration = declaration_at(analysis, document, offset)
         .ok_or("only parameters, targets, lets and procedures can be renamed")?;
-    if let Some(error) = first_error(analysis) {
+    if let Some(error) = first_error(&analysis.diagnostics) {
         return Err(format!(
             "fix this first, since it may hide a use of the name: {error}"
         ));
@@ -144,9 +150,6 @@ fn occurrences(analysis: &Analysis, declaration: Span) -> Vec<Span> {
     spans
 }
 
-fn first_error(analysis: &Analysis) -> Option<&Diagnostic> {
-    analysis
-        .diagnostics
-        .iter()
-        .find(|d| d.severity() == Severity::Error)
+fn first_error(diagnostics: &[Diagnostic]) -> Option<&Diagnostic> {
+    diagnostics.iter().find(|d| d.severity() == Severity::Error)
 }

@@ -542,6 +542,8 @@ pub enum ServiceState {
     Stopped,
     /// Stopped if it runs, then started.
     Restarted,
+    /// Asked to read its configuration again if it runs, or else started. Only for units.
+    Reloaded,
 }
 
 /// How an action ended on a host.

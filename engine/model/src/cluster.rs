@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::host::HostName;
+use crate::version::Version;
 
 /// What to ask of each member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,6 +140,13 @@ pub struct MemberStatus {
     pub quota: Option<u64>,
     /// Round trip of `status`, microseconds.
     pub latency_us: u64,
+}
+
+impl MemberStatus {
+    /// The minor version of its data. Before 3.6, members don't report one: it is their own.
+    pub fn data_series(&self) -> Option<(u32, u32)> {
+        Version::parse(self.storage_version.as_ref().unwrap_or(&self.version)).map(Version::series)
+    }
 }
 
 /// One entry of the member list.

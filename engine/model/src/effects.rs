@@ -111,16 +111,24 @@ fn owner(host: &HostFacts, access: &Access) -> String {
 }
 
 fn create_directory(host: &mut HostFacts, path: &str, access: &Access) {
-    let created = DirFacts {
-        exists: true,
-        mode: access.mode,
-        owner: owner(host, access),
-        ..DirFacts::default()
-    };
     let parent = DirFacts {
+        exists: true,
         mode: 0o755,
         owner: host.user.clone(),
-        ..created.clone()
+        ..DirFacts::default()
+    };
+    let before = host
+        .dirs
+        .get(path)
+        .filter(|dir| dir.exists)
+        .unwrap_or(&parent);
+    let owner = access.owner.as_ref().unwrap_or(&before.owner);
+    let kept_group = (*owner == before.owner).then(|| before.group.clone());
+    let created = DirFacts {
+        mode: access.mode,
+        owner: owner.clone(),
+        group: access.group.clone().or(kept_group).unwrap_or_default(),
+        ..parent.clone()
     };
     for (known, found) in &mut host.dirs {
         if !found.exists && path.starts_with(&format!("{known}/")) {
@@ -181,6 +189,10 @@ fn write_file(host: &mut HostFacts, path: &str, access: &Access, file: FileFacts
         ..file
     };
     host.files.insert(path.to_owned(), written);
+    for (unit, service) in &mut host.services {
+        // The unit or a drop-in may bring an `ExecReload`.
+        service.lacks_reload &= !path.contains(&format!("/{unit}.service"));
+    }
     let name = path.rsplit('/').next().unwrap_or_default();
     if let Some(unit) = name.strip_suffix(".service")
         && path.contains("/systemd/system/")

@@ -388,6 +388,9 @@ pub struct ServiceFacts {
     pub pid: u32,
     /// systemd's `NRestarts`.
     pub restarts: u32,
+    /// systemd's `CanReload=no`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_reload: bool,
     /// The unit file and drop-ins that systemd loaded (`FragmentPath`, `DropInPaths`).
     pub sources: Vec<String>,
     /// For a unit or a static pod that starts etcd: how it will be started next time.

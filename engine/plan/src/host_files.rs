@@ -78,13 +78,16 @@ pub(crate) fn write_file(
 pub(crate) fn edit_file(facts: &HostFacts, path: &str, text: String) -> ActionDraft {
     let found = facts.files.get(path);
     let found = found.filter(|file| file.kind != FileKind::Absent);
-    let known = |name: &String| Some(name.clone()).filter(|name| !name.is_empty());
     let access = Access {
         mode: found.map_or(0o644, |file| file.mode),
         owner: found.and_then(|file| known(&file.owner)),
         group: found.and_then(|file| known(&file.group)),
     };
     write_file(facts, path, FileContent::Edited { text }, access)
+}
+
+fn known(name: &str) -> Option<String> {
+    (!name.is_empty()).then(|| name.to_owned())
 }
 
 /// Undoes a write: the host keeps a copy of the previous file.
@@ -109,7 +112,7 @@ fn secret_change(found: &FileFacts, written: &FileFacts, access: &Access) -> Cha
     if found.kind == FileKind::Absent {
         return changes("absent -> secret content");
     }
-    let mut parts = access_change(found.mode, &found.owner, access);
+    let mut parts = access_change(found.mode, &found.owner, &found.group, access);
     if found.sha256 != written.sha256 {
         parts.insert(0, "new secret content".to_owned());
     }
@@ -151,7 +154,7 @@ fn text_change(found: &FileFacts, path: &str, content: &str, access: &Access) ->
         };
     }
     let same = found.sha256.as_deref() == Some(sha256(content.as_bytes()).as_str());
-    let mut parts: Vec<String> = access_change(found.mode, &found.owner, access);
+    let mut parts: Vec<String> = access_change(found.mode, &found.owner, &found.group, access);
     if same && parts.is_empty() {
         return Change::None {
             found: "the same content".to_owned(),
@@ -167,8 +170,8 @@ fn text_change(found: &FileFacts, path: &str, content: &str, access: &Access) ->
     }
 }
 
-/// Describes differences in mode and owner.
-pub(crate) fn access_change(mode: u32, owner: &str, access: &Access) -> Vec<String> {
+/// Describes differences in mode, owner and group.
+pub(crate) fn access_change(mode: u32, owner: &str, group: &str, access: &Access) -> Vec<String> {
     let mut parts = Vec::new();
     if mode != access.mode {
         parts.push(format!("mode {mode:04o} -> {:04o}", access.mode));
@@ -177,6 +180,12 @@ pub(crate) fn access_change(mode: u32, owner: &str, access: &Access) -> Vec<Stri
         && wanted != owner
     {
         parts.push(format!("owner {owner} -> {wanted}"));
+    }
+    match access.group.as_ref().filter(|wanted| *wanted != group) {
+        // An earlier line wrote it, and only the host knows its owner's group.
+        Some(wanted) if group.is_empty() => parts.push(format!("group {wanted}")),
+        Some(wanted) => parts.push(format!("group {group} -> {wanted}")),
+        None => {}
     }
     parts
 }
@@ -199,7 +208,7 @@ pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) ->
                 path: path.to_owned(),
             }],
         ),
-        Some(found) => match access_change(found.mode, &found.owner, &access) {
+        Some(found) => match access_change(found.mode, &found.owner, &found.group, &access) {
             parts if parts.is_empty() => (
                 Change::None {
                     found: "it exists".to_owned(),
@@ -216,7 +225,7 @@ pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) ->
                     access: Access {
                         mode: found.mode,
                         owner: Some(found.owner.clone()),
-                        group: Some(found.group.clone()),
+                        group: known(&found.group),
                     },
                 }],
             ),

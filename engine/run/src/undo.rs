@@ -11,7 +11,7 @@ use crate::state::{Impact, RunState};
 /// The undo actions of all actions that changed something or may have, last action first.
 ///
 /// A service that was restarted because of the step's changes is restarted again at the end, when
-/// all of them are undone. The same goes for a host that was rebooted.
+/// all of them are undone. The same goes for a reload, and for a reboot.
 pub fn undo_actions(
     plan: &Plan,
     step: &PlanStep,
@@ -43,7 +43,12 @@ pub fn undo_actions(
                 Action::Reboot { .. } => None,
                 _ => continue,
             };
-            if seen.insert(unit) && is_restart(action) {
+            // A reload may not have read everything, so a restart after it counts as well.
+            let is_first = match is_reload(action) {
+                true => !seen.contains(&unit),
+                false => seen.insert(unit),
+            };
+            if is_first && is_restart(action) {
                 actions.push(action.clone());
             }
         }
@@ -66,18 +71,21 @@ pub fn hosts_to_undo(plan: &Plan, step: &PlanStep, state: &RunState) -> Vec<Host
         .collect()
 }
 
-/// Whether an undo restarts a service, or its whole host.
+/// Whether an undo restarts or reloads a service, or reboots its host.
 pub fn is_restart(action: &Action) -> bool {
     action.is_reboot()
+        || is_reload(action)
         || matches!(action, Action::Service { state, .. } if *state == ServiceState::Restarted)
+}
+
+fn is_reload(action: &Action) -> bool {
+    matches!(action, Action::Service { state, .. } if *state == ServiceState::Reloaded)
 }
 
 /// The same action, but it leaves a running service alone.
 fn as_start(restart: &Action) -> Action {
     let mut action = restart.clone();
-    if let Action::Service { state, .. } = &mut action
-        && *state == ServiceState::Restarted
-    {
+    if let Action::Service { state, .. } = &mut action {
         *state = ServiceState::Running;
     }
     action

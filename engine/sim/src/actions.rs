@@ -221,7 +221,7 @@ fn move_manifest(
     let kept = format!("{aside}/{file}");
     let (from, to) = match state {
         ServiceState::Stopped => (manifest, kept.as_str()),
-        ServiceState::Running | ServiceState::Restarted => (kept.as_str(), manifest),
+        _ => (kept.as_str(), manifest),
     };
     match host.files.remove(from) {
         Some(found) => {

@@ -367,6 +367,7 @@ impl SimHost {
             Some(service) => ServiceFacts {
                 exists: true,
                 enabled: service.enabled,
+                lacks_reload: false,
                 active: if service.running {
                     "active"
                 } else {

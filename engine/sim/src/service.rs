@@ -35,8 +35,8 @@ pub(crate) async fn set_state(
         return Ok(false);
     };
     let running = world.with(|m| is_running(m, host, unit));
-    let mut changed = false;
-    if running && *state != ServiceState::Running {
+    let mut changed = *state == ServiceState::Reloaded;
+    if running && matches!(state, ServiceState::Stopped | ServiceState::Restarted) {
         sleep(Duration::from_millis(STOP_MS)).await;
         world.edit_for(order, |m| set_running(m, host, unit, false));
         changed = true;

@@ -8,7 +8,10 @@ fn with_library(line: &str) -> String {
 #[test]
 fn hover_explains_words_and_names() {
     for (text, expected) in [
-        (step("serv‸ice chrony running"), "Starts, stops or restarts"),
+        (
+            step("serv‸ice chrony running"),
+            "Starts, stops, restarts or reloads",
+        ),
         (step("directory \"/a\" mo‸de 0755"), "verb `directory`"),
         (step("directory \"/{host.na‸me}\""), "built-in name `host`"),
         (

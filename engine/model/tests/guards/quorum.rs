@@ -28,6 +28,14 @@ fn computes_quorum_and_fault_tolerance() {
 }
 
 #[test]
+fn members_of_different_clusters_do_not_add_up() {
+    let mut view = three(|v| status(v, 2).cluster_id += 1);
+    assert_eq!(view.quorum().healthy, 2);
+    status(&mut view, 3).cluster_id += 2;
+    assert_eq!(view.quorum().healthy, 1);
+}
+
+#[test]
 fn quorum_safe() {
     let one = |n| Guard::QuorumSafe {
         members: all(3),

@@ -28,6 +28,7 @@ pub(super) const CERTIFICATES: [&str; 5] =
 /// The state for members that another tool installed.
 const CONVERTED: &str = "converted";
 
+const QUOTA: &str = "quota-backend-bytes";
 const TOKEN: &str = "initial-cluster-token";
 
 /// The token of clusters that a run creates. If two runs shared one, their clusters could have the
@@ -165,7 +166,15 @@ fn write_own_file(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -> 
         fields.insert("peer_url".to_owned(), Json::from(peers.url.as_str()));
         fields.insert("listen_peer_urls".to_owned(), Json::from(peers.listen));
         fields.insert("peer_tls".to_owned(), Json::from(peers.tls));
-        let extra = serde_json::to_value(extra_settings(context, spec, state));
+        let extra = extra_settings(context, spec, state);
+        if spec.quota_bytes.is_none() && !extra.iter().any(|(name, _)| *name == variable_of(QUOTA))
+        {
+            fields.insert(
+                "quota_bytes".to_owned(),
+                Json::from(found_quota(context, spec)),
+            );
+        }
+        let extra = serde_json::to_value(extra);
         fields.insert("extra".to_owned(), extra.unwrap_or_default());
     }
     template_context
@@ -200,6 +209,21 @@ fn write_own_file(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -> 
     Ok(written)
 }
 
+/// The quota that the member has, or else that of another one. With etcd's default instead, a
+/// larger database would stop all writes.
+fn found_quota(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<u64> {
+    let own = next_settings(context.facts, spec);
+    if own.is_empty() || has_no_data(context, spec) {
+        let members = context.call.run.members.iter();
+        let running = members.filter_map(|other| context.observed.member_process(&other.host));
+        let settings = running.map(|process| &process.settings).chain([&own]);
+        return settings
+            .filter_map(|found| found.get(QUOTA)?.parse().ok())
+            .max();
+    }
+    own.get(QUOTA)?.parse().ok()
+}
+
 /// What the inventory and the member list say about a member that another tool installed. Its other
 /// settings are that tool's.
 fn wanted_settings(
@@ -220,7 +244,7 @@ fn wanted_settings(
         set("initial-cluster-state", state.to_owned());
     }
     if let Some(bytes) = spec.quota_bytes {
-        set("quota-backend-bytes", bytes.to_string());
+        set(QUOTA, bytes.to_string());
     }
     let version = member_version(context, spec);
     let extra = match version {
@@ -264,7 +288,7 @@ fn settings_of_others(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<(Stri
         let ends = ["-file", "-dir", "-urls", "-cert-auth"];
         flag == "name"
             || flag.starts_with("initial-") && flag != "initial-election-tick-advance"
-            || flag == "quota-backend-bytes" && spec.quota_bytes.is_some()
+            || flag == QUOTA && spec.quota_bytes.is_some()
             || ends.iter().any(|end| flag.ends_with(end))
             || value.contains(&other.address)
     };

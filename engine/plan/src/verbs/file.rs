@@ -30,7 +30,7 @@ fn access(call: &VerbCall<'_>, mode: u32) -> PlanResult<Access> {
     Ok(Access {
         mode: call.mode(mode)?,
         owner: call.text("owner")?,
-        group: None,
+        group: call.text("group")?,
     })
 }
 
@@ -356,7 +356,8 @@ fn upload_change(found: Option<&FileFacts>, file: &PlannedUpload) -> Change {
     match found.kind {
         FileKind::Absent => changes(format!("absent -> {size}")),
         _ if found.sha256.as_ref() == Some(&digest.sha256) => {
-            let parts = host_files::access_change(found.mode, &found.owner, &file.access);
+            let parts =
+                host_files::access_change(found.mode, &found.owner, &found.group, &file.access);
             if parts.is_empty() {
                 unchanged("the same content")
             } else {

@@ -57,8 +57,7 @@ fn uploaded_archive(call: &VerbCall<'_>) -> String {
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     if static_pod::find(context.facts, &spec.unit).is_some() {
-        let version = context.call.text("version")?;
-        return static_pod::install(context, spec, version.as_deref());
+        return static_pod::install(context, spec);
     }
     if let Some(path) = static_pod::staging_path(&context.call, spec) {
         return static_pod::create(context, spec, &path);

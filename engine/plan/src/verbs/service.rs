@@ -7,7 +7,7 @@ use runbook_model::host::{MemberSpec, ServiceManager};
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, static_pod, unchanged};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, static_pod, unchanged};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::member;
 use crate::predict::next_settings;
@@ -129,6 +129,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         ServiceState::Running => "start",
         ServiceState::Stopped => "stop",
         ServiceState::Restarted => "restart",
+        ServiceState::Reloaded => "reload",
     };
     Ok(vec![ActionDraft {
         summary: format!("{word} {}", unit.name),
@@ -154,8 +155,32 @@ fn target_state(context: &VerbContext<'_>, unit: &Unit<'_>) -> PlanResult<Servic
             ServiceState::Running
         }
         "restarted" => ServiceState::Restarted,
+        "reloaded" => state_for_reload(context, unit)?,
         _ => ServiceState::Running,
     })
+}
+
+/// A service that isn't running reads its configuration when it starts.
+fn state_for_reload(context: &VerbContext<'_>, unit: &Unit<'_>) -> PlanResult<ServiceState> {
+    let found = context.facts.services.get(&unit.name);
+    let lacks_reload = |service: &ServiceFacts| {
+        service.static_pod.is_some()
+            || (service.exists && service.lacks_reload && !context.has_new_packages())
+    };
+    if unit.member.is_some() || found.is_some_and(lacks_reload) {
+        let why = format!(
+            "`{}` on `{}` can't be reloaded",
+            unit.name, context.call.host
+        );
+        return refuse(why, "write `restarted`");
+    }
+    let is_needed = context.changed || context.call.text("if")?.is_none();
+    Ok(
+        match is_needed && found.is_none_or(ServiceFacts::is_running) {
+            true => ServiceState::Reloaded,
+            false => ServiceState::Running,
+        },
+    )
 }
 
 /// Whether the member runs with other settings than those in its environment file.
@@ -221,6 +246,7 @@ fn service_change(
         (ServiceState::Running, false) => parts.push(format!("{current} -> running")),
         (ServiceState::Stopped, true) => parts.push(format!("{current} -> stopped")),
         (ServiceState::Restarted, _) => parts.push(format!("{current} -> restarted")),
+        (ServiceState::Reloaded, _) => parts.push(format!("{current} -> reloaded")),
         _ => {}
     }
     match enabled.filter(|wanted| *wanted != found.enabled) {
@@ -262,8 +288,8 @@ fn previous_state(
         .filter(|wanted| *wanted != before.enabled)
         .map(|_| before.enabled);
     match (state, before.is_running()) {
-        // The undo of changed files needs a restart, too.
-        (ServiceState::Restarted, true) => Some((ServiceState::Restarted, boot)),
+        // The undo of changed files needs a restart or a reload, too.
+        (ServiceState::Restarted | ServiceState::Reloaded, true) => Some((state, boot)),
         (_, true) => Some((ServiceState::Running, boot)),
         (_, false) => Some((ServiceState::Stopped, boot)),
     }

@@ -58,7 +58,9 @@ pub(super) fn change_state(
             Some(ServiceState::Running),
         ),
         (ServiceState::Stopped, false) => ("stop", unchanged(format!("stopped, {kept}")), None),
-        (ServiceState::Running, true) => ("start", unchanged("running"), None),
+        (ServiceState::Running | ServiceState::Reloaded, true) => {
+            ("start", unchanged("running"), None)
+        }
         (_, false) => ("start", changes(back), Some(ServiceState::Stopped)),
         // The undo of changed files needs a restart, too.
         (ServiceState::Restarted, true) => (
@@ -80,24 +82,16 @@ pub(super) fn change_state(
 }
 
 /// `install etcd`: the pod's image has the binaries, so a version is an image.
-pub(super) fn install(
-    context: &VerbContext<'_>,
-    spec: &MemberSpec,
-    version: Option<&str>,
-) -> PlanResult<Work> {
+pub(super) fn install(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Work> {
     let installed = Installation::of(context, spec)?;
     let image = installed.next_start.image.clone().unwrap_or_default();
-    let wanted = version.and_then(Version::parse);
-    let Some(wanted) = wanted.filter(|wanted| image_version(&image) != Some(*wanted)) else {
+    let Some(new_image) = other_image(context, &image)? else {
         return Ok(Work::skipped(format!(
             "nothing is installed: etcd is in the pod's image, {image}"
         )));
     };
-    let error = |why: String| settings_error(context, why);
-    let new_image = image_with_version(&image, wanted)
-        .map_err(|why| error(format!("the version of {image} can't be changed: {why}")))?;
     let manifest = installed.next_start.set_image(&new_image, &installed.texts);
-    let manifest = manifest.map_err(|why| error(why.to_string()))?;
+    let manifest = manifest.map_err(|why| settings_error(context, why.to_string()))?;
     let mut work = Work::from(vec![pull(new_image)]);
     work.append(edit(context, spec, vec![manifest])?);
     work.notes.push(
@@ -105,6 +99,23 @@ pub(super) fn install(
             .to_owned(),
     );
     Ok(work)
+}
+
+/// The image with the version that `install` names, unless it already has that version.
+fn other_image(context: &VerbContext<'_>, image: &str) -> PlanResult<Option<String>> {
+    let wanted = context.call.text("version")?;
+    let wanted = wanted.as_deref().and_then(Version::parse);
+    let wanted = wanted.filter(|wanted| image_version(image) != Some(*wanted));
+    let other = wanted
+        .map(|wanted| image_with_version(image, wanted))
+        .transpose();
+    other.map_err(|why| {
+        settings_error(
+            context,
+            format!("the version of {image} can't be changed: {why}"),
+        )
+        .into()
+    })
 }
 
 fn pull(image: String) -> ActionDraft {
@@ -174,7 +185,11 @@ pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -
             other.host
         ))
     })?;
-    let mut work = Work::from(vec![pull(pod.image)]);
+    let image = other_image(context, &pod.image)?.unwrap_or(pod.image);
+    let manifest = manifest
+        .set_image(&image)
+        .map_err(|why| error(why.to_string()))?;
+    let mut work = Work::from(vec![pull(image)]);
     let access = host_files::root_access;
     work.actions.extend(host_files::create_missing_directory(
         context.facts,

@@ -60,13 +60,10 @@ pub(super) fn check(context: &VerbContext<'_>) -> PlanResult<Work> {
 
 pub(super) fn enable_downgrade(context: &VerbContext<'_>) -> PlanResult<Work> {
     let version = context.call.required_text("version")?;
-    let series = |version: &str| Version::parse(version).map(Version::series);
+    let wanted = Version::parse(&version).map(Version::series);
     let serving = context.view.cluster.serving();
-    let storage = serving.map(|(_, status)| {
-        let storage = status.storage_version.as_ref();
-        series(storage.unwrap_or(&status.version))
-    });
-    let planned = if storage.max().flatten() <= series(&version) {
+    let storage = serving.map(|(_, status)| status.data_series());
+    let planned = if storage.max().flatten() <= wanted {
         unchanged(format!("etcd {version} can read the data"))
     } else {
         changes(format!("the cluster converts its data for {version}"))

@@ -148,7 +148,7 @@ fn action_risk(planned: &PlannedAction) -> Option<(Tone, &'static str)> {
         Action::Service { state, .. } => match state {
             ServiceState::Stopped => Some((Tone::Warn, "stops a service")),
             ServiceState::Restarted => Some((Tone::Warn, "restarts a service")),
-            ServiceState::Running => None,
+            ServiceState::Running | ServiceState::Reloaded => None,
         },
         Action::Shell { .. } if matches!(planned.change, Change::Opaque) => {
             Some((Tone::Bad, "runs a shell command with unknown effect"))

@@ -96,8 +96,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
         };
         let voter = self.find_voter().await?;
         // Members of that version, which etcd can't go below, may be part of the cluster already.
-        let storage = voter.status.storage_version.as_deref();
-        let storage = storage.and_then(Version::parse).map(Version::series);
+        let storage = voter.status.data_series();
         if is_enabled(&voter.status) || (storage.is_some() && storage <= wanted) {
             return Ok(false);
         }

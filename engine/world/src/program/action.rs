@@ -266,6 +266,7 @@ fn compile_service(
         ServiceState::Running => "running",
         ServiceState::Stopped => "stopped",
         ServiceState::Restarted => "restarted",
+        ServiceState::Reloaded => "reloaded",
     };
     let wait = wait_s.max(1).to_string();
     match manager {
@@ -309,7 +310,7 @@ fn compile_static_pod(action: &Action) -> Result<String, BadValue> {
         } => {
             let function = match state {
                 ServiceState::Stopped => "pod_stopped",
-                ServiceState::Running => "pod_running",
+                ServiceState::Running | ServiceState::Reloaded => "pod_running",
                 ServiceState::Restarted => "pod_restarted",
             };
             let (pod, wait) = (

@@ -86,13 +86,13 @@ has_receipts() {
   return 1
 }
 
-# access PATH MODE OWNER GROUP [KEEP]: sets permission bits and owner. An empty owner means no
-# change. With KEEP, a copy of the file is kept first.
+# access PATH MODE OWNER GROUP [KEEP]: sets permission bits, owner and group. An empty name means no
+# change, but a new owner brings its group. With KEEP, a copy of the file is kept first.
 access() {
-  a_group=$4
-  [ -z "$3" ] || [ -n "$a_group" ] || a_group=$(id -gn -- "$3") || fail "there is no user \`$3\`"
-  have=$(stat -c '%a %U %G' -- "$1") || fail "\`$1\` cannot be inspected"
-  if [ -n "$3" ] && [ "${have#* }" != "$3 $a_group" ]; then
+  have=$(stat -c '%a %U:%G' -- "$1") || fail "\`$1\` cannot be inspected"
+  a_now=${have#* } a_group=$4
+  if [ "$a_now" != "${3:-${a_now%:*}}:${4:-${a_now#*:}}" ]; then
+    [ -n "$a_group" ] || a_group=$(id -gn -- "$3") || fail "there is no user \`$3\`"
     [ -z "${5-}" ] || keep "$1"
     must chown -- "$3:$a_group" "$1"
     changed
@@ -270,7 +270,7 @@ prepare_file() {
   if [ "$sum" = "$2" ]; then
     case $use in
       "$4 $5 $6") use=0 ;;
-      "$4 "*) use=${5:+access} ;;
+      "$4 "*) use=$5$6 use=${use:+access} ;;
       *) use=access ;;
     esac
     printf '%s %s\n' "$I" "${use:-0}" >>"$D/files"
@@ -370,7 +370,7 @@ file_access() { access "$1" "$4" "$5" "$6" keep; }
 # fresh_access FILE MODE OWNER GROUP: sets owner and mode of a file that was just created. The modes
 # 644, 640 and 600 are already set then.
 fresh_access() {
-  [ -z "$3" ] || must chown -- "$3:$4" "$1"
+  [ -z "$3$4" ] || must chown -- "$3:$4" "$1"
   case $2 in 644 | 640 | 600) ;; *) must chmod -- "$2" "$1" ;; esac
 }
 

@@ -253,7 +253,7 @@ listeners() {
 units() {
   [ "$systemd" = 1 ] || return 0
   shown=$(systemctl show -p LoadState -p ActiveState -p MainPID -p NRestarts -p FragmentPath -p DropInPaths \
-    -p User -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
+    -p CanReload -p User -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
   frame units
   printf '%s\n' "$shown"
   # is-enabled reads the files. systemd's own state may be from before its last reload.

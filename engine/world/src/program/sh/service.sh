@@ -50,6 +50,12 @@ service_systemd() {
     stopped) unit_stop "$1" "$4" ;;
     running) [ "$ACTIVE" = active ] || unit_start start "$1" "$4" ;;
     restarted) unit_start restart "$1" "$4" ;;
+    reloaded)
+      case $ACTIVE in
+        active | reloading) unit_reload "$1" "$4" ;;
+        *) unit_start start "$1" "$4" ;;
+      esac
+      ;;
   esac
   [ -z "$at_boot" ] || tell_systemd
 }
@@ -84,15 +90,29 @@ unit_start() {
     *) unit_failed "$2" 'did not start' $status ;;
   esac
   unit_state "$2"
-  before=$RESTARTS looks=0
   # A service that reports its readiness is running. Watch any other for a second.
-  case $TYPE in notify | notify-reload | dbus | oneshot) looks=9 ;; esac
-  while [ "$looks" -lt 10 ]; do
-    unit_state "$2"
-    [ "$ACTIVE.$TYPE" = inactive.oneshot ] || [ "$ACTIVE" = active ] || unit_failed "$2" 'did not stay active'
-    [ "$RESTARTS" = "$before" ] || unit_failed "$2" 'restarts in a loop'
-    looks=$((looks + 1))
-    [ "$looks" = 10 ] || sleep 0.1
+  case $TYPE in
+    notify | notify-reload | dbus | oneshot) unit_watch "$2" 1 ;;
+    *) unit_watch "$2" 10 ;;
+  esac
+}
+
+unit_reload() {
+  changed
+  timeout "$2" systemctl reload -- "$1.service" || unit_failed "$1" 'did not reload' $?
+  # Most reloads only send a signal, and a service may exit when it reads the new configuration.
+  unit_watch "$1" 10
+}
+
+# unit_watch UNIT LOOKS: fails if it exits. The looks are a tenth of a second apart.
+unit_watch() {
+  before=$RESTARTS looks=$2
+  while [ "$looks" -gt 0 ]; do
+    unit_state "$1"
+    case $ACTIVE.$TYPE in active.* | reloading.* | inactive.oneshot) ;; *) unit_failed "$1" 'did not stay active' ;; esac
+    [ "$RESTARTS" = "$before" ] || unit_failed "$1" 'restarts in a loop'
+    looks=$((looks - 1))
+    [ "$looks" = 0 ] || sleep 0.1
   done
 }
 

@@ -1,0 +1,67 @@
+"""One row of the matrix: shipped runbooks, one after the other, on a cluster that some tool installed."""
+
+import json
+import os
+import re
+
+from measure import Case, measured, until
+from scenario import fact
+from shipped import intact, runbooks
+
+# Whether to run all cells, and not only a sample.
+EVERY = bool(os.environ.get("EVERY"))
+# They don't change hosts.
+READING = "backup", "maintain", "preflight"
+# The settings that a runbook may change.
+MAY_CHANGE = {"set-quota": ["quota-backend-bytes"], "upgrade": ["image"], "downgrade": ["image"], "scale-down": ["initial-cluster"]}
+# etcd reads these only while a member has no data.
+JOINING = "initial-cluster", "initial-cluster-state", "initial-cluster-token"
+MAY_CHANGE |= dict.fromkeys(["replace", "scale-up", "recover-majority", "restore"], JOINING)
+
+
+def settings(lab, ignored=()):
+    """The lines of the files with etcd's settings, by host, without those that set one of these flags."""
+    flag = lambda line: re.match(r"[\s-]*(?:ETCD_)?([\w-]*)", line)[1].lower().replace("_", "-")
+    lines = lambda host: lab.on(host, f"cat {' '.join(lab.settings_files)}").splitlines(keepends=True)
+    return {host: [line for line in lines(host) if flag(line) not in ignored] for host in lab.hosts}
+
+
+def raise_alarm(lab):
+    """Raises NOSPACE with the call that a full member makes. etcdctl has no command for it."""
+    member = json.loads(lab.ctl("member", "list", "-w", "json").stdout)["header"]["member_id"]
+    varint = [member >> shift & 0x7f | 0x80 for shift in range(0, 63, 7)] + [member >> 63]
+    # AlarmRequest{action: ACTIVATE, memberID, alarm: NOSPACE}
+    message = bytes([0x08, 1, 0x10, *varint, 0x18, 1])
+    request, pki = lab.dir / "alarm", lab.dir / "pki/etcd"
+    request.write_bytes(len(message).to_bytes(5) + message)
+    lab.near_members("curl", "--http2", "--noproxy", "*", "--cacert", pki / "ca.crt", "--cert", pki / "client.crt", "--key", pki / "client.key",
+                     "-H", "content-type: application/grpc", "--data-binary", f"@{request}", "-o", "/dev/null",
+                     f"{lab.url('etcd1')}/etcdserverpb.Maintenance/Alarm")
+    until(lambda: "NOSPACE" in lab.ctl("alarm", "list").stdout)
+
+
+def run_cells(lab, name, chosen):
+    """Each run must do what its plan says, keep all other settings, and leave a cluster that survives a reboot of all hosts."""
+    words = runbooks(lab, name) | {"downgrade": ["-e", f"version={lab.older}", "-e", f"to={lab.dir}/down.db"]}
+    lab.planned |= set(words)  # fidelity checks that planning changes nothing
+    plain = lab.inventory
+    for runbook in chosen:
+        before = settings(lab, MAY_CHANGE.get(runbook, ()))
+        if runbook == "recover-nospace":
+            raise_alarm(lab)
+        lab.use(lab.inventory_for(runbook), lab.members)
+        measured(lab, Case(runbook, name, words=lambda _: words[runbook]))
+        lab.use(plain, lab.members)
+        after = settings(lab, MAY_CHANGE.get(runbook, ()))
+        # A conversion moves the settings to other files, and a removed member has no manifest.
+        if runbook != "convert":
+            kept = lab.hosts[:2] if runbook.startswith("scale-") and not (before["etcd3"] and after["etcd3"]) else lab.hosts
+            fact(f"{name}, {runbook}: all other settings are the same, byte for byte", all(before[h] == after[h] != [] for h in kept),
+                 {host: set(before[host]) ^ set(after[host]) for host in kept})
+        if runbook in READING and not EVERY:
+            continue
+        lab.lab("kill", *lab.hosts)
+        lab.lab("boot", *lab.hosts)
+        left = lab.hosts[:2] if runbook == "scale-down" else lab.hosts
+        fact(f"{name}, {runbook}: all members are back after a reboot of all hosts, with all keys", intact(lab, left),
+             lab.on("etcd1", "journalctl -u etcd -u kubelet | tail"))
