@@ -88,7 +88,7 @@ def one_address(lab, name):
     adopt = f"{RUNBOOK} adopt {lab.address(1)} -u ops --become -o new.inv"
     before = look(lab)
     # Other labs have the same addresses, so their open connections must not be reused.
-    environment = f"PATH={ssh}:/usr/bin:/bin", f"XDG_RUNTIME_DIR={lab.dir}"
+    environment = f"PATH={ssh}:/usr/bin:/bin", f"XDG_RUNTIME_DIR={lab.dir}-sockets"
     run = lambda command: lab.inside("env", *environment, "script", "-qec", command, "/dev/null", input="y\n", cwd=empty)
     started = time.monotonic()
     status = run(f"{RUNBOOK} status -i {lab.address(1)}, -u ops --become")

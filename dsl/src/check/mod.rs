@@ -46,6 +46,6 @@ pub use analysis::{Analysis, MemberStop, NameUse, Names};
 pub use arguments::signature;
 pub use checker::{analyze, check, check_file};
 pub use loader::{Loader, LoaderError};
-pub use scope::BUILTIN_NAMES;
+pub use scope::{BUILTIN_NAMES, is_ordinary_name};
 pub use typing::{SNAPSHOT_FIELDS, builtin_fields};
 pub use verbs::usage;

@@ -28,6 +28,16 @@ pub(super) const OPERATORS: &[&str] = &[
     "and", "or", "not", "union", "except", "true", "false", "undo",
 ];
 
+/// Whether a word is a valid name that means nothing else in the language.
+pub fn is_ordinary_name(word: &str) -> bool {
+    let is_part = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric());
+    word.starts_with(|c: char| c.is_ascii_alphabetic())
+        && word.split(['-', '_']).all(is_part)
+        && !RESERVED.contains(&word)
+        && !OPERATORS.contains(&word)
+        && crate::explain(word).is_none()
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SymbolKind {
     Param,

@@ -1,7 +1,7 @@
 //! Definitions, references and renaming. The checker says which words mean which name: in
 //! `bump bump`, only the second one is the parameter.
 
-use runbook_dsl::checked::SourceText;
+use runbook_dsl::check::is_ordinary_name;
 use runbook_dsl::codes::Severity;
 use runbook_dsl::span::Span;
 use runbook_dsl::{Analysis, Diagnostic};
@@ -20,7 +20,7 @@ pub fn declaration_at(analysis: &Analysis, document: &Document, offset: usize) -
         return Some(found.declaration);
     }
     // The checker doesn't get to every name in a file with errors.
-    let may_guess = first_error(&analysis.diagnostics).is_some();
+    let may_guess = first_error(analysis).is_some();
     let declared = syntax
         .declarations(text.as_str())
         .into_iter()
@@ -100,13 +100,12 @@ pub fn rename(
         .into_iter()
         .map(edit)
         .collect();
-    let renamed = SourceText {
-        name: document.path(),
-        text: document.text.edited(&edits).as_str().to_owned(),
-    };
-    // Not `analysis`, which would fill a cache that no one reads.
-    let checked = runbook_dsl::check_file(renamed, &workspace.loader(document));
-    match first_error(&checked.err().unwrap_or_default()) {
+    // Such a name can't collide with another one, which saves checking the whole file again.
+    if is_ordinary_name(new) && !analysis.sources.iter().any(|file| file.text.contains(new)) {
+        return Ok(document.workspace_edit(edits));
+    }
+    let renamed = Document::new(document.uri.clone(), document.text.edited(&edits), None);
+    match first_error(workspace.analysis(&renamed)) {
         Some(error) => Err(format!("cannot rename `{old}` to `{new}`: {error}")),
         None => Ok(document.workspace_edit(edits)),
     }
@@ -116,7 +115,7 @@ pub fn rename(
 fn renamable(analysis: &Analysis, document: &Document, offset: usize) -> Result<Span, String> {
     let declaration = declaration_at(analysis, document, offset)
         .ok_or("only parameters, targets, lets and procedures can be renamed")?;
-    if let Some(error) = first_error(&analysis.diagnostics) {
+    if let Some(error) = first_error(analysis) {
         return Err(format!(
             "fix this first, since it may hide a use of the name: {error}"
         ));
@@ -150,6 +149,9 @@ fn occurrences(analysis: &Analysis, declaration: Span) -> Vec<Span> {
     spans
 }
 
-fn first_error(diagnostics: &[Diagnostic]) -> Option<&Diagnostic> {
-    diagnostics.iter().find(|d| d.severity() == Severity::Error)
+fn first_error(analysis: &Analysis) -> Option<&Diagnostic> {
+    analysis
+        .diagnostics
+        .iter()
+        .find(|d| d.severity() == Severity::Error)
 }

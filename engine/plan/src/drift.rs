@@ -14,7 +14,6 @@ use runbook_model::plan::{Plan, PlanItem, Source};
 use runbook_model::saved_plan::{
     Facts, PlanRequest, Properties, Resources, RunConnections, SavedPlan,
 };
-use similar::TextDiff;
 
 use self::plan_resources::{EFFECT, flatten, plan_resources};
 use crate::facts::connection_properties;
@@ -131,11 +130,10 @@ pub fn source_text_diff(a: &[Source], b: &[Source]) -> String {
     names
         .into_iter()
         .map(|name| {
-            TextDiff::from_lines(source_text(a, name), source_text(b, name))
-                .unified_diff()
-                .context_radius(3)
-                .header(&format!("{name} (first)"), &format!("{name} (second)"))
-                .to_string()
+            crate::unified_diff(
+                (&format!("{name} (first)"), source_text(a, name)),
+                (&format!("{name} (second)"), source_text(b, name)),
+            )
         })
         .collect()
 }

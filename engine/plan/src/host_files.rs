@@ -25,11 +25,19 @@ pub fn source_file(name: &str, text: &str) -> Source {
 }
 
 /// A unified diff with the path in its header.
-pub(crate) fn diff(path: &str, old: &str, new: &str) -> String {
+pub fn diff(path: &str, old: &str, new: &str) -> String {
+    unified_diff(
+        (&format!("{path} (now)"), old),
+        (&format!("{path} (then)"), new),
+    )
+}
+
+/// Each side is a name for the header, and a text.
+pub fn unified_diff((old_name, old): (&str, &str), (new_name, new): (&str, &str)) -> String {
     TextDiff::from_lines(old, new)
         .unified_diff()
         .context_radius(3)
-        .header(&format!("{path} (now)"), &format!("{path} (then)"))
+        .header(old_name, new_name)
         .to_string()
 }
 

@@ -55,7 +55,7 @@ pub use drift::{
 pub use error::{HostSelection, PlanError, PlanErrorKind};
 pub use facts::{collect_facts, connection_properties, control_facts, upload_digests};
 pub use guards::WITHOUT_HASH_OVERRIDE;
-pub use host_files::source_file;
+pub use host_files::{diff as file_diff, source_file, unified_diff};
 pub use plan_file::{PlanFile, PlanFileError, is_plan_file, read_plan_file, write_plan_file};
 pub use prepare::{PreparedRequest, prepare};
 pub use rehearse::{

@@ -10,7 +10,6 @@ use runbook_monitor::{MonitorError, MonitoringSpec, TlsFiles, generate, is_gener
 use runbook_report::text::escape;
 use runbook_text::file::replace;
 use runbook_text::literal::duration;
-use similar::TextDiff;
 
 use super::CommandResult;
 use crate::args::{ConnectionArgs, InventoryArgs};
@@ -175,11 +174,11 @@ fn report(file: &OutputFile, args: &MonitorArgs) -> Result<(), Failure> {
     }
     print(&format!("{:<9}  {path}\n", file.verb()))?;
     if args.diff {
-        let diff = TextDiff::from_lines(file.current.as_deref().unwrap_or_default(), &file.new)
-            .unified_diff()
-            .context_radius(3)
-            .header(&format!("{path} (now)"), &format!("{path} (then)"))
-            .to_string();
+        let diff = runbook_plan::file_diff(
+            &path.to_string(),
+            file.current.as_deref().unwrap_or_default(),
+            &file.new,
+        );
         print(&escape(&diff))?;
     }
     Ok(())

@@ -69,11 +69,10 @@ fn renames_only_the_words_that_mean_the_name() {
     assert_eq!(editor.text, text.replace("NAME", "access").replace('‸', ""));
 }
 
-/// A rename is refused if it misses a use, so this finds uses that the checker doesn't record.
+/// Finds uses that the checker doesn't record.
 #[test]
 fn renames_every_name_of_the_shipped_runbooks() {
     for text in shipped_runbooks() {
-        let mut editor = Editor::open(&text);
         for keyword in [
             "\n  param ",
             "\n  target ",
@@ -82,10 +81,10 @@ fn renames_every_name_of_the_shipped_runbooks() {
             "\nprocedure ",
         ] {
             for (at, _) in text.match_indices(keyword) {
+                let mut editor = Editor::open(&text);
                 editor.cursor = at + keyword.len();
-                editor
-                    .ask_with("rename", serde_json::json!({"newName": "renamed"}))
-                    .unwrap();
+                editor.rename("renamed").unwrap();
+                assert!(editor.diagnostics.is_empty(), "{:?}", editor.diagnostics);
             }
         }
     }
@@ -96,6 +95,8 @@ fn refuses_a_rename_that_could_break_something() {
     let valid = runbook("let ‸room = 1GiB\n  require disk-free(members, room)");
     for (text, new, reason) in [
         (valid.clone(), "members", "declared twice"),
+        (valid.clone(), "token", "reserved"),
+        (valid.clone(), "2nd", "cannot rename"),
         (valid.clone(), "a b", "isn't a name"),
         (valid.replace("room)", "room"), "space", "fix this first"),
         (step("‸measure-disk"), "other", "can be renamed"),

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use runbook_text::file::replace;
-use similar::TextDiff;
 use tokio::task::LocalSet;
 
 use super::CommandResult;
@@ -126,10 +125,8 @@ fn compare(existing: &str, found: &str, file: &Path) -> CommandResult {
         eprintln!("{file}: still describes the cluster");
         return Ok(exit::OK);
     }
-    let diff = TextDiff::from_lines(existing, found)
-        .unified_diff()
-        .header(&file.to_string(), "the cluster now")
-        .to_string();
+    let diff =
+        runbook_plan::unified_diff((&file.to_string(), existing), ("the cluster now", found));
     print(&diff)?;
     eprintln!("{file}: not changed; choose another name with -o, or edit it");
     Ok(exit::REFUSED)
