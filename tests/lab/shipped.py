@@ -98,10 +98,13 @@ def one_address(lab, name):
          first.stdout + first.stderr)
     fact(f"{name}: `adopt` finds no difference the second time", again.returncode == 0 and "still describes the cluster" in again.stdout, again.stdout)
     lacking = lab.inside(RUNBOOK, "adopt", "-i", str(lab.inventory), "-o", "more.inv", cwd=empty)
-    both = lab.inside(RUNBOOK, "status", "-i", str(lab.inventory), "-i", "more.inv", cwd=empty)
+    # That layout has runbook's own names and paths.
+    is_complete = name == "yaml"
+    both = lab.inside(RUNBOOK, "status", "-i", str(lab.inventory), *([] if is_complete else ["-i", "more.inv"]), cwd=empty)
     fact(f"{name}: `adopt -i` writes what the inventory lacks, and names the runbooks that work now",
          lacking.returncode == both.returncode == 0 and "These runbooks work now:\n  backup, " in lacking.stdout
-         and "[etcd" in (empty / "more.inv").read_text(), lacking.stdout + lacking.stderr + both.stderr)
+         and ("lacks nothing" in lacking.stderr if is_complete else "[etcd" in (empty / "more.inv").read_text()),
+         lacking.stdout + lacking.stderr + both.stderr)
     untouched(lab, f"{name}, `adopt` and `status`", before)
     leaked = subprocess.run(["grep", "-rl", "PRIVATE KEY", lab.dir / "state", empty], capture_output=True, text=True).stdout
     fact(f"{name}: the key on the host stays there", not leaked, leaked)
