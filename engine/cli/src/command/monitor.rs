@@ -175,7 +175,7 @@ fn report(file: &OutputFile, args: &MonitorArgs) -> Result<(), Failure> {
     print(&format!("{:<9}  {path}\n", file.verb()))?;
     if args.diff {
         let diff = runbook_plan::file_diff(
-            &path.to_string(),
+            &path,
             file.current.as_deref().unwrap_or_default(),
             &file.new,
         );
