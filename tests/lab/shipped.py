@@ -74,22 +74,27 @@ def refused_while_broken(lab, about, cause, fix, reason):
     lab.lab("exec", "etcd2", fix)
 
 
-def one_address(lab, name):
-    """Describes the cluster with the address of one member, and nothing else: no inventory, no certificate on the control host."""
+def with_own_ssh(lab, command):
+    """Runs a command on a terminal in an empty directory, and answers yes."""
     ssh, empty = lab.dir / "ssh", lab.dir / "empty"
-    ssh.mkdir()
-    empty.mkdir()
+    ssh.mkdir(exist_ok=True)
+    empty.mkdir(exist_ok=True)
     variables = lab.inventory.read_text()
     key = re.search(r"ansible_ssh_private_key_file=(\S+)", variables)[1]
     options = re.search(r"ansible_ssh_common_args='(.*)'", variables)[1]
     # As if the user had configured ssh for these hosts.
     (ssh / "ssh").write_text(f'#!/bin/sh\nexec /usr/bin/ssh -i {key} {options} "$@"\n')
     (ssh / "ssh").chmod(0o755)
-    adopt = f"{RUNBOOK} adopt {lab.address(1)} -u ops --become -o new.inv"
-    before = look(lab)
     # Other labs have the same addresses, so their open connections must not be reused.
     environment = f"PATH={ssh}:/usr/bin:/bin", f"XDG_RUNTIME_DIR={lab.dir}-sockets"
-    run = lambda command: lab.inside("env", *environment, "script", "-qec", command, "/dev/null", input="y\n", cwd=empty)
+    return lab.inside("env", *environment, "script", "-qec", command, "/dev/null", input="y\n", cwd=empty)
+
+
+def one_address(lab, name):
+    """Describes the cluster with the address of one member, and nothing else: no inventory, no certificate on the control host."""
+    empty, run = lab.dir / "empty", lambda command: with_own_ssh(lab, command)
+    adopt = f"{RUNBOOK} adopt {lab.address(1)} -u ops --become -o new.inv"
+    before = look(lab)
     started = time.monotonic()
     status = run(f"{RUNBOOK} status -i {lab.address(1)}, -u ops --become")
     fact(f"{name}: `status` with one address shows all members ({time.monotonic() - started:.1f} s)", "3 of 3 members healthy" in status.stdout, status)

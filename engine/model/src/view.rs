@@ -56,6 +56,9 @@ pub struct View {
     pub hosts: BTreeMap<HostName, Result<HostFacts, HostError>>,
     /// The members that the inventory declares, by host.
     pub specs: BTreeMap<HostName, MemberSpec>,
+    /// Whether the cluster may have more members than those.
+    #[serde(skip)]
+    pub is_partial: bool,
     /// What each member reports.
     pub cluster: ClusterView,
     /// Snapshot files on the control host, by path as in the runbook.

@@ -241,9 +241,8 @@ impl<'a> ClusterExporter<'a> {
         self.add(Metric::Voters, &[], to_i128(seen.voters));
         self.add(Metric::HealthyVoters, &[], to_i128(seen.healthy));
         self.add(Metric::Quorum, &[], to_i128(quorum(seen.voters)));
-        let lost = seen.is_lost() || view.cluster.is_split();
-        if lost || seen.holds() {
-            self.add(Metric::HasQuorum, &[], i128::from(!lost));
+        if let Some(holds) = view.has_quorum() {
+            self.add(Metric::HasQuorum, &[], i128::from(holds));
         }
         if let Some(expiry) = client_certificate.and_then(|pem| Some(inspect(pem).ok()?.not_after))
         {

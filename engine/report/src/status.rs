@@ -170,6 +170,11 @@ fn explanations(view: &View) -> Vec<StatusLine> {
             "members belong to DIFFERENT clusters: {}; quorum can't be determined",
             escape(&view.cluster.hosts_by_cluster())
         ))
+    } else if view.lacks_voters() {
+        StatusLine::Bad(
+            "quorum unknown: no member reports the member list; ask the other members, too"
+                .to_owned(),
+        )
     } else {
         quorum_line(view.quorum())
     }];
@@ -198,7 +203,9 @@ fn explanations(view: &View) -> Vec<StatusLine> {
             }
             helps.extend(match cause {
                 // No member can be replaced without quorum.
-                SilentCause::Refused | SilentCause::NoLeader if view.quorum().is_lost() => {
+                SilentCause::Refused | SilentCause::NoLeader
+                    if view.quorum().is_lost() && !view.lacks_voters() =>
+                {
                     Some(QUORUM_LOST.to_owned())
                 }
                 SilentCause::Refused => Some(hints::member_down(host)),
@@ -382,18 +389,11 @@ fn unknown_members(view: &View) -> Vec<StatusLine> {
         .collect()
 }
 
-/// None if too few members could be checked.
-pub fn has_quorum(view: &View) -> Option<bool> {
-    let current = view.quorum();
-    let is_lost = current.is_lost() || view.cluster.is_split();
-    (is_lost || current.holds()).then_some(!is_lost)
-}
-
 /// IDs are shown both as numbers, as in etcdctl, and as hex strings, which JSON parsers don't
 /// round.
 pub fn to_json(view: &View) -> Value {
     let current = view.quorum();
-    let holds = has_quorum(view);
+    let holds = view.has_quorum();
     let newest_index = newest_applied_index(view);
     let members: Vec<Value> = view
         .cluster

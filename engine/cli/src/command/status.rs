@@ -12,7 +12,7 @@ use runbook_model::units::age;
 use runbook_model::view::{Needs, View};
 use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, status_metrics};
 use runbook_pki::layout::Layout;
-use runbook_report::status::{has_quorum, table, to_json};
+use runbook_report::status::{table, to_json};
 use runbook_run::observe;
 
 use super::CommandResult;
@@ -81,7 +81,7 @@ pub fn show(args: &StatusArgs, view: &View, environment: &Environment) -> Comman
             print(&status_metrics(view, &certificates, &backups))?;
         }
     }
-    Ok(match has_quorum(view) {
+    Ok(match view.has_quorum() {
         Some(true) => exit::OK,
         Some(false) => exit::REFUSED,
         None => exit::UNREACHABLE,
@@ -130,7 +130,9 @@ pub async fn observe_cluster(
     let mut inventory = read(&args.inventory)?;
     let hosts = chosen_hosts(args, &inventory)?;
     print_advice(&inventory, &hosts, environment);
-    let view = observe_members(args, &mut inventory, environment).await?;
+    let mut view = observe_members(args, &mut inventory, environment).await?;
+    view.is_partial =
+        is_list(&args.inventory) || hosts.len() < group_hosts(&inventory, &args.group)?.len();
     let others = view.other_members();
     if !is_list(&args.inventory) || others.is_empty() {
         return Ok(view);

@@ -32,6 +32,18 @@ impl View {
             unknown: unknown(self).len().min(voters - healthy),
         }
     }
+
+    /// Whether neither the inventory nor a member says how many voters there are.
+    pub fn lacks_voters(&self) -> bool {
+        self.is_partial && self.cluster.membership().is_none()
+    }
+
+    /// None if too few members could be checked.
+    pub fn has_quorum(&self) -> Option<bool> {
+        let current = self.quorum();
+        let is_lost = current.is_lost() || self.cluster.is_split();
+        (!self.lacks_voters() && (is_lost || current.holds())).then_some(!is_lost)
+    }
 }
 
 /// The state of a host's member, the healthiest last.
