@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 use runbook_model::cluster::{Alarm, ClusterView, Member, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::host::HostName;
 use runbook_model::view::View;
-use runbook_report::status::{has_quorum, table, to_json};
+use runbook_report::status::{table, to_json};
 use runbook_report::style::Style;
 
 use crate::support::{host, plan};
@@ -147,7 +147,7 @@ fn members_without_access() {
     let scheme = "`198.18.0.13:2379` uses TLS, but the URL here says http";
     set_silent(&mut view, "etcd3", SilentCause::Scheme, scheme);
     assert_snapshot!(render(&view));
-    assert_eq!(has_quorum(&view), None);
+    assert_eq!(view.has_quorum(), None);
     assert_eq!(to_json(&view)["quorum"]["holds"], serde_json::Value::Null);
 }
 
