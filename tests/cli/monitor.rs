@@ -139,6 +139,7 @@ fn create_certificates(sandbox: &Sandbox) -> i64 {
         ips: vec!["127.0.0.1".to_owned()],
         server: true,
         peer: true,
+        ..CertificateRequest::default()
     };
     let members: Vec<_> = (1..=3).map(member).collect();
     let pki = sandbox.path().join("pki");

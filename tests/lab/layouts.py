@@ -35,10 +35,6 @@ class Layout(Lab):
     def url(self, host):
         return self.urls(int(host[4:]), 2379)
 
-    def member(self, n):
-        """The name of a member."""
-        return f"etcd{n}"
-
     def cluster(self):
         return ",".join(f"{self.member(n)}={self.urls(n, 2380)}" for n in (1, 2, 3))
 
@@ -220,12 +216,12 @@ def authority(pki):
             "-out", pki / "ca.crt", "-days", 3650, "-subj", "/CN=etcd-ca")
 
 
-def certificate(pki, name, names):
+def certificate(pki, name, names, days=3650):
     request, extensions = pki / f"{name}.csr", pki / f"{name}.ext"
     extensions.write_text("extendedKeyUsage=serverAuth,clientAuth\nbasicConstraints=CA:FALSE\n" + (f"subjectAltName={names}\n" if names else ""))
     openssl("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", pki / f"{name}.key", "-out", request,
             "-subj", f"/CN={name}")
     openssl("x509", "-req", "-in", request, "-CA", pki / "ca.crt", "-CAkey", pki / "ca.key", "-CAcreateserial",
-            "-out", pki / f"{name}.crt", "-days", 3650, "-extfile", extensions)
+            "-out", pki / f"{name}.crt", "-days", days, "-extfile", extensions)
     request.unlink()
     extensions.unlink()

@@ -26,6 +26,14 @@ def settings(lab, ignored=()):
     return {host: [line for line in lines(host) if flag(line) not in ignored] for host in lab.hosts}
 
 
+def certificates(lab):
+    """The names in the members' certificates, and the owners and modes of all files that they name, as (host, fact)."""
+    files = r"tr '\0' '\n' </proc/$(pgrep -x etcd)/cmdline | cat - " + " ".join(lab.settings_files) + r" | grep -oE '/[a-z/0-9-]+\.(crt|key|pem)'"
+    describe = ("stat -c '%n %U %G %a' $file; openssl x509 -in $file -noout -subject -ext subjectAltName -nameopt RFC2253 | "
+                "grep -oE '(CN=|DNS:|Address:)[^,]+' | sed \"s|^|$file |\"")
+    return {(host, line) for host in lab.hosts for line in lab.on(host, f"for file in $({files}); do {describe}; done").splitlines()}
+
+
 def raise_alarm(lab):
     """Raises NOSPACE with the call that a full member makes. etcdctl has no command for it."""
     member = json.loads(lab.ctl("member", "list", "-w", "json").stdout)["header"]["member_id"]
@@ -47,12 +55,16 @@ def run_cells(lab, name, chosen):
     plain = lab.inventory
     for runbook in chosen:
         before = settings(lab, MAY_CHANGE.get(runbook, ()))
+        names = certificates(lab) if runbook == "rotate-certs" else None
         if runbook == "recover-nospace":
             raise_alarm(lab)
         lab.use(lab.inventory_for(runbook), lab.members)
         measured(lab, Case(runbook, name, words=lambda _: words[runbook]))
         lab.use(plain, lab.members)
         after = settings(lab, MAY_CHANGE.get(runbook, ()))
+        if names is not None:
+            fact(f"{name}, {runbook}: the certificates keep their names, owners and modes",
+                 any("CN=" in line for _, line in names) and names <= certificates(lab), names - certificates(lab))
         # A conversion moves the settings to other files, and a removed member has no manifest.
         if runbook != "convert":
             kept = lab.hosts[:2] if runbook.startswith("scale-") and not (before["etcd3"] and after["etcd3"]) else lab.hosts

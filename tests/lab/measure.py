@@ -221,14 +221,14 @@ def given(lab, host):
 
 def served(lab, host):
     """The serial number of the certificate that a member serves."""
-    address = f"198.18.0.{10 + int(host[4:])}:2379"
+    address = lab.url(host).removeprefix("https://")
     shown = f"openssl s_client -connect {address} </dev/null 2>/dev/null | openssl x509 -noout -serial"
-    return lab.inside("sh", "-c", shown).stdout.strip()
+    return lab.near_members("sh", "-c", shown).stdout.strip()
 
 
 def standing(lab, host):
     """The serial number of the member's certificate on the control host."""
-    return lab.inside("openssl", "x509", "-noout", "-serial", "-in", str(lab.dir / f"pki/etcd/{host}/server.crt")).stdout.strip()
+    return lab.inside("openssl", "x509", "-noout", "-serial", "-in", str(lab.dir / f"pki/etcd/{lab.member(int(host[4:]))}/server.crt")).stdout.strip()
 
 
 def ensured(lab, tally, plan, cluster):

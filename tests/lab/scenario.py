@@ -95,6 +95,10 @@ class Lab:
         r.all = r.stdout + r.stderr
         return r
 
+    def member(self, n):
+        """The name of a member."""
+        return f"etcd{n}"
+
     def url(self, host):
         """The client URL of the member on a host."""
         return f"https://198.18.0.{10 + int(host[4:])}:2379"

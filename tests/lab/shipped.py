@@ -14,8 +14,8 @@ REFUSED = 3, 10
 UNREACHABLE = 4
 # These may succeed instead: they don't change hosts, or have nothing to do.
 HARMLESS = "backup", "deploy", "maintain", "member-update", "recover-nospace", "scale-up", "upgrade", "downgrade"
-# The reasons of runbooks that are refused on every cluster with certificates of another tool.
-OWN_CERTIFICATES = {"rotate-certs": "never replaces your own certificates", "rotate-ca": "is your own: runbook never replaces it"}
+# Why `rotate-ca` is refused on every cluster of another tool.
+OTHER_CA = "is another tool's: runbook never replaces it"
 
 
 def runbooks(lab, kind, *also):
@@ -58,7 +58,7 @@ def refused(lab, about, reason, skipped=()):
         if r.returncode == 0 and runbook in HARMLESS:
             fact(f"{about}, {runbook}: done", True)
             continue
-        why = OWN_CERTIFICATES.get(runbook, reason)
+        why = OTHER_CA if runbook == "rotate-ca" else reason
         fact(f"{about}, {runbook}: refused: {why}", r.returncode in REFUSED and why in unwrapped(r.all), r.all)
     untouched(lab, about, before)
     fact(f"{about}: all members are healthy and have all keys", intact(lab))

@@ -149,6 +149,7 @@ impl TestCluster {
                 ips: vec![m.spec.address.clone()],
                 server: true,
                 peer: true,
+                ..CertificateRequest::default()
             })
             .collect();
         let dir = self.pki();

@@ -260,9 +260,15 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["authorized_key"],
-        advice: "upload the whole file, or add one key with `line`",
+        advice: "add and remove keys with `line`",
         place: Place::Step,
-        example: "upload \"ann.pub\" to \"/home/ann/.ssh/authorized_keys\" mode 0600 owner ann",
+        example: "line \"ssh-ed25519 AAAA ann\" in \"/home/ann/.ssh/authorized_keys\" mode 0600 owner ann\nline absent in \"/home/ops/.ssh/authorized_keys\" matching \" bob$\"",
+    },
+    Habit {
+        words: &["validate"],
+        advice: "check the file on the next line; with `on failure undo`, the old one is put back at once",
+        place: Place::Runbook,
+        example: "step \"Allow sudo\" on members on failure undo {\n  upload \"ann\" to \"/etc/sudoers.d/ann\" mode 0440\n  shell \"visudo -c\" changes nothing\n}",
     },
     Habit {
         words: &["daemon_reload"],

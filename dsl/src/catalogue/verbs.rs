@@ -143,6 +143,11 @@ pub static VERBS: &[VerbEntry] = &[
         name: "line",
         arguments: &[
             positional("text", TEXT, "the whole line"),
+            optional(positional(
+                "state",
+                ArgumentType::Word(&["absent"]),
+                "removes every line that is the text or matches; with `matching`, the text can be left out",
+            )),
             labeled("in", "path", PATH, "absolute path on the host"),
             optional(labeled(
                 "matching",
@@ -150,10 +155,13 @@ pub static VERBS: &[VerbEntry] = &[
                 TEXT,
                 "regular expression; the last line that matches is replaced",
             )),
+            MODE,
+            OWNER,
+            GROUP,
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back, or is removed if it didn't exist"),
-        doc: "makes sure that a file has a line. If there is none to replace, it is added at the end; a missing file is created",
+        doc: "makes sure that a file has a line. If there is none to replace, it is added at the end. A missing file is created with `mode`, `owner` and `group`; an existing one keeps its own",
         example: "line \"SystemMaxUse=1G\" in \"/etc/systemd/journald.conf\" matching \"^#?SystemMaxUse=\"",
     },
     VerbEntry {
@@ -317,7 +325,7 @@ pub static VERBS: &[VerbEntry] = &[
             positional(
                 "name",
                 ArgumentType::WordOrText,
-                "unit; `etcd` always means the member's unit, whatever it's called",
+                "a service, or a unit such as `fstrim.timer`, `.socket` or `.path`; `etcd` always means the member's unit, whatever it's called",
             ),
             positional(
                 "state",

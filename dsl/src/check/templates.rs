@@ -99,6 +99,10 @@ impl Checker<'_> {
             message = format!("{message}: {detail}");
         }
         let used = self.location(used_at);
+        let advice = match text.contains("${#") {
+            true => "`{#` starts a comment: put `${#...}` between `{% raw %}` and `{% endraw %}`; ",
+            false => "",
+        };
         self.report(
             Diagnostic::new(
                 Code::TemplateSyntax,
@@ -110,7 +114,7 @@ impl Checker<'_> {
                 },
             )
             .label("can't be parsed")
-            .help(format!("the template is used at {used}")),
+            .help(format!("{advice}the template is used at {used}")),
         );
     }
 
@@ -172,6 +176,9 @@ impl Checker<'_> {
         };
         let help = match near {
             Some(near) => format!("did you mean `{near}`?"),
+            None if text.replace(' ', "").contains(&format!("{path}|default(")) => {
+                format!("declare it with its default instead: `param {name}: TYPE = VALUE`")
+            }
             None if self.scope.in_procedure => {
                 "templates used in a procedure can read `run.id`, `cluster`, `host.*` and `member.*`"
                     .to_owned()

@@ -5,6 +5,7 @@ use super::checker::Checker;
 use super::shell::Variable;
 use super::templates::TemplateUse;
 use super::typing::Evaluation;
+use crate::ansible::habit;
 use crate::ast;
 use crate::catalogue::{Argument, ArgumentType, VERBS, Verb, VerbEntry};
 use crate::checked::Call;
@@ -97,6 +98,13 @@ impl Checker<'_> {
         let mut values = call.arguments.iter();
         let mut positional = entry.arguments.iter().filter(|a| a.label.is_none());
         let mut next = positional.next();
+        // `line absent in PATH matching PATTERN` has no text.
+        let first = call.arguments.first().map(|value| &value.value);
+        let lacks_text =
+            entry.verb == Verb::Line && matches!(first, Some(Expr::Name(word)) if word == "absent");
+        if lacks_text {
+            next = positional.next();
+        }
         while let Some(value) = values.next() {
             let label = self.find_label(entry, value);
             if let Some(argument) = next
@@ -104,8 +112,8 @@ impl Checker<'_> {
             {
                 next = positional.next();
                 seen.push(argument.name);
-                let setting = setting_name(entry.verb, value);
-                self.add_argument(&mut arguments, argument, setting.as_ref().unwrap_or(value));
+                let dotted = dotted_name(entry.verb, value);
+                self.add_argument(&mut arguments, argument, dotted.as_ref().unwrap_or(value));
                 continue;
             }
             let Some(argument) = label else {
@@ -121,6 +129,9 @@ impl Checker<'_> {
             if let Some(labeled) = labeled {
                 self.add_argument(&mut arguments, argument, labeled);
             }
+        }
+        if lacks_text && seen.contains(&"pattern") {
+            seen.push("text");
         }
         self.report_missing_arguments(entry, call, &seen);
         arguments
@@ -195,6 +206,12 @@ impl Checker<'_> {
         let shown = self.source_text(value.span);
         let labels = entry.arguments.iter().filter_map(|a| a.label);
         let labels = labels.filter(|label| *label != "=");
+        // Options of Ansible's modules.
+        let habit = match (entry.verb, shown.as_str()) {
+            (Verb::User, _) => habit("user"),
+            (_, "validate") => habit("validate"),
+            _ => None,
+        };
         self.report(
             Diagnostic::new(
                 Code::ExtraArgument,
@@ -202,7 +219,7 @@ impl Checker<'_> {
                 value.span,
             )
             .label("not expected")
-            .help(format!("write `{}`", usage(entry)))
+            .help(habit.map_or_else(|| format!("write `{}`", usage(entry)), |habit| habit.help()))
             .suggest(&shown, labels),
         );
     }
@@ -306,8 +323,8 @@ impl Checker<'_> {
     }
 }
 
-/// The name of a kernel setting as text. Without quotation marks, it is parsed like `host.name`.
-fn setting_name(verb: Verb, name: &Node<Expr>) -> Option<Node<Expr>> {
+/// The name of a kernel setting or a unit as text. Without quotation marks, it is parsed like `host.name`.
+fn dotted_name(verb: Verb, name: &Node<Expr>) -> Option<Node<Expr>> {
     fn dotted(expr: &Expr) -> Option<String> {
         match expr {
             Expr::Name(word) => Some(word.clone()),
@@ -315,7 +332,11 @@ fn setting_name(verb: Verb, name: &Node<Expr>) -> Option<Node<Expr>> {
             _ => None,
         }
     }
-    if verb != Verb::Sysctl || !matches!(name.value, Expr::Field(..)) {
+    let Expr::Field(_, last) = &name.value else {
+        return None;
+    };
+    let is_unit = matches!(last.value.as_str(), "service" | "timer" | "socket" | "path");
+    if verb != Verb::Sysctl && !(verb == Verb::Service && is_unit) {
         return None;
     }
     let text = TextPart::Literal(dotted(&name.value)?);

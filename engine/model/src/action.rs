@@ -123,9 +123,13 @@ pub enum Action {
     Line {
         /// Absolute path.
         path: String,
-        line: String,
+        /// None: all lines that match are removed.
+        line: Option<String>,
         /// Regular expression for the line to replace.
         pattern: Option<String>,
+        /// For a file that doesn't exist yet.
+        #[serde(default)]
+        access: Access,
     },
     /// Removes a file or a symbolic link. The host keeps a copy for the undo.
     RemoveFile {
@@ -247,7 +251,7 @@ pub enum Action {
     },
     /// A service is in this state.
     Service {
-        /// Unit name without `.service`.
+        /// Unit name without `.service`, but with `.timer`, `.socket` or `.path`.
         unit: String,
         /// systemd, or runbook for a plain process.
         manager: ServiceManager,
@@ -492,7 +496,7 @@ pub enum Rehearsal {
 }
 
 /// A member that needs a certificate.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CertificateRequest {
     /// Member's name: common name and file name.
@@ -507,6 +511,21 @@ pub struct CertificateRequest {
     /// For other members: a peer certificate.
     #[serde(default = "yes", skip_serializing_if = "is_true")]
     pub peer: bool,
+    /// The names in another tool's server certificate, which the new one replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_names: Option<CertificateNames>,
+    /// The same for the peer certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_names: Option<CertificateNames>,
+}
+
+/// The names that a certificate was issued for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CertificateNames {
+    pub common_name: Option<String>,
+    /// DNS names and addresses, from the subject alternative names.
+    pub sans: Vec<String>,
 }
 
 /// The default, for requests from before the two fields existed.

@@ -129,6 +129,9 @@ pub struct MemberStatus {
     /// Serial number of the member's server certificate on the control host, if there is one.
     #[serde(default)]
     pub certificate_issued: Option<String>,
+    /// Whether the served certificate is from a CA that runbook didn't create.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_other_ca: bool,
     /// The version of the data on disk (3.6 and later), such as `3.6.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_version: Option<String>,

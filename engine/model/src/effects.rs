@@ -15,6 +15,7 @@ use crate::facts::{
 };
 use crate::line::with_line;
 use crate::package::PackageChange;
+use crate::systemd::service_name;
 
 /// The process id of what isn't started yet.
 const UNKNOWN_PID: u32 = 0;
@@ -57,7 +58,8 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
             path,
             line,
             pattern,
-        } => set_line(host, path, line, pattern.as_deref()),
+            access,
+        } => set_line(host, path, line.as_deref(), pattern.as_deref(), access),
         Action::Sysctl { name, value } => {
             host.sysctls.insert(name.clone(), value.clone());
         }
@@ -194,7 +196,7 @@ fn write_file(host: &mut HostFacts, path: &str, access: &Access, file: FileFacts
         service.lacks_reload &= !path.contains(&format!("/{unit}.service"));
     }
     let name = path.rsplit('/').next().unwrap_or_default();
-    if let Some(unit) = name.strip_suffix(".service")
+    if let Some(unit) = service_name(name)
         && path.contains("/systemd/system/")
     {
         host.services.entry(unit.to_owned()).or_default().exists = true;
@@ -225,11 +227,17 @@ fn change_package(host: &mut HostFacts, name: &str, change: &PackageChange) {
     }
 }
 
-fn set_line(host: &mut HostFacts, path: &str, line: &str, pattern: Option<&str>) {
+fn set_line(
+    host: &mut HostFacts,
+    path: &str,
+    line: Option<&str>,
+    pattern: Option<&str>,
+    new: &Access,
+) {
     let found = host.files.entry(path.to_owned()).or_default();
-    let (old, mode, owner) = match (found.kind, &found.content) {
-        (FileKind::Absent, _) => ("", 0o644, None),
-        (_, Some(text)) => (text.as_str(), found.mode, Some(found.owner.clone())),
+    let (old, access) = match (found.kind, &found.content) {
+        (FileKind::Absent, _) => ("", new.clone()),
+        (_, Some(text)) => (text.as_str(), found.access()),
         (_, None) => {
             found.sha256 = None;
             return;
@@ -237,8 +245,6 @@ fn set_line(host: &mut HostFacts, path: &str, line: &str, pattern: Option<&str>)
     };
     let text = with_line(old, line, pattern);
     if text != old {
-        let group = Some(found.group.clone());
-        let access = Access { mode, owner, group };
         write_content(host, path, &FileContent::Edited { text }, &access);
     }
 }

@@ -9,6 +9,7 @@ use runbook_etcd::{NextStart, Settings};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::action::Access;
 use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
@@ -461,6 +462,18 @@ pub struct FileFacts {
     /// When a secret file was last written, seconds since the epoch.
     #[serde(default)]
     pub modified_s: Option<i64>,
+}
+
+impl FileFacts {
+    /// Its mode, and its owner and group as far as they are known.
+    pub fn access(&self) -> Access {
+        let known = |name: &String| (!name.is_empty()).then(|| name.clone());
+        Access {
+            mode: self.mode,
+            owner: known(&self.owner),
+            group: known(&self.group),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -40,6 +40,7 @@ pub mod saved_plan;
 pub mod secret;
 pub mod shell;
 pub mod sizing;
+pub mod systemd;
 pub mod units;
 pub mod view;
 

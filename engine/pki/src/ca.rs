@@ -6,6 +6,7 @@ use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
+use runbook_model::action::CertificateNames;
 
 use crate::fault::{CertificateFault, Rfc3339};
 use crate::inspect::inspect;
@@ -48,11 +49,24 @@ pub struct Leaf {
     pub common_name: String,
     /// DNS names and addresses at which others reach it.
     pub sans: Vec<String>,
-    /// More names and addresses, for clients on the same host. A certificate without them is valid.
+    /// More names and addresses, such as `localhost`. A certificate without them is valid.
     pub local_sans: Vec<String>,
 }
 
 impl Leaf {
+    /// Takes the names of the certificate that this one replaces: clients may connect to any of
+    /// them, and etcd may check the common name.
+    pub(crate) fn inherit(&mut self, names: CertificateNames) {
+        if let Some(name) = names.common_name {
+            self.common_name = name;
+        }
+        for name in names.sans {
+            if !self.sans.contains(&name) && !self.local_sans.contains(&name) {
+                self.local_sans.push(name);
+            }
+        }
+    }
+
     /// A signing request for another CA, as PEM.
     pub fn request(&self, key: &PrivateKey) -> Result<String, CertificateFault> {
         let request = self.params(None)?.serialize_request(key.pair());

@@ -2,10 +2,14 @@
 
 use std::net::IpAddr;
 
+use runbook_model::action::CertificateNames;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use x509_parser::prelude::{FromDer, GeneralName, ParsedExtension, X509Certificate};
+use x509_parser::prelude::{
+    AttributeTypeAndValue, FromDer, GeneralName, ParsedExtension, X509Certificate,
+};
 
+use crate::ca::ORGANIZATION;
 use crate::fault::CertificateFault;
 use crate::trust::certificates;
 
@@ -16,8 +20,12 @@ pub struct CertificateInfo {
     pub subject: String,
     /// The subject's organization, if it has one.
     pub organization: Option<String>,
+    /// The subject's common name, if it has one.
+    pub common_name: Option<String>,
     /// The issuer's distinguished name.
     pub issuer: String,
+    /// Whether the issuer is a CA that runbook didn't create.
+    pub has_other_ca: bool,
     /// Serial number, lower-case hex.
     pub serial: String,
     /// DNS names and addresses from the subject alternative names, in the certificate's order.
@@ -32,6 +40,15 @@ pub struct CertificateInfo {
     pub is_ca: bool,
     /// SHA-256 of the DER, lower-case hex.
     pub fingerprint: String,
+}
+
+impl CertificateInfo {
+    pub fn names(self) -> CertificateNames {
+        CertificateNames {
+            common_name: self.common_name,
+            sans: self.sans,
+        }
+    }
 }
 
 /// Reads the first certificate of a PEM text.
@@ -57,13 +74,11 @@ pub fn inspect_der(der: &[u8]) -> Result<CertificateInfo, CertificateFault> {
         .map_err(|e| CertificateFault::Malformed(printable(&e.to_string())))?;
     Ok(CertificateInfo {
         subject: printable(&cert.subject().to_string()),
-        organization: cert
-            .subject()
-            .iter_organization()
-            .next()
-            .and_then(|o| o.as_str().ok())
-            .map(printable),
+        organization: first_text(cert.subject().iter_organization()),
+        common_name: first_text(cert.subject().iter_common_name()),
         issuer: printable(&cert.issuer().to_string()),
+        has_other_ca: first_text(cert.issuer().iter_organization()).as_deref()
+            != Some(ORGANIZATION),
         serial: hex::encode(cert.raw_serial()),
         sans: sans(&cert),
         not_before: cert.validity().not_before.timestamp(),
@@ -72,6 +87,29 @@ pub fn inspect_der(der: &[u8]) -> Result<CertificateInfo, CertificateFault> {
         is_ca: cert.is_ca(),
         fingerprint: hex::encode(Sha256::digest(der)),
     })
+}
+
+fn first_text<'a>(
+    mut attributes: impl Iterator<Item = &'a AttributeTypeAndValue<'a>>,
+) -> Option<String> {
+    attributes.next()?.as_str().ok().map(printable)
+}
+
+/// Whether a CA in `ca_pem` signed a certificate of the chain in `pem`, even if it has expired.
+pub fn is_issued_by(pem: &str, ca_pem: &str) -> bool {
+    let (Ok(chain), Ok(cas)) = (certificates(pem), certificates(ca_pem)) else {
+        return false;
+    };
+    let is_signed = |cert: &[u8], ca: &[u8]| {
+        let (cert, ca) = (
+            X509Certificate::from_der(cert),
+            X509Certificate::from_der(ca),
+        );
+        matches!((cert, ca), (Ok((_, cert)), Ok((_, ca))) if cert.verify_signature(Some(ca.public_key())).is_ok())
+    };
+    chain
+        .iter()
+        .any(|cert| cas.iter().any(|ca| is_signed(cert, ca)))
 }
 
 /// The names that a certificate should have, but doesn't. Addresses are compared as addresses, DNS

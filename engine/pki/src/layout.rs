@@ -33,6 +33,11 @@ impl Layout {
         pair(&self.dir, "ca")
     }
 
+    /// The text of `ca.crt`, if it can be read.
+    pub fn read_ca(&self) -> Option<String> {
+        std::fs::read_to_string(self.ca().cert).ok()
+    }
+
     /// The key of the new CA during a rotation.
     pub fn next_key(&self) -> PathBuf {
         self.dir.join("ca.next.key")

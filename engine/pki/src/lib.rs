@@ -7,7 +7,7 @@
 //! - [`inspect()`] reads a certificate, and [`Trust`] checks it as a TLS peer would.
 //! - [`CertificateAuthority`] issues certificates in memory.
 //!
-//! Start with [`store`]: the rest serves it. Only `store` touches files, and only
+//! Start with [`store`]: the rest serves it. Only `store` writes files, and only
 //! [`PrivateKey::generate`] uses randomness. Callers pass the time, as seconds since the epoch.
 
 mod ca;
@@ -20,7 +20,7 @@ mod trust;
 
 pub use ca::{CertificateAuthority, CertificateUsage, Leaf};
 pub use fault::CertificateFault;
-pub use inspect::{CertificateInfo, file_not_after, inspect, inspect_der};
+pub use inspect::{CertificateInfo, file_not_after, inspect, inspect_der, is_issued_by};
 pub use key::PrivateKey;
 pub use store::{
     CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec, ensure, plan,

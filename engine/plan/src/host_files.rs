@@ -86,11 +86,7 @@ pub(crate) fn write_file(
 pub(crate) fn edit_file(facts: &HostFacts, path: &str, text: String) -> ActionDraft {
     let found = facts.files.get(path);
     let found = found.filter(|file| file.kind != FileKind::Absent);
-    let access = Access {
-        mode: found.map_or(0o644, |file| file.mode),
-        owner: found.and_then(|file| known(&file.owner)),
-        group: found.and_then(|file| known(&file.group)),
-    };
+    let access = found.map_or(root_access(0o644), FileFacts::access);
     write_file(facts, path, FileContent::Edited { text }, access)
 }
 

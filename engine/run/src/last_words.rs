@@ -11,8 +11,15 @@ pub fn last_words(log: &str) -> Option<String> {
     let lines: Vec<_> = log.lines().map(str::trim).collect();
     let fatal = lines.iter().rev().find_map(|line| fatal_message(line));
     let found = fatal.or_else(|| {
-        let mut lines = lines.iter().rev();
-        let last = lines.find(|line| !line.is_empty() && !is_from_systemd(line))?;
+        let mut lines = lines
+            .iter()
+            .rev()
+            .filter(|line| !line.is_empty() && !is_from_systemd(line));
+        let mut last = lines.next()?;
+        // Parsers print their message, the faulty line, and a marker below it.
+        if last.chars().all(|c| c == '^' || c == '~') {
+            last = lines.nth(1)?;
+        }
         match json(last) {
             // Without an error, it only says what etcd did last.
             Some(entry) => entry.get("error").and_then(|_| message(&entry)),
@@ -95,6 +102,10 @@ main.main()"#,
                 Some("flag provided but not defined: -nme"),
             ),
             (r#"{"level":"info","msg":"serving client traffic"}"#, None),
+            (
+                "sudoers:1:5: syntax error\nann ALL\n    ^~~",
+                Some("sudoers:1:5: syntax error"),
+            ),
             ("", None),
         ];
         for (log, expected) in cases {

@@ -109,7 +109,14 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             path,
             line,
             pattern,
-        } => Ok(set_line(host, order, path, line, pattern.as_deref())),
+            access,
+        } => Ok(set_line(
+            host,
+            order,
+            path,
+            (line.as_deref(), pattern.as_deref()),
+            access,
+        )),
         Action::RemoveFile { path } => {
             back_up(host, order, path);
             Ok(host.files.remove(path).is_some())
@@ -189,14 +196,17 @@ fn set_line(
     host: &mut SimHost,
     order: &Order,
     path: &str,
-    line: &str,
-    pattern: Option<&str>,
+    (line, pattern): (Option<&str>, Option<&str>),
+    access: &Access,
 ) -> bool {
+    if line.is_none() && !host.files.contains_key(path) {
+        return false;
+    }
     back_up(host, order, path);
     let file = host
         .files
         .entry(path.to_owned())
-        .or_insert_with(|| text_file("", 0o644, "root"));
+        .or_insert_with(|| text_file("", access.mode, access.owner.as_deref().unwrap_or("root")));
     let text = with_line(file.content.as_deref().unwrap_or_default(), line, pattern);
     let new = text_file(&text, file.mode, &file.owner);
     std::mem::replace(file, new) != *file

@@ -200,6 +200,7 @@ impl Model {
             // Certificates aren't simulated: every member serves the right one.
             certificate_serial: Some(String::new()),
             certificate_issued: Some(String::new()),
+            has_other_ca: false,
             storage_version: self.storage_version(name),
             downgrade_to: self
                 .downgrade_target(member.cluster_id)
@@ -423,5 +424,8 @@ impl SimHost {
 
 /// The path of a unit file that an administrator installed.
 pub(crate) fn unit_path(unit: &str) -> String {
-    format!("/etc/systemd/system/{unit}.service")
+    format!(
+        "/etc/systemd/system/{}",
+        runbook_model::systemd::unit_name(unit)
+    )
 }

@@ -162,7 +162,8 @@ pub(crate) fn start_unit(
         },
     };
     // A unit of the runbook's own, for another program.
-    if process.is_none() && !command.binary.is_empty() && !command.binary.ends_with("/etcd") {
+    let is_other = !command.binary.is_empty() && !command.binary.ends_with("/etcd");
+    if process.is_none() && (is_other || !unit_path(unit).ends_with(".service")) {
         set_running(model, name, unit, true);
         return Ok(());
     }

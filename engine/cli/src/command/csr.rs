@@ -31,6 +31,9 @@ pub struct CsrArgs {
     /// Inventory group of the members
     #[arg(long, value_name = "GROUP", default_value = "etcd")]
     pub group: String,
+    /// Also request certificates that exist, with the names that they have
+    #[arg(long)]
+    pub renew: bool,
     #[command(flatten)]
     pub connection: ConnectionArgs,
 }
@@ -43,30 +46,31 @@ pub fn run(args: &CsrArgs, environment: &Environment) -> CommandResult {
         format: StatusFormat::Table,
     };
     let view = runner::block_on(observe_cluster(&status, environment))?;
-    let members: Vec<MemberSpec> = view.specs.into_values().collect();
+    let members: Vec<MemberSpec> = view.specs.values().cloned().collect();
     let Some(first) = members.first() else {
         return Err(Failure::input(
             format!("the group `{}` has no hosts", args.group),
             None,
         ));
     };
-    let mut requests = certificate_requests(&members, |member| vec![member.address.clone()]);
+    let mut requests = certificate_requests(&members, &view);
     if requests.is_empty() {
         eprintln!("no certificate is missing: the members use plain HTTP");
         return Ok(exit::OK);
     }
     // The others keep the certificates that another tool issued.
-    let is_new = |member: &MemberSpec| member.settings_files.is_empty();
-    requests.retain(|request| members.iter().any(|m| m.name == request.name && is_new(m)));
+    requests.retain(|request| {
+        args.renew || request.server_names.is_none() && request.peer_names.is_none()
+    });
     let spec = PkiSpec {
         dir: Path::new(&first.control_pki_dir),
         cluster: &first.cluster,
         members: &requests,
         days: 0,
-        renew_s: None,
+        renew_s: args.renew.then_some(u64::MAX),
         backup_dir: None,
     };
-    let written = runbook_pki::request(&spec)
+    let written = runbook_pki::request(&spec, view.now)
         .map_err(|error| Failure::input(error.to_string(), error.help().to_owned()))?;
     for path in &written {
         print(&format!("{}\n", path.display()))?;
@@ -74,7 +78,7 @@ pub fn run(args: &CsrArgs, environment: &Environment) -> CommandResult {
     eprintln!(
         "{}",
         match written.len() {
-            0 => "no certificate is missing".to_owned(),
+            0 => "no certificate is missing; `--renew` requests new ones".to_owned(),
             _ => "have these signed, and put each certificate next to its request, as `.crt`"
                 .to_owned(),
         }

@@ -165,10 +165,18 @@ pub(super) fn served(members: &[HostName], view: &View) -> Verdict {
             Some(status) => check_served(host, status, view),
         })
         .collect();
-    combine(
-        results,
-        "members serve the certificates stored on this machine",
-    )
+    let mut statuses = members.iter().filter_map(|host| serving(host, view));
+    let all = if statuses.any(is_left_to_other_tool) {
+        "members serve another tool's certificates, or those stored on this machine"
+    } else {
+        "members serve the certificates stored on this machine"
+    };
+    combine(results, all)
+}
+
+/// Whether runbook has never had a certificate for the member.
+fn is_left_to_other_tool(status: &MemberStatus) -> bool {
+    status.has_other_ca && status.certificate_issued.is_none()
 }
 
 fn check_served(host: &HostName, status: &MemberStatus, view: &View) -> CheckResult {
@@ -177,7 +185,7 @@ fn check_served(host: &HostName, status: &MemberStatus, view: &View) -> CheckRes
         .get(host)
         .is_some_and(|s| s.scheme == Scheme::Http);
     match (&status.certificate_serial, &status.certificate_issued) {
-        _ if is_plain => CheckResult::Passed,
+        _ if is_plain || is_left_to_other_tool(status) => CheckResult::Passed,
         (Some(served), Some(issued)) if served == issued => CheckResult::Passed,
         (Some(served), Some(issued)) => CheckResult::Failed(format!(
             "`{host}` serves the certificate {served}, not {issued}, the one stored on this machine"

@@ -136,7 +136,7 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
         }
         let mut lines: Vec<String> = lost.iter().take(SHOWN).cloned().collect();
         match lost.len() {
-            0 => lines.push("all of it".to_owned()),
+            0 => lines.push("unknown".to_owned()),
             count if count > SHOWN => lines.push(format!("and {} more", count - SHOWN)),
             _ => {}
         }
@@ -153,7 +153,10 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
     let names: Vec<_> = paths.iter().map(|path| format!("`{path}`")).collect();
     let table = table(["host", "file", "line that would be lost"], &rows);
     violated_help(
-        format!("runbook didn't write {}\n{table}", names.join(", ")),
+        format!(
+            "runbook didn't write the current content of {}\n{table}",
+            names.join(", ")
+        ),
         "keep the file as it is, or replace it and keep a copy next to it: `--override replace-files`",
     )
 }

@@ -76,6 +76,7 @@ fn issue_certificates(
         ips: vec![spec.address.clone()],
         server: true,
         peer: true,
+        ..CertificateRequest::default()
     };
     let members: Vec<_> = specs.iter().map(request).collect();
     let pki = PkiSpec {

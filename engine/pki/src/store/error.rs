@@ -118,13 +118,13 @@ impl PkiError {
                 "add the key, or remove the certificate so that runbook creates a new pair"
             }
             PkiError::NoCaKey { .. } => {
-                "`runbook csr` writes signing requests for your CA; or add `ca.key` so that runbook can issue certificates"
+                "`runbook csr` writes signing requests for your CA, with `--renew` also for members that have certificates; or add `ca.key` so that runbook can issue certificates"
             }
             PkiError::NoCa { .. } => {
                 "add the CA certificate, or remove the other certificates so that runbook creates all of them"
             }
             PkiError::CannotRenew { .. } => {
-                "replace it with a new certificate and key: runbook installs them like any other"
+                "replace it with a new certificate and key, which runbook then installs; `runbook csr --renew` writes the signing request"
             }
             PkiError::CaExpiresSoon { .. } => {
                 "`runbook exec rotate-ca.etcdrb` replaces it and all its certificates"

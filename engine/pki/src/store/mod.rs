@@ -17,6 +17,7 @@ use secrecy::SecretString;
 
 use crate::ca::{CertificateAuthority, Leaf};
 use crate::fault::CertificateFault;
+use crate::inspect::file_not_after;
 use crate::key::PrivateKey;
 use crate::layout::{Layout, Pair};
 use survey::{Finding, Survey};
@@ -80,13 +81,19 @@ pub fn ensure(spec: &PkiSpec<'_>, now: i64) -> Result<Vec<CertificateChange>, Pk
 }
 
 /// Writes signing requests for missing certificates, next to where the signed ones belong, such as
-/// `NAME/server.csr`. Each missing key is created. Returns the requests' paths.
-pub fn request(spec: &PkiSpec<'_>) -> Result<Vec<PathBuf>, PkiError> {
+/// `NAME/server.csr`. With `renew_s`, also for those that expire by then. Each missing key is created.
+/// Returns the requests' paths.
+pub fn request(spec: &PkiSpec<'_>, now: i64) -> Result<Vec<PathBuf>, PkiError> {
     let layout = Layout::new(spec.dir);
     let mut requests = Vec::new();
     for (certificate, leaf) in survey::leaves(spec)? {
         let pair = certificate.pair(&layout);
-        if files::read(&pair.cert)?.is_some() {
+        let stored = files::read(&pair.cert)?.and_then(|pem| file_not_after(&pem));
+        let is_due = |not_after| {
+            spec.renew_s
+                .is_some_and(|s| not_after < now.saturating_add_unsigned(s))
+        };
+        if !stored.is_none_or(is_due) {
             continue;
         }
         let invalid = |fault| PkiError::invalid(&pair.key, fault);

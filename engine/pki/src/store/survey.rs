@@ -137,7 +137,7 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
             sans: Vec::new(),
             local_sans: Vec::new(),
         };
-        all.push((CertificateId::Client, client));
+        all.push((CertificateId::Client, client, None));
     }
     for member in spec.members {
         let name = &member.name;
@@ -165,13 +165,33 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
             sans,
         };
         if member.server {
-            all.push((CertificateId::Server(name.clone()), server));
+            all.push((
+                CertificateId::Server(name.clone()),
+                server,
+                member.server_names.clone(),
+            ));
         }
         if member.peer {
-            all.push((CertificateId::Peer(name.clone()), peer));
+            all.push((
+                CertificateId::Peer(name.clone()),
+                peer,
+                member.peer_names.clone(),
+            ));
         }
     }
-    Ok(all)
+    let layout = Layout::new(spec.dir);
+    let mut leaves = Vec::new();
+    for (certificate, mut leaf, names) in all {
+        let stored = files::read(&certificate.pair(&layout).cert)?;
+        let stored = stored.and_then(|pem| inspect(&pem).ok());
+        // With runbook's CA, the inventory alone decides the names.
+        let stored = stored
+            .filter(|info| info.has_other_ca)
+            .map(CertificateInfo::names);
+        leaf.inherit(stored.or(names).unwrap_or_default());
+        leaves.push((certificate, leaf));
+    }
+    Ok(leaves)
 }
 
 fn is_loopback(address: &str) -> bool {
@@ -259,6 +279,12 @@ impl LeafChecker<'_> {
             }),
             (true, _) => Ok(CertificateAction::Renew { not_after }),
             (false, None) => Ok(keep(info)),
+            // It's the operator's login, not one of the cluster's certificates.
+            (false, Some(_))
+                if self.renews_all() && *pair == Layout::new(self.spec.dir).client() =>
+            {
+                Ok(keep(info))
+            }
             (false, Some(_)) => Err(PkiError::CannotRenew {
                 path: pair.cert.clone(),
                 own: !is_ours(info),
@@ -270,12 +296,15 @@ impl LeafChecker<'_> {
     /// Whether a certificate already expires with its CA, so that renewing it gains nothing. If all
     /// certificates are renewed regardless of their age, the purpose is new keys.
     fn gains_nothing(&self, info: &CertificateInfo) -> bool {
-        let within = self.spec.renew_s.and_then(|s| i64::try_from(s).ok());
-        let renews_all = within.is_none_or(|s| s >= CA_DAYS * DAY_S);
         let issuer = self
             .issuer
             .and_then(|trust| trust.ca_certificates().first());
-        !renews_all && issuer.is_some_and(|ca| info.not_after >= ca.not_after)
+        !self.renews_all() && issuer.is_some_and(|ca| info.not_after >= ca.not_after)
+    }
+
+    fn renews_all(&self) -> bool {
+        let within = self.spec.renew_s.and_then(|s| i64::try_from(s).ok());
+        within.is_none_or(|s| s >= CA_DAYS * DAY_S)
     }
 }
 

@@ -33,6 +33,7 @@ fn members() -> Vec<CertificateRequest> {
             ips: vec![format!("198.18.0.{}", i + 1), format!("fd00::{}", i + 1)],
             server: true,
             peer: true,
+            ..CertificateRequest::default()
         })
         .collect()
 }

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use runbook_pki::request;
+use runbook_model::action::CertificateNames;
+use runbook_pki::{is_issued_by, request};
 
 use super::*;
 
@@ -95,12 +96,12 @@ fn certificates_can_be_requested() {
     let error = ensure(&spec, now).expect_err("no key of the CA");
     assert!(error.help().contains("runbook csr"), "{error}");
 
-    let requests = request(&spec).expect("requests");
+    let requests = request(&spec, 0).expect("requests");
     let count = 1 + 2 * members.len();
     assert_eq!(requests.len(), count, "{requests:?}");
     // Again: the keys stay the same.
     let before = snapshot(here.path());
-    request(&spec).expect("requests");
+    request(&spec, 0).expect("requests");
     let keys = |mut files: Vec<(String, Vec<u8>)>| {
         files.retain(|(path, _)| path.ends_with(".key"));
         files
@@ -120,8 +121,43 @@ fn certificates_can_be_requested() {
             .expect("openssl");
         assert!(signed.status.success(), "{signed:?}");
     }
-    assert_eq!(request(&spec).expect("requests"), Vec::<PathBuf>::new());
+    assert_eq!(request(&spec, 0).expect("requests"), Vec::<PathBuf>::new());
     assert_eq!(ensure(&spec, now + 60).expect("ensure"), Vec::new());
+}
+
+/// Clients may connect to any name of the other tool's certificate, also after later renewals.
+#[test]
+fn renewals_keep_the_names_of_another_cas_certificates() {
+    let root = tempfile::tempdir().expect("temp dir");
+    sh(
+        root.path(),
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout ca.key -out ca.crt -days 3650 -subj /CN=etcd-ca",
+    );
+    let ca = read(&root.path().join("ca.crt"));
+    let now = inspect(&ca).expect("inspect").not_before;
+    let plain = members();
+    let mut first = members();
+    first[0].server_names = Some(CertificateNames {
+        common_name: Some("etcd-member-1".to_owned()),
+        sans: vec!["lb.example".to_owned(), "localhost".to_owned()],
+    });
+    let mut serials = Vec::new();
+    for members in [&first, &plain] {
+        let renewal = PkiSpec {
+            renew_s: Some(u64::MAX / 2),
+            ..spec(root.path(), members)
+        };
+        ensure(&renewal, now).expect("ensure");
+        let pem = read(&root.path().join("e1/server.crt"));
+        let info = inspect(&pem).expect("inspect");
+        assert_eq!(info.common_name.as_deref(), Some("etcd-member-1"));
+        let expected = "e1.example 198.18.0.1 fd00::1 localhost 127.0.0.1 ::1 lb.example";
+        assert_eq!(info.sans.join(" "), expected);
+        assert!(is_issued_by(&pem, &ca));
+        assert!(!is_issued_by(&pem, OwnCertificates::new().ca.pem()));
+        serials.push(info.serial);
+    }
+    assert_ne!(serials[0], serials[1]);
 }
 
 #[test]

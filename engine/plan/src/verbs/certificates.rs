@@ -7,13 +7,15 @@ use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::guard::listed_member;
 use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
 use runbook_model::plan::Change;
+use runbook_model::view::View;
 use runbook_pki::layout::Layout;
 use runbook_pki::{CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec};
 
 use super::file::{PlannedUpload, upload_file};
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, unchanged};
+use super::{
+    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, other_certificates, unchanged,
+};
 use crate::error::{PlanErrorKind, PlanResult};
-use crate::predict::next_settings;
 use crate::{host_files, member};
 
 /// Default validity of certificates, in days.
@@ -28,10 +30,13 @@ struct CertificateUses {
 
 impl CertificateUses {
     fn of(spec: &MemberSpec, members: &[MemberSpec]) -> Self {
+        let server = spec.scheme == Scheme::Https;
+        // kubespray and kubeasz use the server's certificate for peers, too.
+        let is_shared = server && spec.pki_file("peer.crt") == spec.pki_file("server.crt");
         Self {
-            server: spec.scheme == Scheme::Https,
+            server,
             // Even a member that is reached over http needs a certificate to reach others.
-            peer: peers_over_tls(members),
+            peer: peers_over_tls(members) && !is_shared,
         }
     }
 
@@ -40,17 +45,14 @@ impl CertificateUses {
     }
 }
 
-/// One request for each member that needs certificates. `addresses` are those of a member.
-pub fn certificate_requests(
-    members: &[MemberSpec],
-    addresses: impl Fn(&MemberSpec) -> Vec<String>,
-) -> Vec<CertificateRequest> {
+/// One request for each member that needs certificates.
+pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<CertificateRequest> {
     members
         .iter()
         .map(|m| (m, CertificateUses::of(m, members)))
         .filter(|(_, uses)| uses.any())
         .map(|(m, uses)| {
-            let (ips, dns) = addresses(m)
+            let (ips, dns) = addresses(view, m)
                 .into_iter()
                 .partition(|a| a.parse::<std::net::IpAddr>().is_ok());
             CertificateRequest {
@@ -59,6 +61,8 @@ pub fn certificate_requests(
                 ips,
                 server: uses.server,
                 peer: uses.peer,
+                server_names: other_certificates::names(view, m, "server.crt"),
+                peer_names: other_certificates::names(view, m, "peer.crt"),
             }
         })
         .collect()
@@ -66,8 +70,8 @@ pub fn certificate_requests(
 
 /// The member's address, and those at which its peers still reach it. Certificates that are
 /// installed before a member moves must be valid for all of them.
-fn addresses(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<String> {
-    let member = listed_member(&spec.host, context.view);
+fn addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
+    let member = listed_member(&spec.host, view);
     let urls = member.iter().flat_map(|m| &m.peer_urls);
     let mut all = vec![spec.address.clone()];
     for address in urls.filter_map(|url| member::url_address(url)) {
@@ -76,53 +80,6 @@ fn addresses(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<String> {
         }
     }
     all
-}
-
-/// Refuses certificates for a new member that the others wouldn't trust, because another tool's CA
-/// signed theirs.
-fn check_ca(context: &VerbContext<'_>, planned: &[CertificateChange]) -> PlanResult<()> {
-    let mut members = context.call.run.members.iter();
-    let Some(other) = members.find(|member| has_own_certificates(context, member)) else {
-        return Ok(());
-    };
-    let creates_ca = planned.iter().any(|change| {
-        change.certificate == CertificateId::Ca && change.action == CertificateAction::Create
-    });
-    if !creates_ca {
-        return Ok(());
-    }
-    Err(PlanErrorKind::Pki {
-        dir: context.call.member()?.control_pki_dir.clone(),
-        detail: format!(
-            "another tool's CA signed the certificate of `{}`, and it isn't here",
-            other.host
-        ),
-        help: "let that tool add the host, such as with `kubeadm join --control-plane`; or copy the CA's ca.crt and ca.key into this directory; or only ca.crt, and have the requests signed that `runbook csr` writes",
-    }
-    .into())
-}
-
-/// Whether another tool issued a member's certificates: they are kept, unless this run replaces them.
-fn has_own_certificates(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
-    let issued = Layout::new(&spec.control_pki_dir).server(&spec.name).cert;
-    let exists = context.call.run.files.exists(&issued.display().to_string());
-    !spec.settings_files.is_empty()
-        && !exists
-        && !is_created(context, &issued)
-        && !lacks_certificate(context, spec)
-}
-
-/// Whether the member's settings name a certificate that its host didn't have before the run.
-fn lacks_certificate(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
-    let found = || {
-        let settings = next_settings(context.view.facts(&spec.host)?, spec);
-        context
-            .observed
-            .facts(&spec.host)?
-            .files
-            .get(settings.get("cert-file")?)
-    };
-    found().is_some_and(|file| file.kind == FileKind::Absent)
 }
 
 fn keeps_certificates() -> Work {
@@ -134,27 +91,34 @@ fn backup_dir(dir: &str, run: &str) -> String {
     format!("{}.{run}", dir.trim_end_matches('/'))
 }
 
+pub(super) fn issue_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    let files = call.member()?.certificate_files().into_iter();
+    Ok(ProbeRequest {
+        certificates: files.map(|(_, path)| path).collect(),
+        ..ProbeRequest::default()
+    })
+}
+
 /// `issue-certificates`: done once, on the control host. The plan lists it under the step's first
 /// host.
 pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let spec = call.member()?;
-    let mut members = certificate_requests(context.call.run.members, |m| addresses(context, m));
+    let mut members = certificate_requests(call.run.members, context.view);
     if members.is_empty() {
         return Ok(Work::skipped(
             "no certificates are issued: the members use plain HTTP".to_owned(),
         ));
     }
     let renew_s = call.seconds("renew");
-    if renew_s.is_none() {
-        let is_own = |request: &CertificateRequest| {
-            let member = call.run.members.iter().find(|m| m.name == request.name);
-            member.is_some_and(|member| has_own_certificates(context, member))
-        };
-        members.retain(|request| !is_own(request));
-        if members.is_empty() {
-            return Ok(keeps_certificates());
-        }
+    let others = call.run.members.iter();
+    let others = others.filter(|member| other_certificates::are_used(context, member));
+    let (replaced_on, kept_on): (Vec<_>, Vec<_>) =
+        others.partition(|member| other_certificates::are_due(context, member, renew_s));
+    members.retain(|request| kept_on.iter().all(|member| member.name != request.name));
+    // A renewal is also for this machine's client certificate.
+    if members.is_empty() && renew_s.is_none() {
+        return Ok(keeps_certificates());
     }
     if context.step_hosts.first() != Some(call.host) {
         return Ok(Work::default());
@@ -177,10 +141,21 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         renew_s,
         backup_dir: Some(Path::new(&backup_dir)),
     };
+    other_certificates::check_ca(context, &replaced_on, &kept_on)?;
     let planned = runbook_pki::plan(&pki, call.run.now).map_err(|e| pki_error(dir, &e))?;
-    if renew_s.is_none() {
-        check_ca(context, &planned)?;
+    let mut notes = Vec::new();
+    if !replaced_on.is_empty() {
+        notes.push(other_certificates::CLIENTS_NOTE.to_owned());
     }
+    let keeps_client = planned.iter().find(|change| {
+        change.certificate == CertificateId::Client
+            && matches!(change.action, CertificateAction::Keep { own: true, .. })
+    });
+    notes.extend(
+        keeps_client
+            .filter(|_| renew_s.is_some())
+            .map(ToString::to_string),
+    );
     let certificates = PlannedCertificates {
         // If an earlier step replaces the CA, everything is reissued.
         has_new_ca: is_created(context, &layout.ca().key),
@@ -190,7 +165,7 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let replaced = certificates.files(|c| certificates.replaces(c));
     let created =
         certificates.files(|c| c.action == CertificateAction::Create || certificates.replaces(c));
-    Ok(vec![ActionDraft {
+    let actions = vec![ActionDraft {
         summary: format!("issue certificates in {dir} on this machine"),
         change: certificates.change(),
         undo: reinstate(dir, &backup_dir, &replaced),
@@ -203,8 +178,11 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
             aside: backup_dir,
             members,
         },
-    }]
-    .into())
+    }];
+    Ok(Work {
+        notes,
+        ..actions.into()
+    })
 }
 
 struct PlannedCertificates {
@@ -251,7 +229,7 @@ impl PlannedCertificates {
 pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let spec = call.member()?;
-    let members = certificate_requests(context.call.run.members, |m| addresses(context, m));
+    let members = certificate_requests(call.run.members, context.view);
     if members.is_empty() {
         return Ok(Work::skipped(
             "there is no CA: the members use plain HTTP".to_owned(),
@@ -260,6 +238,7 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
     if context.step_hosts.first() != Some(call.host) {
         return Ok(Work::default());
     }
+    other_certificates::check_rotation(context)?;
     let to = match call.required_text("to")?.as_str() {
         "add" => Rotation::Add,
         "switch" => Rotation::Switch,
@@ -331,7 +310,7 @@ fn pki_error(dir: &str, error: &PkiError) -> PlanErrorKind {
 }
 
 /// Whether an earlier step creates a file on this machine.
-fn is_created(context: &VerbContext<'_>, path: &Path) -> bool {
+pub(super) fn is_created(context: &VerbContext<'_>, path: &Path) -> bool {
     context
         .view
         .created_files
@@ -395,7 +374,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
             .into_iter()
             .map(|file| digest_only(file.dest))
             .collect(),
-        ..ProbeRequest::default()
+        ..issue_needs(call)?
     })
 }
 
@@ -408,25 +387,35 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
             "no certificates are needed: the members use plain HTTP".to_owned(),
         ));
     }
-    if has_own_certificates(context, spec) {
+    if other_certificates::are_used(context, spec) {
         return Ok(keeps_certificates());
     }
     let mut work = Work::default();
     let files = certificate_files(spec, uses, member::owner(spec, Some(context.facts)));
     // Certificates issued by this CA belong to this cluster, whoever installed them.
-    let may_replace = files.iter().any(|file| {
-        let found = context.facts.files.get(&file.dest);
-        let found = found.and_then(|file| file.sha256.as_ref());
-        let own = call.run.files.digest(&file.source).ok();
-        let is_ca = file.dest.ends_with("/ca.crt");
-        is_ca && found.is_some() && found == own.as_ref().map(|d| &d.sha256)
-    });
+    let is_same_ca = other_certificates::have_this_ca(context, spec);
+    let has_other_ca = other_certificates::are_installed(context.observed, spec);
     for mut file in files {
+        let found = context.facts.files.get(&file.dest);
+        let found = found.filter(|found| found.kind == FileKind::File);
+        let is_ca = file.dest == spec.pki_file("ca.crt");
         // A file that the run hasn't issued yet is compared when it is uploaded.
-        if !is_created(context, Path::new(&file.source)) {
-            file.digest = call.run.files.digest(&file.source).ok();
+        let is_known = !is_created(context, Path::new(&file.source));
+        if let Some(found) = found.filter(|found| !found.ours || has_other_ca) {
+            if is_ca && is_known && !found.ours && other_certificates::trusts_this_ca(context, spec)
+            {
+                continue;
+            }
+            // Other programs may read these files, too.
+            file.access = found.access();
         }
-        file.may_replace = may_replace;
+        let stored = call.run.files.digest(&file.source).ok();
+        file.may_replace = found.is_some_and(|found| match &stored {
+            // It may have more CAs than this machine knows.
+            Some(stored) if is_ca => found.sha256.as_ref() == Some(&stored.sha256),
+            _ => is_same_ca,
+        });
+        file.digest = stored.filter(|_| is_known);
         let mut upload = upload_file(context, file);
         // All uploads create the same directory.
         upload

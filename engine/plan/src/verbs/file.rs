@@ -26,7 +26,7 @@ const UNIT_DIRS: &[&str] = &[
     "/lib/systemd/system/",
 ];
 
-fn access(call: &VerbCall<'_>, mode: u32) -> PlanResult<Access> {
+pub(super) fn access(call: &VerbCall<'_>, mode: u32) -> PlanResult<Access> {
     Ok(Access {
         mode: call.mode(mode)?,
         owner: call.text("owner")?,

@@ -2,7 +2,7 @@
 
 use runbook_model::action::Action;
 use runbook_model::facts::{FileKind, ProbeRequest};
-use runbook_model::line::{compile, with_line};
+use runbook_model::line::{compile, exactly, with_line};
 use runbook_model::plan::Change;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, file, refuse, unchanged};
@@ -35,25 +35,25 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     check(call)?;
     let path = call.required_text("path")?;
-    let pattern = call
-        .arguments
-        .get("pattern")
-        .map(|_| call.required_text("pattern"));
+    let given = |name| call.arguments.get(name).map(|_| call.required_text(name));
+    let (mut line, mut pattern) = (given("text").transpose()?, given("pattern").transpose()?);
+    if call.arguments.contains_key("state") {
+        let patterns: Vec<_> = pattern
+            .into_iter()
+            .chain(line.take().as_deref().map(exactly))
+            .collect();
+        pattern = Some(patterns.join("|"));
+    }
     let unknown = file::left_to_packages(context, &path);
-    set(
-        context,
-        &path,
-        call.required_text("text")?,
-        pattern.transpose()?,
-        unknown,
-    )
+    set(context, &path, line, pattern, unknown)
 }
 
-/// Sets a line in a file. `unknown` replaces the predicted change.
+/// Sets a line in a file, or without one, removes those that match. `unknown` replaces the predicted
+/// change.
 pub(super) fn set(
     context: &VerbContext<'_>,
     path: &str,
-    line: String,
+    line: Option<String>,
     pattern: Option<String>,
     unknown: Option<Change>,
 ) -> PlanResult<Work> {
@@ -70,35 +70,46 @@ pub(super) fn set(
     }
     let is_absent = found.kind == FileKind::Absent;
     let old = found.content.as_deref().or(is_absent.then_some(""));
-    let change = match old.map(|old| (old, with_line(old, &line, pattern.as_deref()))) {
+    let change = match old.map(|old| (old, with_line(old, line.as_deref(), pattern.as_deref()))) {
         None => Change::Unknown {
             why: "the file is secret, too large to compare, or not text".to_owned(),
         },
+        Some((old, new)) if old == new && line.is_none() => unchanged("it has no such line"),
         Some((old, new)) if old == new => unchanged("it has the line"),
         Some((old, new)) => Change::Changes {
-            summary: match old.lines().count() == new.lines().count() {
-                _ if is_absent => "absent -> one line",
-                true => "one line replaced",
-                false => "one line added",
-            }
-            .to_owned(),
+            summary: match old.lines().count().checked_sub(new.lines().count()) {
+                _ if is_absent => "absent -> one line".to_owned(),
+                None => "one line added".to_owned(),
+                Some(0) => "one line replaced".to_owned(),
+                Some(1) => "one line removed".to_owned(),
+                Some(count) => format!("{count} lines removed"),
+            },
             diff: host_files::public_diff(path, &found, &new),
         },
     };
     let mut work = Work::default();
     let mut undo = host_files::restore_previous(path);
     let (dir, access) = (paths::parent(path), host_files::root_access(0o755));
-    match host_files::create_missing_directory(context.facts, dir, access).filter(|_| is_absent) {
+    match host_files::create_missing_directory(context.facts, dir, access)
+        .filter(|_| is_absent && line.is_some())
+    {
         // If a package brings the directory, it keeps its mode. Otherwise the edit creates it.
         Some(created) if unknown.is_some() => undo.extend(created.undo),
         created => work.actions.extend(created),
     }
     let edit = ActionDraft {
-        summary: format!("set {} in {path}", quoted(&line)),
+        summary: match &line {
+            Some(line) => format!("set {} in {path}", quoted(line)),
+            None => format!(
+                "remove lines matching {} from {path}",
+                quoted(pattern.as_deref().unwrap_or_default())
+            ),
+        },
         action: Action::Line {
             path: path.to_owned(),
             line,
             pattern,
+            access: file::access(&context.call, 0o644)?,
         },
         change: unknown.unwrap_or(change),
         undo,

@@ -9,6 +9,7 @@ mod data;
 mod file;
 mod install;
 mod line;
+mod other_certificates;
 mod package;
 mod peers;
 mod reboot;
@@ -66,7 +67,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::Package => (package::needs, package::work, false),
         Verb::Reboot => (reboot::needs, reboot::work, false),
         Verb::RemoveUpload => (file::remove_needs, file::remove, false),
-        Verb::IssueCertificates => (no_needs, certificates::issue, true),
+        Verb::IssueCertificates => (certificates::issue_needs, certificates::issue, true),
         Verb::RotateCa => (no_needs, certificates::rotate, true),
         Verb::InstallCertificates => (certificates::needs, certificates::install, true),
         Verb::Configure => (configure::needs, configure::work, true),

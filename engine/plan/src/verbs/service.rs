@@ -38,6 +38,17 @@ fn unit<'a>(call: &VerbCall<'a>) -> PlanResult<Unit<'a>> {
             member: Some(spec),
         });
     }
+    if let Some((_, kind @ ("mount" | "automount" | "target" | "slice" | "swap"))) =
+        name.rsplit_once('.')
+    {
+        return refuse(
+            format!(
+                "{} is a {kind} unit, and a member may depend on it",
+                quoted(&name)
+            ),
+            "`service` works on services, timers, sockets and paths; for other units, use `shell`",
+        );
+    }
     let is_valid = !name.is_empty()
         && !name.starts_with('-')
         && name

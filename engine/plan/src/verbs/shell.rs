@@ -138,6 +138,26 @@ impl Quote {
     }
 }
 
+/// A line of a program as a person would type it. Only for summaries.
+fn with_values(line: &str, env: &[(String, String)]) -> String {
+    let mut line = line.to_owned();
+    // Any other value would look like code.
+    let is_word = |value: &str| {
+        value
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "._-/:@=,+".contains(c))
+    };
+    for (name, value) in env
+        .iter()
+        .filter(|(name, value)| name.starts_with("RUNBOOK_") && !value.is_empty() && is_word(value))
+    {
+        for quote in [Quote::Single, Quote::None, Quote::Double] {
+            line = line.replace(&quote.reference(name), value);
+        }
+    }
+    line
+}
+
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
         files: call.text("creates")?.into_iter().map(digest_only).collect(),
@@ -167,8 +187,9 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         _ => Change::Opaque,
     };
     let first_line = script.text.lines().find(|l| !l.trim().is_empty());
+    let first_line = with_values(first_line.unwrap_or_default().trim(), &script.env);
     Ok(vec![ActionDraft {
-        summary: format!("run {}", quoted(first_line.unwrap_or_default().trim())),
+        summary: format!("run {}", quoted(&first_line)),
         action: Action::Shell {
             script: script.text,
             env: script.env,

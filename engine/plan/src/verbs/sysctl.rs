@@ -61,7 +61,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     work.append(line::set(
         context,
         FILE,
-        format!("{name} = {value}"),
+        Some(format!("{name} = {value}")),
         Some(pattern),
         None,
     )?);

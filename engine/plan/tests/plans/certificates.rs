@@ -25,6 +25,7 @@ pub fn issue_certificates(dir: &Path, at: i64) {
             ips: vec![format!("10.0.0.{n}")],
             server: true,
             peer: true,
+            ..CertificateRequest::default()
         })
         .collect();
     let pki = PkiSpec {

@@ -32,10 +32,13 @@ impl ActionLine<'_> {
     }
 }
 
-/// Actions that differ only in the host's name share a line.
+/// Actions that differ only in the host's name share a line. Each host's lines are in the order
+/// of its actions.
 pub fn action_lines(step: &PlanStep) -> Vec<ActionLine<'_>> {
     let mut lines: Vec<(String, ActionLine<'_>)> = Vec::new();
     for work in &step.work {
+        // Lines that no earlier host has go before the next shared one.
+        let (mut own, mut next) = (Vec::new(), 0);
         for action in &work.actions {
             let what = with_host_placeholder(&action.summary, &work.host);
             let effect = with_host_placeholder(change_effect(&action.change), &work.host);
@@ -49,18 +52,20 @@ pub fn action_lines(step: &PlanStep) -> Vec<ActionLine<'_>> {
                 program.as_deref().unwrap_or_default()
             );
             let diff = changed_file_diff(action).map(|diff| (&work.host, diff));
-            let same = lines
-                .iter_mut()
-                .find(|(k, line)| *k == key && !line.hosts.contains(&&work.host));
-            match same {
-                Some((_, line)) => {
+            let is_same = |(k, _): &(String, ActionLine<'_>)| *k == key;
+            match lines[next..].iter().position(is_same) {
+                Some(offset) => {
+                    let at = next + offset;
+                    let (_, line) = &mut lines[at];
                     line.hosts.push(&work.host);
                     line.diffs.extend(diff);
                     line.what = what;
                     line.effect = effect;
                     line.program = program;
+                    next = at + own.len() + 1;
+                    lines.splice(at..at, own.drain(..));
                 }
-                None => lines.push((
+                None => own.push((
                     key,
                     ActionLine {
                         action,
@@ -73,6 +78,7 @@ pub fn action_lines(step: &PlanStep) -> Vec<ActionLine<'_>> {
                 )),
             }
         }
+        lines.append(&mut own);
     }
     lines.into_iter().map(|(_, line)| line).collect()
 }

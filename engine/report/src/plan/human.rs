@@ -1,5 +1,6 @@
 //! A plan as text for a terminal.
 
+use runbook_model::action::Action;
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Change, OnFailure, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
@@ -69,12 +70,15 @@ fn header(plan: &Plan, style: Style) -> String {
     );
     let mut out = wrap(&title, style.width, "  ") + "\n";
     let names: Vec<&HostName> = plan.members.keys().collect();
-    out += &format!(
-        "  cluster     {} ({})\n",
-        escape(&plan.cluster),
-        host_list(&names)
-    );
-    out += &format!("  quorum now  {}\n", health_before(plan));
+    // A runbook for other work doesn't look at the members.
+    if !names.is_empty() {
+        out += &format!(
+            "  cluster     {} ({})\n",
+            escape(&plan.cluster),
+            host_list(&names)
+        );
+        out += &format!("  quorum now  {}\n", health_before(plan));
+    }
     if let Some(text) = size_change(plan) {
         out += &format!("  members     {text}\n");
     }
@@ -94,15 +98,28 @@ fn header(plan: &Plan, style: Style) -> String {
 }
 
 /// For runs that don't show their plan: which snapshots they use, and the warnings, which say how
-/// old they are and what is lost. Empty if the run uses none.
+/// old they are and what is lost. A renewal of certificates has warnings, too. Otherwise empty.
 pub fn used_snapshots(plan: &Plan, view: &View, style: Style) -> String {
     let valid = view
         .snapshots
         .iter()
         .filter(|(_, facts)| facts.refused.is_empty());
     let lines = valid.map(|(path, _)| format!("  using {}\n", escape(path)));
+    let mut actions = plan
+        .steps()
+        .flat_map(|step| &step.work)
+        .flat_map(|work| &work.actions);
+    let renews = actions.any(|planned| {
+        matches!(
+            planned.action,
+            Action::IssueCertificates {
+                renew_s: Some(_),
+                ..
+            }
+        )
+    });
     match lines.collect::<String>() {
-        lines if lines.is_empty() => lines,
+        lines if lines.is_empty() && !renews => lines,
         lines => lines + &warnings(plan, style),
     }
 }

@@ -383,7 +383,7 @@ pub(crate) fn next_commands(
             },
         ],
         RunEnd::Locked { .. } => vec![
-            "wait for that run to finish".to_owned(),
+            "wait for that run to finish; if it has stopped, resume it or roll it back".to_owned(),
             line(
                 &format!("runbook unlock RUN{flags}"),
                 "only if its process is dead; RUN is that run's ID",
@@ -391,6 +391,7 @@ pub(crate) fn next_commands(
         ],
         RunEnd::Stuck { .. } => vec![
             line(&show, "what was done and what was not"),
+            line(&rollback, "tries the undo again"),
             line(
                 &format!("runbook unlock {run}{flags}"),
                 "after you've fixed it by hand; the cluster stays locked until then",

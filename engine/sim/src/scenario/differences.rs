@@ -9,13 +9,18 @@ use crate::cluster::MemberKey;
 use crate::model::{DataDir, HostImage, Model};
 
 /// The differences between two states of the hosts and the control host: files, directories,
-/// services, data. Locks don't count, nor do backup copies of data directories, since a rollback
+/// users, services, data. Locks don't count, nor do backup copies of data directories, since a rollback
 /// keeps the data that it replaces.
 ///
 /// On `disturbed` hosts, services are ignored: the run doesn't decide whether they run.
 pub fn differences(before: &Model, after: &Model, disturbed: &BTreeSet<HostName>) -> Vec<String> {
     let ignore_none = |_: &str| false;
     let mut differences = Vec::new();
+    let new_users = |name: &HostName| {
+        after.hosts[name]
+            .users
+            .difference(&before.hosts[name].users)
+    };
     let (images_before, images_after) = (before.image(), after.image());
     for (name, before) in &images_before {
         let Some(after) = images_after.get(name) else {
@@ -28,6 +33,7 @@ pub fn differences(before: &Model, after: &Model, disturbed: &BTreeSet<HostName>
             found.extend(changed_services(before, after, false, &ignore_none));
         }
         found.extend(changed_data(before, after));
+        found.extend(new_users(name).map(|user| format!("there is a new user {user}")));
         differences.extend(found.into_iter().map(|what| format!("{name}: {what}")));
     }
     let control = changed_paths(&before.control, &after.control, &ignore_none);

@@ -181,6 +181,11 @@ impl Credentials {
         }
     }
 
+    /// Whether there is only a CA.
+    pub(crate) fn lacks_client_certificate(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.identity.is_none())
+    }
+
     /// When the client certificate expires, in seconds since the epoch, if there is one.
     pub fn client_not_after(&self) -> Option<i64> {
         let identity = self.tls.as_ref()?.identity.as_ref()?;

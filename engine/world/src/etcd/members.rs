@@ -62,10 +62,13 @@ impl<F: Forward> Members<F> {
 
     /// Loads the credentials for a member.
     pub fn credentials(&self, spec: &MemberSpec) -> Result<Arc<Credentials>, CredentialsError> {
-        let credentials = Credentials::load(spec, &self.files).or_else(|error| {
-            let from_hosts = self.from_hosts.lock().unwrap_or_else(|e| e.into_inner());
-            from_hosts.get(&spec.cluster).cloned().ok_or(error)
-        })?;
+        let credentials = match Credentials::load(spec, &self.files) {
+            Ok(own) if !own.lacks_client_certificate() => own,
+            own => {
+                let from_hosts = self.from_hosts.lock().unwrap_or_else(|e| e.into_inner());
+                from_hosts.get(&spec.cluster).cloned().map_or(own, Ok)?
+            }
+        };
         let login = self.login(spec)?;
         Ok(Arc::new(Credentials {
             login,

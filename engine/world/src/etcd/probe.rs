@@ -97,6 +97,7 @@ async fn read_member(
     status.latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     status.certificate_not_after = connection.certificate().map(|c| c.not_after);
     status.certificate_serial = connection.certificate().map(|c| c.serial.clone());
+    status.has_other_ca = connection.certificate().is_some_and(|c| c.has_other_ca);
 
     // If these are refused, their results are unknown, but the member is up.
     let members = connection.call("member list", time_left(), |mut client| async move {

@@ -3,6 +3,7 @@
 use runbook_model::action::{Access, Action, FileContent, ProcessSpec, ServiceState};
 use runbook_model::host::ServiceManager;
 use runbook_model::package::PackageChange;
+use runbook_model::systemd::unit_name;
 use sha2::{Digest, Sha256};
 
 use super::names::{BadValue, check_name, normalize_path, path_component, sysctl_path};
@@ -199,9 +200,18 @@ pub(super) fn compile_file_action(action: &Action) -> Result<String, BadValue> {
             path,
             line,
             pattern,
+            access,
         } => {
-            let pattern = pattern.clone().unwrap_or_default();
-            call("set_line", [normalize_path(path)?, line.clone(), pattern])
+            let (path, pattern) = (normalize_path(path)?, pattern.clone().unwrap_or_default());
+            match line.clone() {
+                Some(line) => call(
+                    "set_line",
+                    [path, line, pattern]
+                        .into_iter()
+                        .chain(access_words(access, "644")?),
+                ),
+                None => call("remove_lines", [path, pattern]),
+            }
         }
         Action::RemoveFile { path: file } => call("remove_file", [normalize_path(file)?]),
         Action::RemoveUpload { path: file } => call("remove_upload", [normalize_path(file)?]),
@@ -274,7 +284,7 @@ fn compile_service(
             let enabled = enabled.map_or("", |e| if e { "yes" } else { "no" });
             Ok(format!(
                 "service_systemd {}",
-                words([unit, state, enabled, wait.as_str()])?
+                words([&unit_name(unit), state, enabled, wait.as_str()])?
             ))
         }
         ServiceManager::Process => {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use runbook_model::facts::{Endpoint, ProbeRequest, ServiceQuery};
 use runbook_model::host::ServiceManager;
 use runbook_model::program::{OUTPUT_LIMIT, TIME_LIMIT_S};
+use runbook_model::systemd::unit_name;
 
 use super::api_server::MANIFEST_LIMIT;
 use super::names::{check_name, normalize_path, path_component, sysctl_path};
@@ -207,7 +208,7 @@ fn compile_contents(calls: &mut String, request: &ProbeRequest) -> Result<(), Nu
 fn compile_services(calls: &mut String, queries: &[ServiceQuery]) -> Result<(), NulByte> {
     let units: Vec<String> = systemd_units(queries)
         .iter()
-        .map(|unit| format!("{unit}.service"))
+        .map(|unit| unit_name(unit))
         .collect();
     call(calls, "units", &units)?;
     let names: Vec<String> = systemd_units(queries)

@@ -54,7 +54,7 @@ impl RealWorld {
         Ok(candidates.into_iter().find(is_accepted))
     }
 
-    /// If this machine has no credentials for a member's cluster, gets the client certificate that
+    /// If this machine has no client certificate for a member's cluster, gets the one that
     /// the inventory names on a member's host. It stays in memory, and so does its key.
     pub(super) async fn get_credentials(
         &self,
@@ -66,7 +66,11 @@ impl RealWorld {
             .filter(|other| other.cluster == spec.cluster);
         let named = std::iter::once(spec).chain(others);
         let named = named.filter(|spec| spec.client_cert.is_some() && spec.client_key.is_some());
-        let is_known = || self.members.credentials(spec).is_ok();
+        let is_known = || {
+            self.members
+                .credentials(spec)
+                .is_ok_and(|found| !found.lacks_client_certificate())
+        };
         if named.clone().next().is_none() || is_known() {
             return Ok(());
         }

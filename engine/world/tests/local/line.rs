@@ -6,7 +6,7 @@ use runbook_model::line::with_line;
 
 use super::*;
 
-/// The text, the line, the pattern, and the result.
+/// The text, the line, the pattern, and the result. An empty line means `absent`.
 const CASES: &[(&str, &str, Option<&str>, &str)] = &[
     ("", "a", None, "a\n"),
     ("b", "a", None, "b\na\n"),
@@ -16,6 +16,10 @@ const CASES: &[(&str, &str, Option<&str>, &str)] = &[
     ("a=2\n#a=1\nb\n", "a=2", Some(r"^#?a=\d"), "a=2\na=2\nb\n"),
     ("old\nold", "new", Some("old"), "old\nnew\n"),
     ("old\nnew\n", "new", Some("old"), "old\nnew\n"),
+    ("k bob\nann\nj bob", "", Some(" bob$"), "ann\n"),
+    ("bob\nann", "", Some("^bob$"), "ann\n"),
+    ("bob\n", "", Some("bob"), ""),
+    ("ann", "", Some("bob"), "ann"),
     (
         "é\r\n-x\n",
         r"-n $(id) \1 & '%s'",
@@ -29,13 +33,15 @@ async fn edits_lines_as_planned_and_only_once() {
     let lab = Lab::local().locked("r1").await;
     let path = lab.path("file");
     for (number, &(text, line, pattern, wanted)) in (1..).zip(CASES) {
+        let line = Some(line).filter(|line| !line.is_empty());
         assert_eq!(with_line(text, line, pattern), wanted);
         std::fs::write(&path, text).unwrap();
         std::fs::set_permissions(&path, PermissionsExt::from_mode(0o640)).unwrap();
         let edit = Action::Line {
             path: path.clone(),
-            line: line.to_owned(),
+            line: line.map(str::to_owned),
             pattern: pattern.map(str::to_owned),
+            access: runbook_model::action::Access::default(),
         };
         let outcomes = lab.apply(attempt(number, vec![edit; 2])).await.unwrap();
         assert_eq!(outcomes, [done(text != wanted), done(false)], "{text:?}");

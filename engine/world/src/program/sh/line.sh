@@ -1,9 +1,8 @@
-# set_line FILE LINE PATTERN: replaces the last line that matches PATTERN or already is LINE. If
-# there is none, adds LINE at the end. An empty PATTERN matches nothing.
+# set_line FILE LINE PATTERN MODE OWNER GROUP: replaces the last line that matches PATTERN or already
+# is LINE. If there is none, adds LINE at the end. An empty PATTERN matches nothing. The access is for
+# a new file.
 set_line() {
-  new=${1%/*}/.runbook-$RUN-$HOST.${1##*/}
-  if [ -e "$1" ] || [ -L "$1" ]; then
-    [ -f "$1" ] && [ ! -L "$1" ] || fail "\`$1\` is not a regular file"
+  if begin_edit "$1"; then
     last_match -xF "$2" "$1"
     same=$AT
     [ -z "$3" ] || last_match -P "$3" "$1"
@@ -16,8 +15,33 @@ set_line() {
     make_dir_above "$1"
     keep "$1"
     rm -f -- "$new"
-    printf '%s\n' "$2" >"$new"
-  fi || {
+    (umask 077 && printf '%s\n' "$2" >"$new" && access "$new" "$4" "$5" "$6")
+  fi
+  finish_edit "$1" $?
+}
+
+# remove_lines FILE PATTERN
+remove_lines() {
+  begin_edit "$1" || return 0
+  last_match -P "$2" "$1"
+  [ "$AT" != 0 ] || return 0
+  keep "$1"
+  copy_to "$1" "$new"
+  grep -avP -e "$2" -- "$1" >"$new"
+  # 1 means that no line is left.
+  finish_edit "$1" $(($? > 1))
+}
+
+# begin_edit FILE: whether the file exists. Sets `new` to where the edited one is written.
+begin_edit() {
+  new=${1%/*}/.runbook-$RUN-$HOST.${1##*/}
+  [ -e "$1" ] || [ -L "$1" ] || return 1
+  [ -f "$1" ] && [ ! -L "$1" ] || fail "\`$1\` is not a regular file"
+}
+
+# finish_edit FILE STATUS: replaces the file, unless writing the edited one has failed.
+finish_edit() {
+  [ "$2" = 0 ] || {
     rm -f -- "$new"
     fail "\`$new\` cannot be written"
   }

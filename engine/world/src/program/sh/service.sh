@@ -1,7 +1,7 @@
 # Reads a unit's state into LOAD, ACTIVE, SUB, RESTARTS and TYPE.
 unit_state() {
   LOAD= ACTIVE= SUB= RESTARTS=0 TYPE=
-  shown=$(systemctl show -p LoadState -p ActiveState -p SubState -p NRestarts -p Type -- "$1.service") ||
+  shown=$(systemctl show -p LoadState -p ActiveState -p SubState -p NRestarts -p Type -- "$1") ||
     fail 'systemd does not answer' $?
   while IFS= read -r shown_line; do
     case $shown_line in
@@ -19,22 +19,22 @@ STATE
 # unit_failed UNIT REASON STATUS: ends the action with the output of systemctl and the journal.
 unit_failed() {
   unit_state "$1"
-  systemctl status --no-pager --full --lines=0 -- "$1.service" 2>&1
-  journalctl --unit="$1.service" --lines=30 --no-pager --output=cat 2>&1
-  fail "\`$1.service\` $2; it is $ACTIVE ($SUB), restarted $RESTARTS times" "$3"
+  systemctl status --no-pager --full --lines=0 -- "$1" 2>&1
+  journalctl --unit="$1" --lines=30 --no-pager --output=cat 2>&1
+  fail "\`$1\` $2; it is $ACTIVE ($SUB), restarted $RESTARTS times" "$3"
 }
 
-# service_systemd UNIT STATE ENABLED WAIT
+# service_systemd UNIT STATE ENABLED WAIT, with the unit's full name
 service_systemd() {
   [ -d /run/systemd/system ] || fail 'systemd is not running on this host'
   unit_state "$1"
   # is-enabled reads the files. systemd's own state may be from before its last reload.
   FILE=
-  [ -z "$3" ] || FILE=$(systemctl is-enabled -- "$1.service" 2>/dev/null)
+  [ -z "$3" ] || FILE=$(systemctl is-enabled -- "$1" 2>/dev/null)
   case $LOAD.$2 in
     not-found.stopped | masked.stopped) [ "$ACTIVE" = active ] || return 0 ;;
-    not-found.*) fail "there is no unit \`$1.service\`" ;;
-    masked.*) fail "\`$1.service\` is masked" ;;
+    not-found.*) fail "there is no unit \`$1\`" ;;
+    masked.*) fail "\`$1\` is masked" ;;
   esac
   at_boot=
   case $3.$FILE in
@@ -43,7 +43,7 @@ service_systemd() {
     no.*) at_boot=disable ;;
   esac
   if [ -n "$at_boot" ]; then
-    must systemctl --quiet --no-reload "$at_boot" -- "$1.service"
+    must systemctl --quiet --no-reload "$at_boot" -- "$1"
     changed
   fi
   case $2 in
@@ -67,7 +67,7 @@ tell_systemd() { (sleep 2; systemctl daemon-reload) >/dev/null 2>&1 & }
 unit_stop() {
   case $ACTIVE in inactive | failed) return ;; esac
   changed
-  timeout "$2" systemctl stop -- "$1.service" || unit_failed "$1" "did not stop within $2 s" $?
+  timeout "$2" systemctl stop -- "$1" || unit_failed "$1" "did not stop within $2 s" $?
   unit_state "$1"
   case $ACTIVE in inactive | failed) ;; *) unit_failed "$1" 'did not stop' ;; esac
 }
@@ -75,14 +75,14 @@ unit_stop() {
 unit_start() {
   changed
   # After an earlier crash loop, systemd would refuse to start the unit.
-  systemctl reset-failed -- "$2.service" 2>/dev/null
+  systemctl reset-failed -- "$2" 2>/dev/null
   # With WAIT 0, don't wait: a member without a leader is running, but never reports that it's
   # ready.
   if [ "$3" = 0 ]; then
-    systemctl --no-block "$1" -- "$2.service" || unit_failed "$2" 'did not start' $?
+    systemctl --no-block "$1" -- "$2" || unit_failed "$2" 'did not start' $?
     return
   fi
-  timeout "$3" systemctl "$1" -- "$2.service"
+  timeout "$3" systemctl "$1" -- "$2"
   status=$?
   case $status in
     0) ;;
@@ -90,16 +90,17 @@ unit_start() {
     *) unit_failed "$2" 'did not start' $status ;;
   esac
   unit_state "$2"
-  # A service that reports its readiness is running. Watch any other for a second.
+  # A service that reports its readiness is running, and timers have no type. Watch any other for a
+  # second.
   case $TYPE in
-    notify | notify-reload | dbus | oneshot) unit_watch "$2" 1 ;;
+    '' | notify | notify-reload | dbus | oneshot) unit_watch "$2" 1 ;;
     *) unit_watch "$2" 10 ;;
   esac
 }
 
 unit_reload() {
   changed
-  timeout "$2" systemctl reload -- "$1.service" || unit_failed "$1" 'did not reload' $?
+  timeout "$2" systemctl reload -- "$1" || unit_failed "$1" 'did not reload' $?
   # Most reloads only send a signal, and a service may exit when it reads the new configuration.
   unit_watch "$1" 10
 }

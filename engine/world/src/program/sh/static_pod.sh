@@ -72,6 +72,23 @@ pod_running() {
       fail "\`$1\` exits soon after each start"
     fi
   done
+  # An API server listens long before it serves. It's no failure if it stays that way: after an undo,
+  # etcd may be down.
+  [ "$1" = kube-apiserver ] || return 0
+  ends=$(($(date +%s) + ($4 < 60 ? $4 : 60)))
+  while pod_listens && is_starting "127.0.0.1:$((0x$PORT))" && [ "$(date +%s)" -lt "$ends" ]; do sleep 0.2; done
+}
+
+# is_starting ADDRESS: whether an API server is known not to be ready yet. It answers 403 until it has
+# read its roles, and 401 if it accepts no anonymous requests.
+is_starting() {
+  if command -v curl >/dev/null; then
+    answer=$(timeout 2 curl -qski --http1.1 --noproxy '*' "https://$1/readyz")
+  else
+    answer=$(printf 'GET /readyz HTTP/1.0\r\n\r\n' | timeout 2 openssl s_client -quiet -connect "$1" 2>/dev/null)
+  fi
+  case $?:$answer in 124:* | *:HTTP/1.?' 5'* | *:HTTP/1.?' 403'*) return 0 ;; esac
+  return 1
 }
 
 # newest_log NAME: sets LOG to the log of a container's last start. Each start has its own.

@@ -1,0 +1,162 @@
+//! Certificates that another tool issued. They stay until they are renewed, and their CA always
+//! stays.
+
+use runbook_model::action::CertificateNames;
+use runbook_model::facts::FileKind;
+use runbook_model::guard::certificates;
+use runbook_model::host::MemberSpec;
+use runbook_model::view::View;
+use runbook_pki::layout::Layout;
+use runbook_pki::{inspect, is_issued_by};
+
+use super::certificates::is_created;
+use super::{VerbContext, refuse};
+use crate::error::{PlanErrorKind, PlanResult};
+use crate::predict::next_settings;
+
+pub(super) const CLIENTS_NOTE: &str = "other clients, such as API servers, keep their certificates: renew those with the tool that issued them";
+
+/// Whether a member uses such certificates, and this machine has none to replace them with.
+pub(super) fn are_used(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+    let layout = Layout::new(&spec.control_pki_dir);
+    let stored = [layout.server(&spec.name).cert, layout.peer(&spec.name).cert];
+    let is_stored = stored.iter().any(|path| {
+        context.call.run.files.exists(&path.display().to_string()) || is_created(context, path)
+    });
+    // After `convert`, only the certificates themselves show it.
+    let mut serving = context.observed.cluster.serving();
+    let serves_one = serving.any(|(host, status)| *host == spec.host && status.has_other_ca);
+    let has_one = serves_one || are_installed(context.observed, spec);
+    !is_stored && (has_one || !spec.settings_files.is_empty() && !is_missing(context, spec))
+}
+
+/// Whether the member's settings name a certificate that its host didn't have before the run.
+fn is_missing(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+    let found = || {
+        let settings = next_settings(context.view.facts(&spec.host)?, spec);
+        let files = &context.observed.facts(&spec.host)?.files;
+        files.get(settings.get("cert-file")?)
+    };
+    found().is_some_and(|file| file.kind == FileKind::Absent)
+}
+
+/// Whether one of the member's certificates expires within `renew_s` seconds.
+pub(super) fn are_due(context: &VerbContext<'_>, spec: &MemberSpec, renew_s: Option<u64>) -> bool {
+    let Some(limit) = renew_s.map(|s| context.call.run.now.saturating_add_unsigned(s)) else {
+        return false;
+    };
+    let mut found = certificates([&spec.host], context.observed).into_iter();
+    found.any(|c| c.host.is_some() && c.kind != "CA" && c.not_after <= limit)
+}
+
+/// The text of `server.crt`, `peer.crt` or `ca.crt` on the member's host.
+fn installed<'a>(view: &'a View, spec: &MemberSpec, name: &str) -> Option<&'a String> {
+    view.facts(&spec.host)?
+        .certificates
+        .get(&spec.pki_file(name))
+}
+
+/// The names in `server.crt` or `peer.crt` on the member's host, unless runbook's CA issued it.
+pub(super) fn names(view: &View, spec: &MemberSpec, name: &str) -> Option<CertificateNames> {
+    let info = inspect(installed(view, spec, name)?).ok()?;
+    // A leftover of another cluster says nothing about this member.
+    let data = view.facts(&spec.host)?.data_dirs.get(&spec.data_dir);
+    let is_member = !spec.settings_files.is_empty() || data.is_some_and(|data| data.has_member);
+    (info.has_other_ca && is_member).then(|| info.names())
+}
+
+/// Whether the member's host has a certificate of a CA that runbook didn't create.
+pub(super) fn are_installed(view: &View, spec: &MemberSpec) -> bool {
+    names(view, spec, "server.crt")
+        .or_else(|| names(view, spec, "peer.crt"))
+        .is_some()
+}
+
+/// The text of `ca.crt` on this machine.
+fn stored_ca(spec: &MemberSpec) -> Option<String> {
+    Layout::new(&spec.control_pki_dir).read_ca()
+}
+
+/// The first of the member's certificates that no CA on this machine issued.
+fn first_of_unknown_ca(view: &View, spec: &MemberSpec) -> Option<&'static str> {
+    let ca = stored_ca(spec).unwrap_or_default();
+    let is_unknown =
+        |name: &&str| installed(view, spec, name).is_some_and(|pem| !is_issued_by(pem, &ca));
+    ["server.crt", "peer.crt"].into_iter().find(is_unknown)
+}
+
+/// Whether the member's host trusts the CA on this machine, and has only certificates from it.
+pub(super) fn have_this_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+    trusts_this_ca(context, spec) && first_of_unknown_ca(context.observed, spec).is_none()
+}
+
+/// Whether the CA file on the member's host has every CA that this machine has.
+pub(super) fn trusts_this_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+    let parse = |pem: &String| runbook_pki::certificates(pem).ok();
+    let theirs = installed(context.observed, spec, "ca.crt").and_then(parse);
+    let ours = stored_ca(spec).as_ref().and_then(parse);
+    theirs
+        .zip(ours)
+        .is_some_and(|(theirs, ours)| ours.iter().all(|ca| theirs.contains(ca)))
+}
+
+/// Refuses certificates that members wouldn't accept. `replaced` and `kept` are the members with
+/// another tool's certificates.
+pub(super) fn check_ca<'a>(
+    context: &VerbContext<'_>,
+    replaced: &[&'a MemberSpec],
+    kept: &[&'a MemberSpec],
+) -> PlanResult<()> {
+    let unknown =
+        |spec: &&'a MemberSpec| Some((*spec, first_of_unknown_ca(context.observed, spec)?));
+    let without_ca = kept.first().filter(|spec| stored_ca(spec).is_none());
+    let found = replaced.iter().find_map(unknown);
+    let Some((spec, name)) = found.or(without_ca.map(|spec| (*spec, "server.crt"))) else {
+        return replaced
+            .iter()
+            .try_for_each(|spec| check_cipher_suites(context, spec));
+    };
+    Err(PlanErrorKind::Pki {
+        dir: spec.control_pki_dir.clone(),
+        detail: format!(
+            "another tool's CA signed the certificate of `{}`, {}, and it isn't here",
+            spec.host,
+            spec.pki_file(name)
+        ),
+        help: match context.call.seconds("renew") {
+            Some(_) => "let that tool renew it, such as with `kubeadm certs renew all`; or copy the CA's ca.crt and ca.key into this directory; or only ca.crt, and have the requests signed that `runbook csr --renew` writes",
+            None => "let that tool add the host, such as with `kubeadm join --control-plane`; or copy the CA's ca.crt and ca.key into this directory; or only ca.crt, and have the requests signed that `runbook csr` writes",
+        },
+    }
+    .into())
+}
+
+/// runbook's keys are ECDSA keys. With TLS 1.2, a member that allows only RSA can't use them.
+fn check_cipher_suites(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
+    let process = context.observed.member_process(&spec.host);
+    match process.and_then(|process| process.settings.get("cipher-suites")) {
+        Some(suites) if suites.contains("_RSA_") && !suites.contains("_ECDSA_") => refuse(
+            format!(
+                "the `cipher-suites` of `{}` allow only RSA keys, and runbook creates ECDSA keys",
+                spec.host
+            ),
+            "add TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256 to them, or put certificates with RSA keys into `pki_dir`",
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses to replace another tool's CA: its other certificates would stop working.
+pub(super) fn check_rotation(context: &VerbContext<'_>) -> PlanResult<()> {
+    let mut members = context.call.run.members.iter();
+    match members.find(|member| are_used(context, member)) {
+        Some(member) => refuse(
+            format!(
+                "the CA of `{}` is another tool's: runbook never replaces it",
+                member.host
+            ),
+            "API servers and other clients have certificates from it, too: replace it with that tool; `rotate-certs.etcdrb` renews the members' certificates",
+        ),
+        None => Ok(()),
+    }
+}
