@@ -1,10 +1,13 @@
 // Prints what a Kubernetes controller believes: the ConfigMaps in the cache of a client-go informer, each time they change. Ends when its
 // standard input is closed.
 //
-//	informer KUBECONFIG
+//	informer KUBECONFIG [PAUSE]
+//
+// After a failure, it waits PAUSE, such as `1s`. client-go's default doubles with each failure, up to a minute.
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -13,8 +16,10 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/client-go/informers"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
 )
 
@@ -23,15 +28,22 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	client := kubernetes.NewForConfigOrDie(config)
-	factory := informers.NewSharedInformerFactoryWithOptions(client, 0, informers.WithNamespace("default"))
-	store := factory.Core().V1().ConfigMaps().Informer().GetStore()
+	var options cache.ReflectorOptions
+	if len(os.Args) > 2 {
+		pause, err := time.ParseDuration(os.Args[2])
+		if err != nil {
+			panic(err)
+		}
+		options.Backoff = &wait.Backoff{Duration: pause}
+	}
+	client := kubernetes.NewForConfigOrDie(config).CoreV1().RESTClient()
+	source := cache.NewListWatchFromClient(client, "configmaps", "default", fields.Everything())
+	store := cache.NewStore(cache.MetaNamespaceKeyFunc)
+	go cache.NewReflectorWithOptions(source, &corev1.ConfigMap{}, store, options).RunWithContext(context.Background())
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
 	}()
-	factory.Start(nil)
-	factory.WaitForCacheSync(nil)
 	for last := "-"; ; time.Sleep(200 * time.Millisecond) {
 		var held []string
 		for _, item := range store.List() {

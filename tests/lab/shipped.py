@@ -101,6 +101,10 @@ def one_address(lab, name):
     first, again = run(adopt), run(adopt)
     fact(f"{name}: `adopt` with one address writes an inventory that is enough", first.returncode == 0 and "3 of 3 members healthy" in first.stdout,
          first.stdout + first.stderr)
+    tool = {"static pods": "kubeadm", "kubespray": "kubespray", "kubeasz": "kubeasz"}.get(name)
+    fact(f"{name}: `adopt` names the tool that built it ({tool}), and the source of each name",
+         re.findall(r"as if (\w+) built", first.stdout) == [tool] * bool(tool) and (empty / "new.inv").read_text().count("# etcd_name: ") == 3,
+         first.stdout + (empty / "new.inv").read_text())
     fact(f"{name}: `adopt` finds no difference the second time", again.returncode == 0 and "still describes the cluster" in again.stdout, again.stdout)
     lacking = lab.inside(RUNBOOK, "adopt", "-i", str(lab.inventory), "-o", "more.inv", cwd=empty)
     # That layout has runbook's own names and paths.

@@ -31,6 +31,7 @@ pub mod event;
 pub mod facts;
 pub mod guard;
 pub mod host;
+pub mod installer;
 pub mod line;
 pub mod package;
 pub mod plan;

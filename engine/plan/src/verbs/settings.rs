@@ -9,6 +9,7 @@ use runbook_model::action::ServiceState;
 use runbook_model::effects;
 use runbook_model::facts::{HostFacts, StaticPodFacts};
 use runbook_model::host::MemberSpec;
+use runbook_model::installer::Installer;
 use runbook_model::version::Version;
 
 use super::configure::member_version;
@@ -72,10 +73,14 @@ pub(super) fn change(
     let old = old.into_iter().map(|flag| (flag, None));
     let new = wanted.into_iter().chain(new);
     let new = new.map(|(flag, value)| (flag, Some(value)));
-    let mut changed = BTreeMap::new();
+    let (mut changed, mut installer) = (BTreeMap::new(), None);
     for (flag, value) in old.chain(new) {
         if next.settings.get(&flag) == value.as_deref() {
             continue;
+        }
+        // etcd reads these only while a member has no data.
+        if !flag.starts_with("initial-cluster") {
+            installer = installer.or(Installer::of(&next.settings));
         }
         let files = match &value {
             Some(value) => next.set(&flag, value, &texts).map(|file| vec![file]),
@@ -87,7 +92,11 @@ pub(super) fn change(
             changed.insert(file.path.clone(), file);
         }
     }
-    edit(context, spec, changed.into_values().collect())
+    let mut work = edit(context, spec, changed.into_values().collect())?;
+    let installer = installer.filter(|_| !work.actions.is_empty());
+    work.notes
+        .extend(installer.map(|tool| tool.advice().to_owned()));
+    Ok(work)
 }
 
 /// Writes changed files. A pod is stopped before: the kubelet would restart it at once, whatever

@@ -166,6 +166,8 @@ fn a_manifest_is_only_changed_while_its_pod_is_stopped() {
         "start static pod etcd",
     ];
     assert_eq!(changes(&plan, "etcd2"), expected);
+    let warns = |warning: &String| warning.contains("`kubeadm upgrade` writes the manifest again");
+    assert!(plan.warnings.iter().any(warns), "{:?}", plan.warnings);
 
     // This runbook doesn't restart the members.
     let inventory = hosts(dir.path(), 3, "etcd_quota_bytes=4GiB\n");

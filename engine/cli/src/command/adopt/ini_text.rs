@@ -29,6 +29,7 @@ pub fn whole_inventory(
         };
         let variables = own.remove(host).unwrap_or_default();
         let address = quoted(host.as_str());
+        hosts += &own_sources(spec, &shared);
         hosts += &format!("{name} ansible_host={address}{variables}\n");
     }
     let login = login(connection);
@@ -44,7 +45,10 @@ pub fn missing_parts(view: &View, group: &str, connection: &ConnectionArgs) -> S
         }
     }
     let own = own.iter();
-    let own = own.map(|(host, variables)| format!("{host}{variables}\n"));
+    let own = own.map(|(host, variables)| {
+        let sources = own_sources(&view.specs[*host], &shared);
+        format!("{sources}{host}{variables}\n")
+    });
     let others = view.other_members().into_iter();
     let others = others.map(|address| format!("{address}\n"));
     let hosts: String = own.chain(others).collect();
@@ -58,6 +62,21 @@ pub fn missing_parts(view: &View, group: &str, connection: &ConnectionArgs) -> S
         text += &format!("{gap}[{group}:vars]\n{shared}");
     }
     text
+}
+
+/// A comment for each value that was found on a member's host and isn't in the text `shared`.
+fn own_sources(spec: &MemberSpec, shared: &str) -> String {
+    let own = spec
+        .found
+        .iter()
+        .filter(|variable| !shared.contains(&format!("\n{variable}=")));
+    own.filter_map(|variable| {
+        Some(format!(
+            "# {variable}: {}\n",
+            escape(spec.origins.get(variable)?)
+        ))
+    })
+    .collect()
 }
 
 /// Variables that the inventory doesn't set, except for names, as lines and words of an INI

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use runbook_model::installer::Installer;
 use runbook_text::file::replace;
 use tokio::task::LocalSet;
 
@@ -116,6 +117,16 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         "\n{}",
         runner::block_on(LocalSet::new().run_until(plans))?
     ))?;
+    let mut processes = view
+        .specs
+        .keys()
+        .filter_map(|host| view.member_process(host));
+    if let Some(tool) = processes.find_map(|process| Installer::of(&process.settings)) {
+        print(&format!(
+            "It looks as if {tool} built this cluster. The CA and the clients' certificates stay with it.\n  {}\n",
+            tool.advice()
+        ))?;
+    }
     Ok(code)
 }
 
