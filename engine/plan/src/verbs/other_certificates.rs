@@ -110,7 +110,12 @@ pub(super) fn check_ca<'a>(
     let unknown =
         |spec: &&'a MemberSpec| Some((*spec, first_of_unknown_ca(context.observed, spec)?));
     let without_ca = kept.first().filter(|spec| stored_ca(spec).is_none());
-    let found = replaced.iter().find_map(unknown);
+    // No one can use an expired CA any more, so a new one is allowed.
+    let has_valid_ca = |spec: &&&MemberSpec| {
+        let mut found = certificates([&spec.host], context.observed).into_iter();
+        !found.any(|c| c.kind == "CA" && c.not_after <= context.call.run.now)
+    };
+    let found = replaced.iter().filter(has_valid_ca).find_map(unknown);
     let Some((spec, name)) = found.or(without_ca.map(|spec| (*spec, "server.crt"))) else {
         return replaced
             .iter()
