@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::support::Sandbox;
 
-pub const COMMANDS: [&[&str]; 35] = [
+pub const COMMANDS: [&[&str]; 37] = [
     &["exec"],
     &["plan"],
     &["plan", "diff"],
@@ -28,6 +28,8 @@ pub const COMMANDS: [&[&str]; 35] = [
     &["inventory", "graph"],
     &["inventory", "hosts"],
     &["vars"],
+    &["adopt"],
+    &["csr"],
     &["backups"],
     &["backups", "get"],
     &["backups", "verify"],
