@@ -20,8 +20,8 @@ use crate::runner;
 #[command(after_help = "\
 Examples:
   runbook csr -i prod.inv
-  openssl x509 -req -in pki/prod/etcd4/server.csr -copy_extensions copy -CA ca.crt -CAkey ca.key \\
-    -days 365 -out pki/prod/etcd4/server.crt
+  runbook csr -i prod.inv --renew
+  openssl x509 -req -copy_extensions copy -CA ca.crt -CAkey ca.key -days 365 <peer.csr >peer.crt
 
 For members that need certificates of a CA whose key isn't on this machine. Each request is written
 next to where the signed certificate belongs, and so is its key. Changes nothing on any host.")]
