@@ -13,7 +13,7 @@ use crate::packing::unpack;
 use crate::private_copy::PrivateCopy;
 use crate::run_backup::RunBackup;
 use crate::store::is_url;
-use crate::temporary_file::TemporaryFile;
+use crate::temporary_file::{TemporaryFile, temporary_dir};
 
 const BUFFER_SIZE: usize = 1 << 20;
 
@@ -76,22 +76,21 @@ impl PlainSnapshot {
             true => Box::new(BufReader::new(decrypt(file, &path, keys)?)),
             false => Box::new(file),
         };
-        let unpack_error = |dir: &Path, source| BackupError::Unpack {
+        let unpack_error = |source| BackupError::Unpack {
             path: path.clone(),
-            dir: dir.to_owned(),
+            dir: temporary_dir(),
             source,
         };
-        let mut copy = TemporaryFile::create()?;
-        let unpacked = unpack(file).map_err(|source| unpack_error(copy.dir(), source));
-        let (mut content, is_compressed) = unpacked?;
+        let (mut content, is_compressed) = unpack(file).map_err(unpack_error)?;
         if !is_encrypted && !is_compressed {
             return Ok(stored);
         }
+        let mut copy = TemporaryFile::create()?;
         let copied = {
             let mut file = BufWriter::with_capacity(BUFFER_SIZE, copy.file());
             io::copy(&mut content, &mut file).and_then(|_| file.flush())
         };
-        copied.map_err(|source| unpack_error(copy.dir(), source))?;
+        copied.map_err(unpack_error)?;
         Ok(Self {
             path: copy.path(),
             copy: Some(Arc::new(copy)),

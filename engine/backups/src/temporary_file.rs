@@ -15,6 +15,11 @@ pub struct TemporaryFile {
     dir: PathBuf,
 }
 
+pub(crate) fn temporary_dir() -> PathBuf {
+    let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
+    dir.map_or_else(|| "/var/tmp".into(), PathBuf::from)
+}
+
 impl TemporaryFile {
     /// Creates the file in `TMPDIR` or `/var/tmp`: `/tmp` is often kept in memory, where a large
     /// snapshot may not fit.
@@ -22,8 +27,7 @@ impl TemporaryFile {
     /// # Errors
     /// If the directory can't be written.
     pub fn create() -> Result<Self, BackupError> {
-        let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
-        let dir = dir.map_or_else(|| "/var/tmp".into(), PathBuf::from);
+        let dir = temporary_dir();
         match tempfile::tempfile_in(&dir) {
             Ok(file) => Ok(Self { file, dir }),
             Err(source) => Err(BackupError::Temporary { dir, source }),
