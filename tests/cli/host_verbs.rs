@@ -33,6 +33,32 @@ fn tests_of_the_authoring_runbooks_pass() {
 }
 
 #[test]
+fn a_user_that_a_rollback_leaves_is_a_change() {
+    let sandbox = Sandbox::new();
+    let runbook = r#"runbook own {
+  about "x"
+  edition 1
+  step "User" on group(etcd) { user zed }
+  step "Fail" on group(etcd) { shell "false" changes nothing }
+  on failure { rollback }
+}
+test "t" {
+  given cluster of 3
+  given program "false" fails
+  expect rolled back
+  expect nothing changed
+}
+"#;
+    sandbox.write("own.etcdrb", runbook.as_bytes());
+    let output = sandbox.runbook(&["test", "own.etcdrb"]);
+    let text = format!("{}{}", output.stdout, output.stderr);
+    assert!(
+        output.code != 0 && text.contains("a new user zed"),
+        "{text}"
+    );
+}
+
+#[test]
 fn the_verbs_survive_simulated_faults() {
     let sandbox = Sandbox::new();
     sandbox.write("three.inv", b"[etcd]\netcd[1:3]\n");
@@ -59,6 +85,7 @@ fn mistakes_are_reported_at_their_line() {
             "no setting `net.core.nothing`",
         ),
         (r#"sysctl "../../etc/passwd" = 1"#, "write it with dots"),
+        (r#"service "var.mount" stopped"#, "is a mount unit"),
         (r#"file "/etc" absent"#, "isn't a regular file"),
         (r#"line "a\nb" in "/etc/x""#, "has a line break"),
         (r#"line "a" in "/etc/x" matching "(""#, "regular expression"),

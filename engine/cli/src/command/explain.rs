@@ -18,18 +18,11 @@ pub struct ExplainArgs {
 pub fn run(args: &ExplainArgs) -> CommandResult {
     let text = match &args.word {
         None => overview(),
-        Some(word)
-            if word.starts_with("runbook::")
-                && explain(word).is_none()
-                && did_you_mean(word).is_none() =>
-        {
-            let help = "the error's own `help` line has the fix; only the errors of `runbook check` have longer texts";
-            return Err(Failure::input(
-                format!("there is no text for `{word}`"),
-                help.to_owned(),
-            ));
-        }
         Some(word) => explain(word).ok_or_else(|| {
+            if word.starts_with("runbook::") {
+                let help = "only the errors of `runbook check` have one; for the others, see their `help` line";
+                return Failure::input(format!("there is no text for `{word}`"), help.to_owned());
+            }
             let help = did_you_mean(word).map_or_else(
                 || "`runbook explain` lists all words".to_owned(),
                 |near| format!("did you mean `{near}`?"),
