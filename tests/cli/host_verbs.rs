@@ -33,32 +33,6 @@ fn tests_of_the_authoring_runbooks_pass() {
 }
 
 #[test]
-fn a_user_that_a_rollback_leaves_is_a_change() {
-    let sandbox = Sandbox::new();
-    let runbook = r#"runbook own {
-  about "x"
-  edition 1
-  step "User" on group(etcd) { user zed }
-  step "Fail" on group(etcd) { shell "false" changes nothing }
-  on failure { rollback }
-}
-test "t" {
-  given cluster of 3
-  given program "false" fails
-  expect rolled back
-  expect nothing changed
-}
-"#;
-    sandbox.write("own.etcdrb", runbook.as_bytes());
-    let output = sandbox.runbook(&["test", "own.etcdrb"]);
-    let text = format!("{}{}", output.stdout, output.stderr);
-    assert!(
-        output.code != 0 && text.contains("a new user zed"),
-        "{text}"
-    );
-}
-
-#[test]
 fn the_verbs_survive_simulated_faults() {
     let sandbox = Sandbox::new();
     sandbox.write("three.inv", b"[etcd]\netcd[1:3]\n");

@@ -236,6 +236,32 @@ test "refuses" {
 }
 
 #[test]
+fn a_leftover_user_counts_as_a_change() {
+    let sandbox = Sandbox::new();
+    let runbook = r#"runbook own {
+  about "x"
+  edition 1
+  step "User" on group(etcd) { user zed }
+  step "Fail" on group(etcd) { shell "false" changes nothing }
+  on failure { rollback }
+}
+test "t" {
+  given cluster of 3
+  given program "false" fails
+  expect rolled back
+  expect nothing changed
+}
+"#;
+    sandbox.write("own.etcdrb", runbook.as_bytes());
+    let output = run_tests(&sandbox, &["own.etcdrb"]);
+    let text = format!("{}{}", output.stdout, output.stderr);
+    assert!(
+        output.code != 0 && text.contains("a new user zed"),
+        "{text}"
+    );
+}
+
+#[test]
 fn shows_failures_at_their_lines() {
     let sandbox = Sandbox::new();
     let test = "test \"survives\" {\n  given cluster of 3\n  when etcd2 fails in \"Restart etcd\"\n  when etcd1 is dead after \"Restart nodes\"\n  expect done\n  expect not cluster-healthy(members)\n}\n";

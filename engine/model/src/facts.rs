@@ -1,6 +1,7 @@
 //! What a read-only probe of a host reports, in one round trip.
 
 mod host_error;
+mod probe_request;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,144 +15,7 @@ use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
 pub use host_error::HostError;
-
-/// What to ask of one host. Everything named here comes back in [`HostFacts`] under the same key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProbeRequest {
-    /// Paths to report kind, mode, owner and size of; content up to `content_limit` for regular
-    /// files.
-    pub files: Vec<FileQuery>,
-    /// Directories to look into: existence, owner, entries, bytes used.
-    pub dirs: Vec<String>,
-    /// Paths to report free disk space for (of the nearest existing parent).
-    pub disks: Vec<String>,
-    /// TCP ports to look for listeners on.
-    pub ports: Vec<u16>,
-    /// Services to look at.
-    pub services: Vec<ServiceQuery>,
-    /// Whether to look for `etcd`, `etcdctl` and `etcdutl`: each unknown binary is run to see its
-    /// version, which takes a while.
-    pub tools: bool,
-    /// Where to look for them besides PATH.
-    pub bin_dirs: Vec<String>,
-    /// Users to check for.
-    pub users: Vec<String>,
-    /// Certificate files to report as PEM (public material only).
-    pub certificates: Vec<String>,
-    /// Members' data dirs: fills [`HostFacts::data_dirs`].
-    pub data_dirs: Vec<String>,
-    /// Cluster whose lock to read.
-    pub cluster: Option<String>,
-    /// Distribution packages to report the installed version of, and those in the package lists.
-    pub packages: Vec<String>,
-    /// Whether to report all packages that can be upgraded, too.
-    #[serde(default)]
-    pub upgrades: bool,
-    /// Kernel settings to read.
-    #[serde(default)]
-    pub sysctls: Vec<String>,
-    /// Paths to report the disks of (of the nearest existing parent).
-    #[serde(default)]
-    pub media: Vec<String>,
-    /// Addresses to report the network interface of.
-    #[serde(default)]
-    pub links: Vec<String>,
-    /// Run to report the disk measurement of.
-    #[serde(default)]
-    pub measured_by: Option<String>,
-    /// Endpoints to try to connect to from there.
-    #[serde(default)]
-    pub endpoints: Vec<Endpoint>,
-    /// Manifest of the static pod to read `--etcd-servers` from; if it is absent, the systemd unit
-    /// of that name is read.
-    #[serde(default)]
-    pub api_server: Option<String>,
-    /// Those of `files` that may hold secrets.
-    #[serde(default)]
-    pub secret_files: Vec<String>,
-    /// Programs of the runbook to run.
-    #[serde(default)]
-    pub programs: Vec<Program>,
-}
-
-impl ProbeRequest {
-    /// Adds what `other` asks for.
-    pub fn merge(&mut self, other: &ProbeRequest) {
-        fn add<T: Clone + PartialEq>(mine: &mut Vec<T>, theirs: &[T]) {
-            for item in theirs {
-                if !mine.contains(item) {
-                    mine.push(item.clone());
-                }
-            }
-        }
-        add(&mut self.files, &other.files);
-        add(&mut self.dirs, &other.dirs);
-        add(&mut self.disks, &other.disks);
-        add(&mut self.ports, &other.ports);
-        add(&mut self.services, &other.services);
-        self.tools |= other.tools;
-        add(&mut self.bin_dirs, &other.bin_dirs);
-        add(&mut self.users, &other.users);
-        add(&mut self.certificates, &other.certificates);
-        add(&mut self.data_dirs, &other.data_dirs);
-        add(&mut self.packages, &other.packages);
-        self.upgrades |= other.upgrades;
-        add(&mut self.sysctls, &other.sysctls);
-        add(&mut self.media, &other.media);
-        add(&mut self.links, &other.links);
-        add(&mut self.secret_files, &other.secret_files);
-        add(&mut self.programs, &other.programs);
-        add(&mut self.endpoints, &other.endpoints);
-        if self.api_server.is_none() {
-            self.api_server.clone_from(&other.api_server);
-        }
-        if self.measured_by.is_none() {
-            self.measured_by.clone_from(&other.measured_by);
-        }
-        if self.cluster.is_none() {
-            self.cluster.clone_from(&other.cluster);
-        }
-    }
-}
-
-/// Where something listens, or should.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Endpoint {
-    /// A name or an address, without brackets.
-    pub address: String,
-    /// TCP port.
-    pub port: u16,
-}
-
-impl std::fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.address.contains(':') {
-            write!(f, "[{}]:{}", self.address, self.port)
-        } else {
-            write!(f, "{}:{}", self.address, self.port)
-        }
-    }
-}
-
-/// One file to look at.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FileQuery {
-    /// Absolute path.
-    pub path: String,
-    /// Return the text, up to this many bytes; zero returns only the SHA-256. Never used for keys.
-    pub content_limit: u64,
-}
-
-/// One service to look at.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceQuery {
-    /// Unit name without `.service`, or the key of a plain process.
-    pub unit: String,
-    /// systemd, or runbook for a plain process.
-    pub manager: crate::host::ServiceManager,
-    /// For a plain process: the directory of its pid file and log.
-    pub run_dir: Option<String>,
-}
+pub use probe_request::{Endpoint, FileQuery, ProbeRequest, ServiceQuery};
 
 /// The state of a host at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -50,7 +50,7 @@ pub struct Leaf {
     /// DNS names and addresses at which others reach it.
     pub sans: Vec<String>,
     /// More names and addresses, such as `localhost`. A certificate without them is valid.
-    pub local_sans: Vec<String>,
+    pub extra_sans: Vec<String>,
 }
 
 impl Leaf {
@@ -61,8 +61,8 @@ impl Leaf {
             self.common_name = name;
         }
         for name in names.sans {
-            if !self.sans.contains(&name) && !self.local_sans.contains(&name) {
-                self.local_sans.push(name);
+            if !self.sans.contains(&name) && !self.extra_sans.contains(&name) {
+                self.extra_sans.push(name);
             }
         }
     }
@@ -74,7 +74,7 @@ impl Leaf {
     }
 
     fn params(&self, organization: Option<&str>) -> Result<CertificateParams, CertificateFault> {
-        let names = [&self.sans[..], &self.local_sans].concat();
+        let names = [&self.sans[..], &self.extra_sans].concat();
         let mut params = subject(organization, &self.common_name, names)?;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];

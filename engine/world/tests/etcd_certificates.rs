@@ -84,7 +84,7 @@ fn issue(
         usage,
         common_name: "e1".to_owned(),
         sans: sans.iter().map(|s| (*s).to_owned()).collect(),
-        local_sans: Vec::new(),
+        extra_sans: Vec::new(),
     };
     fs::write(
         &pair.cert,

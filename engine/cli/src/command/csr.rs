@@ -31,7 +31,7 @@ pub struct CsrArgs {
     /// Inventory group of the members
     #[arg(long, value_name = "GROUP", default_value = "etcd")]
     pub group: String,
-    /// Also request certificates that exist, with the names that they have
+    /// Also request replacements for existing certificates, with the same names
     #[arg(long)]
     pub renew: bool,
     #[command(flatten)]

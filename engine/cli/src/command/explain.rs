@@ -19,9 +19,9 @@ pub fn run(args: &ExplainArgs) -> CommandResult {
     let text = match &args.word {
         None => overview(),
         Some(word) => explain(word).ok_or_else(|| {
-            if word.starts_with("runbook::") {
-                let help = "only the errors of `runbook check` have one; for the others, see their `help` line";
-                return Failure::input(format!("there is no text for `{word}`"), help.to_owned());
+            if word.starts_with("runbook::") && !word.starts_with("runbook::check::") {
+                let help = "`explain` covers the errors of `runbook check`; for this one, see its `help` line";
+                return Failure::input(format!("there is no explanation of `{word}`"), help.to_owned());
             }
             let help = did_you_mean(word).map_or_else(
                 || "`runbook explain` lists all words".to_owned(),

@@ -135,7 +135,7 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
             usage: CertificateUsage::Client,
             common_name: CLIENT.to_owned(),
             sans: Vec::new(),
-            local_sans: Vec::new(),
+            extra_sans: Vec::new(),
         };
         all.push((CertificateId::Client, client, None));
     }
@@ -154,14 +154,14 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
             usage: CertificateUsage::Peer,
             common_name: name.clone(),
             sans: sans.clone(),
-            local_sans: Vec::new(),
+            extra_sans: Vec::new(),
         };
         let local = ["localhost", "127.0.0.1", "::1"].into_iter();
         let local = local.filter(|name| !sans.iter().any(|san| san == name));
         let server = Leaf {
             usage: CertificateUsage::Server,
             common_name: name.clone(),
-            local_sans: local.map(str::to_owned).collect(),
+            extra_sans: local.map(str::to_owned).collect(),
             sans,
         };
         if member.server {

@@ -43,7 +43,7 @@ impl OwnCertificates {
             usage,
             common_name: "own".to_owned(),
             sans: sans.iter().map(|s| (*s).to_owned()).collect(),
-            local_sans: Vec::new(),
+            extra_sans: Vec::new(),
         };
         let pem = self.ca.issue(&leaf, &key, 30, NOW).expect("issue");
         fs::write(&pair.cert, pem).expect("write");

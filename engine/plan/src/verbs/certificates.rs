@@ -13,7 +13,7 @@ use runbook_pki::{CertificateAction, CertificateChange, CertificateId, PkiError,
 
 use super::file::{PlannedUpload, upload_file};
 use super::{
-    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, other_certificates, unchanged,
+    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, foreign_certificates, unchanged,
 };
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::{host_files, member};
@@ -61,8 +61,8 @@ pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<Certific
                 ips,
                 server: uses.server,
                 peer: uses.peer,
-                server_names: other_certificates::names(view, m, "server.crt"),
-                peer_names: other_certificates::names(view, m, "peer.crt"),
+                server_names: foreign_certificates::names(view, m, "server.crt"),
+                peer_names: foreign_certificates::names(view, m, "peer.crt"),
             }
         })
         .collect()
@@ -112,9 +112,9 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let renew_s = call.seconds("renew");
     let others = call.run.members.iter();
-    let others = others.filter(|member| other_certificates::are_used(context, member));
+    let others = others.filter(|member| foreign_certificates::are_used(context, member));
     let (replaced_on, kept_on): (Vec<_>, Vec<_>) =
-        others.partition(|member| other_certificates::are_due(context, member, renew_s));
+        others.partition(|member| foreign_certificates::are_due(context, member, renew_s));
     members.retain(|request| kept_on.iter().all(|member| member.name != request.name));
     // A renewal is also for this machine's client certificate.
     if members.is_empty() && renew_s.is_none() {
@@ -141,11 +141,11 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         renew_s,
         backup_dir: Some(Path::new(&backup_dir)),
     };
-    other_certificates::check_ca(context, &replaced_on, &kept_on)?;
+    foreign_certificates::check_ca(context, &replaced_on, &kept_on)?;
     let planned = runbook_pki::plan(&pki, call.run.now).map_err(|e| pki_error(dir, &e))?;
     let mut notes = Vec::new();
     if !replaced_on.is_empty() {
-        notes.push(other_certificates::CLIENTS_NOTE.to_owned());
+        notes.push(foreign_certificates::CLIENTS_NOTE.to_owned());
     }
     let keeps_client = planned.iter().find(|change| {
         change.certificate == CertificateId::Client
@@ -238,7 +238,7 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
     if context.step_hosts.first() != Some(call.host) {
         return Ok(Work::default());
     }
-    other_certificates::check_rotation(context)?;
+    foreign_certificates::check_rotation(context)?;
     let to = match call.required_text("to")?.as_str() {
         "add" => Rotation::Add,
         "switch" => Rotation::Switch,
@@ -387,14 +387,14 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
             "no certificates are needed: the members use plain HTTP".to_owned(),
         ));
     }
-    if other_certificates::are_used(context, spec) {
+    if foreign_certificates::are_used(context, spec) {
         return Ok(keeps_certificates());
     }
     let mut work = Work::default();
     let files = certificate_files(spec, uses, member::owner(spec, Some(context.facts)));
     // Certificates issued by this CA belong to this cluster, whoever installed them.
-    let is_same_ca = other_certificates::have_this_ca(context, spec);
-    let has_other_ca = other_certificates::are_installed(context.observed, spec);
+    let is_same_ca = foreign_certificates::have_this_ca(context, spec);
+    let has_other_ca = foreign_certificates::are_installed(context.observed, spec);
     for mut file in files {
         let found = context.facts.files.get(&file.dest);
         let found = found.filter(|found| found.kind == FileKind::File);
@@ -402,7 +402,10 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         // A file that the run hasn't issued yet is compared when it is uploaded.
         let is_known = !is_created(context, Path::new(&file.source));
         if let Some(found) = found.filter(|found| !found.ours || has_other_ca) {
-            if is_ca && is_known && !found.ours && other_certificates::trusts_this_ca(context, spec)
+            if is_ca
+                && is_known
+                && !found.ours
+                && foreign_certificates::trusts_this_ca(context, spec)
             {
                 continue;
             }

@@ -99,7 +99,7 @@ fn header(plan: &Plan, style: Style) -> String {
 
 /// For runs that don't show their plan: which snapshots they use, and the warnings, which say how
 /// old they are and what is lost. A renewal of certificates has warnings, too. Otherwise empty.
-pub fn used_snapshots(plan: &Plan, view: &View, style: Style) -> String {
+pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
     let valid = view
         .snapshots
         .iter()

@@ -6,7 +6,7 @@ mod summary;
 
 pub(crate) use action_lines::{ActionLine, action_lines, with_host_placeholder};
 pub(crate) use human::{describe_on_failure, describe_order};
-pub use human::{human, refused, used_snapshots};
+pub use human::{human, preamble, refused};
 pub use summary::{PlanSummary, Readiness, readiness, summarize};
 
 use runbook_model::guard::Guard;

@@ -123,7 +123,7 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         .filter_map(|host| view.member_process(host));
     if let Some(tool) = processes.find_map(|process| Installer::of(&process.settings)) {
         print(&format!(
-            "It looks as if {tool} built this cluster. The CA and the clients' certificates stay with it.\n  {}\n",
+            "It looks as if {tool} built this cluster. Keep using it for the CA and client certificates.\n  {}\n",
             tool.advice()
         ))?;
     }

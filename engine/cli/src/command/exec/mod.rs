@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use runbook_model::plan::PlanItem;
-use runbook_report::plan::{human, refused, summarize, used_snapshots};
+use runbook_report::plan::{human, preamble, refused, summarize};
 use runbook_report::review::Footer;
 use runbook_report::run::Verbosity;
 use runbook_run::{RunOptions, execute};
@@ -158,7 +158,7 @@ pub(super) async fn show_or_run(
     } else {
         eprint!(
             "{}",
-            used_snapshots(&planned.plan, &planned.view, environment.stderr)
+            preamble(&planned.plan, &planned.view, environment.stderr)
         );
     }
     // Boxed because the compiler fails on futures nested more deeply.

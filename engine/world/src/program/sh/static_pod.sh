@@ -72,7 +72,7 @@ pod_running() {
       fail "\`$1\` exits soon after each start"
     fi
   done
-  # An API server listens long before it serves. It's no failure if it stays that way: after an undo,
+  # An API server listens long before it serves. Don't fail if it never gets ready: after an undo,
   # etcd may be down.
   [ "$1" = kube-apiserver ] || return 0
   ends=$(($(date +%s) + ($4 < 60 ? $4 : 60)))

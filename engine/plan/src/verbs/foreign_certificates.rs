@@ -1,5 +1,5 @@
-//! Certificates that another tool issued. They stay until they are renewed, and their CA always
-//! stays.
+//! Certificates that another tool issued. They stay until they are renewed, and their CA stays
+//! until it expires.
 
 use runbook_model::action::CertificateNames;
 use runbook_model::facts::FileKind;
