@@ -15,12 +15,15 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 12] = [
+const FOREIGN_OPTIONS: [&str; 15] = [
     "--cluster-reset",
     "--cluster-reset-restore-path",
     "--config-file",
     "--control-plane",
     "--data-dir",
+    "--etcd-cafile",
+    "--etcd-certfile",
+    "--etcd-keyfile",
     "--etcd-servers",
     "--graph",
     "--initial-advertise-peer-urls",

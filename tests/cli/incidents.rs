@@ -27,6 +27,7 @@ fn expire(pki: &Path, pair: &Pair, usage: CertificateUsage, name: &str) {
         common_name: name.to_owned(),
         sans: vec!["127.0.0.1".to_owned()],
         extra_sans: Vec::new(),
+        inherits: false,
     };
     let key = PrivateKey::generate().unwrap();
     let expired = authority.issue(&leaf, &key, 30, now() - 37 * DAY).unwrap();

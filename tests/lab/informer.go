@@ -1,9 +1,7 @@
 // Prints what a Kubernetes controller believes: the ConfigMaps in the cache of a client-go informer, each time they change. Ends when its
 // standard input is closed.
 //
-//	informer KUBECONFIG [PAUSE]
-//
-// After a failure, it waits PAUSE, such as `1s`. client-go's default doubles with each failure, up to a minute.
+//	informer KUBECONFIG
 package main
 
 import (
@@ -17,7 +15,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/tools/clientcmd"
@@ -28,25 +25,17 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	var options cache.ReflectorOptions
-	if len(os.Args) > 2 {
-		pause, err := time.ParseDuration(os.Args[2])
-		if err != nil {
-			panic(err)
-		}
-		options.Backoff = &wait.Backoff{Duration: pause}
-	}
 	client := kubernetes.NewForConfigOrDie(config).CoreV1().RESTClient()
 	source := cache.NewListWatchFromClient(client, "configmaps", "default", fields.Everything())
-	store := cache.NewStore(cache.MetaNamespaceKeyFunc)
-	go cache.NewReflectorWithOptions(source, &corev1.ConfigMap{}, store, options).RunWithContext(context.Background())
+	informer := cache.NewSharedInformer(source, &corev1.ConfigMap{}, 0)
+	go informer.RunWithContext(context.Background())
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
 	}()
 	for last := "-"; ; time.Sleep(200 * time.Millisecond) {
 		var held []string
-		for _, item := range store.List() {
+		for _, item := range informer.GetStore().List() {
 			configMap := item.(*corev1.ConfigMap)
 			held = append(held, configMap.Name+"="+configMap.Data["value"])
 		}

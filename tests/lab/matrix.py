@@ -31,7 +31,9 @@ def certificates(lab):
     files = r"tr '\0' '\n' </proc/$(pgrep -x etcd)/cmdline | cat - " + " ".join(lab.settings_files) + r" | grep -oE '/[a-z/0-9-]+\.(crt|key|pem)'"
     describe = ("stat -c '%n %U %G %a' $file; openssl x509 -in $file -noout -subject -ext subjectAltName -nameopt RFC2253 | "
                 "grep -oE '(CN=|DNS:|Address:)[^,]+' | sed \"s|^|$file |\"")
-    return {(host, line) for host in lab.hosts for line in lab.on(host, f"for file in $({files}); do {describe}; done").splitlines()}
+    found = {(host, line) for host in lab.hosts for line in lab.on(host, f"for file in $({files}); do {describe}; done").splitlines()}
+    # A new CA has a new name.
+    return {(host, line) for host, line in found if not re.search(r"/ca\.\w+ CN=", line)}
 
 
 def raise_alarm(lab):
@@ -55,7 +57,7 @@ def run_cells(lab, name, chosen):
     plain = lab.inventory
     for runbook in chosen:
         before = settings(lab, MAY_CHANGE.get(runbook, ()))
-        names = certificates(lab) if runbook == "rotate-certs" else None
+        names = certificates(lab) if runbook.startswith("rotate-") else None
         if runbook == "recover-nospace":
             raise_alarm(lab)
         lab.use(lab.inventory_for(runbook), lab.members)

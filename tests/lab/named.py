@@ -42,9 +42,10 @@ def final_paths(plan):
 
 def certificates(action, summary):
     """Each pair is listed by its certificate. Replaced ones are moved to a backup directory."""
-    if summary.startswith("reissue every certificate"):
-        names = ["client"] + [f"{m['name']}/{end}" for m in action["members"] for end in ("server", "peer")]
-        return {("control", "file", f"{d}/{name}.crt") for name in names for d in (action["dir"], action["aside"])}
+    if summary.startswith(("reissue every certificate", "a successor of")):
+        made = [path for path in action["makes"] if path.endswith(".crt")]
+        kept = [action["aside"] + path.removeprefix(action["dir"]) for path in made if os.path.exists(path)]
+        return {("control", "file", path) for path in made + kept}
     parts = [CERTIFICATE.fullmatch(p) for p in re.split(r", (?=(?:create|renew|reissue|keep) `)", summary) if not p.startswith("keep")]
     made = {("control", "file", f"{action['dir']}/{p[2]}.crt") for p in parts}
     return made | {("control", "file", f"{action['aside']}/{p[2]}.crt") for p in parts if p[1] != "create"}

@@ -14,8 +14,6 @@ REFUSED = 3, 10
 UNREACHABLE = 4
 # These may succeed instead: they don't change hosts, or have nothing to do.
 HARMLESS = "backup", "deploy", "maintain", "member-update", "recover-nospace", "scale-up", "upgrade", "downgrade"
-# Why `rotate-ca` is refused on every cluster of another tool.
-OTHER_CA = "is another tool's: runbook never replaces it"
 
 
 def runbooks(lab, kind, *also):
@@ -32,7 +30,7 @@ def runbooks(lab, kind, *also):
         "convert": ([], []),
         "member-update": ([], []),
         "rotate-certs": (["force=true"], []),
-        "rotate-ca": ([], []),
+        "rotate-ca": ([], ["replace-files"]),
         "scale-down": (["member=etcd3"], []),
         "scale-up": ([], ["blocked-peers"]),
         "replace": (["member=etcd2"], ["blocked-peers"]),
@@ -58,8 +56,7 @@ def refused(lab, about, reason, skipped=()):
         if r.returncode == 0 and runbook in HARMLESS:
             fact(f"{about}, {runbook}: done", True)
             continue
-        why = OTHER_CA if runbook == "rotate-ca" else reason
-        fact(f"{about}, {runbook}: refused: {why}", r.returncode in REFUSED and why in unwrapped(r.all), r.all)
+        fact(f"{about}, {runbook}: refused: {reason}", r.returncode in REFUSED and reason in unwrapped(r.all), r.all)
     untouched(lab, about, before)
     fact(f"{about}: all members are healthy and have all keys", intact(lab))
 

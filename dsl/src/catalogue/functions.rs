@@ -158,7 +158,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         Function::ApiServers,
         "api-servers",
         true,
-        "the hosts with a Kubernetes API server: the inventory group `apiserver`, plus the hosts in the target that run one",
+        "the hosts with a Kubernetes API server: the inventory group `apiserver`, plus the hosts that run one in the target, or in the group `kube_control_plane` or `kube_master`",
         "target apis = api-servers(members) expect any",
     ),
     FunctionEntry {

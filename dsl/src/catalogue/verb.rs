@@ -34,6 +34,8 @@ pub enum Verb {
     RotateCa,
     /// `install-certificates`
     InstallCertificates,
+    /// `install-client-certificates`
+    InstallClientCertificates,
     /// `configure member state new|existing`
     Configure,
     /// `trust-peers`

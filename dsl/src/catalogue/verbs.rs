@@ -1,7 +1,7 @@
 //! The verbs of the language: their arguments, effects and undo.
 
 use super::arguments::{
-    self, BYTES, DURATION, INT, PATH, TEXT, VERSION, labeled, optional, positional,
+    self, BOOL, BYTES, DURATION, INT, PATH, TEXT, VERSION, labeled, optional, positional,
 };
 use super::{Argument, ArgumentType, SimpleType, Verb, VerbEffect, VerbEntry};
 
@@ -288,6 +288,15 @@ pub static VERBS: &[VerbEntry] = &[
         example: "install-certificates",
     },
     VerbEntry {
+        verb: Verb::InstallClientCertificates,
+        name: "install-client-certificates",
+        arguments: &[],
+        effects: &[VerbEffect::ChangesHost, VerbEffect::WritesControlHost],
+        undo: Some("replaced files get their previous content back"),
+        doc: "during `rotate-ca`, updates what else depends on the CA on the host: the API server's CA file; after `switch`, also its client certificate, those that kubeadm or kubespray put next to the member's, and their copy of the CA's key",
+        example: "install-client-certificates",
+    },
+    VerbEntry {
         verb: Verb::Configure,
         name: "configure",
         arguments: &[
@@ -342,6 +351,12 @@ pub static VERBS: &[VerbEntry] = &[
                 "if",
                 ArgumentType::Word(&["changed"]),
                 "restart or reload only if an earlier line of this step changed something on the host; otherwise just make sure that it's running",
+            )),
+            optional(labeled(
+                "wait",
+                "wait",
+                BOOL,
+                "`false`, with `stopped`: continue while it shuts down; a later `stopped` waits until it has ended",
             )),
         ],
         effects: &[VerbEffect::StopsVoter, VerbEffect::StartsMember],

@@ -13,7 +13,7 @@ pub struct CertificateFiles {
 /// first. Whether the files exist, and whether they are for clients, has to be checked.
 ///
 /// kubeadm creates `healthcheck-client.crt` next to a member's `server.crt`, kubespray
-/// `admin-NODE.pem` next to its `member-NODE.pem`, and k3s and rke2 `client.crt` next to
+/// `admin-NODE.pem` and `node-NODE.pem` next to its `member-NODE.pem`, and k3s and rke2 `client.crt` next to
 /// `server-client.crt`. Other tools often use one certificate for everything.
 pub fn client_certificates(settings: &Settings) -> Vec<CertificateFiles> {
     let pair = |cert, key| {
@@ -24,25 +24,32 @@ pub fn client_certificates(settings: &Settings) -> Vec<CertificateFiles> {
         Some(CertificateFiles { cert, key })
     };
     let server = pair("cert-file", "key-file");
-    let renamed = |from: &str, to: &str| {
-        let server = server.as_ref()?;
-        let rename = |path: &str| {
-            let (dir, name) = path.rsplit_once('/')?;
-            Some(format!("{dir}/{to}{}", name.strip_prefix(from)?))
+    let own = server.iter().flat_map(CertificateFiles::of_clients);
+    let members = [server.clone(), pair("peer-cert-file", "peer-key-file")];
+    own.chain(members.into_iter().flatten()).collect()
+}
+
+impl CertificateFiles {
+    /// Where other tools put client certificates, if this is a member's server certificate.
+    pub fn of_clients(&self) -> Vec<Self> {
+        let renamed = |(from, to): (&str, &str)| {
+            let rename = |path: &str| {
+                let (dir, name) = path.rsplit_once('/')?;
+                Some(format!("{dir}/{to}{}", name.strip_prefix(from)?))
+            };
+            Some(Self {
+                cert: rename(&self.cert)?,
+                key: rename(&self.key)?,
+            })
         };
-        Some(CertificateFiles {
-            cert: rename(&server.cert)?,
-            key: rename(&server.key)?,
-        })
-    };
-    let candidates = [
-        renamed("server.", "healthcheck-client."),
-        renamed("member-", "admin-"),
-        renamed("server-client.", "client."),
-        server.clone(),
-        pair("peer-cert-file", "peer-key-file"),
-    ];
-    candidates.into_iter().flatten().collect()
+        let names = [
+            ("server.", "healthcheck-client."),
+            ("member-", "admin-"),
+            ("member-", "node-"),
+            ("server-client.", "client."),
+        ];
+        names.into_iter().filter_map(renamed).collect()
+    }
 }
 
 #[cfg(test)]

@@ -236,6 +236,9 @@ pub enum Action {
         members: Vec<CertificateRequest>,
         /// The state to get to.
         to: Rotation,
+        /// The members' CA file, as PEM, if the directory has none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        installed: Option<String>,
         /// As in `IssueCertificates`.
         aside: String,
     },
@@ -248,6 +251,9 @@ pub enum Action {
         aside: String,
         /// Their names in both.
         files: Vec<String>,
+        /// Those that were there before the run. One without a copy was never replaced, and stays.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        existed: Vec<String>,
     },
     /// A service is in this state.
     Service {
@@ -274,7 +280,7 @@ pub enum Action {
         aside: String,
         /// The state to reach.
         state: ServiceState,
-        /// Seconds to wait for it to get there.
+        /// Seconds to wait for it to get there. With 0, a stop only waits until its port is closed.
         wait_s: u64,
     },
     /// systemd reloads its unit files.
@@ -381,6 +387,17 @@ pub enum Action {
 }
 
 impl Action {
+    /// The unit or static pod that it starts or stops, and the state to reach.
+    pub fn service_state(&self) -> Option<(&str, ServiceState)> {
+        match self {
+            Action::Service { unit, state, .. }
+            | Action::StaticPod {
+                name: unit, state, ..
+            } => Some((unit, *state)),
+            _ => None,
+        }
+    }
+
     /// Whether it runs on the host itself: not on the control host, and not through etcd's API.
     pub const fn is_on_host(&self) -> bool {
         !matches!(
@@ -495,7 +512,7 @@ pub enum Rehearsal {
     Remove,
 }
 
-/// A member that needs a certificate.
+/// A member, or a client on a host, that needs a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CertificateRequest {
@@ -517,6 +534,9 @@ pub struct CertificateRequest {
     /// The same for the peer certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer_names: Option<CertificateNames>,
+    /// For a client on a host, such as an API server: the names in its certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_names: Option<CertificateNames>,
 }
 
 /// The names that a certificate was issued for.

@@ -180,6 +180,8 @@ pub enum RunEnd {
         /// Who, and since when.
         holder: String,
     },
+    /// It had started, but doesn't hold a lock that it needs now. Its changes stay.
+    LockLost { reason: String },
     /// An undo failed: a person is needed.
     Stuck { reason: String },
     /// Stopped by the operator; can be resumed.
@@ -196,7 +198,7 @@ impl RunEnd {
             RunEnd::Unreachable { .. } => 4,
             RunEnd::RolledBack { .. } => 5,
             RunEnd::Unknown { .. } => 6,
-            RunEnd::Locked { .. } => 7,
+            RunEnd::Locked { .. } | RunEnd::LockLost { .. } => 7,
             RunEnd::Stuck { .. } => 9,
             RunEnd::Interrupted => 130,
         }

@@ -132,6 +132,19 @@ pub struct EtcdServers {
     pub source: String,
     /// Endpoints in the order of the flag, as written.
     pub endpoints: Result<Vec<String>, EtcdServersError>,
+    /// By flag, such as `etcd-cafile`: the absolute path that it names.
+    #[serde(default)]
+    pub files: BTreeMap<String, String>,
+}
+
+impl EtcdServers {
+    /// The flags that name its CA file, certificate and key for etcd.
+    pub const TLS_FLAGS: [&str; 3] = ["etcd-cafile", "etcd-certfile", "etcd-keyfile"];
+
+    /// The paths that [`Self::TLS_FLAGS`] name.
+    pub fn tls_files(&self) -> [Option<&String>; 3] {
+        Self::TLS_FLAGS.map(|flag| self.files.get(flag))
+    }
 }
 
 /// Why an API server's `--etcd-servers` is unknown.

@@ -22,6 +22,19 @@ impl Installer {
         }
     }
 
+    /// What else depends on a CA that it created.
+    pub fn ca_advice(self) -> Option<&'static str> {
+        match self {
+            Self::Kubeadm => None,
+            Self::Kubespray => Some(
+                "kubespray copies certificates from the first etcd host, which still has old ones for other hosts: before it runs again, remove them from /etc/ssl/etcd/ssl there",
+            ),
+            Self::Kubeasz => Some(
+                "kubeasz uses this CA for all of Kubernetes: if API servers use this cluster, replace it with `ezctl kca-renew` instead",
+            ),
+        }
+    }
+
     /// Which of its commands undoes a change of settings, and how to prevent that.
     pub fn advice(self) -> &'static str {
         match self {

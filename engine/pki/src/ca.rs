@@ -17,6 +17,10 @@ use crate::trust::{Trust, certificates, check_key};
 /// user's own, which are never reissued.
 pub(crate) const ORGANIZATION: &str = "runbook";
 
+/// Organizational unit of certificates that have the names of another tool's. It makes later ones
+/// keep these names, too.
+pub(crate) const INHERITED: &str = "inherited names";
+
 /// Host clocks differ, so certificates are valid from five minutes before they are issued.
 const BACKDATE_S: i64 = 5 * 60;
 pub(crate) const DAY_S: i64 = 24 * 60 * 60;
@@ -51,12 +55,15 @@ pub struct Leaf {
     pub sans: Vec<String>,
     /// More names and addresses, such as `localhost`. A certificate without them is valid.
     pub extra_sans: Vec<String>,
+    /// Whether it has the names of the certificate that it replaces.
+    pub inherits: bool,
 }
 
 impl Leaf {
     /// Takes the names of the certificate that this one replaces: clients may connect to any of
     /// them, and etcd may check the common name.
     pub(crate) fn inherit(&mut self, names: CertificateNames) {
+        self.inherits = true;
         if let Some(name) = names.common_name {
             self.common_name = name;
         }
@@ -161,6 +168,10 @@ impl CertificateAuthority {
         now: i64,
     ) -> Result<String, CertificateFault> {
         let mut params = leaf.params(Some(ORGANIZATION))?;
+        if leaf.inherits {
+            let subject = &mut params.distinguished_name;
+            subject.push(DnType::OrganizationalUnitName, INHERITED);
+        }
         // Writes CA:FALSE. Without it, rcgen leaves out the subject key identifier.
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;

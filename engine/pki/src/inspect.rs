@@ -9,7 +9,7 @@ use x509_parser::prelude::{
     AttributeTypeAndValue, FromDer, GeneralName, ParsedExtension, X509Certificate,
 };
 
-use crate::ca::ORGANIZATION;
+use crate::ca::{INHERITED, ORGANIZATION};
 use crate::fault::CertificateFault;
 use crate::trust::certificates;
 
@@ -26,6 +26,9 @@ pub struct CertificateInfo {
     pub issuer: String,
     /// Whether the issuer is a CA that runbook didn't create.
     pub has_other_ca: bool,
+    /// Whether its names are another tool's choice, so that a certificate that replaces it must
+    /// keep them.
+    pub has_other_names: bool,
     /// Serial number, lower-case hex.
     pub serial: String,
     /// DNS names and addresses from the subject alternative names, in the certificate's order.
@@ -58,11 +61,16 @@ pub fn inspect(pem: &str) -> Result<CertificateInfo, CertificateFault> {
     inspect_der(first)
 }
 
+/// Reads all valid certificates of a PEM text.
+pub fn inspect_all(pem: &str) -> Vec<CertificateInfo> {
+    let all = certificates(pem).unwrap_or_default();
+    all.iter().filter_map(|der| inspect_der(der).ok()).collect()
+}
+
 /// When a certificate file expires. A chain expires with its first certificate, a CA bundle with
 /// the one that expires last.
 pub fn file_not_after(pem: &str) -> Option<i64> {
-    let all = certificates(pem).ok()?;
-    let infos: Vec<_> = all.iter().filter_map(|der| inspect_der(der).ok()).collect();
+    let infos = inspect_all(pem);
     let leaf = infos.iter().find(|info| !info.is_ca);
     leaf.or_else(|| infos.iter().max_by_key(|info| info.not_after))
         .map(|info| info.not_after)
@@ -72,13 +80,16 @@ pub fn file_not_after(pem: &str) -> Option<i64> {
 pub fn inspect_der(der: &[u8]) -> Result<CertificateInfo, CertificateFault> {
     let (_, cert) = X509Certificate::from_der(der)
         .map_err(|e| CertificateFault::Malformed(printable(&e.to_string())))?;
+    let has_other_ca =
+        first_text(cert.issuer().iter_organization()).as_deref() != Some(ORGANIZATION);
+    let unit = first_text(cert.subject().iter_organizational_unit());
     Ok(CertificateInfo {
         subject: printable(&cert.subject().to_string()),
         organization: first_text(cert.subject().iter_organization()),
         common_name: first_text(cert.subject().iter_common_name()),
         issuer: printable(&cert.issuer().to_string()),
-        has_other_ca: first_text(cert.issuer().iter_organization()).as_deref()
-            != Some(ORGANIZATION),
+        has_other_ca,
+        has_other_names: has_other_ca || unit.as_deref() == Some(INHERITED),
         serial: hex::encode(cert.raw_serial()),
         sans: sans(&cert),
         not_before: cert.validity().not_before.timestamp(),

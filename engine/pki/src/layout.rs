@@ -43,6 +43,16 @@ impl Layout {
         self.dir.join("ca.next.key")
     }
 
+    /// While a CA that wasn't created here is being replaced: the former content of `ca.crt`.
+    pub fn former_ca(&self) -> PathBuf {
+        self.dir.join("ca.former.crt")
+    }
+
+    /// The certificate of a client on a host.
+    pub fn host_client(&self, name: &str) -> Pair {
+        pair(&self.dir.join("clients"), name)
+    }
+
     /// The client certificate of the control host.
     pub fn client(&self) -> Pair {
         pair(&self.dir, "client")

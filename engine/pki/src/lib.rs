@@ -1,7 +1,7 @@
 //! Certificates for a cluster: a CA, and certificates for servers, peers and clients.
 //!
 //! - [`ensure`] brings a directory of certificates to the state that a [`PkiSpec`] describes;
-//!   [`plan`] says what it would change. The user's own certificates are never overwritten.
+//!   [`plan`] says what it would change. The user's own certificates stay.
 //! - [`rotate`] replaces the CA in three steps, and [`reinstate`] undoes what a run replaced.
 //! - [`layout::Layout`] knows where each file is.
 //! - [`inspect()`] reads a certificate, and [`Trust`] checks it as a TLS peer would.
@@ -20,10 +20,12 @@ mod trust;
 
 pub use ca::{CertificateAuthority, CertificateUsage, Leaf};
 pub use fault::CertificateFault;
-pub use inspect::{CertificateInfo, file_not_after, inspect, inspect_der, is_issued_by};
+pub use inspect::{
+    CertificateInfo, file_not_after, inspect, inspect_all, inspect_der, is_issued_by,
+};
 pub use key::PrivateKey;
 pub use store::{
-    CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec, ensure, plan,
-    plan_rotation, reinstate, request, rotate,
+    CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec, certificate_ids,
+    ensure, import_ca, plan, plan_rotation, reinstate, request, rotate,
 };
 pub use trust::{Trust, certificates};

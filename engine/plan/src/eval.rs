@@ -235,13 +235,24 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
 }
 
 fn select_hosts(scope: &EvalScope<'_>, function: &str, hosts: Vec<HostName>) -> PlanResult<Value> {
-    let mut chosen = select::select(function, hosts, scope.view)
-        .ok_or_else(|| expression_error(format!("there is no function `{function}`")))?;
+    let mut chosen = Vec::new();
     if function == select::API_SERVERS {
-        let named = scope.inventory.hosts_of("apiserver").unwrap_or_default();
-        chosen.retain(|host| !named.contains(host));
-        chosen.splice(..0, named);
+        let group = |name| scope.inventory.hosts_of(name).unwrap_or_default();
+        chosen = group("apiserver");
+        // The groups of kubespray and kubeasz.
+        for host in ["kube_control_plane", "kube_master"]
+            .into_iter()
+            .flat_map(group)
+        {
+            let is_new = !hosts.contains(&host) && !chosen.contains(&host);
+            chosen
+                .extend((is_new && select::may_have_api_server(&host, scope.view)).then_some(host));
+        }
     }
+    let mut selected = select::select(function, hosts, scope.view)
+        .ok_or_else(|| expression_error(format!("there is no function `{function}`")))?;
+    selected.retain(|host| !chosen.contains(host));
+    chosen.extend(selected);
     Ok(Value::Hosts(chosen))
 }
 

@@ -81,6 +81,11 @@ fn is_unreachable(error: &HostError) -> bool {
     )
 }
 
+/// A host that can't be reached may have one.
+pub(crate) fn may_have_api_server(host: &HostName, view: Option<&View>) -> bool {
+    view.is_none_or(|view| view.facts(host).is_none() || has_api_server(host, view))
+}
+
 fn has_api_server(host: &HostName, view: &View) -> bool {
     let found = view.facts(host).and_then(|facts| facts.api_server.as_ref());
     found.is_some_and(|found| found.endpoints != Err(EtcdServersError::Absent))

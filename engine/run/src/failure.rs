@@ -57,7 +57,7 @@ pub fn after_failure(plan: &Plan, state: &RunState, failure: RunFailure) -> Poli
         RunFailure::Unknown(reason) => return Policy::End(RunEnd::Unknown { reason }),
         RunFailure::Stuck(reason) => return Policy::End(RunEnd::Stuck { reason }),
         // Whoever holds the lock now would block the undo as well.
-        RunFailure::Locked(holder) => return Policy::End(RunEnd::Locked { holder }),
+        RunFailure::Locked(reason) => return Policy::End(RunEnd::LockLost { reason }),
         RunFailure::Refused(reason) if !state.touched_anything() => {
             return Policy::End(RunEnd::Refused { reason });
         }

@@ -38,11 +38,10 @@ pub fn undo_actions(
         // The first later action for the service shows whether it ran with the change at all.
         let mut seen = BTreeSet::new();
         for action in after.flat_map(|(action, _)| &action.undo) {
-            let unit = match action {
-                Action::Service { unit, .. } => Some(unit),
-                Action::Reboot { .. } => None,
-                _ => continue,
-            };
+            let unit = action.service_state().map(|(unit, _)| unit);
+            if unit.is_none() && !action.is_reboot() {
+                continue;
+            }
             // A reload may not have read everything, so a restart after it counts as well.
             let is_first = match is_reload(action) {
                 true => !seen.contains(&unit),
@@ -75,17 +74,17 @@ pub fn hosts_to_undo(plan: &Plan, step: &PlanStep, state: &RunState) -> Vec<Host
 pub fn is_restart(action: &Action) -> bool {
     action.is_reboot()
         || is_reload(action)
-        || matches!(action, Action::Service { state, .. } if *state == ServiceState::Restarted)
+        || matches!(action.service_state(), Some((_, ServiceState::Restarted)))
 }
 
 fn is_reload(action: &Action) -> bool {
-    matches!(action, Action::Service { state, .. } if *state == ServiceState::Reloaded)
+    matches!(action.service_state(), Some((_, ServiceState::Reloaded)))
 }
 
 /// The same action, but it leaves a running service alone.
 fn as_start(restart: &Action) -> Action {
     let mut action = restart.clone();
-    if let Action::Service { state, .. } = &mut action {
+    if let Action::Service { state, .. } | Action::StaticPod { state, .. } = &mut action {
         *state = ServiceState::Running;
     }
     action

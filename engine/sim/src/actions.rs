@@ -233,6 +233,9 @@ fn move_manifest(
         ServiceState::Stopped => (manifest, kept.as_str()),
         _ => (kept.as_str(), manifest),
     };
+    if state == ServiceState::Restarted && host.files.contains_key(manifest) {
+        return Ok(true);
+    }
     match host.files.remove(from) {
         Some(found) => {
             host.files.insert(to.to_owned(), found);

@@ -85,6 +85,7 @@ fn issue(
         common_name: "e1".to_owned(),
         sans: sans.iter().map(|s| (*s).to_owned()).collect(),
         extra_sans: Vec::new(),
+        inherits: false,
     };
     fs::write(
         &pair.cert,

@@ -286,6 +286,31 @@ async fn f43_detects_crashing_services() {
     }
 }
 
+/// A member without quorum never reports that it's ready, and an API server is slow to end.
+#[tokio::test]
+async fn a_wait_of_zero_does_not_wait() {
+    let lab = root("no-wait").await;
+    let text =
+        "Type=notify\nExecStart=/bin/sh -c \"trap '' TERM; exec sleep inf\"\nTimeoutStopSec=3";
+    let without_wait = |state| {
+        let mut action = service("rb-slow", state, None);
+        if let Action::Service { wait_s, .. } = &mut action {
+            *wait_s = 0;
+        }
+        action
+    };
+    let start = without_wait(ServiceState::Running);
+    let start = vec![unit("rb-slow", text), Action::DaemonReload, start];
+    assert_eq!(lab.apply(step(1, start)).await.unwrap()[2], done(true));
+    assert_eq!(facts_of(&lab, "rb-slow").await.active, "activating");
+    let stop = vec![without_wait(ServiceState::Stopped)];
+    assert_eq!(lab.apply(step(2, stop)).await.unwrap(), [done(true)]);
+    assert_eq!(facts_of(&lab, "rb-slow").await.active, "deactivating");
+    let wait = vec![service("rb-slow", ServiceState::Stopped, None)];
+    assert_eq!(lab.apply(step(3, wait)).await.unwrap(), [done(false)]);
+    assert_eq!(facts_of(&lab, "rb-slow").await.active, "failed");
+}
+
 #[tokio::test]
 async fn reports_the_versions_in_package_lists() {
     let names = ["etcd-server", "no-such-package"].map(str::to_owned);

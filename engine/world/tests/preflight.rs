@@ -323,6 +323,7 @@ async fn reads_an_api_servers_manifest() {
     let read = async || facts(&lab, request()).await.api_server.unwrap();
     let source = manifest.clone();
     let absent = EtcdServers {
+        files: Default::default(),
         source: source.clone(),
         endpoints: Err(EtcdServersError::Absent),
     };
@@ -338,6 +339,7 @@ async fn reads_an_api_servers_manifest() {
     assert_eq!(
         read().await,
         EtcdServers {
+            files: Default::default(),
             source,
             endpoints: Ok(both.to_vec())
         }

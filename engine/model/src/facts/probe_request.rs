@@ -55,6 +55,9 @@ pub struct ProbeRequest {
     /// of that name is read.
     #[serde(default)]
     pub api_server: Option<String>,
+    /// Whether to report that API server's TLS files for etcd, too, which takes a second round trip.
+    #[serde(default)]
+    pub api_server_files: bool,
     /// Those of `files` that may hold secrets.
     #[serde(default)]
     pub secret_files: Vec<String>,
@@ -64,6 +67,34 @@ pub struct ProbeRequest {
 }
 
 impl ProbeRequest {
+    /// Asks for the owners and digests of files and their directories, and for any certificates in
+    /// them. Keys aren't read.
+    pub fn tls_files(paths: Vec<String>) -> Self {
+        let digest = |path: &String| FileQuery {
+            path: path.clone(),
+            content_limit: 0,
+        };
+        let dirs = paths.iter().filter_map(|path| path.rsplit_once('/'));
+        Self {
+            files: paths.iter().map(digest).collect(),
+            dirs: dirs.map(|(dir, _)| dir.to_owned()).collect(),
+            certificates: paths,
+            ..Self::default()
+        }
+    }
+
+    /// The request for the second round trip of `api_server_files`, after the first one's answer.
+    pub fn with_api_server_files(&self, facts: &super::HostFacts) -> Option<Self> {
+        let api_server = facts
+            .api_server
+            .as_ref()
+            .filter(|_| self.api_server_files)?;
+        let paths = api_server.tls_files().into_iter().flatten().cloned();
+        let mut request = self.clone();
+        request.merge(&Self::tls_files(paths.collect()));
+        (request != *self).then_some(request)
+    }
+
     /// Adds what `other` asks for.
     pub fn merge(&mut self, other: &ProbeRequest) {
         fn add<T: Clone + PartialEq>(mine: &mut Vec<T>, theirs: &[T]) {
@@ -94,6 +125,7 @@ impl ProbeRequest {
         if self.api_server.is_none() {
             self.api_server.clone_from(&other.api_server);
         }
+        self.api_server_files |= other.api_server_files;
         if self.measured_by.is_none() {
             self.measured_by.clone_from(&other.measured_by);
         }

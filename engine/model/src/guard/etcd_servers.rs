@@ -99,7 +99,9 @@ fn configured_endpoints<'a>(
     };
     match &facts.api_server {
         None => Err(format!("the API server of `{host}` wasn't checked")),
-        Some(EtcdServers { source, endpoints }) => match endpoints {
+        Some(EtcdServers {
+            source, endpoints, ..
+        }) => match endpoints {
             Ok(endpoints) => Ok((source, endpoints)),
             Err(why) => Err(format!("{source} of `{host}`: {why}")),
         },

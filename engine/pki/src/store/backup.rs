@@ -41,11 +41,17 @@ fn copy_path(spec: &PkiSpec<'_>, path: &Path) -> Option<PathBuf> {
 }
 
 /// Restores the files that a run replaced, and moves the ones that it created into the backup
-/// directory. Returns whether anything changed.
+/// directory. `existed` are the names that were there before the run. Returns whether anything
+/// changed.
 ///
 /// # Errors
 /// A file can't be read or written.
-pub fn reinstate(dir: &Path, backup_dir: &Path, names: &[String]) -> Result<bool, PkiError> {
+pub fn reinstate(
+    dir: &Path,
+    backup_dir: &Path,
+    names: &[String],
+    existed: &[String],
+) -> Result<bool, PkiError> {
     let mut changed = false;
     for name in names {
         let (path, copy) = (dir.join(name), backup_dir.join(name));
@@ -54,7 +60,7 @@ pub fn reinstate(dir: &Path, backup_dir: &Path, names: &[String]) -> Result<bool
             Some(before) if current.as_ref() != Some(&before) => {
                 files::write(&path, &before, mode(&path))?;
             }
-            None if current.is_some() => files::rename(&path, &copy)?,
+            None if current.is_some() && !existed.contains(name) => files::rename(&path, &copy)?,
             _ => continue,
         }
         changed = true;

@@ -15,6 +15,8 @@ pub enum CertificateId {
     Server(String),
     /// A member's peer certificate.
     Peer(String),
+    /// The certificate of a client on a host.
+    HostClient(String),
 }
 
 impl fmt::Display for CertificateId {
@@ -24,6 +26,7 @@ impl fmt::Display for CertificateId {
             CertificateId::Client => f.write_str("client.crt"),
             CertificateId::Server(member) => write!(f, "{member}/server.crt"),
             CertificateId::Peer(member) => write!(f, "{member}/peer.crt"),
+            CertificateId::HostClient(name) => write!(f, "clients/{name}.crt"),
         }
     }
 }
@@ -35,6 +38,7 @@ impl CertificateId {
             CertificateId::Client => layout.client(),
             CertificateId::Server(member) => layout.server(member),
             CertificateId::Peer(member) => layout.peer(member),
+            CertificateId::HostClient(name) => layout.host_client(name),
         }
     }
 }

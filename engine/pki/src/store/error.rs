@@ -52,8 +52,6 @@ pub enum PkiError {
     },
     #[error("there is no CA in `{}` to replace", path.display())]
     NothingToReplace { path: PathBuf },
-    #[error("the CA in `{}` is your own: runbook never replaces it", path.display())]
-    OwnCa { path: PathBuf },
     /// A certificate is the user's own, so a rotation can't reissue it.
     #[error("`{}` is your own: runbook can't reissue it with a new CA", path.display())]
     OwnLeaf { path: PathBuf },
@@ -133,7 +131,7 @@ impl PkiError {
                 "move its directory away so that runbook creates a new CA, or put your own new CA there; then run `runbook exec rotate-certs.etcdrb`, and restart every member while it waits: see `docs/certificates.md`"
             }
             PkiError::NothingToReplace { .. } => "`runbook exec deploy.etcdrb` creates one",
-            PkiError::OwnCa { .. } | PkiError::OwnLeaf { .. } => {
+            PkiError::OwnLeaf { .. } => {
                 "put both CA certificates, old and new, into `ca.crt` and install it; then install your certificates from the new CA; then remove the old CA from `ca.crt`: see `docs/certificates.md`"
             }
             PkiError::NoNewCa { .. } => "run `rotate-ca add` first",

@@ -1,7 +1,7 @@
 //! A cluster's certificates as files on the control host.
 //!
 //! [`plan`] reads, [`ensure`] writes. The user's own certificates (anything not issued here) are
-//! checked and used, never overwritten.
+//! checked and used. Only a rotation of their CA replaces them.
 
 mod backup;
 mod change;
@@ -25,7 +25,7 @@ use survey::{Finding, Survey};
 pub use backup::reinstate;
 pub use change::{CertificateAction, CertificateChange, CertificateId};
 pub use error::PkiError;
-pub use rotate::{plan_rotation, rotate};
+pub use rotate::{import_ca, plan_rotation, rotate};
 
 /// The certificates that a cluster needs.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +47,12 @@ pub struct PkiSpec<'a> {
 /// What [`ensure`] would change and keep, in order. Writes nothing.
 pub fn plan(spec: &PkiSpec<'_>, now: i64) -> Result<Vec<CertificateChange>, PkiError> {
     Ok(Survey::take(spec, now)?.changes())
+}
+
+/// The certificates that the CA issues for `spec`.
+pub fn certificate_ids(spec: &PkiSpec<'_>) -> Result<Vec<CertificateId>, PkiError> {
+    let leaves = survey::leaves(spec)?;
+    Ok(leaves.into_iter().map(|(id, _)| id).collect())
 }
 
 /// Creates missing certificates, and reissues invalid ones that were issued here. Returns the

@@ -5,6 +5,11 @@
 //!   one;
 //! - switched: `ca.crt` has the new and the old CA, `ca.key` is the new key;
 //! - dropped: `ca.crt` has only the new CA.
+//!
+//! A CA that wasn't created here is replaced, too, with or without its key. Until it is dropped,
+//! `ca.former.crt` has it, and its certificates count as if they were issued here.
+
+use std::path::Path;
 
 use runbook_model::action::Rotation;
 use secrecy::{ExposeSecret, SecretString};
@@ -30,10 +35,22 @@ pub fn plan_rotation(
     let found = CaFiles::read(spec)?;
     let change = found.change(spec, to, now)?;
     Ok(change.map(|change| match change {
-        CaChange::Add => format!("a new CA next to `{}`", found.issuer().subject),
+        CaChange::Add => format!("a new CA next to `{}`", found.current().subject),
         CaChange::Switch { .. } => "the new CA issues certificates from now on".to_owned(),
-        CaChange::Drop { .. } => format!("only `{}` is trusted", found.issuer().subject),
+        CaChange::Drop { .. } => format!("only `{}` is trusted", found.current().subject),
     }))
+}
+
+/// Stores the members' CA file as `ca.crt`, unless there is one.
+///
+/// # Errors
+/// The file can't be read or written.
+pub fn import_ca(dir: &Path, pem: &str) -> Result<(), PkiError> {
+    let path = Layout::new(dir).ca().cert;
+    match files::read(&path)? {
+        Some(_) => Ok(()),
+        None => files::write(&path, pem, 0o644),
+    }
 }
 
 /// Brings the CA to a state. Returns false if it was already there.
@@ -47,9 +64,13 @@ pub fn rotate(spec: &PkiSpec<'_>, to: Rotation, now: i64) -> Result<bool, PkiErr
     };
     let ca = found.layout.ca();
     let next_key = found.layout.next_key();
+    let former_ca = found.layout.former_ca();
     backup::back_up(spec, &ca.cert)?;
     match change {
         CaChange::Add => {
+            if !found.is_issuer_ours() {
+                files::write(&former_ca, &found.blocks.concat(), 0o644)?;
+            }
             let key = match &found.next_key {
                 Some(pem) => PrivateKey::from_pem(pem.expose_secret()),
                 None => PrivateKey::generate(),
@@ -70,7 +91,10 @@ pub fn rotate(spec: &PkiSpec<'_>, to: Rotation, now: i64) -> Result<bool, PkiErr
             files::write(&ca.cert, &bundle, 0o644)?;
             files::remove(&next_key)?;
         }
-        CaChange::Drop { bundle } => files::write(&ca.cert, &bundle, 0o644)?,
+        CaChange::Drop { bundle } => {
+            files::write(&ca.cert, &bundle, 0o644)?;
+            files::remove(&former_ca)?;
+        }
     }
     Ok(true)
 }
@@ -89,8 +113,10 @@ struct CaFiles {
     blocks: Vec<String>,
     /// The same certificates, parsed.
     infos: Vec<CertificateInfo>,
-    /// Position of the certificate that `ca.key` belongs to.
-    issuer: usize,
+    /// Position of the certificate that `ca.key` belongs to, if there is that file.
+    issuer: Option<usize>,
+    /// The certificates in `ca.former.crt`, as PEM.
+    former: Vec<String>,
     /// The content of `ca.next.key`.
     next_key: Option<SecretString>,
 }
@@ -111,29 +137,36 @@ impl CaFiles {
             .collect::<Result<Vec<_>, _>>()
             .map_err(invalid)?;
         let first = infos.first().ok_or_else(absent)?;
-        let Some(key) = files::read(&ca.key)? else {
-            return Err(if is_ours(first) {
-                PkiError::NoKey { path: ca.cert }
-            } else {
-                PkiError::OwnCa { path: ca.cert }
-            });
-        };
-        let issuer = find_issuer(&blocks, &key).map_err(invalid)?;
-        if !is_ours(&infos[issuer]) {
-            return Err(PkiError::OwnCa { path: ca.cert });
+        let former = pem_blocks(&files::read(&layout.former_ca())?.unwrap_or_default());
+        let key = files::read(&ca.key)?;
+        if key.is_none() && is_ours(first) && former.is_empty() {
+            return Err(PkiError::NoKey { path: ca.cert });
         }
+        let issuer = key.map(|key| find_issuer(&blocks, &key));
+        let issuer = issuer.transpose().map_err(invalid)?;
         let next_key = files::read(&layout.next_key())?.map(SecretString::from);
         Ok(Self {
             layout,
             blocks,
             infos,
             issuer,
+            former,
             next_key,
         })
     }
 
-    fn issuer(&self) -> &CertificateInfo {
-        &self.infos[self.issuer]
+    fn current(&self) -> &CertificateInfo {
+        &self.infos[self.issuer.unwrap_or_default()]
+    }
+
+    fn is_issuer_ours(&self) -> bool {
+        self.issuer.is_some() && is_ours(self.current())
+    }
+
+    /// Whether the rotation drops the certificate at this position.
+    fn is_former(&self, at: usize) -> bool {
+        Some(at) != self.issuer
+            && (is_ours(&self.infos[at]) || self.former.contains(&self.blocks[at]))
     }
 
     /// Position of the new CA's certificate.
@@ -141,10 +174,9 @@ impl CaFiles {
         find_issuer(&self.blocks, self.next_key.as_ref()?.expose_secret()).ok()
     }
 
-    /// Whether another CA that was created here is still trusted.
+    /// Whether the new CA issues certificates, and the old one is still trusted.
     fn has_former_ca(&self) -> bool {
-        let mut others = self.infos.iter().enumerate();
-        others.any(|(i, info)| i != self.issuer && is_ours(info))
+        self.is_issuer_ours() && (0..self.blocks.len()).any(|at| self.is_former(at))
     }
 
     /// The change that brings the CA to a state; `None` if it is there, or past it.
@@ -160,7 +192,9 @@ impl CaFiles {
             // Already in progress, and past this state.
             (Rotation::Add, None, _) if self.has_former_ca() => Ok(None),
             (Rotation::Add, _, None) | (Rotation::Add, None, Some(_)) => {
-                survey::check_all_ours(&self.layout, spec)?;
+                if self.is_issuer_ours() {
+                    survey::check_all_ours(&self.layout, spec)?;
+                }
                 Ok(Some(CaChange::Add))
             }
             (Rotation::Switch, Some(key), Some(successor)) => Ok(Some(CaChange::Switch {
@@ -192,9 +226,9 @@ impl CaFiles {
 
     /// The issuer, and the certificates that the user added.
     fn without_former_ca(&self) -> String {
-        let all = self.blocks.iter().zip(&self.infos).enumerate();
-        all.filter(|(i, (_, info))| *i == self.issuer || !is_ours(info))
-            .map(|(_, (block, _))| block.as_str())
+        let all = self.blocks.iter().enumerate();
+        all.filter(|(at, _)| !self.is_former(*at))
+            .map(|(_, block)| block.as_str())
             .collect()
     }
 }

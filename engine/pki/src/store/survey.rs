@@ -7,7 +7,7 @@ use super::error::PkiError;
 use super::{PkiSpec, backup, files};
 use crate::ca::{CA_DAYS, CertificateAuthority, CertificateUsage, DAY_S, Leaf, ORGANIZATION};
 use crate::fault::CertificateFault;
-use crate::inspect::{CertificateInfo, inspect, missing_names};
+use crate::inspect::{CertificateInfo, inspect, is_issued_by, missing_names};
 use crate::key::PrivateKey;
 use crate::layout::{Layout, Pair};
 use crate::trust::{Trust, certificates, check_key};
@@ -51,6 +51,7 @@ impl Survey {
                 CaState::WithKey(ca, _) => Some(ca.trust()),
                 _ => None,
             },
+            former_ca: files::read(&layout.former_ca())?,
             now,
         };
         let mut findings = vec![finding];
@@ -127,17 +128,18 @@ fn check_ca(pair: Pair, now: i64) -> Result<(Finding, CaState), PkiError> {
 
 /// All certificates that the CA must issue.
 pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, PkiError> {
+    let client = || Leaf {
+        usage: CertificateUsage::Client,
+        common_name: CLIENT.to_owned(),
+        sans: Vec::new(),
+        extra_sans: Vec::new(),
+        inherits: false,
+    };
     let mut all = Vec::new();
     // If no member has a server certificate, none asks its clients for one.
     let needs_client = spec.members.is_empty() || spec.members.iter().any(|m| m.server);
     if needs_client {
-        let client = Leaf {
-            usage: CertificateUsage::Client,
-            common_name: CLIENT.to_owned(),
-            sans: Vec::new(),
-            extra_sans: Vec::new(),
-        };
-        all.push((CertificateId::Client, client, None));
+        all.push((CertificateId::Client, client(), None));
     }
     for member in spec.members {
         let name = &member.name;
@@ -154,7 +156,7 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
             usage: CertificateUsage::Peer,
             common_name: name.clone(),
             sans: sans.clone(),
-            extra_sans: Vec::new(),
+            ..client()
         };
         let local = ["localhost", "127.0.0.1", "::1"].into_iter();
         let local = local.filter(|name| !sans.iter().any(|san| san == name));
@@ -163,7 +165,12 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
             common_name: name.clone(),
             extra_sans: local.map(str::to_owned).collect(),
             sans,
+            inherits: false,
         };
+        if let Some(names) = &member.client_names {
+            let id = CertificateId::HostClient(name.clone());
+            all.push((id, client(), Some(names.clone())));
+        }
         if member.server {
             all.push((
                 CertificateId::Server(name.clone()),
@@ -184,11 +191,13 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
     for (certificate, mut leaf, names) in all {
         let stored = files::read(&certificate.pair(&layout).cert)?;
         let stored = stored.and_then(|pem| inspect(&pem).ok());
-        // With runbook's CA, the inventory alone decides the names.
+        // If runbook chose the names, the inventory alone decides them.
         let stored = stored
-            .filter(|info| info.has_other_ca)
+            .filter(|info| info.has_other_names)
             .map(CertificateInfo::names);
-        leaf.inherit(stored.or(names).unwrap_or_default());
+        if let Some(names) = stored.or(names) {
+            leaf.inherit(names);
+        }
         leaves.push((certificate, leaf));
     }
     Ok(leaves)
@@ -216,6 +225,8 @@ struct LeafChecker<'a> {
     trust: Option<&'a Trust>,
     /// The CA that issues certificates.
     issuer: Option<&'a Trust>,
+    /// The CAs that a rotation replaces, as PEM, if they weren't created here.
+    former_ca: Option<String>,
     now: i64,
 }
 
@@ -231,7 +242,9 @@ impl LeafChecker<'_> {
         };
         let trust = self.trust.ok_or_else(|| PkiError::NoCa { path: path() })?;
         let info = inspect(&cert).map_err(|fault| PkiError::invalid(&pair.cert, fault))?;
-        let can_replace = is_ours(&info) && self.can_issue;
+        let mut former_ca = self.former_ca.iter();
+        let is_rotated = former_ca.any(|ca| is_issued_by(&cert, ca));
+        let can_replace = (is_ours(&info) || is_rotated) && self.can_issue;
         // Certificates issued here must be from the current issuer; the user's own may be from any
         // trusted CA.
         let trust = self.issuer.filter(|_| can_replace).unwrap_or(trust);

@@ -44,6 +44,7 @@ impl OwnCertificates {
             common_name: "own".to_owned(),
             sans: sans.iter().map(|s| (*s).to_owned()).collect(),
             extra_sans: Vec::new(),
+            inherits: false,
         };
         let pem = self.ca.issue(&leaf, &key, 30, NOW).expect("issue");
         fs::write(&pair.cert, pem).expect("write");
@@ -351,11 +352,6 @@ fn never_renews_the_users_own_certificates() {
         assert_eq!(snapshot(root.path()), before);
         error
     };
-    // The user's CA issues certificates, but is never replaced.
-    for to in [Rotation::Add, Rotation::Switch, Rotation::Drop] {
-        assert!(matches!(refused(to), PkiError::OwnCa { .. }));
-    }
-
     fs::remove_file(root.path().join("ca.crt")).expect("remove");
     fs::remove_dir_all(root.path().join("e1")).expect("remove");
     fs::remove_dir_all(root.path().join("e2")).expect("remove");

@@ -60,13 +60,17 @@ fn renews_once_per_run_and_keeps_backups() {
     ));
 
     let names = ["e1/server.key", "e1/server.crt"].map(str::to_owned);
-    assert!(reinstate(&dir, &backup_dir, &names).expect("back"));
+    assert!(reinstate(&dir, &backup_dir, &names, &names).expect("back"));
     assert_eq!(
         read(&layout.server("e1").cert),
         read(&backup_dir.join("e1/server.crt"))
     );
     assert_eq!(mode(&layout.server("e1").key), 0o600);
-    assert!(!reinstate(&dir, &backup_dir, &names).expect("nothing to do"));
+    assert!(!reinstate(&dir, &backup_dir, &names, &names).expect("nothing to do"));
+    // A run may be killed before it has replaced a file.
+    let untouched = ["ca.key".to_owned()];
+    assert!(!reinstate(&dir, &backup_dir, &untouched, &untouched).expect("stays"));
+    assert!(layout.ca().key.exists());
 }
 
 /// No certificate outlives its CA, so every run would renew it again, and gain nothing.

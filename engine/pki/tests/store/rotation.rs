@@ -131,3 +131,46 @@ fn resumes_an_interrupted_rotation() {
         assert_eq!(ensure(&spec, NOW).expect(interruption), Vec::new());
     }
 }
+
+#[test]
+fn replaces_another_tools_ca_without_its_key() {
+    let root = tempfile::tempdir().expect("temp dir");
+    sh(
+        root.path(),
+        "new='-x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 100'
+        openssl req $new -subj /CN=etcd-ca -keyout old.key -out old.crt
+        mkdir pki
+        openssl req $new -subj /CN=admin -CA old.crt -CAkey old.key -addext basicConstraints=CA:FALSE \
+            -keyout pki/client.key -out pki/client.crt",
+    );
+    let (dir, old) = (root.path().join("pki"), read(&root.path().join("old.crt")));
+    let layout = Layout::new(&dir);
+    let client = || inspect(&read(&layout.client().cert)).expect("inspect");
+    let now = client().not_before;
+    let members = members();
+    let spec = spec(&dir, &members);
+    runbook_pki::import_ca(&dir, &old).expect("import");
+    let trusted = || read(&layout.ca().cert).matches("BEGIN").count();
+    for to in [Rotation::Add, Rotation::Switch] {
+        assert!(rotate(&spec, to, now).expect("rotate"), "{to:?}");
+        assert!(!rotate(&spec, to, now).expect("again"), "{to:?}");
+        assert!(!rotate(&spec, Rotation::Add, now).expect("a new run"));
+        assert_eq!(trusted(), 2);
+    }
+    let error = rotate(&spec, Rotation::Drop, now).expect_err("the client has the old CA");
+    assert!(matches!(error, PkiError::OldCaInUse { .. }), "{error}");
+    ensure(&spec, now).expect("reissue");
+    assert!(rotate(&spec, Rotation::Drop, now).expect("drop"));
+    assert!(trusted() == 1 && !read(&layout.ca().cert).contains(&old));
+    assert!(!layout.former_ca().exists());
+
+    // The common name may be an etcd user, so it outlasts later renewals, too.
+    let first = client().serial;
+    let renewal = PkiSpec {
+        renew_s: Some(36_500 * 86_400),
+        ..spec
+    };
+    ensure(&renewal, now).expect("renew");
+    assert_ne!(client().serial, first);
+    assert_eq!(client().common_name.as_deref(), Some("admin"));
+}

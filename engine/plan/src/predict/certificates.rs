@@ -10,10 +10,12 @@ use super::Prediction;
 
 impl Prediction {
     pub(super) fn rotate_ca(&mut self, dir: &str, to: Rotation) {
-        let ca = Layout::new(dir).ca();
-        let mut created = vec![ca.cert];
-        if to == Rotation::Switch {
-            created.push(ca.key);
+        let layout = Layout::new(dir);
+        let mut created = vec![layout.ca().cert];
+        match to {
+            Rotation::Add => created.push(layout.next_key()),
+            Rotation::Switch => created.push(layout.ca().key),
+            Rotation::Drop => {}
         }
         let created = created.into_iter().map(|p| p.display().to_string());
         self.view.created_files.extend(created);

@@ -9,7 +9,7 @@ use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
 use runbook_model::plan::Change;
 use runbook_model::view::View;
 use runbook_pki::layout::Layout;
-use runbook_pki::{CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec};
+use runbook_pki::{CertificateAction, CertificateId, PkiError, PkiSpec};
 
 use super::file::{PlannedUpload, upload_file};
 use super::{
@@ -19,7 +19,7 @@ use crate::error::{PlanErrorKind, PlanResult};
 use crate::{host_files, member};
 
 /// Default validity of certificates, in days.
-const DEFAULT_DAYS: u32 = 365;
+pub(super) const DEFAULT_DAYS: u32 = 365;
 
 /// Which certificates a member needs.
 #[derive(Clone, Copy)]
@@ -63,6 +63,7 @@ pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<Certific
                 peer: uses.peer,
                 server_names: foreign_certificates::names(view, m, "server.crt"),
                 peer_names: foreign_certificates::names(view, m, "peer.crt"),
+                client_names: None,
             }
         })
         .collect()
@@ -111,8 +112,12 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     let renew_s = call.seconds("renew");
+    let layout = Layout::new(&spec.control_pki_dir);
+    // If an earlier step replaces the CA, everything is reissued.
+    let has_new_ca = is_created(context, &layout.ca().key);
     let others = call.run.members.iter();
-    let others = others.filter(|member| foreign_certificates::are_used(context, member));
+    let others =
+        others.filter(|member| !has_new_ca && foreign_certificates::are_used(context, member));
     let (replaced_on, kept_on): (Vec<_>, Vec<_>) =
         others.partition(|member| foreign_certificates::are_due(context, member, renew_s));
     members.retain(|request| kept_on.iter().all(|member| member.name != request.name));
@@ -130,24 +135,26 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         .ok_or_else(|| PlanErrorKind::Expression {
             why: "certificates must be valid for at least a day".to_owned(),
         })?;
-    let dir = &spec.control_pki_dir;
-    let backup_dir = backup_dir(dir, call.run.id);
-    let layout = Layout::new(dir);
-    let pki = PkiSpec {
-        dir: Path::new(dir),
-        cluster: call.run.cluster,
-        members: &members,
+    let issuance = Issuance {
+        dir: &spec.control_pki_dir,
+        members,
         days,
         renew_s,
-        backup_dir: Some(Path::new(&backup_dir)),
     };
+    if has_new_ca {
+        let action = issuance.with_new_ca(context, "reissue every certificate with the new CA")?;
+        return Ok(vec![action].into());
+    }
     foreign_certificates::check_ca(context, &replaced_on, &kept_on)?;
-    let planned = runbook_pki::plan(&pki, call.run.now).map_err(|e| pki_error(dir, &e))?;
+    let planned = issuance.read(context, |pki| runbook_pki::plan(pki, call.run.now))?;
     let mut notes = Vec::new();
     if !replaced_on.is_empty() {
         notes.push(foreign_certificates::CLIENTS_NOTE.to_owned());
     }
-    let keeps_client = planned.iter().find(|change| {
+    let (kept, issued): (Vec<_>, Vec<_>) = planned
+        .into_iter()
+        .partition(|change| matches!(change.action, CertificateAction::Keep { .. }));
+    let keeps_client = kept.iter().find(|change| {
         change.certificate == CertificateId::Client
             && matches!(change.action, CertificateAction::Keep { own: true, .. })
     });
@@ -156,71 +163,90 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
             .filter(|_| renew_s.is_some())
             .map(ToString::to_string),
     );
-    let certificates = PlannedCertificates {
-        // If an earlier step replaces the CA, everything is reissued.
-        has_new_ca: is_created(context, &layout.ca().key),
-        planned,
-        layout,
+    let change = match issued.iter().map(ToString::to_string).collect::<Vec<_>>() {
+        all if all.is_empty() => unchanged("all certificates exist"),
+        all => changes(all.join(", ")),
     };
-    let replaced = certificates.files(|c| certificates.replaces(c));
-    let created =
-        certificates.files(|c| c.action == CertificateAction::Create || certificates.replaces(c));
-    let actions = vec![ActionDraft {
-        summary: format!("issue certificates in {dir} on this machine"),
-        change: certificates.change(),
-        undo: reinstate(dir, &backup_dir, &replaced),
-        action: Action::IssueCertificates {
-            cluster: call.run.cluster.to_owned(),
-            days,
-            renew_s,
-            makes: created.iter().map(|p| p.display().to_string()).collect(),
-            dir: dir.clone(),
-            aside: backup_dir,
-            members,
-        },
-    }];
+    let replaced = issued
+        .iter()
+        .filter(|c| c.action != CertificateAction::Create);
+    let replaced: Vec<_> = replaced.map(|c| c.certificate.clone()).collect();
+    let issued: Vec<_> = issued.into_iter().map(|c| c.certificate).collect();
     Ok(Work {
         notes,
-        ..actions.into()
+        ..vec![issuance.action(context, change, &issued, &replaced)].into()
     })
 }
 
-struct PlannedCertificates {
-    planned: Vec<CertificateChange>,
-    layout: Layout,
-    has_new_ca: bool,
+/// Certificates to issue on this machine. The fields are those of [`Action::IssueCertificates`].
+pub(super) struct Issuance<'a> {
+    pub(super) dir: &'a str,
+    pub(super) members: Vec<CertificateRequest>,
+    pub(super) days: u32,
+    pub(super) renew_s: Option<u64>,
 }
 
-impl PlannedCertificates {
-    fn replaces(&self, change: &CertificateChange) -> bool {
-        match change.action {
-            CertificateAction::Create => false,
-            CertificateAction::Keep { .. } => {
-                self.has_new_ca && change.certificate != CertificateId::Ca
-            }
-            CertificateAction::Reissue { .. } | CertificateAction::Renew { .. } => true,
-        }
+impl Issuance<'_> {
+    /// Asks a question about the directory as it is before the run.
+    fn read<T>(
+        &self,
+        context: &VerbContext<'_>,
+        ask: impl FnOnce(&PkiSpec<'_>) -> Result<T, PkiError>,
+    ) -> PlanResult<T> {
+        let run = &context.call.run;
+        let answer = ask(&PkiSpec {
+            dir: Path::new(self.dir),
+            cluster: run.cluster,
+            members: &self.members,
+            days: self.days,
+            renew_s: self.renew_s,
+            backup_dir: Some(Path::new(&backup_dir(self.dir, run.id))),
+        });
+        Ok(answer.map_err(|error| PlanErrorKind::Pki {
+            dir: self.dir.to_owned(),
+            detail: error.to_string(),
+            help: error.help(),
+        })?)
     }
 
-    fn files(&self, is_selected: impl Fn(&CertificateChange) -> bool) -> Vec<PathBuf> {
-        let chosen = self.planned.iter().filter(|c| is_selected(c));
-        let pairs = chosen.map(|c| c.certificate.pair(&self.layout));
-        pairs.flat_map(|pair| [pair.key, pair.cert]).collect()
+    /// After `rotate-ca switch`. An undo leaves no certificate of the new CA.
+    pub(super) fn with_new_ca(
+        self,
+        context: &VerbContext<'_>,
+        summary: &str,
+    ) -> PlanResult<ActionDraft> {
+        let all = self.read(context, runbook_pki::certificate_ids)?;
+        Ok(self.action(context, changes(summary), &all, &all))
     }
 
-    fn change(&self) -> Change {
-        if self.has_new_ca {
-            return changes("reissue every certificate with the new CA");
-        }
-        let issued = self
-            .planned
-            .iter()
-            .filter(|c| !matches!(c.action, CertificateAction::Keep { .. }));
-        let issued: Vec<String> = issued.map(ToString::to_string).collect();
-        if issued.is_empty() {
-            unchanged("all certificates exist")
-        } else {
-            changes(issued.join(", "))
+    fn action(
+        self,
+        context: &VerbContext<'_>,
+        change: Change,
+        issued: &[CertificateId],
+        undone: &[CertificateId],
+    ) -> ActionDraft {
+        let (dir, run) = (self.dir, &context.call.run);
+        let files = |ids: &[CertificateId]| -> Vec<PathBuf> {
+            let pairs = ids.iter().map(|id| id.pair(&Layout::new(dir)));
+            pairs.flat_map(|pair| [pair.key, pair.cert]).collect()
+        };
+        ActionDraft {
+            summary: format!("issue certificates in {dir} on this machine"),
+            change,
+            undo: reinstate(context, dir, &files(undone)),
+            action: Action::IssueCertificates {
+                cluster: run.cluster.to_owned(),
+                days: self.days,
+                renew_s: self.renew_s,
+                makes: files(issued)
+                    .iter()
+                    .map(|p| p.display().to_string())
+                    .collect(),
+                dir: dir.to_owned(),
+                aside: backup_dir(dir, run.id),
+                members: self.members,
+            },
         }
     }
 }
@@ -238,16 +264,21 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
     if context.step_hosts.first() != Some(call.host) {
         return Ok(Work::default());
     }
-    foreign_certificates::check_rotation(context)?;
     let to = match call.required_text("to")?.as_str() {
         "add" => Rotation::Add,
         "switch" => Rotation::Switch,
         _ => Rotation::Drop,
     };
     let dir = &spec.control_pki_dir;
-    let backup_dir = backup_dir(dir, call.run.id);
     let layout = Layout::new(dir);
     let ca = layout.ca();
+    let (mut notes, mut installed) = (Vec::new(), None);
+    if to == Rotation::Add {
+        notes = foreign_certificates::check_rotation(context, spec)?;
+        let is_missing = !notes.is_empty() && foreign_certificates::stored_ca(spec).is_none();
+        installed = foreign_certificates::installed(context.observed, spec, "ca.crt")
+            .filter(|_| is_missing);
+    }
     // The file that the previous phase of the rotation creates.
     let previous = if to == Rotation::Switch {
         &ca.cert
@@ -259,27 +290,35 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
             Rotation::Drop => "only the new CA is trusted",
             _ => "the new CA issues certificates from now on",
         })
+    } else if installed.is_some() {
+        changes(format!(
+            "a new CA next to the one that `{}` trusts",
+            spec.host
+        ))
     } else {
-        let pki = PkiSpec {
-            dir: Path::new(dir),
-            cluster: call.run.cluster,
-            members: &members,
+        let issuance = Issuance {
+            dir,
+            members: members.clone(),
             days: DEFAULT_DAYS,
             renew_s: None,
-            backup_dir: Some(Path::new(&backup_dir)),
         };
-        let planned = runbook_pki::plan_rotation(&pki, to, call.run.now);
-        match planned.map_err(|e| pki_error(dir, &e))? {
+        match issuance.read(context, |pki| {
+            runbook_pki::plan_rotation(pki, to, call.run.now)
+        })? {
             Some(planned) => changes(planned),
             None => unchanged("already the case"),
         }
     };
     let undo = match (to, &change) {
         (_, Change::None { .. }) | (Rotation::Drop, _) => Vec::new(),
-        (Rotation::Add, _) => reinstate(dir, &backup_dir, &[ca.cert, layout.next_key()]),
-        (Rotation::Switch, _) => reinstate(dir, &backup_dir, &[ca.key]),
+        (Rotation::Add, _) => reinstate(
+            context,
+            dir,
+            &[ca.cert, layout.next_key(), layout.former_ca()],
+        ),
+        (Rotation::Switch, _) => reinstate(context, dir, &[ca.key]),
     };
-    Ok(vec![ActionDraft {
+    let actions = vec![ActionDraft {
         summary: format!(
             "{} in {dir} on this machine",
             match to {
@@ -295,18 +334,14 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
             cluster: call.run.cluster.to_owned(),
             members,
             to,
-            aside: backup_dir,
+            installed: installed.cloned(),
+            aside: backup_dir(dir, call.run.id),
         },
-    }]
-    .into())
-}
-
-fn pki_error(dir: &str, error: &PkiError) -> PlanErrorKind {
-    PlanErrorKind::Pki {
-        dir: dir.to_owned(),
-        detail: error.to_string(),
-        help: error.help(),
-    }
+    }];
+    Ok(Work {
+        notes,
+        ..actions.into()
+    })
 }
 
 /// Whether an earlier step creates a file on this machine.
@@ -318,20 +353,24 @@ pub(super) fn is_created(context: &VerbContext<'_>, path: &Path) -> bool {
 }
 
 /// Puts back the files that the run replaced.
-fn reinstate(dir: &str, backup_dir: &str, files: &[PathBuf]) -> Vec<Action> {
-    let names = files.iter().filter_map(|p| p.strip_prefix(dir).ok());
-    let files: Vec<String> = names.map(|p| p.display().to_string()).collect();
+fn reinstate(context: &VerbContext<'_>, dir: &str, files: &[PathBuf]) -> Vec<Action> {
     if files.is_empty() {
         return Vec::new();
     }
+    let run = &context.call.run;
+    let name = |path: &PathBuf| Some(path.strip_prefix(dir).ok()?.display().to_string());
+    let existed = files
+        .iter()
+        .filter(|path| run.files.exists(&path.display().to_string()));
     vec![Action::ReinstateCertificates {
         dir: dir.to_owned(),
-        aside: backup_dir.to_owned(),
-        files,
+        aside: backup_dir(dir, run.id),
+        files: files.iter().filter_map(name).collect(),
+        existed: existed.filter_map(name).collect(),
     }]
 }
 
-/// The files that a member needs, without their digests.
+/// The files that a member needs, without their digests. The CA file is first.
 fn certificate_files(spec: &MemberSpec, uses: CertificateUses, owner: &str) -> Vec<PlannedUpload> {
     let layout = Layout::new(&spec.control_pki_dir);
     let (server, peer) = (layout.server(&spec.name), layout.peer(&spec.name));
@@ -387,11 +426,15 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
             "no certificates are needed: the members use plain HTTP".to_owned(),
         ));
     }
+    let mut files = certificate_files(spec, uses, member::owner(spec, Some(context.facts)));
     if foreign_certificates::are_used(context, spec) {
-        return Ok(keeps_certificates());
+        if !is_created(context, &Layout::new(&spec.control_pki_dir).next_key()) {
+            return Ok(keeps_certificates());
+        }
+        // After `rotate-ca add`, only the CA file is new.
+        files.truncate(1);
     }
     let mut work = Work::default();
-    let files = certificate_files(spec, uses, member::owner(spec, Some(context.facts)));
     // Certificates issued by this CA belong to this cluster, whoever installed them.
     let is_same_ca = foreign_certificates::have_this_ca(context, spec);
     let has_other_ca = foreign_certificates::are_installed(context.observed, spec);

@@ -1,16 +1,18 @@
-//! Certificates that another tool issued. They stay until they are renewed, and their CA stays
-//! until it expires.
+//! Certificates that another tool issued. They stay until they are renewed, or their CA is
+//! replaced.
 
 use runbook_model::action::CertificateNames;
-use runbook_model::facts::FileKind;
+use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::guard::certificates;
-use runbook_model::host::MemberSpec;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installer::Installer;
 use runbook_model::view::View;
 use runbook_pki::layout::Layout;
-use runbook_pki::{inspect, is_issued_by};
+use runbook_pki::{CertificateInfo, inspect, inspect_all, is_issued_by};
 
-use super::certificates::is_created;
-use super::{VerbContext, refuse};
+use super::certificates::{is_created, issue_needs};
+use super::configure::CERTIFICATES;
+use super::{VerbCall, VerbContext, refuse, with_content};
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::predict::next_settings;
 
@@ -50,22 +52,22 @@ pub(super) fn are_due(context: &VerbContext<'_>, spec: &MemberSpec, renew_s: Opt
 }
 
 /// The text of `server.crt`, `peer.crt` or `ca.crt` on the member's host.
-fn installed<'a>(view: &'a View, spec: &MemberSpec, name: &str) -> Option<&'a String> {
+pub(super) fn installed<'a>(view: &'a View, spec: &MemberSpec, name: &str) -> Option<&'a String> {
     view.facts(&spec.host)?
         .certificates
         .get(&spec.pki_file(name))
 }
 
-/// The names in `server.crt` or `peer.crt` on the member's host, unless runbook's CA issued it.
+/// The names in `server.crt` or `peer.crt` on the member's host, unless runbook chose them.
 pub(super) fn names(view: &View, spec: &MemberSpec, name: &str) -> Option<CertificateNames> {
     let info = inspect(installed(view, spec, name)?).ok()?;
     // A leftover of another cluster says nothing about this member.
     let data = view.facts(&spec.host)?.data_dirs.get(&spec.data_dir);
     let is_member = !spec.settings_files.is_empty() || data.is_some_and(|data| data.has_member);
-    (info.has_other_ca && is_member).then(|| info.names())
+    (info.has_other_names && is_member).then(|| info.names())
 }
 
-/// Whether the member's host has a certificate of a CA that runbook didn't create.
+/// Whether the member's host has another tool's certificate, or one with its names.
 pub(super) fn are_installed(view: &View, spec: &MemberSpec) -> bool {
     names(view, spec, "server.crt")
         .or_else(|| names(view, spec, "peer.crt"))
@@ -73,7 +75,7 @@ pub(super) fn are_installed(view: &View, spec: &MemberSpec) -> bool {
 }
 
 /// The text of `ca.crt` on this machine.
-fn stored_ca(spec: &MemberSpec) -> Option<String> {
+pub(super) fn stored_ca(spec: &MemberSpec) -> Option<String> {
     Layout::new(&spec.control_pki_dir).read_ca()
 }
 
@@ -107,6 +109,14 @@ pub(super) fn check_ca<'a>(
     replaced: &[&'a MemberSpec],
     kept: &[&'a MemberSpec],
 ) -> PlanResult<()> {
+    let is_unreadable = |spec: &&MemberSpec| {
+        let path = Layout::new(&spec.control_pki_dir).ca().cert;
+        stored_ca(spec).is_none() && context.call.run.files.exists(&path.display().to_string())
+    };
+    // Reading the directory reports why.
+    if replaced.iter().chain(kept).any(is_unreadable) {
+        return Ok(());
+    }
     let unknown =
         |spec: &&'a MemberSpec| Some((*spec, first_of_unknown_ca(context.observed, spec)?));
     let without_ca = kept.first().filter(|spec| stored_ca(spec).is_none());
@@ -151,17 +161,111 @@ fn check_cipher_suites(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResu
     }
 }
 
-/// Refuses to replace another tool's CA: its other certificates would stop working.
-pub(super) fn check_rotation(context: &VerbContext<'_>) -> PlanResult<()> {
-    let mut members = context.call.run.members.iter();
-    match members.find(|member| are_used(context, member)) {
-        Some(member) => refuse(
-            format!(
-                "the CA of `{}` is another tool's: runbook never replaces it",
-                member.host
+const KUBELET_CONFIG: &str = "/var/lib/kubelet/config.yaml";
+
+pub(super) fn rotation_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    Ok(ProbeRequest {
+        files: vec![with_content(KUBELET_CONFIG.to_owned())],
+        ..issue_needs(call)?
+    })
+}
+
+/// Refuses to replace a CA that runbook didn't create, unless the members would keep working and the
+/// operator allows it. Returns notes for the reviewer.
+pub(super) fn check_rotation(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+) -> PlanResult<Vec<String>> {
+    let ca = stored_ca(spec).or_else(|| installed(context.observed, spec, "ca.crt").cloned());
+    let cas = inspect_all(&ca.unwrap_or_default());
+    if !cas.iter().all(|ca| ca.has_other_ca) || cas.is_empty() {
+        // runbook's CA may be that of another cluster.
+        let mut members = context.call.run.members.iter();
+        return match members.find(|member| first_of_unknown_ca(context.observed, member).is_some())
+        {
+            Some(member) if !cas.is_empty() => refuse(
+                format!(
+                    "no CA in {}/ca.crt issued the certificates of `{}`",
+                    spec.control_pki_dir, member.host
+                ),
+                "set `pki_dir` to this cluster's directory, or to a new one",
             ),
-            "API servers and other clients have certificates from it, too: replace it with that tool; `rotate-certs.etcdrb` renews the members' certificates",
-        ),
-        None => Ok(()),
+            _ => Ok(Vec::new()),
+        };
     }
+    for member in context.call.run.members {
+        check_ca_file(context, member, &cas)?;
+        check_cipher_suites(context, member)?;
+    }
+    let names: Vec<_> = cas.iter().map(|ca| format!("`{}`", ca.subject)).collect();
+    let names = names.join(" and ");
+    if !context.call.run.replaces_files {
+        return refuse(
+            format!(
+                "runbook didn't create the CA {names}, and would replace it with one of its own"
+            ),
+            "to allow that, add `--override replace-files --reason \"...\"`; `rotate-certs.etcdrb` renews the members' certificates and keeps the CA",
+        );
+    }
+    let process = context.observed.member_process(&spec.host);
+    let installer = process.and_then(|process| Installer::of(&process.settings));
+    let advice = installer.and_then(Installer::ca_advice).map(str::to_owned);
+    let note = format!(
+        "a CA on this machine replaces {names}: clients that this plan doesn't name need new files from you"
+    );
+    Ok([note].into_iter().chain(advice).collect())
+}
+
+/// Checks that the member trusts only these CAs, in one file that the kubelet doesn't use.
+fn check_ca_file(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+    cas: &[CertificateInfo],
+) -> PlanResult<()> {
+    let (host, path) = (&spec.host, spec.pki_file("ca.crt"));
+    let trusted = installed(context.observed, spec, "ca.crt").map(|pem| inspect_all(pem));
+    if let Some(other) = trusted.iter().flatten().find(|ca| !cas.contains(ca)) {
+        return refuse(
+            format!("`{host}` trusts `{}`, and would lose it", other.subject),
+            format!(
+                "put all CAs in its {path} into {}/ca.crt",
+                spec.control_pki_dir
+            ),
+        );
+    }
+    let replaced = CERTIFICATES.map(|name| spec.pki_file(name));
+    let settings = context
+        .observed
+        .member_process(host)
+        .map(|process| &process.settings);
+    for (flag, setting) in settings.into_iter().flat_map(|settings| settings.iter()) {
+        let is_tls_file = flag.ends_with("ca-file") || flag.ends_with("cert-file");
+        let is_left =
+            is_tls_file && !setting.value.is_empty() && !replaced.contains(&setting.value);
+        if is_left || flag.ends_with("auto-tls") && setting.value == "true" {
+            return refuse(
+                format!(
+                    "`{host}` has `{flag}={}`, which the new CA wouldn't cover",
+                    setting.value
+                ),
+                "`rotate-ca` replaces one CA file, one server certificate and one peer certificate per member: remove this setting, or replace the CA by hand",
+            );
+        }
+    }
+    let kubelet = context
+        .observed
+        .facts(host)
+        .and_then(|facts| facts.files.get(KUBELET_CONFIG));
+    match kubelet.and_then(|file| file.content.as_ref()) {
+        Some(config) if config.contains(&path) => refuse_shared(host, &path, "the kubelet"),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses to replace a file that `user` needs for something other than etcd.
+pub(super) fn refuse_shared<T>(host: &HostName, path: &str, user: &str) -> PlanResult<T> {
+    refuse(
+        format!("{path} on `{host}` isn't only for etcd: {user} uses it, too"),
+        "replace Kubernetes' CA with the tool that created it, such as with kubeasz's `ezctl kca-renew`; or give etcd its own files first",
+    )
 }

@@ -2,6 +2,7 @@
 //! lists what must be observed on a host, and `work` plans what the verb does there.
 
 mod certificates;
+mod client_certificates;
 mod cluster;
 mod configure;
 mod convert;
@@ -68,8 +69,17 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::Reboot => (reboot::needs, reboot::work, false),
         Verb::RemoveUpload => (file::remove_needs, file::remove, false),
         Verb::IssueCertificates => (certificates::issue_needs, certificates::issue, true),
-        Verb::RotateCa => (no_needs, certificates::rotate, true),
+        Verb::RotateCa => (
+            foreign_certificates::rotation_needs,
+            certificates::rotate,
+            true,
+        ),
         Verb::InstallCertificates => (certificates::needs, certificates::install, true),
+        Verb::InstallClientCertificates => (
+            client_certificates::needs,
+            client_certificates::install,
+            false,
+        ),
         Verb::Configure => (configure::needs, configure::work, true),
         Verb::TrustPeers => (peers::needs, peers::trust, true),
         Verb::Service => (service::needs, service::work, false),

@@ -11,6 +11,7 @@ use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, static_po
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::member;
 use crate::predict::next_settings;
+use crate::value::Value;
 
 /// The keyword for the member's own unit, whatever its name.
 const MEMBER_UNIT: &str = "etcd";
@@ -90,12 +91,34 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 }
 
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let call = &context.call;
-    let unit = unit(call)?;
+    let unit = unit(&context.call)?;
     let state = target_state(context, &unit)?;
-    if let Some(pod) = static_pod::find(context.facts, &unit.name) {
-        return Ok(vec![static_pod::change_state(context, &unit.name, pod, state)].into());
+    let mut draft = match static_pod::find(context.facts, &unit.name) {
+        Some(pod) => static_pod::change_state(context, &unit.name, pod, state),
+        None => change_state(context, &unit, state)?,
+    };
+    if matches!(context.call.arguments.get("wait"), Some(Value::Bool(false))) {
+        if state != ServiceState::Stopped || unit.member.is_some() {
+            return refuse(
+                "`wait false` is only for stopping services other than etcd",
+                "remove it",
+            );
+        }
+        if let Action::Service { wait_s, .. } | Action::StaticPod { wait_s, .. } = &mut draft.action
+        {
+            *wait_s = 0;
+        }
+        draft.summary += ", without waiting until it has ended";
     }
+    Ok(vec![draft].into())
+}
+
+fn change_state(
+    context: &VerbContext<'_>,
+    unit: &Unit<'_>,
+    state: ServiceState,
+) -> PlanResult<ActionDraft> {
+    let call = &context.call;
     let process = unit
         .member
         .filter(|m| m.manager == ServiceManager::Process)
@@ -132,7 +155,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         (Change::None { .. }, _) | (_, None) => Vec::new(),
         (_, Some(before)) => previous_state(before, state, enabled)
             .map(|(state, enabled)| to(state, enabled))
-            .map(|back| without_leader_wait(context, &unit, back))
+            .map(|back| without_leader_wait(context, unit, back))
             .into_iter()
             .collect(),
     };
@@ -142,13 +165,12 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         ServiceState::Restarted => "restart",
         ServiceState::Reloaded => "reload",
     };
-    Ok(vec![ActionDraft {
+    Ok(ActionDraft {
         summary: format!("{word} {}", unit.name),
         action: to(state, enabled),
         change,
         undo,
-    }]
-    .into())
+    })
 }
 
 /// The state that the service must reach, with `if changed` resolved.

@@ -7,11 +7,12 @@ use crate::support::case::{plan_shipped, three_members};
 use crate::support::view;
 use runbook_model::action::{Action, CertificateRequest, Rotation, ServiceState};
 use runbook_model::cluster::{MemberProbe, SilentCause};
-use runbook_model::facts::{FileFacts, FileKind};
+use runbook_model::facts::{EtcdServers, FileFacts, FileKind};
 use runbook_model::host::HostName;
 use runbook_model::plan::{Change, Plan};
 use runbook_model::view::{Needs, View};
 use runbook_pki::PkiSpec;
+use runbook_plan::PlanError;
 use sha2::{Digest, Sha256};
 
 const DAY: i64 = 86_400;
@@ -46,6 +47,7 @@ fn running_with_certificates(dir: &Path, needs: &Needs, at: i64) -> View {
         let Some(Ok(facts)) = view.hosts.get_mut(host) else {
             continue;
         };
+        facts.files.remove(&spec.pki_file("ca.key"));
         for name in ["ca.crt", "server.crt", "server.key", "peer.crt", "peer.key"] {
             let own = if name == "ca.crt" {
                 String::new()
@@ -236,14 +238,14 @@ fn plans_the_whole_ca_rotation() {
         one("2 *ca.crt"),
         own(2, "=").to_vec(),
         one("2 *restart"),
-        one("3 *switch"),
-        one("3 *issue"),
-        one("4 *ca.crt"),
-        own(4, "*").to_vec(),
-        one("5 *drop"),
-        one("6 *ca.crt"),
-        own(6, "*").to_vec(),
-        one("6 *restart"),
+        one("4 *switch"),
+        one("4 *issue"),
+        one("5 *ca.crt"),
+        own(5, "*").to_vec(),
+        one("7 *drop"),
+        one("8 *ca.crt"),
+        own(8, "*").to_vec(),
+        one("8 *restart"),
     ];
     assert_eq!(outline_host(&plan, "etcd1"), expected.concat());
     let undone = |wanted: Rotation| {
@@ -257,11 +259,132 @@ fn plans_the_whole_ca_rotation() {
         [Action::ReinstateCertificates { files, .. }] => files.clone(),
         other => panic!("{other:?}"),
     };
-    assert_eq!(names(&undone(Rotation::Add)), ["ca.crt", "ca.next.key"]);
+    assert_eq!(
+        names(&undone(Rotation::Add)),
+        ["ca.crt", "ca.next.key", "ca.former.crt"]
+    );
     assert_eq!(names(&undone(Rotation::Switch)), ["ca.key"]);
     // Planning writes nothing.
     assert!(!dir.path().join("pki.r1").exists() && !dir.path().join("pki/ca.next.key").exists());
     // Plans contain no keys.
     let text = serde_json::to_string(&plan).unwrap();
     assert!(!text.contains("PRIVATE KEY"));
+}
+
+/// Plans `rotate-ca` with an API server on etcd1 that has these flags. Its files are copies of this
+/// machine's, which runbook didn't put there.
+fn rotation_with_api_server(flags: &[(&str, &str)]) -> Result<Plan, Vec<PlanError>> {
+    let dir = tempfile::tempdir().unwrap();
+    let inventory = three_members(dir.path());
+    issue_certificates(dir.path(), view::NOW);
+    let stored = |name| std::fs::read_to_string(dir.path().join("pki").join(name)).unwrap();
+    let observe = |needs: &Needs| {
+        let mut view = running_with_certificates(dir.path(), needs, view::NOW);
+        let host = view.hosts.get_mut(&HostName::new("etcd1")).unwrap();
+        let facts = host.as_mut().unwrap();
+        let files = flags
+            .iter()
+            .map(|(flag, path)| ((*flag).to_owned(), (*path).to_owned()));
+        facts.api_server = Some(EtcdServers {
+            source: "kube-apiserver.service".to_owned(),
+            endpoints: Ok(Vec::new()),
+            files: files.collect(),
+        });
+        let running = facts.services["etcd"].clone();
+        facts.services.insert("kube-apiserver".to_owned(), running);
+        facts.dirs.entry("/k8s".to_owned()).or_default().exists = true;
+        let file = FileFacts {
+            kind: FileKind::File,
+            mode: 0o640,
+            owner: "kube".to_owned(),
+            ..FileFacts::default()
+        };
+        for path in ["/k8s/ca.pem", "/k8s/api.pem", "/k8s/api-key.pem"] {
+            facts.files.insert(path.to_owned(), file.clone());
+        }
+        for (path, name) in [
+            ("/etc/etcd/pki/ca.crt", "ca.crt"),
+            ("/k8s/ca.pem", "ca.crt"),
+            ("/k8s/api.pem", "client.crt"),
+        ] {
+            facts.certificates.insert(path.to_owned(), stored(name));
+        }
+        view
+    };
+    plan_shipped("rotate-ca", &inventory, "r1", &[], observe)
+}
+
+const ETCD_FLAGS: [(&str, &str); 3] = [
+    ("etcd-cafile", "/k8s/ca.pem"),
+    ("etcd-certfile", "/k8s/api.pem"),
+    ("etcd-keyfile", "/k8s/api-key.pem"),
+];
+
+#[test]
+fn an_api_server_trusts_the_new_ca_before_it_gets_a_new_certificate() {
+    let plan = rotation_with_api_server(&ETCD_FLAGS).unwrap();
+    let is_of_api_server =
+        |line: &String| ["3 ", "6 ", "9 "].iter().any(|step| line.starts_with(step));
+    let lines = outline_host(&plan, "etcd1").into_iter();
+    let expected = [
+        "3 *ca.pem",
+        "3 *restart",
+        "6 *ca.pem",
+        "6 *issue",
+        "6 *api.pem",
+        "6 *api-key.pem",
+        "9 *ca.pem",
+        "9 *restart",
+    ];
+    assert_eq!(lines.filter(is_of_api_server).collect::<Vec<_>>(), expected);
+    let mut actions = plan.steps().flat_map(|s| &s.work).flat_map(|w| &w.actions);
+    assert!(actions.any(|planned| matches!(&planned.action,
+        Action::Upload { dest, access, secret: true, .. }
+            if dest == "/k8s/api-key.pem" && access.mode == 0o640 && access.owner.as_deref() == Some("kube"))));
+}
+
+#[test]
+fn a_ca_is_not_replaced_if_that_would_break_an_api_server() {
+    let cases = [
+        (
+            ("client-ca-file", "/k8s/ca.pem"),
+            "the API server's `--client-ca-file` uses it, too",
+        ),
+        (
+            ("tls-cert-file", "/k8s/api.pem"),
+            "the API server's `--tls-cert-file` uses it, too",
+        ),
+        (
+            ("client-ca-file", "/etc/etcd/pki/ca.crt"),
+            "isn't only for etcd",
+        ),
+        (("etcd-cafile", "/only/in/the/pod"), "can't find the files"),
+    ];
+    for (flag, expected) in cases {
+        let errors = rotation_with_api_server(&[&ETCD_FLAGS[..], &[flag]].concat()).unwrap_err();
+        assert!(errors[0].to_string().contains(expected), "{errors:?}");
+    }
+}
+
+#[test]
+fn the_ca_of_another_cluster_is_not_rotated_into_this_one() {
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let inventory = three_members(dir.path());
+    issue_certificates(dir.path(), view::NOW);
+    issue_certificates(other.path(), view::NOW);
+    let observe = |needs: &Needs| {
+        let mut view = running_with_certificates(other.path(), needs, view::NOW);
+        let host = view.hosts.get_mut(&HostName::new("etcd2")).unwrap();
+        let pem = std::fs::read_to_string(other.path().join("pki/etcd2/server.crt")).unwrap();
+        let certificates = &mut host.as_mut().unwrap().certificates;
+        certificates.insert("/etc/etcd/pki/server.crt".to_owned(), pem);
+        view
+    };
+    let errors = plan_shipped("rotate-ca", &inventory, "r1", &[], observe).unwrap_err();
+    assert!(
+        errors[0]
+            .to_string()
+            .contains("issued the certificates of `etcd2`"),
+        "{errors:?}"
+    );
 }

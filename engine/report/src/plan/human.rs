@@ -98,7 +98,7 @@ fn header(plan: &Plan, style: Style) -> String {
 }
 
 /// For runs that don't show their plan: which snapshots they use, and the warnings, which say how
-/// old they are and what is lost. A renewal of certificates has warnings, too. Otherwise empty.
+/// old they are and what is lost. A renewal of certificates or of the CA has warnings, too. Otherwise empty.
 pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
     let valid = view
         .snapshots
@@ -115,7 +115,7 @@ pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
             Action::IssueCertificates {
                 renew_s: Some(_),
                 ..
-            }
+            } | Action::RotateCa { .. }
         )
     });
     match lines.collect::<String>() {

@@ -1,6 +1,6 @@
 //! Quorum before, during and after each step.
 
-use runbook_model::action::{Action, ServiceState};
+use runbook_model::action::ServiceState;
 use runbook_model::plan::{Change, HostWork, Plan, PlanItem, PlanStep, Strategy};
 use runbook_model::quorum::Quorum;
 use serde::Serialize;
@@ -194,11 +194,9 @@ fn stops_member(plan: &Plan, work: &HostWork) -> bool {
     };
     work.actions.iter().any(|planned| {
         !matches!(planned.change, Change::None { .. } | Change::Reads)
-            && match &planned.action {
-                Action::Service { unit, state, .. } => {
-                    *unit == member.unit && *state != ServiceState::Running
-                }
-                action => action.is_reboot(),
+            && match planned.action.service_state() {
+                Some((unit, state)) => unit == member.unit && state != ServiceState::Running,
+                None => planned.action.is_reboot(),
             }
     })
 }

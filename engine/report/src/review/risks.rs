@@ -145,7 +145,7 @@ fn action_risk(planned: &PlannedAction) -> Option<(Tone, &'static str)> {
         Action::RestoreDataDir { .. } => Some((Tone::Bad, "replaces data")),
         Action::ReinstateDataDir { .. } => Some((Tone::Bad, "puts old data back")),
         Action::Reboot { .. } => Some((Tone::Warn, "reboots a host")),
-        Action::Service { state, .. } => match state {
+        Action::Service { state, .. } | Action::StaticPod { state, .. } => match state {
             ServiceState::Stopped => Some((Tone::Warn, "stops a service")),
             ServiceState::Restarted => Some((Tone::Warn, "restarts a service")),
             ServiceState::Running | ServiceState::Reloaded => None,

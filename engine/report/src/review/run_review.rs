@@ -63,6 +63,7 @@ fn verdict(records: &[Record], tracker: &Tracker, plan: &Plan) -> ReviewVerdict 
                 RunEnd::RolledBack { .. } => (Tone::Warn, "rolled back"),
                 RunEnd::Unknown { .. } => (Tone::Bad, "outcome unknown"),
                 RunEnd::Locked { .. } => (Tone::Warn, "locked"),
+                RunEnd::LockLost { .. } => (Tone::Bad, "stopped"),
                 RunEnd::Stuck { .. } => (Tone::Bad, "stuck"),
                 RunEnd::Interrupted => (Tone::Warn, "interrupted"),
             };

@@ -189,6 +189,7 @@ pub(crate) fn describe_run_end(end: &RunEnd) -> String {
         RunEnd::Locked { holder } => {
             format!("not started, the cluster is locked by {}", escape(holder))
         }
+        RunEnd::LockLost { reason } => format!("stopped: {}", escape(reason)),
         RunEnd::Stuck { reason } => format!("STUCK, fix it by hand: {}", escape(reason)),
         RunEnd::Interrupted => "interrupted".to_owned(),
     }

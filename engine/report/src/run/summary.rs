@@ -389,6 +389,13 @@ pub(crate) fn next_commands(
                 "only if its process is dead; RUN is that run's ID",
             ),
         ],
+        RunEnd::LockLost { .. } => vec![
+            "make sure that no other run is changing the cluster".to_owned(),
+            line(
+                &resume,
+                "takes the locks again, and continues where it stopped",
+            ),
+        ],
         RunEnd::Stuck { .. } => vec![
             line(&show, "what was done and what was not"),
             line(&rollback, "tries the undo again"),

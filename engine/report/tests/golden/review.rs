@@ -1,4 +1,5 @@
 use insta::assert_snapshot;
+use runbook_model::action::Action;
 use runbook_model::event::{Event, Record, RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::plan::{Change, Plan, PlanItem};
@@ -34,6 +35,28 @@ fn restore_of_failed_cluster() {
 #[test]
 fn restore_of_running_cluster() {
     assert_snapshot!(markdown(&plan("restore"), None));
+}
+
+#[test]
+fn static_pods_have_the_risks_of_units() {
+    let mut plan = plan("restore");
+    let with_units = markdown(&plan, None);
+    for item in &mut plan.items {
+        let PlanItem::Step(step) = item else { continue };
+        for planned in step.work.iter_mut().flat_map(|work| &mut work.actions) {
+            if let Some((unit, state)) = planned.action.service_state() {
+                planned.action = Action::StaticPod {
+                    name: unit.to_owned(),
+                    manifest: "/etc/kubernetes/manifests/etcd.yaml".to_owned(),
+                    aside: "/etc/kubernetes/manifests.runbook-r1".to_owned(),
+                    state,
+                    wait_s: 10,
+                };
+            }
+        }
+    }
+    assert!(with_units.contains("stops a service"));
+    assert_eq!(markdown(&plan, None), with_units);
 }
 
 #[test]

@@ -127,7 +127,10 @@ impl<W: World> Executor<W> {
     /// top of that.
     pub(super) async fn release_after(&mut self, end: &RunEnd) -> Result<(), RunError> {
         let keep = match end {
-            RunEnd::Unknown { .. } | RunEnd::Stuck { .. } | RunEnd::Locked { .. } => true,
+            RunEnd::Unknown { .. }
+            | RunEnd::Stuck { .. }
+            | RunEnd::Locked { .. }
+            | RunEnd::LockLost { .. } => true,
             RunEnd::Done { .. } | RunEnd::RolledBack { .. } => false,
             _ => !self.state.unresolved().is_empty(),
         };

@@ -302,6 +302,7 @@ impl<W: World> Executor<W> {
             RunEnd::Done { .. }
                 | RunEnd::Refused { .. }
                 | RunEnd::Locked { .. }
+                | RunEnd::LockLost { .. }
                 | RunEnd::Interrupted
         );
         let rollback = self.state.rollback.as_ref();

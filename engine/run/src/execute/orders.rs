@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use runbook_model::action::{Action, Outcome};
+use runbook_model::action::{Action, Outcome, ServiceState};
 use runbook_model::event::Event;
 use runbook_model::host::HostName;
 use runbook_model::plan::PlanStep;
@@ -45,7 +45,11 @@ impl<W: World> Executor<W> {
         let mut timeout_ms = step.timeout_ms.saturating_add(load_ms);
         for action in &mut actions {
             match action {
-                Action::Service { wait_s, .. } if *wait_s > 0 => *wait_s += load_ms / 1_000,
+                Action::Service { wait_s, .. } | Action::StaticPod { wait_s, .. }
+                    if *wait_s > 0 =>
+                {
+                    *wait_s += load_ms / 1_000
+                }
                 Action::Reboot { wait_s } => {
                     timeout_ms = timeout_ms.saturating_add(wait_s.saturating_mul(1_000));
                 }
@@ -124,7 +128,21 @@ impl<W: World> Executor<W> {
             return Ok(());
         }
         let room = self.options.forks.max(1).saturating_sub(running.len());
-        let starting: Vec<_> = waiting.drain(..room.min(waiting.len())).collect();
+        // Members that start at the same moment wait for each other's answer to the initial
+        // corruption check, which kubeadm enables: 7 s for each peer.
+        let mut pod_starts = in_flight
+            .iter()
+            .any(|(host, order)| self.starts_member_pod(host, order));
+        let mut starting = Vec::new();
+        for task in std::mem::take(waiting) {
+            let is_pod = self.starts_member_pod(&task.host, &task.order);
+            if starting.len() == room || is_pod && pod_starts {
+                waiting.push_back(task);
+            } else {
+                pod_starts |= is_pod;
+                starting.push(task);
+            }
+        }
         let sent = starting.iter().filter(|task| task.mode == Mode::Send);
         let intents: Vec<_> = sent.map(|task| intent(&task.host, &task.order)).collect();
         if !intents.is_empty() {
@@ -136,6 +154,14 @@ impl<W: World> Executor<W> {
             running.spawn(deliver(world, host, order, mode, events));
         }
         Ok(())
+    }
+
+    /// Whether the order starts a member in a static pod. Unlike a unit, that doesn't wait for quorum.
+    fn starts_member_pod(&self, host: &HostName, order: &Order) -> bool {
+        let unit = self.plan.members.get(host).map(|member| &member.unit);
+        order.actions.iter().any(|action| {
+            matches!(action, Action::StaticPod { name, state: ServiceState::Running, .. } if Some(name) == unit)
+        })
     }
 
     /// Records how an order ended, unless that is already recorded.

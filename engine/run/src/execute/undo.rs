@@ -143,7 +143,7 @@ impl<W: World> Executor<W> {
         };
         let starts = |action: &Action| {
             action.is_reboot()
-                || matches!(action, Action::Service { unit, state, wait_s, .. }
+                || matches!(action, Action::Service { unit, state, wait_s, .. } | Action::StaticPod { name: unit, state, wait_s, .. }
                 if *unit == member.unit && *state != ServiceState::Stopped && *wait_s > 0)
         };
         undo_actions(&self.plan, step, host, &self.state)

@@ -455,6 +455,7 @@ fn describe_end(end: &RunEnd) -> String {
         RunEnd::RolledBack { reason, .. } => format!("rolled back: {reason}"),
         RunEnd::Unknown { reason } => format!("outcome unknown: {reason}"),
         RunEnd::Locked { holder } => format!("locked: {holder}"),
+        RunEnd::LockLost { reason } => format!("stopped: {reason}"),
         RunEnd::Stuck { reason } => format!("stuck: {reason}"),
         RunEnd::Interrupted => "interrupted".to_owned(),
     }

@@ -163,7 +163,13 @@ fn a_run_that_loses_its_lock_stops_without_undo() {
         let done = run_plan(&world, &MemoryJournal::new(), &plan)
             .await
             .unwrap();
-        assert_eq!(done.end.exit_code(), 7, "{:?}", done.end);
+        // Not `Locked`, which says that the run never started.
+        assert!(
+            matches!(done.end, RunEnd::LockLost { .. }),
+            "{:?}",
+            done.end
+        );
+        assert_eq!(done.end.exit_code(), 7);
         assert!(world.model().log.iter().all(|e| e.step == 1 && !e.undo));
     });
 }

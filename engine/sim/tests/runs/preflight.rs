@@ -98,20 +98,80 @@ fn manifests(model: &Model, host: &HostName) -> Vec<String> {
         .collect()
 }
 
+fn with_manifests() -> Model {
+    let mut model = cluster(3);
+    let some_file = model.hosts[&host(1)].files.values().next().cloned();
+    for host in model.hosts.values_mut() {
+        host.files
+            .insert(MANIFEST.to_owned(), some_file.clone().unwrap());
+    }
+    model
+}
+
+#[test]
+fn members_in_static_pods_start_one_after_the_other() {
+    run(async {
+        let specs = specs(3);
+        let work = on_each(&specs, |spec| {
+            let mut start = pod_action(ServiceState::Running);
+            if let Action::StaticPod { name, .. } = &mut start {
+                name.clone_from(&spec.unit);
+            }
+            vec![action(start, vec![])]
+        });
+        let start = PlanItem::Step(Box::new(step(1, "Start", Strategy::Parallel, work)));
+        let (world, journal) = (SimWorld::new(with_manifests()), MemoryJournal::new());
+        run_plan(&world, &journal, &plan(&specs, vec![start]))
+            .await
+            .unwrap();
+        let order = journal
+            .records()
+            .into_iter()
+            .filter_map(|record| match record.event {
+                Event::WorkIntended { .. } => Some('('),
+                Event::WorkEnded { .. } => Some(')'),
+                _ => None,
+            });
+        assert_eq!(order.collect::<String>(), "()()()");
+    });
+}
+
+#[test]
+fn an_undo_restarts_a_static_pod_after_its_files_are_back() {
+    run(async {
+        let specs = specs(3);
+        let path = "/etc/kubernetes/pki/etcd/ca.crt".to_owned();
+        let write = Action::WriteFile {
+            path: path.clone(),
+            content: "new".into(),
+            access: access(0o644),
+        };
+        let undo = [
+            Action::PutBack { path },
+            pod_action(ServiceState::Restarted),
+        ];
+        let work = on_each(&specs, |_| {
+            let [put_back, restart] = undo.clone();
+            vec![
+                action(write.clone(), vec![put_back]),
+                action(restart.clone(), vec![restart]),
+            ]
+        });
+        let change = step(1, "Change", Strategy::Parallel, work);
+        let plan = plan(&specs, vec![PlanItem::Step(Box::new(change.clone()))]);
+        let (world, journal) = (SimWorld::new(with_manifests()), MemoryJournal::new());
+        let done = run_plan(&world, &journal, &plan).await.unwrap();
+        assert_eq!(
+            runbook_run::undo_actions(&plan, &change, &host(1), &done.state),
+            undo
+        );
+    });
+}
+
 #[test]
 fn a_rollback_restores_all_static_pods() {
     run(async {
-        let specs = specs(3);
-        let mut model = cluster(3);
-        let some_file = model.hosts[&host(1)]
-            .files
-            .values()
-            .next()
-            .cloned()
-            .unwrap();
-        for host in model.hosts.values_mut() {
-            host.files.insert(MANIFEST.to_owned(), some_file.clone());
-        }
+        let (specs, model) = (specs(3), with_manifests());
         let stop = on_each(&specs, |_| {
             vec![action(
                 pod_action(ServiceState::Stopped),

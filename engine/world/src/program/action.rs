@@ -278,9 +278,9 @@ fn compile_service(
         ServiceState::Restarted => "restarted",
         ServiceState::Reloaded => "reloaded",
     };
-    let wait = wait_s.max(1).to_string();
     match manager {
         ServiceManager::Systemd => {
+            let wait = wait_s.to_string();
             let enabled = enabled.map_or("", |e| if e { "yes" } else { "no" });
             Ok(format!(
                 "service_systemd {}",
@@ -296,6 +296,7 @@ fn compile_service(
             else {
                 return Err(BadValue::NoProcess(unit.to_owned()));
             };
+            let wait = wait_s.max(1).to_string();
             let (binary, config, run_dir) = (
                 normalize_path(binary)?,
                 normalize_path(config)?,
@@ -323,10 +324,7 @@ fn compile_static_pod(action: &Action) -> Result<String, BadValue> {
                 ServiceState::Running | ServiceState::Reloaded => "pod_running",
                 ServiceState::Restarted => "pod_restarted",
             };
-            let (pod, wait) = (
-                check_name("pod", pod)?.to_owned(),
-                (*wait_s).max(1).to_string(),
-            );
+            let (pod, wait) = (check_name("pod", pod)?.to_owned(), wait_s.to_string());
             call(
                 function,
                 [pod, normalize_path(manifest)?, normalize_path(aside)?, wait],

@@ -1,8 +1,11 @@
-//! Finds an API server's etcd endpoints in its manifest or unit. Only the `--etcd-servers` flag is
-//! read.
+//! Finds an API server's etcd endpoints and files in its manifest or unit. Other flags aren't kept.
+
+use std::collections::BTreeMap;
 
 use runbook_model::facts::EtcdServersError;
 use serde_json::Value;
+
+use super::names::normalize_path;
 
 const FLAG: &str = "--etcd-servers";
 const CONTAINER: &str = "kube-apiserver";
@@ -10,11 +13,11 @@ const CONTAINER: &str = "kube-apiserver";
 /// Maximum size of a manifest in bytes. kubeadm's has about 5000.
 pub(super) const MANIFEST_LIMIT: usize = 64 * 1024;
 
-type Endpoints = Result<Vec<String>, EtcdServersError>;
+type Words = Result<Vec<String>, EtcdServersError>;
 
-/// Parses the manifest of a static pod. It's too long if it exceeds the limit by one byte, because
-/// the host sends no more.
-pub(super) fn parse_manifest(bytes: &[u8]) -> Endpoints {
+/// The command line in the manifest of a static pod. That is too long if it exceeds the limit by one
+/// byte, because the host sends no more.
+pub(super) fn manifest_command(bytes: &[u8]) -> Words {
     if bytes.len() > MANIFEST_LIMIT {
         let limit = MANIFEST_LIMIT;
         return Err(EtcdServersError::TooLong { limit });
@@ -27,7 +30,7 @@ pub(super) fn parse_manifest(bytes: &[u8]) -> Endpoints {
     let containers = manifest.pointer("/spec/containers");
     let mut containers = containers.and_then(Value::as_array).into_iter().flatten();
     let command = containers.find_map(api_server_command);
-    parse_endpoints(&command.ok_or(EtcdServersError::NoContainer)?)
+    command.ok_or(EtcdServersError::NoContainer)
 }
 
 /// The command line of the API server's container, which is identified by its name or its program.
@@ -51,8 +54,8 @@ fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// Parses the output of `systemctl show -p LoadState -p ExecStart`.
-pub(super) fn parse_unit(shown: &str) -> Endpoints {
+/// The command line in the output of `systemctl show -p LoadState -p ExecStart`.
+pub(super) fn unit_command(shown: &str) -> Words {
     if values(shown, "LoadState")
         .next()
         .is_none_or(|s| s == "not-found")
@@ -66,7 +69,22 @@ pub(super) fn parse_unit(shown: &str) -> Endpoints {
         argv.split_whitespace()
             .map(|w| w.trim_matches(['"', '\'']).to_owned())
     });
-    parse_endpoints(&words.collect::<Vec<_>>())
+    Ok(words.collect())
+}
+
+/// By flag: the absolute path that it names, if it ends in `file` or starts with `kubelet-`.
+pub(super) fn parse_files(words: &[String]) -> BTreeMap<String, String> {
+    let found = words.iter().enumerate().filter_map(|(at, word)| {
+        let flag = word.strip_prefix("--")?;
+        let separate = || Some((flag, words.get(at + 1)?.as_str()));
+        let (flag, path) = flag.split_once('=').or_else(separate)?;
+        let is_file = flag.ends_with("file") || flag.starts_with("kubelet-");
+        Some((
+            flag.to_owned(),
+            normalize_path(path).ok().filter(|_| is_file)?,
+        ))
+    });
+    found.collect()
 }
 
 fn values<'a>(shown: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
@@ -76,7 +94,7 @@ fn values<'a>(shown: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
 }
 
 /// The endpoints of all occurrences of the flag, in order.
-fn parse_endpoints(words: &[String]) -> Endpoints {
+pub(super) fn parse_endpoints(words: &[String]) -> Words {
     let mut found = Vec::new();
     let mut rest = words.iter();
     let mut has_flag = false;
@@ -116,6 +134,23 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
+    fn parse_manifest(bytes: &[u8]) -> Words {
+        parse_endpoints(&manifest_command(bytes)?)
+    }
+
+    fn parse_unit(shown: &str) -> Words {
+        parse_endpoints(&unit_command(shown)?)
+    }
+
+    #[test]
+    fn finds_the_files_that_flags_name() {
+        let line = "kube-apiserver --etcd-cafile=/pki/ca.crt --etcd-keyfile /pki/a.key --etcd-certfile=$CERT \
+                    --etcd-prefix=/registry --kubelet-client-key=/pki/b.key --token-auth-file";
+        let words: Vec<_> = line.split_whitespace().map(str::to_owned).collect();
+        let found: Vec<_> = parse_files(&words).into_values().collect();
+        assert_eq!(found, ["/pki/ca.crt", "/pki/a.key", "/pki/b.key"]);
+    }
+
     const ENDPOINTS: [&str; 3] = [
         "https://10.0.0.1:2379",
         "https://10.0.0.2:2379",
@@ -146,7 +181,7 @@ spec:
 status: {}
 ";
 
-    fn manifest(text: &str) -> Endpoints {
+    fn manifest(text: &str) -> Words {
         parse_manifest(text.as_bytes())
     }
 

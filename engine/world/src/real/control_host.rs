@@ -6,7 +6,7 @@ use std::time::Duration;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::{HostError, ProbeRequest};
 use runbook_model::host::HostName;
-use runbook_pki::{PkiError, PkiSpec, ensure, reinstate, rotate};
+use runbook_pki::{PkiError, PkiSpec, ensure, import_ca, reinstate, rotate};
 use runbook_run::ChangeTarget;
 use runbook_run::world::{Observe, Progress};
 use tokio::time::timeout_at;
@@ -143,6 +143,7 @@ fn update_pki(action: &Action) -> Result<bool, PkiError> {
             cluster,
             members,
             to,
+            installed,
             aside,
         } => {
             let wanted = PkiSpec {
@@ -153,11 +154,17 @@ fn update_pki(action: &Action) -> Result<bool, PkiError> {
                 renew_s: None,
                 backup_dir: backup_dir(aside),
             };
+            if let Some(pem) = installed {
+                import_ca(wanted.dir, pem)?;
+            }
             rotate(&wanted, *to, now)
         }
-        Action::ReinstateCertificates { dir, aside, files } => {
-            reinstate(Path::new(dir), Path::new(aside), files)
-        }
+        Action::ReinstateCertificates {
+            dir,
+            aside,
+            files,
+            existed,
+        } => reinstate(Path::new(dir), Path::new(aside), files, existed),
         _ => Ok(false),
     }
 }

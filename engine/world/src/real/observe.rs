@@ -26,9 +26,13 @@ impl Observe for RealWorld {
         let limit_s = self.state.settings.probe_timeout_s + programs_s;
         // Probing twice does no harm, so it's retried after a lost connection.
         let with_retry = async {
-            match self.probe_once(&link, request).await {
+            let facts = match self.probe_once(&link, request).await {
                 Err(HostError::Garbled { .. }) => self.probe_once(&link, request).await,
                 answer => answer,
+            }?;
+            match request.with_api_server_files(&facts) {
+                Some(request) => self.probe_once(&link, &request).await,
+                None => Ok(facts),
             }
         };
         match timeout(Duration::from_secs(limit_s), with_retry).await {

@@ -351,6 +351,7 @@ fn outcome_of(end: &ScenarioEnd) -> (RunOutcome, String) {
         RunEnd::Stuck { reason } => (RunOutcome::Stuck, format!("stuck: {reason}")),
         // There are no other runs in a simulation.
         RunEnd::Locked { holder } => (RunOutcome::Stuck, format!("locked by {holder}")),
+        RunEnd::LockLost { reason } => (RunOutcome::Stuck, reason.clone()),
         RunEnd::Interrupted => (RunOutcome::Interrupted, "interrupted".to_owned()),
     }
 }

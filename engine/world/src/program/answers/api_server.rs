@@ -12,17 +12,24 @@ impl ProbeAnswers<'_> {
         let Some(manifest) = &self.request.api_server else {
             return;
         };
-        let (source, endpoints) = match frame.tag() {
-            "api-manifest" => (manifest.clone(), api_server::parse_manifest(&frame.payload)),
+        let (source, command) = match frame.tag() {
+            "api-manifest" => (
+                manifest.clone(),
+                api_server::manifest_command(&frame.payload),
+            ),
             "api-unreadable" => (manifest.clone(), Err(EtcdServersError::Unreadable)),
-            _ => match api_server::parse_unit(&frame.text()) {
+            _ => match api_server::unit_command(&frame.text()) {
                 Err(EtcdServersError::Absent) => (manifest.clone(), Err(EtcdServersError::Absent)),
-                endpoints => {
+                command => {
                     let unit = unit_of(manifest).unwrap_or_default();
-                    (format!("{unit}.service"), endpoints)
+                    (format!("{unit}.service"), command)
                 }
             },
         };
-        self.facts.api_server = Some(EtcdServers { source, endpoints });
+        self.facts.api_server = Some(EtcdServers {
+            source,
+            files: api_server::parse_files(command.as_deref().unwrap_or_default()),
+            endpoints: command.and_then(|words| api_server::parse_endpoints(&words)),
+        });
     }
 }

@@ -219,7 +219,7 @@ connect() {
 }
 
 # api_server LIMIT MANIFEST UNIT: prints how the API server is started. The control host keeps only
-# one flag of it.
+# its etcd endpoints and the paths of its files.
 api_server() {
   if [ -f "$2" ] && [ -r "$2" ]; then
     frame api-manifest

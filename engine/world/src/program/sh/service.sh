@@ -66,7 +66,11 @@ tell_systemd() { (sleep 2; systemctl daemon-reload) >/dev/null 2>&1 & }
 
 unit_stop() {
   case $ACTIVE in inactive | failed) return ;; esac
-  changed
+  [ "$ACTIVE" = deactivating ] || changed
+  if [ "$2" = 0 ]; then
+    systemctl --no-block stop -- "$1" || unit_failed "$1" 'did not stop' $?
+    return
+  fi
   timeout "$2" systemctl stop -- "$1" || unit_failed "$1" "did not stop within $2 s" $?
   unit_state "$1"
   case $ACTIVE in inactive | failed) ;; *) unit_failed "$1" 'did not stop' ;; esac

@@ -2,8 +2,13 @@
 # pod_running and pod_restarted take the arguments NAME MANIFEST BACKUP_DIR WAIT.
 
 pod_restarted() {
+  pod_port "$1" "$2"
+  was_ready=
+  [ "$1" != kube-apiserver ] || ! is_ready || was_ready=1
   pod_stopped "$@"
   pod_running "$@"
+  # Otherwise a rolling restart would go on to break the other API servers.
+  [ -z "$was_ready" ] || is_ready || fail "\`$1\` was ready before its restart, and isn't now: see its log in /var/log/pods"
 }
 
 pod_stopped() {
@@ -21,6 +26,15 @@ pod_stopped() {
     # A rename on one file system: the manifest is always complete in one of the two places.
     must mv -T -- "$2" "$kept"
     must sync -- "$3" "${2%/*}" "${3%/*}"
+  fi
+  # With WAIT 0, only wait until it accepts no more connections. It may need 30 s more to end.
+  if [ "$4" = 0 ]; then
+    looks=150
+    while [ "$looks" -gt 0 ] && pod_listens; do
+      looks=$((looks - 1))
+      sleep 0.2
+    done
+    return 0
   fi
   looks=$(($4 * 5))
   # If the process isn't visible from here (as with runtimes that use virtual machines), check the
@@ -76,12 +90,15 @@ pod_running() {
   # etcd may be down.
   [ "$1" = kube-apiserver ] || return 0
   ends=$(($(date +%s) + ($4 < 60 ? $4 : 60)))
-  while pod_listens && is_starting "127.0.0.1:$((0x$PORT))" && [ "$(date +%s)" -lt "$ends" ]; do sleep 0.2; done
+  while pod_listens && is_starting && [ "$(date +%s)" -lt "$ends" ]; do sleep 0.2; done
 }
 
-# is_starting ADDRESS: whether an API server is known not to be ready yet. It answers 403 until it has
+is_ready() { pod_listens && ! is_starting; }
+
+# Whether an API server is known not to be ready yet. It answers 403 until it has
 # read its roles, and 401 if it accepts no anonymous requests.
 is_starting() {
+  set -- "127.0.0.1:$((0x$PORT))"
   if command -v curl >/dev/null; then
     answer=$(timeout 2 curl -qski --http1.1 --noproxy '*' "https://$1/readyz")
   else
