@@ -44,7 +44,7 @@ def certificates(action, summary):
     """Each pair is listed by its certificate. Replaced ones are moved to a backup directory."""
     if summary.startswith(("reissue every certificate", "a successor of")):
         made = [path for path in action["makes"] if path.endswith(".crt")]
-        kept = [action["aside"] + path.removeprefix(action["dir"]) for path in made if os.path.exists(path)]
+        kept = [f"{action['aside']}/{name}" for name in action["existed"] if name.endswith(".crt")]
         return {("control", "file", path) for path in made + kept}
     parts = [CERTIFICATE.fullmatch(p) for p in re.split(r", (?=(?:create|renew|reissue|keep) `)", summary) if not p.startswith("keep")]
     made = {("control", "file", f"{action['dir']}/{p[2]}.crt") for p in parts}
@@ -175,7 +175,9 @@ class Named:
         elif kind not in NAMES:
             raise RuntimeError(f"named.py has no row for the action `{kind}`: say there which changes it names")
         elif change["change"] == "changes":
-            keys = NAMES[kind](action, change["summary"])
+            # Only the undo says which files on the control host were there before.
+            existed = [name for undo in planned.get("undo", []) for name in undo.get("existed", [])]
+            keys = NAMES[kind](action | {"existed": existed}, change["summary"])
             self.changes |= {at(host, k) for k in keys} | handed_over(planned)
         else:
             # The change may not happen, which is fine too.

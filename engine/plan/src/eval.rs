@@ -237,13 +237,11 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
 fn select_hosts(scope: &EvalScope<'_>, function: &str, hosts: Vec<HostName>) -> PlanResult<Value> {
     let mut chosen = Vec::new();
     if function == select::API_SERVERS {
-        let group = |name| scope.inventory.hosts_of(name).unwrap_or_default();
-        chosen = group("apiserver");
+        chosen = scope.inventory.hosts_of("apiserver").unwrap_or_default();
         // The groups of kubespray and kubeasz.
-        for host in ["kube_control_plane", "kube_master"]
-            .into_iter()
-            .flat_map(group)
-        {
+        let groups =
+            ["kube_control_plane", "kube_master"].map(|name| scope.inventory.hosts_of(name));
+        for host in groups.into_iter().flatten().flatten() {
             let is_new = !hosts.contains(&host) && !chosen.contains(&host);
             chosen
                 .extend((is_new && select::may_have_api_server(&host, scope.view)).then_some(host));

@@ -9,7 +9,7 @@ use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
 use runbook_model::plan::Change;
 use runbook_model::view::View;
 use runbook_pki::layout::Layout;
-use runbook_pki::{CertificateAction, CertificateId, PkiError, PkiSpec};
+use runbook_pki::{CertificateAction, CertificateId, PkiError, PkiSpec, plan_rotation};
 
 use super::file::{PlannedUpload, upload_file};
 use super::{
@@ -302,31 +302,23 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
             days: DEFAULT_DAYS,
             renew_s: None,
         };
-        match issuance.read(context, |pki| {
-            runbook_pki::plan_rotation(pki, to, call.run.now)
-        })? {
-            Some(planned) => changes(planned),
-            None => unchanged("already the case"),
-        }
+        let planned = issuance.read(context, |pki| plan_rotation(pki, to, call.run.now))?;
+        planned.map_or_else(|| unchanged("already the case"), changes)
     };
-    let undo = match (to, &change) {
-        (_, Change::None { .. }) | (Rotation::Drop, _) => Vec::new(),
-        (Rotation::Add, _) => reinstate(
-            context,
-            dir,
-            &[ca.cert, layout.next_key(), layout.former_ca()],
+    let (what, replaced) = match to {
+        Rotation::Add => (
+            "add a CA",
+            vec![ca.cert, layout.next_key(), layout.former_ca()],
         ),
-        (Rotation::Switch, _) => reinstate(context, dir, &[ca.key]),
+        Rotation::Switch => ("switch to the new CA", vec![ca.key]),
+        Rotation::Drop => ("drop the old CA", Vec::new()),
+    };
+    let undo = match change {
+        Change::None { .. } => Vec::new(),
+        _ => reinstate(context, dir, &replaced),
     };
     let actions = vec![ActionDraft {
-        summary: format!(
-            "{} in {dir} on this machine",
-            match to {
-                Rotation::Add => "add a CA",
-                Rotation::Switch => "switch to the new CA",
-                Rotation::Drop => "drop the old CA",
-            }
-        ),
+        summary: format!("{what} in {dir} on this machine"),
         change,
         undo,
         action: Action::RotateCa {
