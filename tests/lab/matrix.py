@@ -33,7 +33,7 @@ def certificates(lab):
                 "grep -oE '(CN=|DNS:|Address:)[^,]+' | sed \"s|^|$file |\"")
     found = {(host, line) for host in lab.hosts for line in lab.on(host, f"for file in $({files}); do {describe}; done").splitlines()}
     # A new CA has a new name.
-    return {(host, line) for host, line in found if not re.search(r"/ca\.\w+ CN=", line)}
+    return {(host, line) for host, line in found if not re.search(r"/ca\.\w+ (CN=|DNS:)", line)}
 
 
 def raise_alarm(lab):

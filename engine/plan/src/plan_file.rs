@@ -52,6 +52,12 @@ pub fn is_plan_file(text: &[u8]) -> bool {
     text.trim_ascii_start().starts_with(b"{")
 }
 
+/// The plan in a [`Document`].
+#[derive(Deserialize)]
+struct Content {
+    content: SavedPlan,
+}
+
 /// Returns the text of a plan file, and its digest. The same content gives the same bytes.
 ///
 /// # Errors
@@ -96,8 +102,11 @@ pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
             found,
         });
     }
+    // From the text again, so that errors have a line. The journal is read from text, too: a second
+    // kind of deserializer for plans would make the binary larger.
+    let Content { content } = serde_json::from_str(text).map_err(form_error)?;
     Ok(PlanFile {
-        saved: serde_json::from_value(document.content).map_err(form_error)?,
+        saved: content,
         digest: found,
     })
 }
