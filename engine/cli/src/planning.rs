@@ -306,7 +306,21 @@ pub fn unreachable_failure(view: &View) -> Failure {
         .filter_map(|r| r.as_ref().err())
         .collect();
     let text: Vec<_> = errors.iter().map(ToString::to_string).collect();
-    let help = errors.first().map(|error| error.help().to_owned());
+    let mut help = errors.first().map(|error| error.help().to_owned());
+    // A lost control plane must not stand in the way of a restore.
+    let lost = view.hosts.iter().filter(|(_, facts)| facts.is_err());
+    let lost: Vec<_> = lost.map(|(host, _)| host).collect();
+    let has_member = |host: &&HostName| view.specs.contains_key(*host);
+    if let Some(help) = &mut help
+        && !view.specs.is_empty()
+        && !lost.iter().any(has_member)
+    {
+        let pattern: Vec<_> = lost.iter().map(|host| format!("!{host}")).collect();
+        *help += &format!(
+            "; to leave out what is down for good, add `--limit '{}'`",
+            pattern.join(",")
+        );
+    }
     let text = text.join("\n");
     Failure::with_message(
         exit::UNREACHABLE,
