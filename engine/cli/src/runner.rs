@@ -32,6 +32,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 /// Runs a future on its own runtime.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        // Without optimization, changing a member through an SSH tunnel needs more than tokio's 2 MiB.
+        .thread_stack_size(8 * 1024 * 1024)
         .enable_all()
         .build()?;
     let result = runtime.block_on(work);
