@@ -42,7 +42,7 @@ def final_paths(plan):
 
 def certificates(action, summary):
     """Each pair is listed by its certificate. Replaced ones are moved to a backup directory."""
-    if summary.startswith(("reissue every certificate", "a successor of")):
+    if summary.startswith(("reissue every certificate", "a new certificate for")):
         made = [path for path in action["makes"] if path.endswith(".crt")]
         kept = [f"{action['aside']}/{name}" for name in action["existed"] if name.endswith(".crt")]
         return {("control", "file", path) for path in made + kept}

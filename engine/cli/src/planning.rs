@@ -307,17 +307,18 @@ pub fn unreachable_failure(view: &View) -> Failure {
         .collect();
     let text: Vec<_> = errors.iter().map(ToString::to_string).collect();
     let mut help = errors.first().map(|error| error.help().to_owned());
-    // A lost control plane must not stand in the way of a restore.
-    let lost = view.hosts.iter().filter(|(_, facts)| facts.is_err());
-    let lost: Vec<_> = lost.map(|(host, _)| host).collect();
-    let has_member = |host: &&HostName| view.specs.contains_key(*host);
+    // A restore has to be possible without a lost control plane. A host that refuses a login is
+    // still up, so it must not be skipped.
+    let failed = view.hosts.iter().filter(|(_, facts)| facts.is_err());
+    let failed: Vec<_> = failed.map(|(host, _)| host).collect();
     if let Some(help) = &mut help
         && !view.specs.is_empty()
-        && !lost.iter().any(has_member)
+        && errors.iter().all(|error| error.is_unreachable())
+        && failed.iter().all(|host| !view.specs.contains_key(*host))
     {
-        let pattern: Vec<_> = lost.iter().map(|host| format!("!{host}")).collect();
+        let pattern: Vec<_> = failed.iter().map(|host| format!("!{host}")).collect();
         *help += &format!(
-            "; to leave out what is down for good, add `--limit '{}'`",
+            "; to skip hosts that are permanently down, add `--limit '{}'`",
             pattern.join(",")
         );
     }

@@ -17,8 +17,8 @@ use crate::trust::{Trust, certificates, check_key};
 /// user's own, which are never reissued.
 pub(crate) const ORGANIZATION: &str = "runbook";
 
-/// Organizational unit of certificates that have the names of another tool's. It makes later ones
-/// keep these names, too.
+/// Organizational unit that marks a certificate whose names were copied from another tool's
+/// certificate. Renewals keep those names.
 pub(crate) const INHERITED: &str = "inherited names";
 
 /// Host clocks differ, so certificates are valid from five minutes before they are issued.

@@ -26,8 +26,7 @@ pub struct CertificateInfo {
     pub issuer: String,
     /// Whether the issuer is a CA that runbook didn't create.
     pub has_other_ca: bool,
-    /// Whether its names are another tool's choice, so that a certificate that replaces it must
-    /// keep them.
+    /// Whether another tool chose its names. A replacement must keep them.
     pub has_other_names: bool,
     /// Serial number, lower-case hex.
     pub serial: String,

@@ -243,8 +243,9 @@ fn select_hosts(scope: &EvalScope<'_>, function: &str, hosts: Vec<HostName>) -> 
             ["kube_control_plane", "kube_master"].map(|name| scope.inventory.hosts_of(name));
         for host in groups.into_iter().flatten().flatten() {
             let is_new = !hosts.contains(&host) && !chosen.contains(&host);
-            chosen
-                .extend((is_new && select::may_have_api_server(&host, scope.view)).then_some(host));
+            if is_new && select::may_have_api_server(&host, scope.view) {
+                chosen.push(host);
+            }
         }
     }
     let mut selected = select::select(function, hosts, scope.view)

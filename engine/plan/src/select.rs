@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use runbook_model::cluster::{MemberProbe, MemberStatus};
-use runbook_model::facts::{EtcdServersError, HostError};
+use runbook_model::facts::EtcdServersError;
 use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
 use runbook_model::view::View;
@@ -52,7 +52,7 @@ pub(crate) fn select(
         }
         "gone" => hosts
             .into_iter()
-            .filter(|h| matches!(view.hosts.get(h), Some(Err(error)) if is_unreachable(error)))
+            .filter(|h| matches!(view.hosts.get(h), Some(Err(error)) if error.is_unreachable()))
             .collect(),
         "listed" if view.cluster.membership().is_none() => hosts,
         "listed" => hosts
@@ -71,14 +71,6 @@ pub(crate) fn select(
         "furthest" => furthest(&hosts, view).into_iter().collect(),
         _ => best(&hosts, view).into_iter().collect(),
     })
-}
-
-/// A host that rejects a login, a key or sudo is running, and never counts as gone.
-fn is_unreachable(error: &HostError) -> bool {
-    matches!(
-        error,
-        HostError::Unreachable { .. } | HostError::Timeout { .. }
-    )
 }
 
 /// A host that can't be reached may have one.
@@ -141,6 +133,8 @@ fn furthest(hosts: &[HostName], view: &View) -> Option<HostName> {
 
 #[cfg(test)]
 mod tests {
+    use runbook_model::facts::HostError;
+
     use super::*;
 
     #[test]

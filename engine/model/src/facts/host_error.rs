@@ -61,6 +61,14 @@ pub enum HostError {
 }
 
 impl HostError {
+    /// Whether the host may be down. One that rejects a login, a key or sudo is running.
+    pub const fn is_unreachable(&self) -> bool {
+        matches!(
+            self,
+            HostError::Unreachable { .. } | HostError::Timeout { .. }
+        )
+    }
+
     /// How to reach the host.
     pub const fn help(&self) -> &'static str {
         match self {

@@ -187,7 +187,7 @@ pub(super) struct Issuance<'a> {
 }
 
 impl Issuance<'_> {
-    /// Asks a question about the directory as it is before the run.
+    /// Calls a function that reads the directory, and turns its error into a plan error.
     fn read<T>(
         &self,
         context: &VerbContext<'_>,
@@ -275,9 +275,7 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
     let (mut notes, mut installed) = (Vec::new(), None);
     if to == Rotation::Add {
         notes = foreign_certificates::check_rotation(context, spec)?;
-        let is_missing = !notes.is_empty() && foreign_certificates::stored_ca(spec).is_none();
-        installed = foreign_certificates::installed(context.observed, spec, "ca.crt")
-            .filter(|_| is_missing);
+        installed = foreign_certificates::ca_to_import(context.observed, spec);
     }
     // The file that the previous phase of the rotation creates.
     let previous = if to == Rotation::Switch {

@@ -56,16 +56,19 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let mut members = call.member.into_iter().chain(call.run.members);
     let spec = members.find(|member| member.scheme == Scheme::Https);
+    let lacks_new_ca =
+        |spec: &MemberSpec| !is_created(context, &Layout::new(&spec.control_pki_dir).ca().cert);
+    // A runbook without `rotate-ca` may have no members at all.
+    if call.run.members.is_empty() || spec.is_some_and(lacks_new_ca) {
+        return refuse(
+            "`install-client-certificates` only works while the CA is being replaced",
+            "add `rotate-ca add` before it",
+        );
+    }
     let (Some(spec), Some(facts)) = (spec, context.observed.facts(call.host)) else {
         return Ok(Work::default());
     };
     let layout = Layout::new(&spec.control_pki_dir);
-    if !is_created(context, &layout.ca().cert) {
-        return refuse(
-            "`install-client-certificates` is a part of replacing the CA",
-            "add `rotate-ca add` before it",
-        );
-    }
     let old_ca = foreign_certificates::installed(context.observed, spec, "ca.crt");
     let clients = Clients {
         context,
@@ -128,7 +131,7 @@ impl Clients<'_> {
         {
             return refuse(
                 format!(
-                    "can't find the files with which the API server on `{host}` connects to this cluster"
+                    "can't find the files that the API server on `{host}` uses to connect to this cluster"
                 ),
                 format!(
                     "in {}, `--etcd-cafile`, `--etcd-certfile` and `--etcd-keyfile` must name regular files on the host, the first with the members' CA; or give it the new files yourself, and remove its steps from a copy of the runbook",
@@ -195,7 +198,7 @@ impl Clients<'_> {
             days: days_left.max(1).next_multiple_of(DEFAULT_DAYS),
             renew_s: None,
         };
-        let summary = format!("a successor of {}, with the same names", files.cert);
+        let summary = format!("a new certificate for {}, with the same names", files.cert);
         let mut work = Work::from(vec![issuance.with_new_ca(self.context, &summary)?]);
         work.append(self.upload(&stored.cert, &files.cert));
         work.append(self.upload(&stored.key, &files.key));

@@ -75,7 +75,7 @@ pub(super) fn are_installed(view: &View, spec: &MemberSpec) -> bool {
 }
 
 /// The text of `ca.crt` on this machine.
-pub(super) fn stored_ca(spec: &MemberSpec) -> Option<String> {
+fn stored_ca(spec: &MemberSpec) -> Option<String> {
     Layout::new(&spec.control_pki_dir).read_ca()
 }
 
@@ -113,7 +113,7 @@ pub(super) fn check_ca<'a>(
         let path = Layout::new(&spec.control_pki_dir).ca().cert;
         stored_ca(spec).is_none() && context.call.run.files.exists(&path.display().to_string())
     };
-    // Reading the directory reports why.
+    // `runbook_pki::plan` reports that error.
     if replaced.iter().chain(kept).any(is_unreadable) {
         return Ok(());
     }
@@ -170,16 +170,27 @@ pub(super) fn rotation_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     })
 }
 
+/// Whether there are CAs, and runbook created none of them.
+fn are_foreign(cas: &[CertificateInfo]) -> bool {
+    !cas.is_empty() && cas.iter().all(|ca| ca.has_other_ca)
+}
+
+/// The CA file on the member's host, if it's another tool's and this machine has none.
+pub(super) fn ca_to_import<'a>(view: &'a View, spec: &MemberSpec) -> Option<&'a String> {
+    installed(view, spec, "ca.crt")
+        .filter(|pem| stored_ca(spec).is_none() && are_foreign(&inspect_all(pem)))
+}
+
 /// Refuses to replace a CA that runbook didn't create, unless the members would keep working and the
 /// operator allows it. Returns notes for the reviewer.
 pub(super) fn check_rotation(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
 ) -> PlanResult<Vec<String>> {
-    let ca = stored_ca(spec).or_else(|| installed(context.observed, spec, "ca.crt").cloned());
+    let ca = stored_ca(spec).or_else(|| ca_to_import(context.observed, spec).cloned());
     let cas = inspect_all(&ca.unwrap_or_default());
-    if !cas.iter().all(|ca| ca.has_other_ca) || cas.is_empty() {
-        // runbook's CA may be that of another cluster.
+    if !are_foreign(&cas) {
+        // The CA on this machine may belong to another cluster.
         let mut members = context.call.run.members.iter();
         return match members.find(|member| first_of_unknown_ca(context.observed, member).is_some())
         {
@@ -211,7 +222,7 @@ pub(super) fn check_rotation(
     let installer = process.and_then(|process| Installer::of(&process.settings));
     let advice = installer.and_then(Installer::ca_advice).map(str::to_owned);
     let note = format!(
-        "a CA on this machine replaces {names}: clients that this plan doesn't name need new files from you"
+        "a CA on this machine replaces {names}: you have to update any clients that aren't in this plan"
     );
     Ok([note].into_iter().chain(advice).collect())
 }
@@ -226,11 +237,11 @@ fn check_ca_file(
     let trusted = installed(context.observed, spec, "ca.crt").map(|pem| inspect_all(pem));
     if let Some(other) = trusted.iter().flatten().find(|ca| !cas.contains(ca)) {
         return refuse(
-            format!("`{host}` trusts `{}`, and would lose it", other.subject),
             format!(
-                "put all CAs in its {path} into {}/ca.crt",
-                spec.control_pki_dir
+                "`{host}` trusts `{}`, which isn't on this machine",
+                other.subject
             ),
+            format!("copy its {path} to {}/ca.crt", spec.control_pki_dir),
         );
     }
     let replaced = CERTIFICATES.map(|name| spec.pki_file(name));
@@ -245,10 +256,10 @@ fn check_ca_file(
         if is_left || flag.ends_with("auto-tls") && setting.value == "true" {
             return refuse(
                 format!(
-                    "`{host}` has `{flag}={}`, which the new CA wouldn't cover",
+                    "`{host}` has `{flag}={}`, which `rotate-ca` doesn't support",
                     setting.value
                 ),
-                "`rotate-ca` replaces one CA file, one server certificate and one peer certificate per member: remove this setting, or replace the CA by hand",
+                "it replaces only one CA file, one server certificate and one peer certificate per member: replace this CA by hand",
             );
         }
     }
