@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::local_cluster::LocalCluster;
@@ -287,9 +286,11 @@ fn backup_with_small_files(cluster: &LocalCluster) -> CommandOutput {
         env!("CARGO_BIN_EXE_runbook")
     );
     let root = cluster.sandbox.path();
-    let output = Command::new("sh")
+    let output = crate::environment::isolated("/bin/sh")
         .args(["-c", &script])
         .current_dir(root)
+        .env("PATH", crate::support::PATH)
+        .env("HOME", root)
         .env("RUNBOOK_STATE_DIR", root.join("state"))
         .output()
         .unwrap();

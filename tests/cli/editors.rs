@@ -1,7 +1,6 @@
 //! `runbook lsp` in Neovim, with the settings from docs/editors.md.
 
 use std::path::Path;
-use std::process::Command;
 
 use crate::support::Sandbox;
 
@@ -16,7 +15,7 @@ fn works_in_neovim() {
     sandbox.write("motd.j2", b"{{ greeting }}\n");
     assert_eq!(sandbox.runbook(&["new", "own.etcdrb"]).code, 0);
     let bin = Path::new(env!("CARGO_BIN_EXE_runbook")).parent().unwrap();
-    let output = Command::new("nvim")
+    let output = crate::environment::isolated("nvim")
         .args([
             "--headless",
             "-n",
@@ -27,7 +26,6 @@ fn works_in_neovim() {
             "session.lua",
         ])
         .current_dir(sandbox.path())
-        .env_clear()
         .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
         .env("HOME", sandbox.path())
         .env("TMPDIR", sandbox.path())

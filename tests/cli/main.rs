@@ -10,6 +10,8 @@ mod cloud_backups;
 mod documents;
 mod dry_run;
 mod editors;
+#[path = "../support/environment.rs"]
+mod environment;
 mod failure_steps;
 mod help;
 mod host_values;

@@ -210,9 +210,8 @@ fn timer_in_the_guide_writes_complete_files() {
     let text = sandbox.path().join("text");
     fs::create_dir(&text).unwrap();
     let run = |group: &str| {
-        let status = Command::new("/bin/sh")
+        let status = crate::environment::isolated("/bin/sh")
             .args(["-c", command])
-            .env_clear()
             .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
             .env("HOME", sandbox.path())
             .env("TMPDIR", sandbox.path())

@@ -1,11 +1,13 @@
 //! Backups on a real S3 server.
 
 use std::fs;
+use std::net::TcpListener;
 use std::process::Command;
 
 use crate::local_cluster::LocalCluster;
 use crate::s3::S3Server;
 use crate::stalling_proxy::StallingProxy;
+use crate::support::{INVENTORY, Sandbox};
 
 const BACKUP: [&str; 4] = ["exec", "backup.etcdrb", "-i", "1.inv"];
 
@@ -118,6 +120,26 @@ fn explains_what_is_wrong_with_a_bucket() {
         }
     }
     assert!(!server.bucket("lab").join("etcd").exists());
+}
+
+#[test]
+fn asks_for_the_role_of_the_instance_unless_that_is_disabled() {
+    let sandbox = Sandbox::new();
+    let inventory = format!("{INVENTORY}backup_store=s3://lab/etcd\n");
+    sandbox.write("bucket.inv", inventory.as_bytes());
+    for (disabled, is_asked) in [("true", false), ("TRUE", false), ("false", true)] {
+        let metadata = TcpListener::bind("127.0.0.1:0").unwrap();
+        metadata.set_nonblocking(true).unwrap();
+        let url = format!("http://{}", metadata.local_addr().unwrap());
+        let environment = [
+            ("AWS_METADATA_ENDPOINT", url.as_str()),
+            ("AWS_ENDPOINT_URL", "http://127.0.0.1:1"),
+            ("AWS_EC2_METADATA_DISABLED", disabled),
+        ];
+        let listed = sandbox.runbook_with(&environment, &["backups", "-i", "bucket.inv"]);
+        listed.assert_stderr(10, &["there are no credentials"]);
+        assert_eq!(metadata.accept().is_ok(), is_asked, "{disabled}");
+    }
 }
 
 #[test]

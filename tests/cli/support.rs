@@ -10,6 +10,8 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
+use crate::environment::isolated;
+
 pub struct CommandOutput {
     pub code: i32,
     pub stdout: String,
@@ -33,7 +35,7 @@ impl CommandOutput {
     }
 }
 
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// A command that runs on a terminal of its own.
 pub struct Terminal {
@@ -250,11 +252,10 @@ impl Sandbox {
     }
 
     fn command(&self, dir: &str, environment: &[(&str, &str)], args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_runbook"));
+        let mut command = isolated(env!("CARGO_BIN_EXE_runbook"));
         command
             .args(args)
             .current_dir(self.path().join(dir))
-            .env_clear()
             .env("PATH", PATH)
             .env("HOME", self.path())
             .env("TMPDIR", self.path())

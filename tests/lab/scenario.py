@@ -19,6 +19,9 @@ RUNBOOK = os.environ.get("RUNBOOK", str(TOP / "target/debug/runbook"))
 PROBES = "runbook/probe"
 DATA = "/var/lib/etcd"
 
+# Cloud clients without credentials must not ask a real metadata address.
+os.environ.update(line.split("=", 1) for line in (TOP / "tests/support/no-metadata.env").read_text().splitlines())
+
 passed, failed = 0, []
 
 
@@ -31,6 +34,15 @@ def fact(text, holds, seen=""):
     else:
         failed.append(text)
         print(f"FAIL  {text}\n      {str(seen)[-3000:]}", flush=True)
+
+
+def time_limit(text, took, limit):
+    """Prints a time in seconds. It depends on the machine's load, so only `tests/bench/time-limits` checks it."""
+    text = f"{text}: {took:.1f} s; the limit is {limit} s"
+    if os.environ.get("TIME_LIMITS"):
+        fact(text, took < limit)
+    else:
+        print(f"time  {text}", flush=True)
 
 
 class Lab:
@@ -168,8 +180,9 @@ class Writer:
     def __exit__(self, *_):
         out, _ = self.process.communicate(timeout=120)
         seen = json.loads(out)
-        fact(f"{self.during}: {seen['acknowledged']} writes acknowledged, none lost, longest gap {seen['longest_gap']} s",
-             seen["acknowledged"] > 0 and seen["lost_count"] == 0 and seen["longest_gap"] < self.gap, seen)
+        fact(f"{self.during}: {seen['acknowledged']} writes acknowledged, none lost",
+             seen["acknowledged"] > 0 and seen["lost_count"] == 0, seen)
+        time_limit(f"{self.during}: the longest gap between writes", seen["longest_gap"], self.gap)
 
 
 def only(lab, hosts, **variables):
@@ -235,25 +248,12 @@ def main(scenarios, usage):
         print(usage)
         return 64
     for name in chosen:
-        count = _failures(name, scenarios[name])
-        if count:
-            # Timing on a busy machine can make a scenario fail: run it once more, and report that.
-            first = [failed.pop() for _ in range(count)]
-            if _failures(name, scenarios[name]):
-                failed.extend(first)
-            else:
-                print(f"FLAKY {name}: failed once with {first}", flush=True)
+        print(f"\n== {name}", flush=True)
+        started = time.monotonic()
+        try:
+            scenarios[name]()
+        except Exception as error:  # an exception counts as a failure, and the next scenario still runs
+            fact(f"{name} ran to its end", False, repr(error))
+        print(f"      {name} took {time.monotonic() - started:.0f} s", flush=True)
     print(f"\n{passed} passed, {len(failed)} failed")
     return 1 if failed else 0
-
-
-def _failures(name, scenario):
-    """Runs a scenario, and returns the number of failed checks."""
-    print(f"\n== {name}", flush=True)
-    before, started = len(failed), time.monotonic()
-    try:
-        scenario()
-    except Exception as error:  # an exception counts as a failure, and the next scenario still runs
-        fact(f"{name} ran to its end", False, repr(error))
-    print(f"      {name} took {time.monotonic() - started:.0f} s", flush=True)
-    return len(failed) - before

@@ -170,7 +170,9 @@ fn connect_to_s3(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> 
         }
     }
     let is_set = |setting| builder.get_config_value(&setting).is_some();
-    if is_set(Setting::AccessKeyId) != is_set(Setting::SecretAccessKey) {
+    if is_set(Setting::AccessKeyId) != is_set(Setting::SecretAccessKey)
+        || (is_instance_role_disabled() && would_use_instance_role(&builder))
+    {
         return Err(no_credentials(Provider::S3, url));
     }
     let endpoint = [Setting::S3Endpoint, Setting::Endpoint];
@@ -186,6 +188,26 @@ fn connect_to_s3(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> 
         .map_err(|error| bucket_error("use", url, &error))?;
     check_credentials(client.credentials(), Provider::S3, url)?;
     Ok(Arc::new(client))
+}
+
+/// AWS' own tools read this variable, but `object_store` doesn't.
+fn is_instance_role_disabled() -> bool {
+    std::env::var("AWS_EC2_METADATA_DISABLED").is_ok_and(|value| value.eq_ignore_ascii_case("true"))
+}
+
+/// Whether the client has no other source of credentials than the instance's metadata service.
+fn would_use_instance_role(builder: &AmazonS3Builder) -> bool {
+    let sources: [&[Setting]; 4] = [
+        &[Setting::AccessKeyId],
+        &[Setting::WebIdentityTokenFile, Setting::RoleArn],
+        &[Setting::ContainerCredentialsRelativeUri],
+        &[
+            Setting::ContainerCredentialsFullUri,
+            Setting::ContainerAuthorizationTokenFile,
+        ],
+    ];
+    let is_set = |setting| builder.get_config_value(setting).is_some();
+    !sources.iter().any(|source| source.iter().all(is_set))
 }
 
 fn no_credentials(provider: Provider, url: &Path) -> BackupError {

@@ -4,6 +4,8 @@
 
 #[path = "../../../tests/support/etcd.rs"]
 mod support;
+#[path = "../../../tests/support/time_limit.rs"]
+mod time_limit;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -200,14 +202,13 @@ async fn explains_stopped_members_and_lost_quorum() {
         cluster.signal(1, "STOP");
         let started = Instant::now();
         let (cause, detail) = silent(ask(1, 700).await);
-        let took = started.elapsed();
+        time_limit::time_limit(started, 1500);
         cluster.signal(1, "CONT");
         assert_eq!(cause, SilentCause::Timeout);
         assert_eq!(
             normalize(&specs[1], &detail),
             "`MEMBER` accepts connections but didn't answer within 0.7 s: the process is paused or hangs"
         );
-        assert!(took < Duration::from_millis(1500), "{took:?}");
 
         cluster.kill(1);
         cluster.wait_for(2, "/metrics", |m| m.contains("etcd_server_has_leader 0"));
@@ -230,7 +231,7 @@ async fn explains_a_stopped_process_over_http() {
     let started = Instant::now();
     let (cause, detail) = probe_error(&spec, 700).await;
     cluster.signal(0, "CONT");
-    assert!(started.elapsed() < Duration::from_millis(1500));
+    time_limit::time_limit(started, 1500);
     assert_eq!(
         (cause, detail.as_str()),
         (
@@ -394,7 +395,7 @@ async fn explains_other_programs_on_the_port() {
         });
         let started = Instant::now();
         let seen = probe_error(&spec, 500).await;
-        assert!(started.elapsed() < Duration::from_millis(1500));
+        time_limit::time_limit(started, 1500);
         assert_eq!(seen, (cause, detail.to_owned()), "{answer:?} {scheme}");
         program.abort();
     }

@@ -4,6 +4,8 @@
 
 #[path = "../../../tests/support/etcd.rs"]
 mod support;
+#[path = "../../../tests/support/time_limit.rs"]
+mod time_limit;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -463,11 +465,7 @@ async fn probes_writes_and_saves_without_quorum() {
             "etcdserver: ",
         ];
         assert!(expected.iter().any(|s| text.contains(s)), "{text}");
-        assert!(
-            started.elapsed() < Duration::from_secs(8),
-            "{:?}",
-            started.elapsed()
-        );
+        time_limit::time_limit(started, 8000);
 
         let out = tempfile::tempdir().unwrap();
         let file = out.path().join("last.db");

@@ -6,6 +6,8 @@
 
 #[path = "../../../tests/support/hosts.rs"]
 mod hosts;
+#[path = "../../../tests/support/time_limit.rs"]
+mod time_limit;
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -123,11 +125,7 @@ async fn f13_detects_that_sudo_needs_a_password() {
         matches!(refused, Err(HostError::SudoPassword { .. })),
         "{refused:?}"
     );
-    assert!(
-        began.elapsed() < Duration::from_secs(8),
-        "{:?}",
-        began.elapsed()
-    );
+    time_limit::time_limit(began, 8000);
 }
 
 #[tokio::test]

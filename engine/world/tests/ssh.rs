@@ -5,6 +5,8 @@
 mod hosts;
 #[path = "../../../tests/support/sshd.rs"]
 mod sshd;
+#[path = "../../../tests/support/time_limit.rs"]
+mod time_limit;
 
 use std::time::{Duration, Instant};
 
@@ -119,7 +121,7 @@ async fn reports_the_message_of_a_login_without_shell() {
         matches!(refused, Err(HostError::Garbled { .. })),
         "{refused:?}"
     );
-    assert!(began.elapsed() < Duration::from_secs(5));
+    time_limit::time_limit(began, 5000);
     lab.world.disconnect().await;
 }
 

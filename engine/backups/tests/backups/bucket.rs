@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use runbook_backups::{BackupError, BackupKeys, Backups, KeepRules, RunBackup, Wanted};
 
+use crate::environment::isolated;
 use crate::s3::S3Server;
 use crate::{add, add_content, backups, now, read};
 
@@ -25,8 +25,9 @@ fn server_with(test: &str, start: fn() -> S3Server) -> Option<S3Server> {
         return Some(server);
     }
     let dir = tempfile::tempdir().unwrap();
-    let output = Command::new(std::env::current_exe().unwrap())
+    let output = isolated(std::env::current_exe().unwrap())
         .args(["--exact", &format!("bucket::{test}"), "--nocapture"])
+        .envs(std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "RUNBOOK_LAB_CACHE"))
         .env("AWS_CONFIG_FILE", dir.path().join("config"))
         .output()
         .unwrap();

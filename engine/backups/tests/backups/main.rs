@@ -6,6 +6,8 @@ mod bucket;
 mod chain;
 mod directory;
 mod encryption;
+#[path = "../../../../tests/support/environment.rs"]
+mod environment;
 #[path = "../../../../tests/support/ports.rs"]
 mod ports;
 #[path = "../../../../tests/support/s3.rs"]
