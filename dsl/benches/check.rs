@@ -9,7 +9,7 @@ use std::time::Duration;
 use runbook_dsl::checked::SourceText;
 use runbook_dsl::{Loader, LoaderError, check, format, parse};
 
-#[path = "../tests/common/mod.rs"]
+#[path = "../tests/language/common.rs"]
 mod common;
 
 struct NoFiles;

@@ -17,6 +17,7 @@ use runbook_model::host::Connection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 
+#[allow(clippy::duplicate_mod, reason = "`etcd.rs` includes it, too")]
 #[path = "ports.rs"]
 mod ports;
 pub use ports::free_port;

@@ -7,6 +7,7 @@ mod certificates;
 mod data;
 mod hosts;
 mod installation;
+mod membership;
 mod quorum;
 mod sizing;
 mod support;

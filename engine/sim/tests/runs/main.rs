@@ -16,6 +16,7 @@ mod members;
 mod plans;
 mod preflight;
 mod random_faults;
+mod refusals;
 mod rehearsal;
 mod restore;
 mod rollback;

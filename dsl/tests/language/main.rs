@@ -1,0 +1,10 @@
+//! Tests of the language. Their runbooks are in the directories next to this one.
+
+mod cases;
+mod common;
+mod format;
+mod playbooks;
+mod procedures;
+mod properties;
+mod reference;
+mod safety_rules;

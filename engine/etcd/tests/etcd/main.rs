@@ -1,0 +1,4 @@
+//! Tests of etcd's flags and of the files that set them.
+
+mod flags;
+mod settings_files;

@@ -1,0 +1,9 @@
+//! Tests of inventories. The example inventories are in `tests/cases`.
+
+mod cases;
+mod patterns;
+mod properties;
+mod scripts;
+mod shipped;
+mod support;
+mod variables;

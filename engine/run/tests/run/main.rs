@@ -1,0 +1,4 @@
+//! Tests of batches and of the journal.
+
+mod batch;
+mod journal;

@@ -1,0 +1,536 @@
+//! Probes real members, healthy and broken.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+use crate::{etcd as support, time_limit};
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
+use runbook_model::cluster::{MemberProbe, MemberQuery, MemberStatus, SilentCause};
+use runbook_model::facts::HostError;
+use runbook_model::host::{HostName, MemberSpec, Scheme};
+use runbook_world::etcd::{
+    CredentialFiles, Credentials, Forward, NoForward, Route, Routes, member_probe,
+};
+use support::{ClusterOptions, TestCluster, unique_address, versions};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, UnixListener};
+
+fn query(timeout_ms: u64) -> MemberQuery {
+    MemberQuery {
+        hash_at: None,
+        timeout_ms,
+    }
+}
+
+fn credentials(spec: &MemberSpec) -> Arc<Credentials> {
+    Arc::new(Credentials::load(spec, &CredentialFiles::default()).unwrap())
+}
+
+async fn probe(spec: &MemberSpec, query: MemberQuery) -> MemberProbe {
+    member_probe(&Routes::new(NoForward), spec, &credentials(spec), query).await
+}
+
+fn serving(probe: MemberProbe) -> MemberStatus {
+    match probe {
+        MemberProbe::Serving(status) => *status,
+        silent => panic!("{silent:?}"),
+    }
+}
+
+fn silent(probe: MemberProbe) -> (SilentCause, String) {
+    match probe {
+        MemberProbe::Silent { cause, detail } => (cause, detail),
+        serving => panic!("{serving:?}"),
+    }
+}
+
+/// The cause and message of a failed probe, with placeholders for the member's address and without
+/// the test's directory.
+async fn probe_error(spec: &MemberSpec, timeout_ms: u64) -> (SilentCause, String) {
+    let (cause, detail) = silent(probe(spec, query(timeout_ms)).await);
+    (cause, normalize(spec, &detail))
+}
+
+fn normalize(spec: &MemberSpec, detail: &str) -> String {
+    detail
+        .replace(&format!("{}:{}", spec.address, spec.client_port), "MEMBER")
+        .replace(&format!("{}/", spec.control_pki_dir), "")
+}
+
+#[tokio::test]
+async fn reads_healthy_members() {
+    for version in versions() {
+        let cluster = TestCluster::start(&ClusterOptions {
+            version: &version,
+            members: 3,
+            ..ClusterOptions::default()
+        });
+        cluster.etcdctl(0, &["put", "a", "1"]);
+        let mut all = Vec::new();
+        for spec in cluster.specs() {
+            let query = MemberQuery {
+                hash_at: Some(2),
+                timeout_ms: 5000,
+            };
+            all.push(serving(probe(&spec, query).await));
+        }
+        let first = &all[0];
+        for status in &all {
+            assert!(status.version == version || version == "sid");
+            assert_eq!(status.cluster_id, first.cluster_id);
+            assert_eq!(status.leader, first.leader);
+            assert_ne!(status.leader, 0);
+            assert_eq!(status.revision, 2);
+            let hash = status.hash.unwrap();
+            assert_eq!(hash.hash, first.hash.unwrap().hash);
+            assert_eq!((hash.revision, hash.compact_revision), (2, -1));
+            assert!(status.db_size > 0 && status.db_size_in_use > 0);
+            assert!(status.raft_term > 0 && status.raft_index >= status.raft_applied_index);
+            assert!(!status.is_learner);
+            assert_eq!((&status.errors[..], &status.alarms[..]), (&[][..], &[][..]));
+            let days = (status.certificate_not_after.unwrap() - support::now()) / 86_400;
+            // Issued for thirty days, possibly within the last second.
+            assert!((29..=30).contains(&days), "{days}");
+            let mut names: Vec<_> = status
+                .members
+                .as_ref()
+                .unwrap()
+                .iter()
+                .map(|m| m.name.as_str())
+                .collect();
+            names.sort_unstable();
+            assert_eq!(names, ["e1", "e2", "e3"]);
+            assert!(status.latency_us > 0);
+        }
+        // A revision that the member doesn't have yet, or no longer, has no hash. Later versions of
+        // 3.5 keep the hash from the last compaction.
+        cluster.etcdctl(0, &["put", "a", "2"]);
+        cluster.etcdctl(0, &["compact", "2"]);
+        let forgets = version.starts_with("3.4") || version == "3.5.1";
+        let kept = (!forgets).then_some((2, -1));
+        let newest = Some((3, 2));
+        for (revision, hash) in [(99, None), (1, None), (2, kept), (3, newest), (0, newest)] {
+            let query = MemberQuery {
+                hash_at: Some(revision),
+                timeout_ms: 5000,
+            };
+            let found = serving(probe(&cluster.specs()[0], query).await).hash;
+            assert_eq!(
+                found.map(|h| (h.revision, h.compact_revision)),
+                hash,
+                "{revision}"
+            );
+        }
+        // etcdctl prints the ids in decimal in JSON.
+        let json = cluster.etcdctl(0, &["endpoint", "status", "-w", "json"]);
+        assert!(json.contains(&first.cluster_id.to_string()), "{json}");
+        assert!(json.contains(&first.member_id.to_string()), "{json}");
+    }
+}
+
+#[tokio::test]
+async fn reads_members_over_http() {
+    let cluster = TestCluster::start(&ClusterOptions {
+        scheme: Scheme::Http,
+        ..ClusterOptions::default()
+    });
+    let mut spec = cluster.specs().remove(0);
+    let status = serving(probe(&spec, query(5000)).await);
+    assert_eq!(status.certificate_not_after, None);
+    assert_eq!(status.leader, status.member_id);
+
+    // Over TLS, the message says which scheme is wrong.
+    cluster.issue_certificates(support::now());
+    spec.scheme = Scheme::Https;
+    let (cause, detail) = probe_error(&spec, 5000).await;
+    assert_eq!(
+        (cause, detail.as_str()),
+        (
+            SilentCause::Scheme,
+            "`MEMBER` closes the connection instead of using TLS: does it need http?"
+        )
+    );
+}
+
+#[tokio::test]
+async fn explains_http_to_a_tls_port() {
+    let cluster = TestCluster::start(&ClusterOptions::default());
+    let mut spec = cluster.specs().remove(0);
+    spec.scheme = Scheme::Http;
+    let (cause, detail) = probe_error(&spec, 5000).await;
+    assert_eq!(
+        (cause, detail.as_str()),
+        (
+            SilentCause::Scheme,
+            "`MEMBER` closes the connection immediately: does it need https?"
+        )
+    );
+}
+
+#[tokio::test]
+async fn explains_stopped_members_and_lost_quorum() {
+    for version in versions() {
+        let mut cluster = TestCluster::start(&ClusterOptions {
+            version: &version,
+            members: 3,
+            ..ClusterOptions::default()
+        });
+        let specs = cluster.specs();
+        let routes = Routes::new(NoForward);
+        let ask = |i: usize, ms| {
+            let (spec, routes) = (&specs[i], &routes);
+            async move { member_probe(routes, spec, &credentials(spec), query(ms)).await }
+        };
+        serving(ask(1, 5000).await);
+
+        cluster.kill(0);
+        let (cause, detail) = silent(ask(0, 5000).await);
+        assert_eq!(cause, SilentCause::Refused);
+        assert_eq!(
+            normalize(&specs[0], &detail),
+            "nothing is listening on `MEMBER`"
+        );
+
+        // The kernel accepts connections for a stopped process.
+        cluster.signal(1, "STOP");
+        let started = Instant::now();
+        let (cause, detail) = silent(ask(1, 700).await);
+        time_limit::time_limit(started, 1500);
+        cluster.signal(1, "CONT");
+        assert_eq!(cause, SilentCause::Timeout);
+        assert_eq!(
+            normalize(&specs[1], &detail),
+            "`MEMBER` accepts connections but didn't answer within 0.7 s: the process is paused or hangs"
+        );
+
+        cluster.kill(1);
+        cluster.wait_for(2, "/metrics", |m| m.contains("etcd_server_has_leader 0"));
+        let status = serving(ask(2, 3000).await);
+        assert_eq!(status.leader, 0);
+        assert_eq!(status.errors, ["etcdserver: no leader"]);
+        // The member's own list, even though 3.5 refuses a linearizable one.
+        assert_eq!(status.members.map(|m| m.len()), Some(3));
+    }
+}
+
+#[tokio::test]
+async fn explains_a_stopped_process_over_http() {
+    let cluster = TestCluster::start(&ClusterOptions {
+        scheme: Scheme::Http,
+        ..ClusterOptions::default()
+    });
+    let spec = cluster.specs().remove(0);
+    cluster.signal(0, "STOP");
+    let started = Instant::now();
+    let (cause, detail) = probe_error(&spec, 700).await;
+    cluster.signal(0, "CONT");
+    time_limit::time_limit(started, 1500);
+    assert_eq!(
+        (cause, detail.as_str()),
+        (
+            SilentCause::Timeout,
+            "`MEMBER` accepted the request but didn't answer within 700 ms"
+        )
+    );
+}
+
+#[tokio::test]
+async fn reports_a_nospace_alarm() {
+    for version in versions() {
+        let cluster = TestCluster::start(&ClusterOptions {
+            version: &version,
+            flags: &["--quota-backend-bytes", "16777216"],
+            ..ClusterOptions::default()
+        });
+        let spec = cluster.specs().remove(0);
+        let routes = Routes::new(NoForward);
+        let connection = routes
+            .connect(&spec, &credentials(&spec), Duration::from_secs(5))
+            .await
+            .unwrap();
+        let limit = Duration::from_secs(10);
+        let full = loop {
+            let put = |mut client: Client| async move {
+                client.put("big", vec![7_u8; 1_000_000], None).await
+            };
+            if let Err(error) = connection.call("put", limit, put).await {
+                break error;
+            }
+        };
+        assert_eq!(
+            full.to_string(),
+            "etcdserver: mvcc: database space exceeded"
+        );
+        let status = serving(probe(&spec, query(5000)).await);
+        assert_eq!(status.errors, [""; 0]);
+        assert_eq!(status.alarms.len(), 1);
+        assert_eq!(status.alarms[0].kind, "NOSPACE");
+        assert_eq!(status.alarms[0].member_id, status.member_id);
+    }
+}
+
+/// With this alarm, etcd accepts no writes, and freeing space doesn't clear it.
+#[tokio::test]
+async fn reports_a_corrupt_alarm() {
+    for version in versions() {
+        let cluster = TestCluster::start(&ClusterOptions {
+            version: &version,
+            ..ClusterOptions::default()
+        });
+        let spec = cluster.specs().remove(0);
+        let limit = Duration::from_secs(5);
+        let routes = Routes::new(NoForward);
+        let connection = routes
+            .connect(&spec, &credentials(&spec), limit)
+            .await
+            .unwrap();
+        let well = serving(probe(&spec, query(5000)).await);
+        let mut options = AlarmOptions::new();
+        options.with_member(well.member_id);
+        let mut client = connection.client();
+        client
+            .alarm(AlarmAction::Activate, AlarmType::Corrupt, Some(options))
+            .await
+            .unwrap();
+        let put = connection
+            .call("put", limit, |mut client| async move {
+                client.put("a", "b", None).await
+            })
+            .await;
+        assert_eq!(put.unwrap_err().to_string(), "etcdserver: corrupt cluster");
+        let status = serving(probe(&spec, query(5000)).await);
+        assert_eq!(status.errors, [""; 0]);
+        assert_eq!(status.alarms.len(), 1);
+        assert_eq!(status.alarms[0].kind, "CORRUPT");
+        assert_eq!(status.alarms[0].member_id, status.member_id);
+    }
+}
+
+#[tokio::test]
+async fn recognizes_learners() {
+    let mut cluster = TestCluster::start(&ClusterOptions::default());
+    let new = cluster.prepare_member();
+    let peer = format!("--peer-urls={}", cluster.members[new].spec.peer_url());
+    cluster.etcdctl(0, &["member", "add", "e2", "--learner", &peer]);
+    let before = serving(probe(&cluster.specs()[0], query(5000)).await);
+    let unstarted = before.members.unwrap();
+    assert!(unstarted.iter().any(|m| m.is_learner && m.name.is_empty()));
+    cluster.start_member(new, "existing");
+    cluster.wait_for(new, "/metrics", |m| m.contains("etcd_server_is_learner 1"));
+    cluster.wait_for(new, "/metrics", |m| m.contains("etcd_server_has_leader 1"));
+    let status = serving(probe(&cluster.specs()[new], query(5000)).await);
+    assert!(status.is_learner);
+    assert_eq!(status.members, None, "learners list no members");
+    assert_eq!(status.leader, before.member_id);
+}
+
+/// Programs that aren't etcd.
+#[tokio::test]
+async fn explains_other_programs_on_the_port() {
+    let cluster = TestCluster::prepare(&ClusterOptions::default());
+    cluster.issue_certificates(support::now());
+    let mut spec = cluster.specs().remove(0);
+    spec.address = unique_address();
+    for (answer, scheme, cause, detail) in [
+        (
+            None,
+            Scheme::Https,
+            SilentCause::Timeout,
+            "`MEMBER` accepts connections but didn't answer within 0.5 s: the process is paused or hangs",
+        ),
+        (
+            None,
+            Scheme::Http,
+            SilentCause::Timeout,
+            "`MEMBER` accepted the request but didn't answer within 500 ms",
+        ),
+        (
+            Some(""),
+            Scheme::Https,
+            SilentCause::Scheme,
+            "`MEMBER` closes the connection instead of using TLS: does it need http?",
+        ),
+        (
+            Some(""),
+            Scheme::Http,
+            SilentCause::Scheme,
+            "`MEMBER` closes the connection immediately: does it need https?",
+        ),
+        (
+            Some("SSH-2.0-OpenSSH_9.2p1 Debian\r\n"),
+            Scheme::Https,
+            SilentCause::Scheme,
+            "`MEMBER` doesn't use TLS: does it need http?",
+        ),
+        (
+            Some("SSH-2.0-OpenSSH_9.2p1 Debian\r\n"),
+            Scheme::Http,
+            SilentCause::Error,
+            "`MEMBER` answers, but not like etcd: is this the client port?",
+        ),
+    ] {
+        let listener = TcpListener::bind((spec.address.as_str(), 0)).await.unwrap();
+        spec.client_port = listener.local_addr().unwrap().port();
+        spec.scheme = scheme;
+        let program = tokio::spawn(async move {
+            let mut kept = Vec::new();
+            loop {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                match answer {
+                    None => kept.push(stream),
+                    Some("") => drop(stream),
+                    Some(text) => {
+                        stream.write_all(text.as_bytes()).await.unwrap();
+                        kept.push(stream);
+                    }
+                }
+            }
+        });
+        let started = Instant::now();
+        let seen = probe_error(&spec, 500).await;
+        time_limit::time_limit(started, 1500);
+        assert_eq!(seen, (cause, detail.to_owned()), "{answer:?} {scheme}");
+        program.abort();
+    }
+}
+
+#[tokio::test]
+async fn explains_an_unknown_host() {
+    let cluster = TestCluster::prepare(&ClusterOptions {
+        scheme: Scheme::Http,
+        ..ClusterOptions::default()
+    });
+    let mut spec = cluster.specs().remove(0);
+    spec.address = "no-such-host.invalid".to_owned();
+    let (cause, detail) = probe_error(&spec, 5000).await;
+    assert_eq!(cause, SilentCause::HostUnreachable);
+    assert!(
+        detail.starts_with("no connection to `MEMBER`: "),
+        "{detail}"
+    );
+}
+
+/// With a full accept queue, the kernel drops further connections, as a firewall does.
+#[tokio::test]
+async fn explains_dropped_packets() {
+    let cluster = TestCluster::prepare(&ClusterOptions {
+        scheme: Scheme::Http,
+        ..ClusterOptions::default()
+    });
+    let mut spec = cluster.specs().remove(0);
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket
+        .bind(format!("{}:0", spec.address).parse().unwrap())
+        .unwrap();
+    spec.client_port = socket.local_addr().unwrap().port();
+    let _listener = socket.listen(1).unwrap();
+    let target = (spec.address.as_str(), spec.client_port);
+    let mut kept = Vec::new();
+    while let Ok(Ok(stream)) = tokio::time::timeout(
+        Duration::from_millis(200),
+        tokio::net::TcpStream::connect(target),
+    )
+    .await
+    {
+        kept.push(stream);
+    }
+    let (cause, detail) = probe_error(&spec, 500).await;
+    assert_eq!(
+        (cause, detail.as_str()),
+        (
+            SilentCause::Timeout,
+            "no connection to `MEMBER` within 0.5 s: the host is down or the network drops packets"
+        )
+    );
+}
+
+/// Replaces an SSH connection: a Unix socket that leads to the real port.
+struct SocketForward {
+    dir: tempfile::TempDir,
+    target: (String, u16),
+}
+
+impl Forward for SocketForward {
+    fn is_remote(&self, _: &HostName) -> bool {
+        true
+    }
+
+    async fn forward(&self, _: &HostName, _: &str, _: u16) -> Result<PathBuf, HostError> {
+        let path = self.dir.path().join("etcd.sock");
+        let Ok(listener) = UnixListener::bind(&path) else {
+            return Ok(path);
+        };
+        let target = self.target.clone();
+        tokio::spawn(async move {
+            while let Ok((mut near, _)) = listener.accept().await {
+                let target = target.clone();
+                tokio::spawn(async move {
+                    // Like ssh, accepts the local connection before it opens the remote one.
+                    if let Ok(mut far) = tokio::net::TcpStream::connect(target).await {
+                        let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
+                    }
+                });
+            }
+        });
+        Ok(path)
+    }
+}
+
+#[tokio::test]
+async fn connects_through_ssh() {
+    let mut cluster = TestCluster::start(&ClusterOptions::default());
+    let spec = cluster.specs().remove(0);
+    let forward = SocketForward {
+        dir: tempfile::tempdir().unwrap(),
+        target: (spec.address.clone(), spec.client_port),
+    };
+    let routes = Routes::new(forward);
+    let status = serving(member_probe(&routes, &spec, &credentials(&spec), query(5000)).await);
+    assert_eq!(status.version, "3.5.16");
+    // Another host's loopback address is never used directly.
+    assert!(matches!(
+        routes.known_route(&spec.host),
+        Some(Route::Socket(_))
+    ));
+    serving(member_probe(&routes, &spec, &credentials(&spec), query(5000)).await);
+
+    // If nothing answers at 0.0.0.0, the socket is used and remembered.
+    let mut elsewhere = spec.clone();
+    elsewhere.host = HostName::new("elsewhere");
+    elsewhere.address = "0.0.0.0".to_owned();
+    let files = CredentialFiles {
+        server_name: Some("e1".to_owned()),
+        ..CredentialFiles::default()
+    };
+    let named = Arc::new(Credentials::load(&elsewhere, &files).unwrap());
+    serving(member_probe(&routes, &elsewhere, &named, query(5000)).await);
+    assert!(matches!(
+        routes.known_route(&elsewhere.host),
+        Some(Route::Socket(_))
+    ));
+
+    // A member that hangs up because of the wrong scheme is distinguished from a closed port,
+    // although ssh shows both in the same way.
+    let mut plain_text = spec.clone();
+    plain_text.scheme = Scheme::Http;
+    let bare = credentials(&plain_text);
+    let (cause, detail) = silent(member_probe(&routes, &plain_text, &bare, query(5000)).await);
+    assert_eq!(cause, SilentCause::Scheme);
+    assert_eq!(
+        normalize(&spec, &detail),
+        "`MEMBER` closes the connection immediately: does it need https?"
+    );
+
+    cluster.kill(0);
+    let (cause, detail) =
+        silent(member_probe(&routes, &spec, &credentials(&spec), query(5000)).await);
+    assert_eq!(cause, SilentCause::Refused);
+    assert_eq!(
+        normalize(&spec, &detail),
+        "nothing answers on `MEMBER` through the SSH connection"
+    );
+}

@@ -1,0 +1,22 @@
+//! Tests with real shells, sshd and etcd on this machine. `lab_world.rs` has those that need a host.
+
+mod data_dirs;
+mod etcd_certificates;
+mod etcd_cluster_change;
+mod etcd_login;
+mod etcd_probe;
+mod etcd_snapshot;
+mod local;
+mod preflight;
+mod rehearse;
+mod simulator_conformance;
+mod ssh;
+
+#[path = "../../../../tests/support/etcd.rs"]
+mod etcd;
+#[path = "../../../../tests/support/hosts.rs"]
+mod hosts;
+#[path = "../../../../tests/support/sshd.rs"]
+mod sshd;
+#[path = "../../../../tests/support/time_limit.rs"]
+mod time_limit;

@@ -1,0 +1,12 @@
+//! Compares the simulator with real etcd: runs the same operations on both, and compares all
+//! members after each.
+
+#![allow(clippy::unwrap_used, clippy::expect_used)]
+
+mod cluster_pair;
+mod observation;
+mod operations;
+mod random_sequences;
+mod real_cluster;
+mod sequences;
+mod simulated_cluster;
