@@ -5,8 +5,8 @@
 //!
 //! 1. [`host`]: hosts and etcd members as the inventory declares them ([`MemberSpec`]).
 //! 2. [`view`]: what has to be observed ([`Needs`]), and the result ([`View`]). It consists of
-//!    [`facts`] about hosts and the answers of the members ([`cluster`]). [`distribution`] says
-//!    whether k3s or rke2 runs an etcd.
+//!    [`facts`] about hosts and the answers of the members ([`cluster`]). [`installation`] says
+//!    how etcd is installed on a host.
 //! 3. [`guard`]: conditions on a view. [`evaluate()`] returns a [`Verdict`].
 //! 4. [`plan`]: the steps of a run, each a list of [`action`]s; [`saved_plan`] is the file format.
 //!    [`effects`] says what an action does to its host.
@@ -25,13 +25,13 @@
 pub mod action;
 pub mod change;
 pub mod cluster;
-pub mod distribution;
 pub mod effects;
+pub mod endpoint_url;
 pub mod event;
 pub mod facts;
 pub mod guard;
 pub mod host;
-pub mod installer;
+pub mod installation;
 pub mod line;
 pub mod package;
 pub mod plan;

@@ -2,9 +2,9 @@
 
 use super::Verdict;
 use super::check::{CheckResult, combine, holds, table, unknown, violated, why_unknown};
-use super::endpoint_url::{EndpointUrl, is_same};
 use super::membership::{host_of, member_text, no_member_list, several_clusters};
 use crate::cluster::Member;
+use crate::endpoint_url::{EndpointUrl, is_same};
 use crate::facts::EtcdServers;
 use crate::host::{HostName, MemberSpec};
 use crate::view::View;

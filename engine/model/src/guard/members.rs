@@ -6,10 +6,10 @@ use super::Verdict;
 use super::check::{
     CheckResult, combine, holds, list, unknown, unknown_help, violated, violated_help,
 };
-use super::installation::{own_process, several_etcds};
 use super::{hints, membership, voters};
 use crate::cluster::{Alarm, MemberProbe, MemberStatus, SilentCause};
 use crate::host::HostName;
+use crate::installation::{own_process, several_etcds};
 use crate::quorum::{Quorum, quorum};
 use crate::view::View;
 

@@ -6,9 +6,7 @@
 mod access;
 mod certificates;
 mod check;
-mod differences;
 mod disk;
-mod endpoint_url;
 mod etcd_servers;
 mod evaluate;
 pub mod hints;

@@ -14,6 +14,7 @@ use super::members::{serving, silent};
 use super::versions::{data_behind, downgrade_enabled, running, unsafe_version};
 use crate::cluster::MemberStatus;
 use crate::host::{HostName, Install, MemberSpec};
+use crate::installation::SettingsOwner;
 use crate::version::Version;
 use crate::view::View;
 
@@ -248,11 +249,11 @@ impl VersionChange<'_> {
         let on_host = next_start.into_iter().flat_map(|next| next.settings.iter());
         let config = format!("{}:", spec.config);
         for (flag, setting) in on_host {
-            let is_kept = match spec.settings_files.is_empty() {
+            let is_kept = match SettingsOwner::of(spec) {
                 // The run writes this file from the inventory.
-                true => setting.source.starts_with(&config),
+                SettingsOwner::Ours => setting.source.starts_with(&config),
                 // In another tool's file, settings only get their new names.
-                false => has_new_name(flag, &setting.value, to),
+                SettingsOwner::Theirs(_) => has_new_name(flag, &setting.value, to),
             };
             if is_kept {
                 continue;

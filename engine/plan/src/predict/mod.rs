@@ -6,12 +6,12 @@ mod cluster_change;
 
 use std::collections::BTreeMap;
 
-use runbook_etcd::Settings;
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::cluster::{Member, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::effects;
 use runbook_model::facts::{EtcdProcess, HostFacts, Listener, Tool};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::next_settings;
 use runbook_model::quorum::quorum;
 use runbook_model::version::Version;
 use runbook_model::view::View;
@@ -469,16 +469,4 @@ impl Prediction {
         let settings = next_settings(facts, spec);
         Some(settings.get("initial-cluster-token")?.to_owned())
     }
-}
-
-/// The settings with which the member will start next time.
-pub(crate) fn next_settings(facts: &HostFacts, spec: &MemberSpec) -> Settings {
-    if !spec.settings_files.is_empty() {
-        let next = facts.services.get(&spec.unit);
-        let next = next.and_then(|service| service.next_start.as_ref());
-        return next.map(|next| next.settings.clone()).unwrap_or_default();
-    }
-    let file = facts.files.get(&spec.config);
-    let text = file.and_then(|f| f.content.as_deref()).unwrap_or_default();
-    Settings::from_environment_file(text, &spec.config)
 }

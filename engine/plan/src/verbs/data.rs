@@ -9,7 +9,7 @@ use runbook_model::units;
 use runbook_model::view::SnapshotFacts;
 use runbook_snapshot::ids;
 
-use super::configure::new_cluster_token;
+use super::member::configure::new_cluster_token;
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::{member, paths};

@@ -6,12 +6,11 @@ use runbook_backups::RunBackup;
 use runbook_model::action::{Access, Action, FileContent};
 use runbook_model::facts::{FileFacts, FileKind, ProbeRequest};
 use runbook_model::guard::Guard;
-use runbook_model::host::ServiceManager;
 use runbook_model::plan::Change;
 use runbook_model::units;
 
 use super::{
-    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, refuse, static_pod, unchanged,
+    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, refuse, runtime, unchanged,
     with_content,
 };
 use crate::error::{PlanErrorKind, PlanResult, quoted};
@@ -78,27 +77,11 @@ pub(super) fn template(context: &VerbContext<'_>) -> PlanResult<Work> {
     let name = call.required_text("template")?;
     let dest = call.required_text("dest")?;
     paths::check_absolute(&dest)?;
-    let plain_process = call
-        .member
-        .is_some_and(|m| m.manager == ServiceManager::Process);
-    if is_unit(&dest) && plain_process {
-        return Ok(Work::skipped(format!(
-            "{dest} is not written: etcd runs as a plain process, without systemd"
-        )));
-    }
-    let keeps_unit = call.member.is_some_and(|member| {
-        !member.settings_files.is_empty()
-            && dest == member.unit_file()
-            && !context.replaces_files_of(member)
-    });
-    if name == template::UNIT_TEMPLATE && keeps_unit {
-        let unit = call.member.map_or("", |member| &member.unit);
-        if static_pod::find(context.facts, unit).is_some() {
-            return Ok(Work::default());
+    if let Some(member) = call.member.filter(|_| is_unit(&dest)) {
+        let is_members = name == template::UNIT_TEMPLATE && dest == member.unit_file();
+        if let Some(work) = runtime::instead_of_unit(context, member, &dest, is_members) {
+            return Ok(work);
         }
-        return Ok(Work::skipped(format!(
-            "{dest} is not written: another tool installed etcd, and its unit is kept"
-        )));
     }
     let content = template::file_content(context, &name)?;
     write_file(context, &dest, content, access(call, 0o644)?)
@@ -391,11 +374,8 @@ pub(super) fn editable(context: &VerbContext<'_>, path: &str) -> PlanResult<File
     if data_dirs.iter().any(|dir| Path::new(path).starts_with(dir)) {
         return refuse(format!("{place} is etcd's data"), "use `archive data-dir`");
     }
-    let pod = context
-        .call
-        .member
-        .and_then(|m| static_pod::find(context.facts, &m.unit));
-    if pod.is_some_and(|pod| pod.manifest == path) {
+    let installation = context.call.member.map(|spec| context.installation(spec));
+    if installation.as_ref().and_then(runtime::watched_file) == Some(path) {
         return refuse(
             format!("{place} is etcd's manifest: the kubelet would stop the member at once"),
             "use `configure member state existing` or `service etcd stopped`",

@@ -3,14 +3,12 @@
 use runbook_model::action::Action;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::Guard;
-use runbook_model::host::{Install, MemberSpec, ServiceManager};
+use runbook_model::host::{Install, MemberSpec};
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 
 use super::file::{PlannedUpload, disk_path, remove_uploaded, upload_file};
-use super::{
-    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, static_pod, unchanged,
-};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, runtime, unchanged};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::{archives, host_files, member, paths};
 
@@ -43,10 +41,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
             request.files = vec![digest_only(uploaded_archive(call))];
         }
     }
-    if let Some(path) = static_pod::staging_path(call, spec) {
-        request.dirs.push(crate::paths::parent(&path).to_owned());
-        request.files.push(super::with_content(path));
-    }
+    request.merge(&runtime::install_needs(call, spec));
     Ok(request)
 }
 
@@ -56,11 +51,8 @@ fn uploaded_archive(call: &VerbCall<'_>) -> String {
 
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
-    if static_pod::find(context.facts, &spec.unit).is_some() {
-        return static_pod::install(context, spec);
-    }
-    if let Some(path) = static_pod::staging_path(&context.call, spec) {
-        return static_pod::create(context, spec, &path);
+    if let Some(work) = runtime::install(context, spec) {
+        return work;
     }
     let wanted = target_version(context, spec)?;
     let from_inventory = match &spec.install {
@@ -330,13 +322,9 @@ fn user_name(call: &VerbCall<'_>) -> PlanResult<Option<String>> {
 
 pub(super) fn user(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
-    if let Some(spec) = call.member
-        && spec.manager == ServiceManager::Process
-    {
-        return Ok(Work::skipped(format!(
-            "no user is created: etcd runs as a plain process of `{}`",
-            member::owner(spec, Some(context.facts))
-        )));
+    let installation = call.member.map(|spec| context.installation(spec));
+    if let Some(why) = installation.as_ref().and_then(runtime::without_user) {
+        return Ok(Work::skipped(why));
     }
     let name = user_name(call)?.unwrap_or_default();
     let is_valid = !name.is_empty()

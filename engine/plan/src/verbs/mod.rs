@@ -2,23 +2,18 @@
 //! lists what must be observed on a host, and `work` plans what the verb does there.
 
 mod certificates;
-mod client_certificates;
 mod cluster;
-mod configure;
-mod convert;
 mod data;
 mod file;
-mod foreign_certificates;
 mod install;
 mod line;
+mod member;
 mod package;
-mod peers;
 mod reboot;
+mod runtime;
 mod service;
-mod settings;
 mod shell;
 mod snapshot;
-mod static_pod;
 mod sysctl;
 mod version;
 
@@ -30,6 +25,7 @@ use runbook_model::action::Action;
 use runbook_model::facts::{FileQuery, HostFacts, ProbeRequest};
 use runbook_model::guard::Guard;
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::Installation;
 use runbook_model::plan::Change;
 use runbook_model::view::View;
 
@@ -40,8 +36,8 @@ use crate::request::Files;
 use crate::value::Value;
 
 pub use certificates::certificate_requests;
-pub(crate) use configure::check_values;
 pub(crate) use install::SERVER_PACKAGE;
+pub(crate) use member::configure::check_values;
 pub(crate) use shell::{Script, program, script};
 
 type NeedsFn = fn(&VerbCall<'_>) -> PlanResult<ProbeRequest>;
@@ -70,18 +66,18 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::RemoveUpload => (file::remove_needs, file::remove, false),
         Verb::IssueCertificates => (certificates::issue_needs, certificates::issue, true),
         Verb::RotateCa => (
-            foreign_certificates::rotation_needs,
+            certificates::foreign::rotation_needs,
             certificates::rotate,
             true,
         ),
         Verb::InstallCertificates => (certificates::needs, certificates::install, true),
         Verb::InstallClientCertificates => (
-            client_certificates::needs,
-            client_certificates::install,
+            certificates::client::needs,
+            certificates::client::install,
             false,
         ),
-        Verb::Configure => (configure::needs, configure::work, true),
-        Verb::TrustPeers => (peers::needs, peers::trust, true),
+        Verb::Configure => (member::configure::needs, member::configure::work, true),
+        Verb::TrustPeers => (member::peers::needs, member::peers::trust, true),
         Verb::Service => (service::needs, service::work, false),
         Verb::MeasureDisk => (no_needs, data::measure, true),
         Verb::TrialRestore => (data::needs, data::trial, true),
@@ -175,10 +171,17 @@ impl VerbContext<'_> {
         })
     }
 
-    /// Whether the run replaces another tool's files of a member. Static pods always stay: the
-    /// kubelet runs them, not systemd.
-    pub(crate) fn replaces_files_of(&self, member: &MemberSpec) -> bool {
-        self.call.run.replaces_files && static_pod::find(self.facts, &member.unit).is_none()
+    /// How a member is installed on this host by now.
+    pub(crate) fn installation<'m>(&'m self, member: &'m MemberSpec) -> Installation<'m> {
+        Installation::new(member, self.facts, self.view)
+    }
+
+    /// Whether the member gets runbook's own files: it has them already, or the run replaces those of
+    /// another tool.
+    pub(crate) fn writes_own_files(&self, member: &MemberSpec) -> bool {
+        let installation = self.installation(member);
+        installation.settings.is_ours()
+            || self.call.run.replaces_files && runtime::is_convertible(&installation).is_ok()
     }
 }
 

@@ -7,7 +7,6 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use runbook_model::installer::Installer;
 use runbook_text::file::replace;
 use tokio::task::LocalSet;
 
@@ -117,11 +116,8 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         "\n{}",
         runner::block_on(LocalSet::new().run_until(plans))?
     ))?;
-    let mut processes = view
-        .specs
-        .keys()
-        .filter_map(|host| view.member_process(host));
-    if let Some(tool) = processes.find_map(|process| Installer::of(&process.settings)) {
+    let mut hosts = view.specs.keys();
+    if let Some(tool) = hosts.find_map(|host| view.installation(host)?.tool()) {
         print(&format!(
             "It looks as if {tool} built this cluster. Keep using it for the CA and client certificates.\n  {}\n",
             tool.advice()

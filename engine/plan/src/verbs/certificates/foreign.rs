@@ -5,16 +5,16 @@ use runbook_model::action::CertificateNames;
 use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::guard::certificates;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::installer::Installer;
+use runbook_model::installation::next_settings;
+use runbook_model::installation::{Installer, SettingsOwner};
 use runbook_model::view::View;
 use runbook_pki::layout::Layout;
 use runbook_pki::{CertificateInfo, inspect, inspect_all, is_issued_by};
 
-use super::certificates::{is_created, issue_needs};
-use super::configure::CERTIFICATES;
-use super::{VerbCall, VerbContext, refuse, with_content};
+use super::{is_created, issue_needs};
 use crate::error::{PlanErrorKind, PlanResult};
-use crate::predict::next_settings;
+use crate::verbs::member::configure::CERTIFICATES;
+use crate::verbs::{VerbCall, VerbContext, refuse, with_content};
 
 pub(super) const CLIENTS_NOTE: &str = "other clients, such as API servers, keep their certificates: renew those with the tool that issued them";
 
@@ -29,7 +29,7 @@ pub(super) fn are_used(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     let mut serving = context.observed.cluster.serving();
     let serves_one = serving.any(|(host, status)| *host == spec.host && status.has_other_ca);
     let has_one = serves_one || are_installed(context.observed, spec);
-    !is_stored && (has_one || !spec.settings_files.is_empty() && !is_missing(context, spec))
+    !is_stored && (has_one || !SettingsOwner::of(spec).is_ours() && !is_missing(context, spec))
 }
 
 /// Whether the member's settings name a certificate that its host didn't have before the run.
@@ -63,7 +63,7 @@ pub(super) fn names(view: &View, spec: &MemberSpec, name: &str) -> Option<Certif
     let info = inspect(installed(view, spec, name)?).ok()?;
     // A leftover of another cluster says nothing about this member.
     let data = view.facts(&spec.host)?.data_dirs.get(&spec.data_dir);
-    let is_member = !spec.settings_files.is_empty() || data.is_some_and(|data| data.has_member);
+    let is_member = !SettingsOwner::of(spec).is_ours() || data.is_some_and(|data| data.has_member);
     (info.has_other_names && is_member).then(|| info.names())
 }
 
@@ -163,7 +163,7 @@ fn check_cipher_suites(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResu
 
 const KUBELET_CONFIG: &str = "/var/lib/kubelet/config.yaml";
 
-pub(super) fn rotation_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+pub(in crate::verbs) fn rotation_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
         files: vec![with_content(KUBELET_CONFIG.to_owned())],
         ..issue_needs(call)?
@@ -218,8 +218,8 @@ pub(super) fn check_rotation(
             "to allow that, add `--override replace-files --reason \"...\"`; `rotate-certs.etcdrb` renews the members' certificates and keeps the CA",
         );
     }
-    let process = context.observed.member_process(&spec.host);
-    let installer = process.and_then(|process| Installer::of(&process.settings));
+    let installation = context.observed.installation(&spec.host);
+    let installer = installation.and_then(|installation| installation.tool());
     let advice = installer.and_then(Installer::ca_advice).map(str::to_owned);
     let note = format!(
         "a CA on this machine replaces {names}: you have to update any clients that aren't in this plan"

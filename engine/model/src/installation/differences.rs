@@ -1,26 +1,18 @@
 //! Compares how etcd is installed on a host with what the inventory says, setting by setting.
 //!
-//! Only variables that the inventory sets are claims. The others get the values that the host has:
-//! see [`discover`].
+//! Only variables that the inventory sets are claims. Discovery gives the others the values that the
+//! host has.
 
 use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 
-use super::endpoint_url::EndpointUrl;
-use crate::facts::{EtcdProcess, FileKind, HostFacts, Launcher};
-use crate::host::{MemberSpec, ServiceManager};
-
-/// The usual names of a member's certificates and keys, and the flags that name them.
-const PKI_FILES: [(&str, &str); 5] = [
-    ("ca.crt", "trusted-ca-file"),
-    ("server.crt", "cert-file"),
-    ("server.key", "key-file"),
-    ("peer.crt", "peer-cert-file"),
-    ("peer.key", "peer-key-file"),
-];
+use super::{Installation, Runtime};
+use crate::endpoint_url::EndpointUrl;
+use crate::facts::Launcher;
+use crate::host::MemberSpec;
 
 /// A setting that differs between a host and the inventory.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct SettingDifference {
+pub(crate) struct SettingDifference {
     /// The inventory's variable; none: the inventory has no variable for it.
     pub variable: Option<&'static str>,
     /// The variable's value and where it is set.
@@ -28,80 +20,23 @@ pub(super) struct SettingDifference {
     /// What the host has, and where that is set.
     pub host: String,
     /// The value with which the variable would match the host.
-    value: Option<String>,
+    pub value: Option<String>,
     /// Where the host has it: a unit, or a file and a line.
-    source: Option<String>,
-}
-
-/// The member as it is installed: variables that the inventory doesn't set have the host's values.
-pub(super) fn discover(
-    spec: &MemberSpec,
-    facts: &HostFacts,
-    running: Option<&EtcdProcess>,
-) -> MemberSpec {
-    let mut found = spec.clone();
-    let service = facts.services.get(&spec.unit);
-    let next = service.and_then(|service| service.next_start.as_ref());
-    if running.is_none() && next.is_none_or(|next| next.settings.get("data-dir").is_none()) {
-        // Such a unit isn't finished, or isn't a member's.
-        return found;
-    }
-    let next = |found: &MemberSpec| {
-        let mut differences = differences(found, facts, running, false).into_iter();
-        differences.find_map(|d| {
-            let variable = d.variable?;
-            let is_default = found.origins.get(variable).is_none();
-            let source = d.source.unwrap_or_else(|| "the host".to_owned());
-            is_default.then_some((variable, d.value?, source))
-        })
-    };
-    // One at a time: a new port may show that the scheme or the address differs, too.
-    while let Some((variable, value, source)) = next(&found) {
-        found.set_found(variable, value);
-        found.origins.insert(variable, source);
-    }
-    let settings = running.map(|process| &process.settings);
-    let settings = settings.filter(|settings| !settings.is_empty());
-    let next = facts.services.get(&found.unit);
-    let next = next.and_then(|service| service.next_start.as_ref());
-    found.settings_files = next.map_or_else(Vec::new, |next| foreign_files(&found, facts, next));
-    let settings = settings.or(next.map(|next| &next.settings));
-    for (name, flag) in PKI_FILES {
-        let path = settings.and_then(|settings| settings.get(flag));
-        if let Some(path) = path.filter(|path| **path != found.pki_file(name)) {
-            found.pki_files.insert(name.to_owned(), path.to_owned());
-        }
-    }
-    found
-}
-
-/// The files that decide how etcd starts, unless runbook wrote all of them.
-fn foreign_files(spec: &MemberSpec, facts: &HostFacts, next: &NextStart) -> Vec<String> {
-    let unit = spec.unit_file();
-    let is_foreign = |path: &String| {
-        let found = facts.files.get(path);
-        found.is_some_and(|file| file.kind == FileKind::File && !file.ours)
-    };
-    let is_own_layout = next.files == [spec.config.as_str()]
-        && next.launch_files.iter().all(|file| *file == unit)
-        && next.settings.get(CONFIG_FILE).is_none();
-    if is_own_layout && !is_foreign(&spec.config) && !is_foreign(&unit) {
-        return Vec::new();
-    }
-    next.launch_files
-        .iter()
-        .chain(&next.files)
-        .cloned()
-        .collect()
+    pub source: Option<String>,
 }
 
 /// With `installs`, the run writes the unit itself, so one that isn't running doesn't count.
-pub(super) fn differences(
-    spec: &MemberSpec,
-    facts: &HostFacts,
-    running: Option<&EtcdProcess>,
+pub(crate) fn differences(
+    installation: &Installation<'_>,
     installs: bool,
 ) -> Vec<SettingDifference> {
+    let Installation {
+        spec,
+        facts,
+        runtime,
+        process: running,
+        ..
+    } = *installation;
     let mut found: Vec<SettingDifference> = Vec::new();
     let mut add = |more: Vec<SettingDifference>| {
         for difference in more {
@@ -116,22 +51,18 @@ pub(super) fn differences(
             }
         }
     };
-    let systemd = spec.manager == ServiceManager::Systemd;
     let launcher = running.map(|process| &process.launcher);
-    if let (true, Some(Launcher::Unit(unit))) = (systemd, launcher)
+    if let Some(Launcher::Unit(unit)) = launcher.filter(|_| runtime != Runtime::Process)
         && *unit != spec.unit
     {
         add(vec![spec.differs("etcd_unit", &spec.unit, unit, None)]);
     }
-    let service = facts.services.get(&spec.unit);
-    let next = service.and_then(|service| service.next_start.as_ref());
-    let is_pod = service.is_some_and(|service| service.static_pod.is_some());
-    // A unit next to a static pod or a container is unused.
-    let is_unused = !is_pod && matches!(launcher, Some(Launcher::Pod | Launcher::Container(_)));
-    let next = next.filter(|_| systemd && !is_unused && (!installs || running.is_some()));
+    let is_pod = matches!(runtime, Runtime::StaticPod(_));
+    let next = installation.next_start();
+    let next = next.filter(|_| !installs || running.is_some());
     let next = next.map(|next| next_start_differences(spec, next));
-    let process = running.filter(|process| !process.settings.is_empty());
-    let process = process.map(|process| settings_differences(spec, &process.settings));
+    let process = installation.running_settings();
+    let process = process.map(|settings| settings_differences(spec, settings));
     // Files say where a setting is. But a unit that isn't running may be an unused one.
     let is_own_unit =
         is_pod || launcher.is_none_or(|launcher| *launcher == Launcher::Unit(spec.unit.clone()));
@@ -141,7 +72,9 @@ pub(super) fn differences(
         [process, next]
     };
     found_there.into_iter().flatten().for_each(&mut add);
-    if !systemd && let Some(file) = facts.files.get(&spec.config) {
+    if runtime == Runtime::Process
+        && let Some(file) = facts.files.get(&spec.config)
+    {
         let text = file.content.as_deref().unwrap_or_default();
         let next = Settings::from_environment_file(text, &spec.config);
         if !next.is_empty() {
@@ -178,7 +111,7 @@ fn next_start_differences(spec: &MemberSpec, next: &NextStart) -> Vec<SettingDif
 }
 
 /// Whether a member's name can be part of paths on the control host.
-pub(super) fn is_file_name(name: &str) -> bool {
+pub(crate) fn is_file_name(name: &str) -> bool {
     !name.is_empty() && !name.contains('/') && !matches!(name, "." | "..")
 }
 
@@ -226,7 +159,7 @@ fn settings_differences(spec: &MemberSpec, settings: &Settings) -> Vec<SettingDi
 }
 
 /// The difference if etcd doesn't listen for clients where the inventory says.
-pub(super) fn address_difference(
+pub(crate) fn address_difference(
     spec: &MemberSpec,
     settings: &Settings,
 ) -> Option<SettingDifference> {
@@ -271,7 +204,7 @@ pub(super) fn address_difference(
     (!is_reachable).then(|| differs("etcd_address", &spec.address, value))
 }
 
-pub(super) fn client_urls(settings: &Settings) -> Vec<EndpointUrl> {
+pub(crate) fn client_urls(settings: &Settings) -> Vec<EndpointUrl> {
     let urls = settings.value("listen-client-urls").split(',');
     urls.filter_map(|url| EndpointUrl::parse(url.trim()))
         .collect()

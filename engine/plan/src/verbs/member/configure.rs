@@ -6,23 +6,24 @@ use std::collections::BTreeSet;
 use runbook_etcd::{Settings, environment_file, flag_of, spelling, variable_of};
 use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::guard;
-use runbook_model::host::{MemberSpec, ServiceManager};
+use runbook_model::host::MemberSpec;
+use runbook_model::installation::SettingsOwner;
+use runbook_model::installation::next_settings;
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 use serde_json::Value as Json;
 
-use super::file::write_file;
-use super::{
-    ActionDraft, VerbCall, VerbContext, Work, cluster, convert, data, digest_only, peers, settings,
-    static_pod, with_content,
-};
+use super::{convert, peers, settings};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
-use crate::predict::next_settings;
 use crate::template::{self, CONFIG_TEMPLATE};
+use crate::verbs::file::write_file;
+use crate::verbs::{
+    ActionDraft, VerbCall, VerbContext, Work, cluster, data, digest_only, runtime, with_content,
+};
 use crate::{host_files, member, paths};
 
 /// Files in `etcd_pki_dir` that the configuration may name.
-pub(super) const CERTIFICATES: [&str; 5] =
+pub(in crate::verbs) const CERTIFICATES: [&str; 5] =
     ["ca.crt", "server.crt", "server.key", "peer.crt", "peer.key"];
 
 /// The state for members that another tool installed.
@@ -37,7 +38,7 @@ pub(crate) fn new_cluster_token(cluster: &str, run: &str) -> String {
     format!("{cluster}-{run}")
 }
 
-pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let spec = call.member()?;
     let others = spec
         .settings_files
@@ -71,17 +72,7 @@ fn check_startable(
     spec: &MemberSpec,
     settings: &Settings,
 ) -> PlanResult<()> {
-    let not_installed = match spec.manager {
-        ServiceManager::Systemd => {
-            let service = context.facts.services.get(&spec.unit);
-            service.is_some_and(|unit| !unit.exists)
-        }
-        ServiceManager::Process => {
-            let file = context.facts.files.get(&spec.config);
-            file.is_none_or(|file| file.kind == FileKind::Absent)
-        }
-    };
-    if not_installed {
+    if !runtime::may_exist(&context.installation(spec)) {
         // Nothing could start yet, so later steps may still create these.
         return Ok(());
     }
@@ -113,18 +104,16 @@ fn check_startable(
     Ok(())
 }
 
-pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
+pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     let (state, converts) = match context.call.required_text("state")? {
         state if state == CONVERTED => ("existing".to_owned(), true),
         state => (state, false),
     };
-    if converts && static_pod::find(context.facts, &spec.unit).is_some() {
-        let why = "nothing is converted: the kubelet runs etcd in a static pod";
-        return Ok(Work::skipped(why.to_owned()));
+    if converts && let Err(why) = runtime::is_convertible(&context.installation(spec)) {
+        return Ok(Work::skipped(format!("nothing is converted: {why}")));
     }
-    let is_own = spec.settings_files.is_empty();
-    let mut written = if is_own || context.replaces_files_of(spec) {
+    let mut written = if context.writes_own_files(spec) {
         write_own_file(context, spec, &state)?
     } else {
         let wanted = wanted_settings(context, spec, &state)?;
@@ -268,7 +257,10 @@ fn wanted_settings(
 }
 
 /// The version that the member will run: the installed one, or that of the other members.
-pub(super) fn member_version(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Version> {
+pub(in crate::verbs) fn member_version(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+) -> Option<Version> {
     let running = context.view.cluster.serving();
     let running = running.filter_map(|(_, status)| Version::parse(&status.version));
     let installed = member::installed_version(spec, context.facts);
@@ -280,7 +272,7 @@ pub(super) fn member_version(context: &VerbContext<'_>, spec: &MemberSpec) -> Op
 /// and the quota: all their settings except names, addresses and files.
 fn settings_of_others(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<(String, String)> {
     let members = context.call.run.members.iter();
-    let mut others = members.filter(|other| !other.settings_files.is_empty());
+    let mut others = members.filter(|other| !SettingsOwner::of(other).is_ours());
     let Some((other, facts)) = others.find_map(|m| Some((m, context.view.facts(&m.host)?))) else {
         return Vec::new();
     };

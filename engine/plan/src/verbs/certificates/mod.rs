@@ -1,5 +1,8 @@
 //! `issue-certificates`, `rotate-ca`, `install-certificates`.
 
+pub(super) mod client;
+pub(super) mod foreign;
+
 use std::path::{Path, PathBuf};
 
 use runbook_model::action::{Action, CertificateRequest, Rotation};
@@ -11,11 +14,9 @@ use runbook_model::view::View;
 use runbook_pki::layout::Layout;
 use runbook_pki::{CertificateAction, CertificateId, PkiError, PkiSpec, plan_rotation};
 
-use super::file::{PlannedUpload, upload_file};
-use super::{
-    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, foreign_certificates, unchanged,
-};
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::verbs::file::{PlannedUpload, upload_file};
+use crate::verbs::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, unchanged};
 use crate::{host_files, member};
 
 /// Default validity of certificates, in days.
@@ -61,8 +62,8 @@ pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<Certific
                 ips,
                 server: uses.server,
                 peer: uses.peer,
-                server_names: foreign_certificates::names(view, m, "server.crt"),
-                peer_names: foreign_certificates::names(view, m, "peer.crt"),
+                server_names: foreign::names(view, m, "server.crt"),
+                peer_names: foreign::names(view, m, "peer.crt"),
                 client_names: None,
             }
         })
@@ -116,10 +117,9 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     // If an earlier step replaces the CA, everything is reissued.
     let has_new_ca = is_created(context, &layout.ca().key);
     let others = call.run.members.iter();
-    let others =
-        others.filter(|member| !has_new_ca && foreign_certificates::are_used(context, member));
+    let others = others.filter(|member| !has_new_ca && foreign::are_used(context, member));
     let (replaced_on, kept_on): (Vec<_>, Vec<_>) =
-        others.partition(|member| foreign_certificates::are_due(context, member, renew_s));
+        others.partition(|member| foreign::are_due(context, member, renew_s));
     members.retain(|request| kept_on.iter().all(|member| member.name != request.name));
     // A renewal is also for this machine's client certificate.
     if members.is_empty() && renew_s.is_none() {
@@ -145,11 +145,11 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         let action = issuance.with_new_ca(context, "reissue every certificate with the new CA")?;
         return Ok(vec![action].into());
     }
-    foreign_certificates::check_ca(context, &replaced_on, &kept_on)?;
+    foreign::check_ca(context, &replaced_on, &kept_on)?;
     let planned = issuance.read(context, |pki| runbook_pki::plan(pki, call.run.now))?;
     let mut notes = Vec::new();
     if !replaced_on.is_empty() {
-        notes.push(foreign_certificates::CLIENTS_NOTE.to_owned());
+        notes.push(foreign::CLIENTS_NOTE.to_owned());
     }
     let (kept, issued): (Vec<_>, Vec<_>) = planned
         .into_iter()
@@ -274,8 +274,8 @@ pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
     let ca = layout.ca();
     let (mut notes, mut installed) = (Vec::new(), None);
     if to == Rotation::Add {
-        notes = foreign_certificates::check_rotation(context, spec)?;
-        installed = foreign_certificates::ca_to_import(context.observed, spec);
+        notes = foreign::check_rotation(context, spec)?;
+        installed = foreign::ca_to_import(context.observed, spec);
     }
     // The file that the previous phase of the rotation creates.
     let previous = if to == Rotation::Switch {
@@ -417,7 +417,7 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     let mut files = certificate_files(spec, uses, member::owner(spec, Some(context.facts)));
-    if foreign_certificates::are_used(context, spec) {
+    if foreign::are_used(context, spec) {
         if !is_created(context, &Layout::new(&spec.control_pki_dir).next_key()) {
             return Ok(keeps_certificates());
         }
@@ -426,8 +426,8 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let mut work = Work::default();
     // Certificates issued by this CA belong to this cluster, whoever installed them.
-    let is_same_ca = foreign_certificates::have_this_ca(context, spec);
-    let has_other_ca = foreign_certificates::are_installed(context.observed, spec);
+    let is_same_ca = foreign::have_this_ca(context, spec);
+    let has_other_ca = foreign::are_installed(context.observed, spec);
     for mut file in files {
         let found = context.facts.files.get(&file.dest);
         let found = found.filter(|found| found.kind == FileKind::File);
@@ -435,11 +435,7 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         // A file that the run hasn't issued yet is compared when it is uploaded.
         let is_known = !is_created(context, Path::new(&file.source));
         if let Some(found) = found.filter(|found| !found.ours || has_other_ca) {
-            if is_ca
-                && is_known
-                && !found.ours
-                && foreign_certificates::trusts_this_ca(context, spec)
-            {
+            if is_ca && is_known && !found.ours && foreign::trusts_this_ca(context, spec) {
                 continue;
             }
             // Other programs may read these files, too.

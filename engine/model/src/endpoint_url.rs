@@ -4,14 +4,14 @@ use std::net::IpAddr;
 
 /// The parts of an endpoint; the scheme is optional.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct EndpointUrl {
-    pub(super) scheme: Option<String>,
-    pub(super) host: String,
-    pub(super) port: u16,
+pub struct EndpointUrl {
+    pub scheme: Option<String>,
+    pub host: String,
+    pub port: u16,
 }
 
 impl EndpointUrl {
-    pub(super) fn parse(url: &str) -> Option<Self> {
+    pub fn parse(url: &str) -> Option<Self> {
         let (scheme, rest) = match url.split_once("://") {
             Some((scheme, rest)) => (Some(scheme.to_ascii_lowercase()), rest),
             None => (None, url),
@@ -29,17 +29,17 @@ impl EndpointUrl {
         })
     }
 
-    pub(super) fn ip(&self) -> Option<IpAddr> {
+    pub fn ip(&self) -> Option<IpAddr> {
         self.host.parse().ok()
     }
 
-    pub(super) fn is_loopback(&self) -> bool {
+    pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.ip().is_some_and(|ip| ip.is_loopback())
     }
 }
 
 /// Whether an endpoint, which may leave out its scheme, is the same as a URL.
-pub(super) fn is_same(url: &str, endpoint: &str) -> bool {
+pub fn is_same(url: &str, endpoint: &str) -> bool {
     match (EndpointUrl::parse(url), EndpointUrl::parse(endpoint)) {
         (Some(url), Some(endpoint)) => {
             (&url.host, url.port) == (&endpoint.host, endpoint.port)

@@ -5,30 +5,28 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use runbook_etcd::{NextStart, Settings, SettingsFile, flag_of, spelling, variable_of};
-use runbook_model::action::ServiceState;
 use runbook_model::effects;
-use runbook_model::facts::{HostFacts, StaticPodFacts};
 use runbook_model::host::MemberSpec;
-use runbook_model::installer::Installer;
+use runbook_model::installation::Installation;
 use runbook_model::version::Version;
 
 use super::configure::member_version;
-use super::file::with_reload;
-use super::{VerbContext, Work, static_pod};
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::host_files;
+use crate::verbs::file::with_reload;
+use crate::verbs::{VerbContext, Work, runtime};
 
 /// Words in names of settings whose values are secrets. A plan would show the whole file.
 const SECRET_WORDS: [&str; 3] = ["password", "passwd", "secret"];
 
 /// How another tool installed a member, with the texts of its files by path.
-pub(super) struct Installation {
-    pub(super) next_start: NextStart,
-    pub(super) texts: BTreeMap<String, String>,
+pub(in crate::verbs) struct TheirFiles {
+    pub(in crate::verbs) next_start: NextStart,
+    pub(in crate::verbs) texts: BTreeMap<String, String>,
 }
 
-impl Installation {
-    pub(super) fn of(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Self> {
+impl TheirFiles {
+    pub(in crate::verbs) fn of(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Self> {
         let service = context.facts.services.get(&spec.unit);
         let next_start = service.and_then(|service| service.next_start.clone());
         let next_start = next_start.ok_or_else(|| {
@@ -37,7 +35,8 @@ impl Installation {
             settings_error(context, problem.unwrap_or_else(unit))
         })?;
         let text = |path: &String| {
-            let file = context.facts.files.get(&place(context.facts, spec, path))?;
+            let place = runtime::place(&context.installation(spec), path);
+            let file = context.facts.files.get(&place)?;
             Some((path.clone(), file.content.clone()?))
         };
         let texts = spec.settings_files.iter().filter_map(text).collect();
@@ -45,29 +44,23 @@ impl Installation {
     }
 }
 
-pub(super) fn settings_error(context: &VerbContext<'_>, why: String) -> PlanErrorKind {
+pub(in crate::verbs) fn settings_error(context: &VerbContext<'_>, why: String) -> PlanErrorKind {
     PlanErrorKind::Settings {
         host: context.call.host.to_string(),
         why,
     }
 }
 
-/// Where a file is now: a run moves a pod's manifest to stop the pod.
-fn place(facts: &HostFacts, spec: &MemberSpec, path: &str) -> String {
-    let pod = static_pod::find(facts, &spec.unit).filter(|pod| pod.manifest == path);
-    pod.map_or_else(|| path.to_owned(), StaticPodFacts::path)
-}
-
 /// Gives settings these values for the next start, wherever they are set.
-pub(super) fn change(
+pub(in crate::verbs) fn change(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
     wanted: Vec<(String, String)>,
 ) -> PlanResult<Work> {
-    let Installation {
+    let TheirFiles {
         next_start: mut next,
         mut texts,
-    } = Installation::of(context, spec)?;
+    } = TheirFiles::of(context, spec)?;
     let version = member_version(context, spec);
     let (old, new) = version.map_or_else(Default::default, |v| respelled(&next.settings, v));
     let old = old.into_iter().map(|flag| (flag, None));
@@ -80,7 +73,7 @@ pub(super) fn change(
         }
         // etcd reads these only while a member has no data.
         if !flag.starts_with("initial-cluster") {
-            installer = installer.or(Installer::of(&next.settings));
+            installer = context.installation(spec).tool();
         }
         let files = match &value {
             Some(value) => next.set(&flag, value, &texts).map(|file| vec![file]),
@@ -99,9 +92,8 @@ pub(super) fn change(
     Ok(work)
 }
 
-/// Writes changed files. A pod is stopped before: the kubelet would restart it at once, whatever
-/// state the other members are in.
-pub(super) fn edit(
+/// Writes changed files.
+pub(in crate::verbs) fn edit(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
     changed: Vec<SettingsFile>,
@@ -112,7 +104,7 @@ pub(super) fn edit(
         // Shows that the file was checked.
         let files = spec.settings_files.iter().rev();
         let check = files
-            .map(|path| place(&facts, spec, path))
+            .map(|path| runtime::place(&context.installation(spec), path))
             .find_map(|path| {
                 let text = facts.files.get(&path)?.content.clone()?;
                 Some(host_files::edit_file(&facts, &path, text))
@@ -120,29 +112,31 @@ pub(super) fn edit(
         work.actions.extend(check);
         return Ok(work);
     }
-    let pod = static_pod::find(context.facts, &spec.unit);
-    if let Some(pod) = pod.filter(|pod| pod.moved_to.is_none()) {
+    if let Some(stop) = runtime::stop_before_edit(context, spec) {
         if !context.restarts {
-            let manifest = &pod.manifest;
+            let manifest = runtime::watched_file(&context.installation(spec)).unwrap_or_default();
             return Ok(Work::skipped(format!(
                 "{manifest} isn't changed: the kubelet would restart etcd at once"
             )));
         }
-        let stop = static_pod::change_state(context, &spec.unit, pod, ServiceState::Stopped);
         effects::apply(facts.to_mut(), &stop.action);
         work.actions.push(stop);
     }
     for file in changed {
         check_secrets(context, &file)?;
         let SettingsFile { path, text, .. } = file;
-        let edit = host_files::edit_file(&facts, &place(&facts, spec, &path), text);
+        let place = runtime::place(&Installation::new(spec, &facts, context.view), &path);
+        let edit = host_files::edit_file(&facts, &place, text);
         work.actions.extend(with_reload(&path, edit));
     }
     Ok(work)
 }
 
 /// Refuses a file with a secret, which the plan would show.
-pub(super) fn check_secrets(context: &VerbContext<'_>, file: &SettingsFile) -> PlanResult<()> {
+pub(in crate::verbs) fn check_secrets(
+    context: &VerbContext<'_>,
+    file: &SettingsFile,
+) -> PlanResult<()> {
     let Some(line) = secret_line(&file.text) else {
         return Ok(());
     };

@@ -5,18 +5,18 @@ use runbook_etcd::{CONFIG_FILE, Format, SettingsFile};
 use runbook_model::facts::{FileKind, HostFacts};
 use runbook_model::host::MemberSpec;
 
-use super::file::{keep_copy, with_reload};
-use super::settings::{Installation, check_secrets, settings_error};
-use super::{VerbContext, Work};
+use super::settings::{TheirFiles, check_secrets, settings_error};
 use crate::error::PlanResult;
 use crate::template::{self, UNIT_TEMPLATE};
+use crate::verbs::file::{keep_copy, with_reload};
+use crate::verbs::{VerbContext, Work};
 use crate::{host_files, paths};
 
-/// Whether there is something to convert.
+/// Whether a member with another tool's settings still has that tool's unit.
 pub(super) fn applies(facts: &HostFacts, spec: &MemberSpec) -> bool {
     let unit = facts.files.get(&spec.unit_file());
     let has_own_unit = unit.is_some_and(|file| file.ours);
-    !spec.settings_files.is_empty() && !has_own_unit
+    !has_own_unit
 }
 
 /// `wanted` are the settings that the inventory and the member list decide.
@@ -25,7 +25,7 @@ pub(super) fn convert(
     spec: &MemberSpec,
     wanted: Vec<(String, String)>,
 ) -> PlanResult<Work> {
-    let Installation { next_start, texts } = Installation::of(context, spec)?;
+    let TheirFiles { next_start, texts } = TheirFiles::of(context, spec)?;
     let error = |why: String| settings_error(context, why);
     let mut units = next_start.launch_files.iter();
     if let Some(drop_in) = units.find(|path| path.contains(".service.d/")) {

@@ -7,16 +7,17 @@ use runbook_etcd::{
     Format, SettingsError, SettingsFile, StaticPod, image_version, image_with_version,
 };
 use runbook_model::action::{Action, ServiceState};
-use runbook_model::facts::{HostFacts, StaticPodFacts};
+use runbook_model::facts::StaticPodFacts;
 use runbook_model::host::MemberSpec;
+use runbook_model::installation::Runtime;
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 
-use super::configure::CERTIFICATES;
-use super::service::wait_s;
-use super::settings::{Installation, check_secrets, edit, settings_error};
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
+use super::wait_s;
 use crate::error::{PlanResult, quoted};
+use crate::verbs::member::configure::CERTIFICATES;
+use crate::verbs::member::settings::{TheirFiles, check_secrets, edit, settings_error};
+use crate::verbs::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::{host_files, paths};
 
 /// Pulls an image before the pod stops, so that the member isn't down for longer than necessary.
@@ -24,11 +25,6 @@ const PULL_IMAGE: &str = r#"if command -v crictl >/dev/null; then exec crictl pu
 exec ctr -n k8s.io images pull "$IMAGE""#;
 const HAS_IMAGE: &str = r#"crictl inspecti -q "$IMAGE" && exit
 ctr -n k8s.io images ls -q "name==$IMAGE" | grep -q ."#;
-
-/// The static pod of a service, unless it's a unit.
-pub(super) fn find<'a>(facts: &'a HostFacts, name: &str) -> Option<&'a StaticPodFacts> {
-    facts.services.get(name)?.static_pod.as_ref()
-}
 
 /// Stops, starts or restarts the pod.
 pub(super) fn change_state(
@@ -83,7 +79,7 @@ pub(super) fn change_state(
 
 /// `install etcd`: the pod's image has the binaries, so a version is an image.
 pub(super) fn install(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Work> {
-    let installed = Installation::of(context, spec)?;
+    let installed = TheirFiles::of(context, spec)?;
     let image = installed.next_start.image.clone().unwrap_or_default();
     let Some(new_image) = other_image(context, &image)? else {
         return Ok(Work::skipped(format!(
@@ -154,10 +150,11 @@ pub(super) fn staging_path(call: &VerbCall<'_>, spec: &MemberSpec) -> Option<Str
 /// `install etcd` for a new member: a stopped pod like that of another member.
 pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -> PlanResult<Work> {
     let sibling = context.call.run.members.iter().find_map(|other| {
-        context.observed.member_process(&other.host)?;
-        let facts = context.observed.facts(&other.host)?;
-        let pod = find(facts, &other.unit)?;
-        let text = facts.files.get(&pod.path())?.content.as_deref()?;
+        let found = context.observed.installation(&other.host)?;
+        let (Runtime::StaticPod(pod), Some(_)) = (found.runtime, found.process) else {
+            return None;
+        };
+        let text = found.facts.files.get(&pod.path())?.content.as_deref()?;
         Some((
             other,
             SettingsFile::new(&pod.manifest, Format::Manifest, text),

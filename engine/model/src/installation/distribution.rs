@@ -16,7 +16,7 @@ pub enum Distribution {
 
 impl Distribution {
     /// The distribution that an etcd belongs to, if any.
-    pub fn of(process: &EtcdProcess) -> Option<Self> {
+    pub(super) fn of(process: &EtcdProcess) -> Option<Self> {
         let config = process.settings.get(CONFIG_FILE)?;
         // Both have an option for another data directory.
         let is_theirs = config.ends_with("/server/db/etcd/config");

@@ -13,7 +13,7 @@ pub enum Installer {
 
 impl Installer {
     /// Recognizes the tool by the name that it gives a member's certificate.
-    pub fn of(settings: &Settings) -> Option<Self> {
+    pub(super) fn of(settings: &Settings) -> Option<Self> {
         match settings.get("cert-file")? {
             "/etc/kubernetes/pki/etcd/server.crt" => Some(Self::Kubeadm),
             "/etc/kubernetes/ssl/etcd.pem" => Some(Self::Kubeasz),

@@ -4,25 +4,26 @@ use runbook_etcd::{Format, SettingsFile};
 use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::guard::listed_member;
 use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
+use runbook_model::installation::next_settings;
 
-use super::file::write_file;
-use super::{VerbCall, VerbContext, Work, settings, with_content};
+use super::settings;
 use crate::error::{PlanErrorKind, PlanResult, quoted};
-use crate::predict::next_settings;
+use crate::verbs::file::write_file;
+use crate::verbs::{VerbCall, VerbContext, Work, with_content};
 use crate::{host_files, member};
 
 /// Names the CA of the member's peers. Without it, a member accepts no peer certificate.
 const PEER_CA: &str = "peer-trusted-ca-file";
 
-pub(super) struct PeerSettings {
+pub(in crate::verbs) struct PeerSettings {
     /// The URL on which peers reach the member.
-    pub(super) url: String,
+    pub(in crate::verbs) url: String,
     /// The URL on which it listens for them.
-    pub(super) listen: String,
+    pub(in crate::verbs) listen: String,
     /// Whether it uses peer certificates.
-    pub(super) tls: bool,
+    pub(in crate::verbs) tls: bool,
     /// Whether `url` is that of the member list, although the inventory has another one.
-    pub(super) keeps_listed_url: bool,
+    pub(in crate::verbs) keeps_listed_url: bool,
 }
 
 /// Where a member is reached, and where it must listen for that.
@@ -45,7 +46,7 @@ impl PeerUrl {
 
 /// An existing member keeps the URL in the member list: until that is updated, its peers connect
 /// there.
-pub(super) fn settings(
+pub(in crate::verbs) fn settings(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
     state: &str,
@@ -126,7 +127,7 @@ fn names_peer_ca(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     next_settings(context.facts, spec).get(PEER_CA).is_some()
 }
 
-pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
         files: vec![with_content(call.member()?.config.clone())],
         ..ProbeRequest::default()
@@ -134,13 +135,13 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 }
 
 /// `trust-peers`.
-pub(super) fn trust(context: &VerbContext<'_>) -> PlanResult<Work> {
+pub(in crate::verbs) fn trust(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     // If all members are already reached over https, nothing changes, even if an address has moved.
     if !peers_over_tls(context.call.run.members) || all_listed_over_tls(context) {
         return Ok(Work::default());
     }
-    if !spec.settings_files.is_empty() {
+    if !context.installation(spec).settings.is_ours() {
         let named = names_peer_ca(context, spec);
         let wanted = tls_settings(spec).into_iter().filter(|_| !named);
         let wanted = wanted.map(|(flag, value)| (flag.to_owned(), value));
@@ -174,7 +175,7 @@ pub(super) fn trust(context: &VerbContext<'_>) -> PlanResult<Work> {
     )
 }
 
-pub(super) fn tls_settings(spec: &MemberSpec) -> [(&'static str, String); 4] {
+pub(in crate::verbs) fn tls_settings(spec: &MemberSpec) -> [(&'static str, String); 4] {
     [
         ("peer-client-cert-auth", "true".to_owned()),
         (PEER_CA, spec.pki_file("ca.crt")),

@@ -11,11 +11,11 @@ use runbook_model::host::{MemberSpec, Scheme};
 use runbook_pki::layout::Layout;
 use runbook_pki::{inspect, inspect_all, is_issued_by};
 
-use super::certificates::{DEFAULT_DAYS, Issuance, is_created};
-use super::configure::CERTIFICATES;
-use super::file::{PlannedUpload, upload_file};
-use super::{VerbCall, VerbContext, Work, foreign_certificates, refuse};
+use super::{DEFAULT_DAYS, Issuance, foreign, is_created};
 use crate::error::PlanResult;
+use crate::verbs::file::{PlannedUpload, upload_file};
+use crate::verbs::member::configure::CERTIFICATES;
+use crate::verbs::{VerbCall, VerbContext, Work, refuse};
 
 const DAY_S: i64 = 24 * 60 * 60;
 
@@ -41,7 +41,7 @@ fn ca_key(spec: &MemberSpec) -> Option<String> {
     }
 }
 
-pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let pairs = call.member.into_iter().flat_map(next_to);
     let paths = pairs.flat_map(|pair| [pair.cert, pair.key]);
     let paths = paths.chain(call.member.and_then(ca_key));
@@ -52,7 +52,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     })
 }
 
-pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
+pub(in crate::verbs) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let mut members = call.member.into_iter().chain(call.run.members);
     let spec = members.find(|member| member.scheme == Scheme::Https);
@@ -69,7 +69,7 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         return Ok(Work::default());
     };
     let layout = Layout::new(&spec.control_pki_dir);
-    let old_ca = foreign_certificates::installed(context.observed, spec, "ca.crt");
+    let old_ca = foreign::installed(context.observed, spec, "ca.crt");
     let clients = Clients {
         context,
         facts,
@@ -144,11 +144,9 @@ impl Clients<'_> {
                 && (found.tls_files().contains(&Some(path)) || self.is_members(path))
         };
         match found.files.iter().find(is_shared) {
-            Some((flag, path)) => foreign_certificates::refuse_shared(
-                host,
-                path,
-                &format!("the API server's `--{flag}`"),
-            ),
+            Some((flag, path)) => {
+                foreign::refuse_shared(host, path, &format!("the API server's `--{flag}`"))
+            }
             None => Ok(Some(found)),
         }
     }

@@ -1,0 +1,175 @@
+//! How etcd is installed on a host. [`Installation`] decides that from the facts, and everything else
+//! asks it. It is never stored, so it is as fresh as the view that it comes from.
+
+pub(crate) mod differences;
+mod discovery;
+mod distribution;
+mod installer;
+mod process;
+
+use runbook_etcd::{NextStart, Settings};
+
+pub use distribution::Distribution;
+pub use installer::Installer;
+pub(crate) use process::{own_process, several_etcds};
+
+use crate::facts::{EtcdProcess, HostFacts, Launcher, ServiceFacts, StaticPodFacts};
+use crate::host::{HostName, MemberSpec, ServiceManager};
+use crate::view::View;
+
+/// A member as it is installed on its host, or as a run would install it there.
+#[derive(Clone, Copy, Debug)]
+pub struct Installation<'a> {
+    pub spec: &'a MemberSpec,
+    pub facts: &'a HostFacts,
+    pub runtime: Runtime<'a>,
+    pub settings: SettingsOwner<'a>,
+    /// The member's etcd, if it runs.
+    pub process: Option<&'a EtcdProcess>,
+}
+
+/// What starts and stops a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Runtime<'a> {
+    /// systemd.
+    Unit,
+    /// runbook itself, with a pid file.
+    Process,
+    /// The kubelet, from a manifest.
+    StaticPod(&'a StaticPodFacts),
+    /// A container engine, or a kubelet whose manifest wasn't found. runbook can't change it.
+    Container(&'a Launcher),
+    /// A Kubernetes distribution. runbook can't change it.
+    Embedded(Distribution),
+}
+
+/// Who wrote the files that decide how etcd starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SettingsOwner<'a> {
+    /// runbook writes them from its templates.
+    Ours,
+    /// Another tool wrote these files. Only single settings are changed in them.
+    Theirs(&'a [String]),
+}
+
+impl<'a> Runtime<'a> {
+    /// The runtime of a service that isn't a member.
+    pub fn of_service(facts: &'a HostFacts, name: &str) -> Self {
+        let pod = facts.services.get(name).and_then(|s| s.static_pod.as_ref());
+        pod.map_or(Self::Unit, Self::StaticPod)
+    }
+
+    fn of_member(
+        spec: &MemberSpec,
+        facts: &'a HostFacts,
+        process: Option<&'a EtcdProcess>,
+    ) -> Self {
+        if spec.manager == ServiceManager::Process {
+            return Self::Process;
+        }
+        if let Some(distribution) = process.and_then(Distribution::of) {
+            return Self::Embedded(distribution);
+        }
+        let launcher = process.map(|process| &process.launcher);
+        match (Self::of_service(facts, &spec.unit), launcher) {
+            // A unit next to a container is unused.
+            (Self::Unit, Some(launcher @ (Launcher::Pod | Launcher::Container(_)))) => {
+                Self::Container(launcher)
+            }
+            (runtime, _) => runtime,
+        }
+    }
+}
+
+impl<'a> SettingsOwner<'a> {
+    pub fn of(spec: &'a MemberSpec) -> Self {
+        match spec.settings_files.as_slice() {
+            [] => Self::Ours,
+            files => Self::Theirs(files),
+        }
+    }
+
+    pub const fn is_ours(self) -> bool {
+        matches!(self, Self::Ours)
+    }
+}
+
+impl<'a> Installation<'a> {
+    /// `view` has the host's other members, if there are any.
+    pub fn new(spec: &'a MemberSpec, facts: &'a HostFacts, view: &View) -> Self {
+        let process = own_process(spec, facts, view);
+        Self {
+            spec,
+            facts,
+            runtime: Runtime::of_member(spec, facts, process),
+            settings: SettingsOwner::of(spec),
+            process,
+        }
+    }
+
+    /// The same etcd, described by other variables.
+    fn with_spec(&self, spec: &'a MemberSpec) -> Self {
+        Self {
+            spec,
+            runtime: Runtime::of_member(spec, self.facts, self.process),
+            settings: SettingsOwner::of(spec),
+            ..*self
+        }
+    }
+
+    /// The member's unit, static pod or pid file, if it was observed.
+    pub fn service(&self) -> Option<&'a ServiceFacts> {
+        self.facts.services.get(&self.spec.unit)
+    }
+
+    /// How the unit or static pod will start etcd next time.
+    pub fn next_start(&self) -> Option<&'a NextStart> {
+        match self.runtime {
+            Runtime::Unit | Runtime::StaticPod(_) => self.service()?.next_start.as_ref(),
+            Runtime::Process | Runtime::Container(_) | Runtime::Embedded(_) => None,
+        }
+    }
+
+    /// The settings that etcd runs with, if it runs and they can be read.
+    pub fn running_settings(&self) -> Option<&'a Settings> {
+        let settings = &self.process?.settings;
+        (!settings.is_empty()).then_some(settings)
+    }
+
+    /// The settings that etcd runs with, or else those of its next start.
+    pub fn current_settings(&self) -> Option<&'a Settings> {
+        let next = || Some(&self.next_start()?.settings);
+        self.running_settings().or_else(next)
+    }
+
+    /// The tool that installed etcd, if it is a known one.
+    pub fn tool(&self) -> Option<Installer> {
+        Installer::of(self.current_settings()?)
+    }
+}
+
+/// The settings with which a member will start next time. A file of runbook's own is read from its
+/// text, because a run may write the file before there is a unit.
+pub fn next_settings(facts: &HostFacts, spec: &MemberSpec) -> Settings {
+    let service = facts.services.get(&spec.unit);
+    let of_service = || Some(service?.next_start.as_ref()?.settings.clone());
+    match SettingsOwner::of(spec) {
+        SettingsOwner::Theirs(_) => of_service().unwrap_or_default(),
+        SettingsOwner::Ours => {
+            let text = facts.files.get(&spec.config).map(|file| &file.content);
+            let text = text.and_then(Option::as_deref).unwrap_or_default();
+            Settings::from_environment_file(text, &spec.config)
+        }
+    }
+}
+
+impl View {
+    /// How a member is installed; none if its host wasn't observed.
+    pub fn installation(&self, host: &HostName) -> Option<Installation<'_>> {
+        Some(Installation::new(
+            self.specs.get(host)?,
+            self.facts(host)?,
+            self,
+        ))
+    }
+}

@@ -1,0 +1,171 @@
+//! What differs between units, plain processes and static pods. No other part of the planner
+//! branches on the runtime.
+//!
+//! Containers and distributions are planned like units: `installation-matches` refuses such a plan,
+//! and says what to use instead.
+
+mod process;
+mod static_pod;
+mod unit;
+
+use runbook_model::action::ServiceState;
+use runbook_model::facts::{ProbeRequest, ServiceQuery};
+use runbook_model::host::{MemberSpec, ServiceManager};
+use runbook_model::installation::{Installation, Runtime};
+
+use super::{ActionDraft, VerbCall, VerbContext, Work, with_content};
+use crate::error::PlanResult;
+use crate::{member, paths};
+
+/// Seconds to wait at least: nothing starts immediately.
+const MIN_WAIT_S: u64 = 10;
+
+/// A service of a host.
+pub(super) struct Service<'a> {
+    pub(super) name: String,
+    /// Set if it is the member's own service.
+    pub(super) member: Option<&'a MemberSpec>,
+}
+
+pub(super) fn service_needs(service: &Service<'_>) -> ProbeRequest {
+    let member = service.member;
+    let process = member.filter(|member| member.manager == ServiceManager::Process);
+    ProbeRequest {
+        services: vec![ServiceQuery {
+            unit: service.name.clone(),
+            manager: member.map_or(ServiceManager::Systemd, |member| member.manager),
+            run_dir: process.map(MemberSpec::run_dir),
+        }],
+        // A plain process is started through its binary.
+        tools: process.is_some(),
+        bin_dirs: member.and_then(|m| m.bin_dir.clone()).into_iter().collect(),
+        ..ProbeRequest::default()
+    }
+}
+
+/// Stops, starts, restarts or reloads a service.
+pub(super) fn change_state(
+    context: &VerbContext<'_>,
+    service: &Service<'_>,
+    state: ServiceState,
+) -> PlanResult<ActionDraft> {
+    let installation = service.member.map(|member| context.installation(member));
+    let other = || Runtime::of_service(context.facts, &service.name);
+    match installation.map_or_else(other, |found| found.runtime) {
+        Runtime::StaticPod(pod) => Ok(static_pod::change_state(context, &service.name, pod, state)),
+        Runtime::Process => {
+            let process = installation.as_ref().map(process::spec);
+            unit::change_state(context, service, state, process)
+        }
+        Runtime::Unit | Runtime::Container(_) | Runtime::Embedded(_) => {
+            unit::change_state(context, service, state, None)
+        }
+    }
+}
+
+/// etcd and static pods only read their settings when they start.
+pub(super) fn can_reload(context: &VerbContext<'_>, service: &Service<'_>) -> bool {
+    service.member.is_none()
+        && Runtime::of_service(context.facts, &service.name) == Runtime::Unit
+        && unit::can_reload(context, &service.name)
+}
+
+/// Seconds to wait for a service.
+fn wait_s(context: &VerbContext<'_>) -> u64 {
+    (context.timeout_ms / 1000).max(MIN_WAIT_S)
+}
+
+/// Whether there is something that could start the member, or that isn't known.
+pub(super) fn may_exist(installation: &Installation<'_>) -> bool {
+    match installation.runtime {
+        Runtime::Process => process::exists(installation),
+        _ => installation.service().is_none_or(|service| service.exists),
+    }
+}
+
+/// What [`install`] has to know, besides the member's service.
+pub(super) fn install_needs(call: &VerbCall<'_>, spec: &MemberSpec) -> ProbeRequest {
+    let manifest = static_pod::staging_path(call, spec);
+    let dir = manifest.iter().map(|path| paths::parent(path).to_owned());
+    ProbeRequest {
+        dirs: dir.collect(),
+        files: manifest.into_iter().map(with_content).collect(),
+        ..ProbeRequest::default()
+    }
+}
+
+/// `install etcd` where the binaries are in an image. None if they belong on the host.
+pub(super) fn install(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<PlanResult<Work>> {
+    match context.installation(spec).runtime {
+        Runtime::StaticPod(_) => Some(static_pod::install(context, spec)),
+        _ => {
+            let path = static_pod::staging_path(&context.call, spec)?;
+            Some(static_pod::create(context, spec, &path))
+        }
+    }
+}
+
+/// Why the member needs no user of its own.
+pub(super) fn without_user(installation: &Installation<'_>) -> Option<String> {
+    let owner = member::owner(installation.spec, Some(installation.facts));
+    (installation.runtime == Runtime::Process)
+        .then(|| format!("no user is created: etcd runs as a plain process of `{owner}`"))
+}
+
+/// What happens instead of writing the unit file `dest` on a member's host; none if it is written.
+/// `is_members` says whether it is the member's unit, from runbook's template.
+pub(super) fn instead_of_unit(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+    dest: &str,
+    is_members: bool,
+) -> Option<Work> {
+    let why = match context.installation(spec).runtime {
+        Runtime::Process => "etcd runs as a plain process, without systemd",
+        _ if !is_members || context.writes_own_files(spec) => return None,
+        Runtime::StaticPod(_) => return Some(Work::default()),
+        _ => "another tool installed etcd, and its unit is kept",
+    };
+    Some(Work::skipped(format!("{dest} is not written: {why}")))
+}
+
+/// Whether the member can get runbook's own unit and settings file, or why not.
+pub(super) fn is_convertible(installation: &Installation<'_>) -> Result<(), &'static str> {
+    match installation.runtime {
+        Runtime::StaticPod(_) => Err("the kubelet runs etcd in a static pod"),
+        _ => Ok(()),
+    }
+}
+
+/// The file that restarts the member as soon as it changes: the manifest of a static pod.
+pub(super) fn watched_file<'a>(installation: &Installation<'a>) -> Option<&'a str> {
+    match installation.runtime {
+        Runtime::StaticPod(pod) => Some(&pod.manifest),
+        _ => None,
+    }
+}
+
+/// Where one of the member's settings files is now: a run moves a manifest to stop its pod.
+pub(super) fn place(installation: &Installation<'_>, path: &str) -> String {
+    match installation.runtime {
+        Runtime::StaticPod(pod) if pod.manifest == path => pod.path(),
+        _ => path.to_owned(),
+    }
+}
+
+/// The stop that has to come before the member's settings change. The kubelet would restart a pod at
+/// once, whatever state the other members are in.
+pub(super) fn stop_before_edit(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+) -> Option<ActionDraft> {
+    match context.installation(spec).runtime {
+        Runtime::StaticPod(pod) if pod.moved_to.is_none() => Some(static_pod::change_state(
+            context,
+            &spec.unit,
+            pod,
+            ServiceState::Stopped,
+        )),
+        _ => None,
+    }
+}
