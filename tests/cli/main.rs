@@ -7,6 +7,7 @@ mod backups;
 mod bad_input;
 mod capacity;
 mod cloud_backups;
+mod dependencies;
 mod documents;
 mod dry_run;
 mod editors;

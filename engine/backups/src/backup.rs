@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use runbook_model::backup_name::is_id;
 use runbook_snapshot::{Allow, parse_sha256, verify};
 use runbook_text::file::{dir_of, sync_dir_of};
 use tempfile::NamedTempFile;
@@ -17,7 +18,6 @@ use crate::plain_snapshot::PlainSnapshot;
 use crate::private_copy::PrivateCopy;
 use crate::signature::Signers;
 use crate::store::{Store, is_url};
-use crate::wanted::is_id;
 
 /// The names of a backup's files.
 pub(crate) const MANIFEST: &str = "manifest.json";

@@ -8,6 +8,7 @@ use std::panic::resume_unwind;
 use std::path::PathBuf;
 
 use jiff::Timestamp;
+use runbook_model::backup_name::{Wanted, is_id};
 use serde::Serialize;
 use ssh_key::PrivateKey;
 
@@ -23,7 +24,6 @@ use crate::packing::pack;
 use crate::run_backup::RunBackup;
 use crate::signature::{Signers, sign, signing_key};
 use crate::store::Store;
-use crate::wanted::{Wanted, is_id};
 
 const REQUESTS_AT_ONCE: usize = 16;
 /// Seconds after a backup's own, if others already have its name.

@@ -7,6 +7,7 @@ use futures_util::TryStreamExt as _;
 use jiff::Timestamp;
 use object_store::path::Path as Key;
 use object_store::{Error, ObjectStore as _, ObjectStoreExt as _};
+use runbook_model::backup_name::is_id;
 
 use crate::backup::{MANIFEST, is_written_first};
 use crate::bucket_client::{self, BucketClient, wait};
@@ -14,7 +15,6 @@ use crate::bucket_error::{bucket_error, is_bucket_missing};
 use crate::error::BackupError;
 use crate::provider::Provider;
 use crate::upload::Upload;
-use crate::wanted::is_id;
 
 /// Enough for links to 100,000 backups. Most manifests have a kibibyte.
 const MANIFEST_LIMIT: u64 = 16 << 20;

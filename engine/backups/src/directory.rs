@@ -6,12 +6,12 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use runbook_model::backup_name::is_id;
 use runbook_text::file::sync_dir_of;
 use tempfile::NamedTempFile;
 
 use crate::backup::{MANIFEST, is_written_first};
 use crate::error::BackupError;
-use crate::wanted::is_id;
 
 #[derive(Clone, Debug)]
 pub struct Directory {

@@ -36,7 +36,6 @@ mod signature;
 mod store;
 mod temporary_file;
 mod upload;
-mod wanted;
 
 pub use backup::{Backup, Unusable};
 pub use backups::{Backups, Chosen, Cluster, Listing, Pruned};
@@ -47,6 +46,6 @@ pub use keys::BackupKeys;
 pub use manifest::{Manifest, StoredFile};
 pub use plain_snapshot::PlainSnapshot;
 pub use run_backup::RunBackup;
+pub use runbook_model::backup_name::Wanted;
 pub use store::{Store, is_url};
 pub use temporary_file::TemporaryFile;
-pub use wanted::Wanted;

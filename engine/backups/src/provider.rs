@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use runbook_model::backup_name::BucketScheme;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Provider {
     S3,
@@ -12,12 +14,13 @@ pub(crate) enum Provider {
 impl Provider {
     /// The provider of a URL, and what follows `://`. None for a path on this machine.
     pub(crate) fn of(url: &Path) -> Option<(Self, &str)> {
-        match url.to_str()?.split_once("://")? {
-            ("s3", rest) => Some((Self::S3, rest)),
-            ("gs", rest) => Some((Self::Google, rest)),
-            ("az", rest) => Some((Self::Azure, rest)),
-            _ => None,
-        }
+        let (scheme, rest) = BucketScheme::of(url)?;
+        let provider = match scheme {
+            BucketScheme::S3 => Self::S3,
+            BucketScheme::Google => Self::Google,
+            BucketScheme::Azure => Self::Azure,
+        };
+        Some((provider, rest))
     }
 
     pub(crate) const fn help_without_credentials(self) -> &'static str {

@@ -1,19 +1,16 @@
 //! Backups that don't have a name yet.
 
-use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+
+use runbook_model::backup_name::{PendingBackup, is_id};
 
 use crate::backup::Backup;
 use crate::error::BackupError;
 use crate::keys::BackupKeys;
 use crate::signature::Signers;
 use crate::store::Store;
-use crate::wanted::is_id;
 
-const PREFIX: &str = "run=";
-
-/// The backup that a run saves in a store. Its name has a time and a revision, which are only known
-/// afterwards. Until then, plans call it `STORE/run=RUN`.
+/// A [`PendingBackup`] with its store.
 #[derive(Clone, Debug)]
 pub struct RunBackup {
     pub store: Store,
@@ -23,18 +20,16 @@ pub struct RunBackup {
 impl RunBackup {
     /// None if this is any other path.
     pub fn parse(path: &Path) -> Option<Self> {
-        let run = path
-            .file_name()
-            .and_then(OsStr::to_str)?
-            .strip_prefix(PREFIX)?;
+        let PendingBackup { store, run } = PendingBackup::parse(path)?;
         Some(Self {
-            store: Store::new(path.parent()?),
+            store: Store::new(store),
             run: run.to_owned(),
         })
     }
 
     pub fn path(&self) -> PathBuf {
-        self.store.path(&format!("{PREFIX}{}", self.run))
+        let (store, run) = (self.store.place(), self.run.as_str());
+        PendingBackup { store, run }.path()
     }
 
     /// The backup, once the run has saved it.

@@ -3,10 +3,11 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+pub use runbook_model::backup_name::is_url;
+
 use crate::bucket::Bucket;
 use crate::directory::Directory;
 use crate::error::BackupError;
-use crate::provider::Provider;
 
 /// Objects with names such as `BACKUP/manifest.json`, in a directory or in a bucket. They are
 /// created, read, listed and removed, but never changed.
@@ -106,9 +107,4 @@ impl Store {
             Self::Bucket(bucket) => bucket.remove(path),
         }
     }
-}
-
-/// Whether this is the URL of a bucket or an object in one, and not a path on this machine.
-pub fn is_url(path: &Path) -> bool {
-    Provider::of(path).is_some()
 }

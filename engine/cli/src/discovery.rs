@@ -6,7 +6,6 @@ use std::io::Write as _;
 use std::sync::Arc;
 
 use runbook_etcd::{CertificateFiles, client_certificates};
-use runbook_inventory::Inventory;
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
@@ -29,15 +28,14 @@ pub struct Discovery {
 }
 
 impl Discovery {
-    /// Learns from a view of the hosts. Returns whether there is something new, so that the hosts
-    /// have to be observed again.
+    /// Learns from a view of the hosts. Returns the members if there is something new about them,
+    /// so that the hosts have to be observed again.
     pub async fn learn(
         &mut self,
         view: &View,
-        inventory: &mut Inventory,
         world: &mut Arc<RealWorld>,
         environment: &Environment,
-    ) -> bool {
+    ) -> Option<BTreeMap<HostName, MemberSpec>> {
         if self.rounds == 0 {
             self.declared.clone_from(&view.specs);
         }
@@ -47,11 +45,10 @@ impl Discovery {
             self.has_asked = ask_for_certificate(view, &mut members, world).await;
         }
         if members == view.specs || self.rounds == MAX_ROUNDS {
-            return false;
+            return None;
         }
-        inventory.set_installed_members(members.clone());
-        *world = Arc::new(world.with_members(members));
-        true
+        *world = Arc::new(world.with_members(members.clone()));
+        Some(members)
     }
 }
 

@@ -5,13 +5,14 @@ use std::path::Path;
 
 use runbook_inventory::{Inventory, InventorySpec, Overrides, StdFiles, load};
 use runbook_model::host::{Connection, HostName};
-use runbook_plan::{Files as _, LocalFiles};
+use runbook_plan::Files as _;
 use runbook_report::text::escape;
 
 use crate::args::{ConnectionArgs, DEFAULT_INVENTORY, InventoryArgs, RunbookArgs};
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::local_files::LocalFiles;
 use crate::output::print_warnings;
 
 pub fn read(args: &InventoryArgs) -> Result<Inventory, Failure> {

@@ -4,7 +4,8 @@
 //! modules are what several commands share:
 //!
 //! - `library`, `runbooks` and `inventories` find and read the inputs.
-//! - `planning` turns them into a plan; `plan_file` reads saved plans.
+//! - `planning` gathers them for the planner, which asks `real_hosts` or `observation` about hosts
+//!   and `local_files` about files; `plan_file` reads saved plans.
 //! - `runner` connects to the hosts and runs a plan; `progress` shows it, `operator` asks
 //!   questions.
 //! - `stored_runs` and `reconnect` find an earlier run, and the hosts it was started on.
@@ -21,12 +22,14 @@ mod exit;
 mod failure;
 mod inventories;
 mod library;
+mod local_files;
 mod observation;
 mod operator;
 mod output;
 mod plan_file;
 mod planning;
 mod progress;
+mod real_hosts;
 mod reconnect;
 mod rehearsals;
 mod runbooks;

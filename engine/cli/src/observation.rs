@@ -1,18 +1,24 @@
 //! Observes what a plan needs, on real or simulated hosts.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 
-use runbook_model::host::HostName;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::{Needs, View};
-use runbook_plan::PreparedRequest;
+use runbook_plan::{
+    Observer, PlanError, PlannedCluster, PlanningError, PreparedRequest, Request, plan_cluster,
+};
 use runbook_run::observe;
 use runbook_run::world::Observe;
 use runbook_sim::{Model, SimWorld};
 
-use crate::planning::members;
-
 const SIMULATED_FORKS: usize = 200;
+
+pub fn members(prepared: &PreparedRequest<'_>) -> BTreeMap<HostName, MemberSpec> {
+    let members = prepared.members().iter();
+    members.map(|m| (m.host.clone(), m.clone())).collect()
+}
 
 /// Observes again as long as values from the hosts lead to new paths or programs. No program runs
 /// twice. `announce` is called before each round.
@@ -49,7 +55,35 @@ pub async fn observe_request<W: Observe>(
     }
 }
 
-pub async fn observe_simulated(world: &SimWorld, prepared: &PreparedRequest<'_>) -> View {
+/// Plans for simulated hosts. `assume` may change what was observed.
+pub async fn plan_simulated(
+    request: &Request<'_>,
+    world: &SimWorld,
+    assume: impl Fn(&PreparedRequest<'_>, &mut View),
+) -> Result<PlannedCluster, Vec<PlanError>> {
+    let planned = plan_cluster(request, &mut SimulatedHosts { world, assume }).await;
+    planned.map_err(|error| match error {
+        PlanningError::Request(errors) | PlanningError::Plan(errors, _) => errors,
+        PlanningError::Observer(never) => match never {},
+    })
+}
+
+struct SimulatedHosts<'a, F> {
+    world: &'a SimWorld,
+    assume: F,
+}
+
+impl<F: Fn(&PreparedRequest<'_>, &mut View)> Observer for SimulatedHosts<'_, F> {
+    type Error = Infallible;
+
+    async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Infallible> {
+        let mut view = observe_simulated(self.world, prepared).await;
+        (self.assume)(prepared, &mut view);
+        Ok(view)
+    }
+}
+
+async fn observe_simulated(world: &SimWorld, prepared: &PreparedRequest<'_>) -> View {
     observe_request(&Arc::new(world.clone()), prepared, SIMULATED_FORKS, |_| {}).await
 }
 

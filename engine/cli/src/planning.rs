@@ -1,7 +1,4 @@
-//! From a runbook, an inventory and the hosts to a plan.
-//!
-//! `Inputs` are read first, `host_access` prepares the connections, `observe_hosts` looks at the
-//! hosts, and `make_plan` does all of it in order.
+//! Gathers the inputs of a run for the planner, and turns its errors into failures.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,28 +9,20 @@ use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::{Inventory, Overrides};
 use runbook_model::facts::HostError;
-use runbook_model::host::{Connection, HostName, MemberSpec};
-use runbook_model::plan::Plan;
-use runbook_model::view::{Needs, SnapshotFacts, View};
-use runbook_plan::{
-    Files as _, LocalFiles, PreparedRequest, Request, WITHOUT_HASH_OVERRIDE, plan, prepare,
-};
-use runbook_report::plan::host_list;
-use runbook_report::text::escape;
-use runbook_run::refusal;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::view::{SnapshotFacts, View};
+use runbook_plan::{PlanningError, PreparedRequest, Request, WITHOUT_HASH_OVERRIDE, prepare};
 use runbook_run::world::Observe as _;
 use runbook_world::RealWorld;
 
 use crate::args::RunbookArgs;
 use crate::backups;
-use crate::discovery::Discovery;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::inventories::{self, connections};
-use crate::observation::observe_request;
+use crate::inventories;
+use crate::local_files::LocalFiles;
 use crate::runbooks::{parameters, read};
-use crate::runner;
 
 /// The inputs of a run, read and checked.
 pub struct Inputs {
@@ -42,6 +31,7 @@ pub struct Inputs {
     pub arguments: BTreeMap<String, serde_json::Value>,
     pub overrides: BTreeMap<String, String>,
     connection: Overrides,
+    limit: Option<String>,
     pub files: Arc<LocalFiles>,
     pub run: String,
 }
@@ -79,6 +69,7 @@ impl Inputs {
                 .map(|name| (name.clone(), reason.clone()))
                 .collect(),
             connection: inventories::overrides(&args.connection),
+            limit: args.inventory.limit.clone(),
             files: Arc::new(LocalFiles::with_backups(
                 backups.map(|(backups, _)| backups),
             )),
@@ -99,153 +90,39 @@ impl Inputs {
         self.inventory.set_installed_members(known.collect());
     }
 
-    pub fn prepare<'a>(&'a self, args: &'a RunbookArgs) -> Result<PreparedRequest<'a>, Failure> {
-        let request = Request {
+    pub fn request(&self) -> Request<'_> {
+        Request {
             checked: &self.checked,
             inventory: &self.inventory,
             connection: &self.connection,
             arguments: &self.arguments,
-            limit: args.inventory.limit.as_deref(),
+            limit: self.limit.as_deref(),
             overrides: &self.overrides,
             run: &self.run,
             tool: env!("CARGO_PKG_VERSION"),
             files: &*self.files,
             now: jiff::Timestamp::now().as_second(),
-        };
-        prepare(&request).map_err(|errors| Failure::all(exit::BAD_INPUT, errors))
+        }
+    }
+
+    pub fn prepare(&self) -> Result<PreparedRequest<'_>, Failure> {
+        prepare(&self.request()).map_err(|errors| Failure::all(exit::BAD_INPUT, errors))
     }
 }
 
-/// A plan, and the connections it was made with.
-pub struct PlannedRun {
-    pub plan: Plan,
-    pub view: View,
-    pub access: HostAccess,
-}
-
-pub struct HostAccess {
-    pub connections: BTreeMap<HostName, Connection>,
-    pub members: BTreeMap<HostName, MemberSpec>,
-    pub world: Arc<RealWorld>,
-    pub group: String,
-}
-
-/// Resolves, observes, plans. Observes again if etcd is installed in another way than the
-/// inventory's defaults.
-pub async fn make_plan(
-    args: &RunbookArgs,
-    inputs: &mut Inputs,
-    environment: &Environment,
-) -> Result<PlannedRun, Failure> {
-    make_plan_with(args, inputs, environment, plan_run).await
-}
-
-/// The plan of the real run.
-pub fn plan_run(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Failure> {
-    plan(prepared, view).map_err(|errors| Failure::all(exit::BAD_INPUT, errors))
-}
-
-/// Like `make_plan`, but `planner` turns what was observed into the plan.
-pub async fn make_plan_with(
-    args: &RunbookArgs,
-    inputs: &mut Inputs,
-    environment: &Environment,
-    planner: impl FnOnce(&PreparedRequest<'_>, &View) -> Result<Plan, Failure>,
-) -> Result<PlannedRun, Failure> {
-    let mut discovery = Discovery::default();
-    let mut known: Option<HostAccess> = None;
-    loop {
-        let prepared = inputs.prepare(args)?;
-        let mut access = match known {
-            Some(access) => access,
-            None => {
-                let access = host_access(args, inputs, &prepared, environment)?;
-                // Check the snapshot before contacting any host.
-                check_snapshots(inputs, &prepared, &access.world).await?;
-                access
+impl From<PlanningError<Self>> for Failure {
+    fn from(error: PlanningError<Self>) -> Self {
+        match error {
+            PlanningError::Observer(failure) => failure,
+            PlanningError::Request(errors) | PlanningError::Plan(errors, _) => {
+                Self::all(exit::BAD_INPUT, errors)
             }
-        };
-        access.members = members(&prepared);
-        let view = observe_hosts(args, inputs, &prepared, &access).await;
-        let mut inventory = inputs.inventory.clone();
-        let world = &mut access.world;
-        if !discovery
-            .learn(&view, &mut inventory, world, environment)
-            .await
-        {
-            let plan = planner(&prepared, &view)?;
-            return Ok(PlannedRun { plan, view, access });
         }
-        inputs.inventory = inventory;
-        known = Some(access);
     }
 }
 
-pub fn members(prepared: &PreparedRequest<'_>) -> BTreeMap<HostName, MemberSpec> {
-    let members = prepared.members().iter();
-    members.map(|m| (m.host.clone(), m.clone())).collect()
-}
-
-/// Prepares the connections. Nothing is contacted yet.
-pub fn host_access(
-    args: &RunbookArgs,
-    inputs: &Inputs,
-    prepared: &PreparedRequest<'_>,
-    environment: &Environment,
-) -> Result<HostAccess, Failure> {
-    let hosts: Vec<_> = prepared.hosts().cloned().collect();
-    inventories::print_advice(&inputs.inventory, &hosts, environment);
-    let connections = connections(&inputs.inventory, &hosts, &args.connection)?;
-    let members = members(prepared);
-    let world = runner::real_world(
-        connections.clone(),
-        members.clone(),
-        &args.connection,
-        &inputs.inventory,
-        inputs.files.backup_keys(),
-        environment,
-    )?;
-    Ok(HostAccess {
-        connections,
-        members,
-        world,
-        group: prepared.group().to_owned(),
-    })
-}
-
-/// Observes everything that the request needs.
-pub async fn observe_hosts(
-    args: &RunbookArgs,
-    inputs: &Inputs,
-    prepared: &PreparedRequest<'_>,
-    access: &HostAccess,
-) -> View {
-    // Hash the files to upload in the meantime: that is the slowest part of planning.
-    let (files, sources) = (Arc::clone(&inputs.files), prepared.upload_sources());
-    let reading = tokio::task::spawn_blocking(move || {
-        for source in sources {
-            // The plan reports any error.
-            let _ = files.digest(&source);
-        }
-    });
-    let forks = args.connection.forks;
-    let view = observe_request(&access.world, prepared, forks, announce_programs).await;
-    let _ = reading.await;
-    view
-}
-
-/// Even a dry run starts these programs, so they are shown first.
-fn announce_programs(needs: &Needs) {
-    for (program, hosts) in needs.programs() {
-        eprintln!(
-            "running on {}: {}",
-            host_list(&hosts),
-            escape(&program.to_string())
-        );
-    }
-}
-
-async fn check_snapshots(
+/// Checks the snapshots that the run reads. No host is contacted.
+pub async fn check_snapshots(
     inputs: &Inputs,
     prepared: &PreparedRequest<'_>,
     world: &Arc<RealWorld>,
@@ -292,11 +169,6 @@ pub fn snapshot_failure(path: &str, facts: &SnapshotFacts, may_lack_hash: bool) 
             format!("`runbook snapshot verify {path}` shows all problems; no host was contacted"),
         )
     })
-}
-
-/// 0, 3 if a guard refuses, 4 if a required host didn't answer.
-pub fn exit_code(planned: &PlannedRun) -> u8 {
-    refusal(&planned.plan, &planned.view).map_or(exit::OK, |end| end.exit_code())
 }
 
 pub fn unreachable_failure(view: &View) -> Failure {

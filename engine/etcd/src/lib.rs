@@ -27,5 +27,6 @@ pub use client_certificates::{CertificateFiles, client_certificates};
 pub use next_start::{CONFIG_FILE, NextStart};
 pub use settings::{Setting, Settings, flag_of, variable_of};
 pub use settings_file::{
-    Format, SettingsError, SettingsFile, StaticPod, image_version, image_with_version,
+    Format, PodContainer, SettingsError, SettingsFile, StaticPod, image_version,
+    image_with_version, pod_containers,
 };

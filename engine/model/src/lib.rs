@@ -23,6 +23,7 @@
 //! [`Verdict`]: guard::Verdict
 
 pub mod action;
+pub mod backup_name;
 pub mod change;
 pub mod cluster;
 pub mod effects;

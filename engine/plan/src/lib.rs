@@ -1,8 +1,9 @@
 //! Turns a checked runbook, an inventory and a view of the cluster into a plan.
 //!
-//! Planning has two halves. [`prepare`] resolves parameters, targets and members, and lists what
-//! must be observed. [`plan`] then works on the observed view: it goes through the runbook step by
-//! step, and predicts the cluster's state after each one. The same input gives the same bytes.
+//! Commands call [`plan_cluster`], which joins the two halves of planning. [`prepare`] resolves
+//! parameters, targets and members, and lists what must be observed. [`plan`] then works on the
+//! observed view: it goes through the runbook step by step, and predicts the cluster's state after
+//! each one. The same input gives the same bytes.
 //!
 //! The crate knows what each verb does on a host and how to undo it. It doesn't know connections,
 //! processes or runs. It reads files on this machine only through [`Files`] and `runbook-pki`, and
@@ -32,6 +33,7 @@ mod loops;
 mod member;
 mod parameters;
 mod paths;
+mod plan_cluster;
 mod plan_file;
 mod predict;
 mod prepare;
@@ -56,13 +58,14 @@ pub use error::{HostSelection, PlanError, PlanErrorKind};
 pub use facts::{collect_facts, connection_properties, control_facts, upload_digests};
 pub use guards::WITHOUT_HASH_OVERRIDE;
 pub use host_files::{diff as file_diff, source_file, unified_diff};
+pub use plan_cluster::{Observer, PlannedCluster, PlanningError, plan_cluster};
 pub use plan_file::{PlanFile, PlanFileError, is_plan_file, read_plan_file, write_plan_file};
 pub use prepare::{PreparedRequest, prepare};
 pub use rehearse::{
     RehearseError, rehearsal_cluster, rehearse, restores_data, without_restore_records,
 };
-pub use request::{BackupProblem, FileDigest, Files, LocalFiles, Request};
-pub use runbook_backups::Wanted;
+pub use request::{BackupProblem, FileDigest, Files, Request};
+pub use runbook_model::backup_name::Wanted;
 pub use saved_arguments::{SavedArguments, saved_arguments};
 pub use secrets::{SecretError, supply_secrets};
 pub use verbs::certificate_requests;

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use runbook_backups::{Wanted, is_url};
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::Parameter;
+use runbook_model::backup_name::{Wanted, is_url};
 use runbook_model::host::HostName;
 use runbook_model::plan;
 use serde_json::Value as Json;

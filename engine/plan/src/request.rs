@@ -1,14 +1,10 @@
 //! The input of planning, and its access to files on this machine.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
-use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
-use jiff::Timestamp;
-use runbook_backups::{BackupError, BackupKeys, Backups, Wanted, is_url};
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::{Inventory, Overrides};
+use runbook_model::backup_name::Wanted;
 use serde_json::Value as Json;
 
 /// Everything that determines a plan, except for the state of the cluster.
@@ -33,7 +29,8 @@ pub struct Request<'a> {
     pub now: i64,
 }
 
-/// What planning reads of the files on this machine.
+/// What planning needs to know about files and backups. The caller finds the answers, and gives the
+/// same one whenever it is asked again.
 pub trait Files {
     /// The digest of a regular file, or why it can't be read.
     fn digest(&self, path: &str) -> Result<FileDigest, String>;
@@ -77,227 +74,10 @@ pub struct BackupProblem {
     pub help: String,
 }
 
-impl From<BackupError> for BackupProblem {
-    fn from(error: BackupError) -> Self {
-        Self {
-            why: error.to_string(),
-            help: error.help().to_owned(),
-        }
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileDigest {
     /// In bytes.
     pub size: u64,
     /// Lower-case hex.
     pub sha256: String,
-}
-
-#[derive(Clone, Debug)]
-struct FoundBackup {
-    path: String,
-    skipped: Vec<String>,
-}
-
-/// The real file system. Each file is read only once, so that a plan is consistent for all hosts.
-#[derive(Debug, Default)]
-pub struct LocalFiles {
-    digests: Mutex<BTreeMap<String, Result<FileDigest, String>>>,
-    backups: Option<Backups>,
-    found_backups: Mutex<BTreeMap<Wanted, Result<FoundBackup, BackupProblem>>>,
-}
-
-impl LocalFiles {
-    /// With the backups of the cluster that the run is about.
-    pub fn with_backups(backups: Option<Backups>) -> Self {
-        Self {
-            backups,
-            ..Self::default()
-        }
-    }
-
-    /// The keys of these backups.
-    pub fn backup_keys(&self) -> BackupKeys {
-        let backups = self.backups.as_ref();
-        backups.map_or_else(BackupKeys::default, |backups| backups.keys().clone())
-    }
-
-    /// The store, if the run was asked to save a backup in it.
-    pub fn store_of_new_backup(&self) -> Option<&Path> {
-        let known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let store = self.backups.as_ref()?.store();
-        known.contains_key(&Wanted::New).then(|| store.place())
-    }
-
-    fn find_backup(&self, wanted: &Wanted, run: &str) -> Result<FoundBackup, BackupProblem> {
-        let backups = self.backups.as_ref().ok_or_else(|| BackupProblem {
-            why: "there is no cluster whose backups could be used".to_owned(),
-            help: "choose the group of its members with --group, or name a file".to_owned(),
-        })?;
-        if *wanted == Wanted::New {
-            let path = backups.new_backup(run)?.path();
-            return Ok(FoundBackup {
-                path: path.display().to_string(),
-                skipped: Vec::new(),
-            });
-        }
-        let chosen = backups.choose(wanted, Timestamp::now())?;
-        let skipped = chosen.skipped.iter();
-        Ok(FoundBackup {
-            path: chosen.backup.path.display().to_string(),
-            skipped: skipped.map(|b| format!("`{}`: {}", b.id, b.why)).collect(),
-        })
-    }
-}
-
-fn read_digest(path: &str) -> Result<FileDigest, String> {
-    use sha2::Digest as _;
-    use std::io::Read as _;
-
-    let mut file = std::fs::File::open(path).map_err(|e| e.to_string())?;
-    let meta = file.metadata().map_err(|e| e.to_string())?;
-    if !meta.is_file() {
-        return Err("it is not a regular file".to_owned());
-    }
-    let mut hasher = sha2::Sha256::new();
-    let mut buffer = vec![0u8; 1 << 20];
-    let mut size = 0u64;
-    loop {
-        let read = file.read(&mut buffer).map_err(|e| e.to_string())?;
-        if read == 0 {
-            break;
-        }
-        hasher.update(&buffer[..read]);
-        size += read as u64;
-    }
-    Ok(FileDigest {
-        size,
-        sha256: hex::encode(hasher.finalize()),
-    })
-}
-
-impl Files for LocalFiles {
-    fn digest(&self, path: &str) -> Result<FileDigest, String> {
-        let mut known = self.digests.lock().unwrap_or_else(PoisonError::into_inner);
-        known
-            .entry(path.to_owned())
-            .or_insert_with(|| read_digest(path))
-            .clone()
-    }
-
-    fn exists(&self, path: &str) -> bool {
-        std::fs::symlink_metadata(path).is_ok()
-    }
-
-    fn text(&self, path: &str) -> Option<String> {
-        std::fs::read_to_string(path).ok()
-    }
-
-    fn matching(&self, pattern: &str) -> Vec<String> {
-        let path = Path::new(pattern);
-        let (dir, name) = match (path.parent(), path.file_name().and_then(OsStr::to_str)) {
-            _ if path.is_dir() => (path, "*"),
-            (Some(dir), Some(name)) if !path.exists() => (dir, name),
-            _ => return vec![pattern.to_owned()],
-        };
-        let names = std::fs::read_dir(dir).into_iter().flatten().flatten();
-        let names = names.filter_map(|entry| entry.file_name().into_string().ok());
-        let mut found: Vec<_> = names
-            .filter(|file| runbook_inventory::matches_glob(name, file))
-            .map(|file| dir.join(file).display().to_string())
-            .collect();
-        found.sort();
-        found
-    }
-
-    fn backup(&self, wanted: &Wanted, run: &str) -> Result<String, BackupProblem> {
-        let mut known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let found = known
-            .entry(wanted.clone())
-            .or_insert_with(|| self.find_backup(wanted, run));
-        found.clone().map(|found| found.path)
-    }
-
-    fn check_new_backup_is_readable(&self) -> Result<(), BackupProblem> {
-        let keys = self.backup_keys();
-        match keys.identity {
-            _ if keys.recipients.is_empty() => Ok(()),
-            Some(_) => Ok(keys.unlock_identity()?),
-            None => Err(BackupProblem {
-                why: "has no key for it".to_owned(),
-                help: "set it in the inventory to the file with a recipient's private key"
-                    .to_owned(),
-            }),
-        }
-    }
-
-    fn skipped_backups(&self) -> Vec<String> {
-        let known = self
-            .found_backups
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let found = known.values().flatten();
-        found.flat_map(|found| found.skipped.clone()).collect()
-    }
-
-    fn absolute(&self, path: &str) -> String {
-        if is_url(Path::new(path)) {
-            return path.to_owned();
-        }
-        let Ok(absolute) = std::path::absolute(path) else {
-            return path.to_owned();
-        };
-        // The last component isn't resolved: it may be a link, or not exist yet.
-        let resolved = match (absolute.parent(), absolute.file_name()) {
-            (Some(dir), Some(name)) => dir.canonicalize().map(|dir| dir.join(name)),
-            _ => absolute.canonicalize(),
-        };
-        resolved.unwrap_or(absolute).display().to_string()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn makes_paths_absolute() {
-        let dir = tempfile::tempdir().unwrap();
-        let root = dir.path().canonicalize().unwrap();
-        std::fs::create_dir(root.join("inventories")).unwrap();
-        let path = root.join("inventories/../backup.db");
-        assert_eq!(
-            LocalFiles::default().absolute(path.to_str().unwrap()),
-            root.join("backup.db").display().to_string()
-        );
-        let missing = root.join("no/such/dir/x.db").display().to_string();
-        assert_eq!(LocalFiles::default().absolute(&missing), missing);
-        assert!(LocalFiles::default().absolute("x.db").starts_with('/'));
-        let url = "s3://bucket/x.db";
-        assert_eq!(LocalFiles::default().absolute(url), url);
-    }
-
-    #[test]
-    fn digests_only_regular_files() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("abc");
-        std::fs::write(&file, "abc").unwrap();
-        let found = LocalFiles::default()
-            .digest(file.to_str().unwrap())
-            .unwrap();
-        assert_eq!(found.size, 3);
-        assert!(found.sha256.starts_with("ba7816bf"));
-        assert!(
-            LocalFiles::default()
-                .digest(dir.path().to_str().unwrap())
-                .is_err()
-        );
-    }
 }

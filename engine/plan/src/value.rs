@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use runbook_backups::Wanted;
 use runbook_dsl::catalogue::Type;
+use runbook_model::backup_name::Wanted;
 use runbook_model::host::HostName;
 use runbook_text::literal;
 use serde_json::Value as Json;

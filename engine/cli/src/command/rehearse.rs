@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use std::collections::BTreeMap;
+
 use clap::builder::ArgPredicate;
 use clap::{Arg, Args, ValueEnum};
 use runbook_model::event::{Record, RunEnd};
-use runbook_model::host::HostName;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
 use runbook_plan::{
-    PreparedRequest, RehearseError, rehearsal_cluster, rehearse, restores_data,
-    without_restore_records,
+    Observer, PreparedRequest, RehearseError, plan_cluster, rehearsal_cluster, rehearse,
+    restores_data, without_restore_records,
 };
 use runbook_report::rehearsal::{rehearsal_times, table};
 use runbook_run::RunState;
@@ -25,7 +27,8 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::inventories;
 use crate::output::{print, print_json};
-use crate::planning::{Inputs, make_plan_with, plan_run, run_id};
+use crate::planning::{Inputs, run_id};
+use crate::real_hosts::{PlannedRun, RealHosts};
 use crate::runner;
 use crate::stored_runs::runs_dir;
 
@@ -98,7 +101,7 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
     }
     if !args.dry_run {
         inputs.run = run_id(&format!("rehearse-{}", inputs.checked.name()));
-        let members = inputs.prepare(runbook_args)?;
+        let members = inputs.prepare()?;
         let cluster = members
             .members()
             .first()
@@ -108,10 +111,7 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
         })?;
     }
     let ended = runner::block_on(async {
-        let planned = make_plan_with(runbook_args, &mut inputs, environment, |prepared, view| {
-            plan_rehearsal(prepared, view, runbook_args)
-        })
-        .await?;
+        let planned = plan_rehearsal(runbook_args, &inputs, environment).await?;
         let exec = ExecArgs {
             common: runbook_args.clone(),
             dry_run: args.dry_run,
@@ -147,17 +147,46 @@ fn nothing_to_rehearse(runbook: &str, args: &RunbookArgs) -> Failure {
 }
 
 /// Plans the real run, and makes a rehearsal of it.
-fn plan_rehearsal(
-    prepared: &PreparedRequest<'_>,
-    view: &View,
+async fn plan_rehearsal(
     args: &RunbookArgs,
-) -> Result<Plan, Failure> {
-    check_not_locked(view)?;
-    let real = plan_run(prepared, &without_restore_records(view))?;
-    rehearse(&real, view).map_err(|error| match error {
+    inputs: &Inputs,
+    environment: &Environment,
+) -> Result<PlannedRun, Failure> {
+    let mut hosts = RehearsalHosts {
+        real: RealHosts::new(&args.connection, inputs, environment),
+        view: View::default(),
+    };
+    let real = plan_cluster(&inputs.request(), &mut hosts).await?.plan;
+    let plan = rehearse(&real, &hosts.view).map_err(|error| match error {
         RehearseError::NothingToRestore { runbook } => nothing_to_rehearse(&runbook, args),
         RehearseError::Id { .. } => Failure::input(error, None),
+    })?;
+    Ok(PlannedRun {
+        plan,
+        view: hosts.view,
+        access: hosts.real.into_access()?,
     })
+}
+
+/// Hides earlier restores from the planner, which would find nothing to do after one.
+struct RehearsalHosts<'a> {
+    real: RealHosts<'a>,
+    /// What was really observed.
+    view: View,
+}
+
+impl Observer for RehearsalHosts<'_> {
+    type Error = Failure;
+
+    async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Failure> {
+        self.view = self.real.observe(prepared).await?;
+        check_not_locked(&self.view)?;
+        Ok(without_restore_records(&self.view))
+    }
+
+    async fn discover(&mut self, _: &View) -> Option<BTreeMap<HostName, MemberSpec>> {
+        self.real.discover(&self.view).await
+    }
 }
 
 /// Another run would distort the times. One that starts later isn't blocked by a rehearsal.

@@ -180,12 +180,10 @@ async fn observe_members(
     let mut discovery = Discovery::default();
     loop {
         let view = observe(&world, &status_needs(&specs), &specs, args.connection.forks).await;
-        if !discovery
-            .learn(&view, inventory, &mut world, environment)
-            .await
-        {
+        let Some(installed) = discovery.learn(&view, &mut world, environment).await else {
             return Ok(view);
-        }
+        };
+        inventory.set_installed_members(installed);
         specs = members(inventory)?;
     }
 }

@@ -58,6 +58,11 @@ fn arguments(container: &Node) -> Vec<Argument<'_>> {
     arguments.collect()
 }
 
+pub(super) fn command(container: &Node) -> Vec<String> {
+    let arguments = arguments(container).into_iter();
+    arguments.map(|argument| argument.text.to_owned()).collect()
+}
+
 pub(super) fn written(text: &str) -> Result<Vec<Written>, Problem> {
     let pod = parse(text)?;
     let container = etcd_container(&pod)?;

@@ -5,6 +5,7 @@
 
 mod config_file;
 mod config_keys;
+mod containers;
 mod environment;
 mod manifest;
 mod static_pod;
@@ -22,6 +23,7 @@ use self::config_keys::KeyType;
 use self::written::{Addition, Kind, Problem, Written};
 use crate::Settings;
 
+pub use containers::{PodContainer, pod_containers};
 pub use static_pod::{StaticPod, image_version, image_with_version};
 
 /// A file that sets etcd's flags.

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use runbook_backups::RunBackup;
 use runbook_model::action::{Access, Action, FileContent};
+use runbook_model::backup_name::PendingBackup;
 use runbook_model::facts::{FileFacts, FileKind, ProbeRequest};
 use runbook_model::guard::Guard;
 use runbook_model::plan::Change;
@@ -225,7 +225,7 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
     let source = call.required_text("source")?;
     let dest = call.required_text("dest")?;
     paths::check_absolute(&dest)?;
-    if RunBackup::parse(Path::new(&source)).is_some()
+    if PendingBackup::parse(Path::new(&source)).is_some()
         && let Err(problem) = call.run.files.check_new_backup_is_readable()
     {
         return Err(PlanErrorKind::Backup {

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use runbook_backups::{RunBackup, is_url};
 use runbook_model::action::Action;
+use runbook_model::backup_name::{PendingBackup, is_url};
 use runbook_model::units;
 
 use super::{ActionDraft, VerbContext, Work, changes};
@@ -35,9 +35,9 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             || "snapshot".to_owned(),
             |n| format!("about {}", units::bytes(n)),
         );
-    let (place, change) = match RunBackup::parse(Path::new(&dest)) {
+    let (place, change) = match PendingBackup::parse(Path::new(&dest)) {
         Some(of_run) => (
-            format!("as a new backup in {}", of_run.store.place().display()),
+            format!("as a new backup in {}", of_run.store.display()),
             format!("absent -> {size}, compressed"),
         ),
         None if is_url(Path::new(&dest)) => {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::support::case::{
-    check_with_template, errors, plan_request, plan_shipped, three_members,
+    MemoryFiles, check_with_template, errors, plan_request, plan_shipped, three_members,
 };
 use crate::support::outline::outline;
 use crate::support::view;
@@ -16,7 +16,7 @@ use runbook_model::facts::{self, HostFacts};
 use runbook_model::plan::Plan;
 use runbook_model::view::{Needs, View};
 use runbook_pki::PkiSpec;
-use runbook_plan::{LocalFiles, Request};
+use runbook_plan::Request;
 use serde_json::Value as Json;
 
 /// Updates the facts that a probe would report after an action.
@@ -183,7 +183,7 @@ fn plans_and_errors_contain_no_secrets() {
             overrides: &BTreeMap::new(),
             run: "r1",
             tool: "0.0.0",
-            files: &LocalFiles::default(),
+            files: &MemoryFiles::default(),
             now: view::NOW,
         };
         let output = match plan_request(&request, view::bare) {

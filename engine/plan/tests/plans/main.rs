@@ -7,6 +7,7 @@ mod certificates;
 mod invariants;
 mod literals;
 mod other_tools;
+mod plan_cluster;
 mod procedures;
 mod saved_plans;
 mod support;

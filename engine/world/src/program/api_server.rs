@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use runbook_etcd::{PodContainer, pod_containers};
 use runbook_model::facts::EtcdServersError;
-use serde_json::Value;
 
 use super::names::normalize_path;
 
@@ -26,28 +26,15 @@ pub(super) fn manifest_command(bytes: &[u8]) -> Words {
         detail: crate::text::escape_line(detail.as_bytes()),
     };
     let text = std::str::from_utf8(bytes).map_err(|_| not_yaml("it is not UTF-8"))?;
-    let manifest = runbook_inventory::parse_yaml(text).map_err(|e| not_yaml(&e.reason))?;
-    let containers = manifest.pointer("/spec/containers");
-    let mut containers = containers.and_then(Value::as_array).into_iter().flatten();
-    let command = containers.find_map(api_server_command);
-    command.ok_or(EtcdServersError::NoContainer)
+    let containers = pod_containers(text).map_err(|reason| not_yaml(&reason))?;
+    let found = containers.into_iter().find(is_api_server);
+    Ok(found.ok_or(EtcdServersError::NoContainer)?.command)
 }
 
-/// The command line of the API server's container, which is identified by its name or its program.
-fn api_server_command(container: &Value) -> Option<Vec<String>> {
-    let arrays = ["command", "args"].map(|key| container.get(key).and_then(Value::as_array));
-    let words = arrays
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|word| match word {
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
-        });
-    let words: Vec<String> = words.collect();
-    let first = words.first()?;
-    let named = container.get("name").and_then(Value::as_str) == Some(CONTAINER);
-    (named || file_name(first) == CONTAINER).then_some(words)
+/// The API server's container is identified by its name or its program.
+fn is_api_server(container: &PodContainer) -> bool {
+    let program = container.command.first();
+    program.is_some_and(|program| container.name == CONTAINER || file_name(program) == CONTAINER)
 }
 
 fn file_name(path: &str) -> &str {

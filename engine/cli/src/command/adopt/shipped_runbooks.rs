@@ -13,7 +13,8 @@ use crate::args::{ConnectionArgs, InventoryArgs, RunbookArgs};
 use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::library::{EMBEDDED, RUNBOOKS};
-use crate::planning::{Inputs, make_plan};
+use crate::planning::Inputs;
+use crate::real_hosts::make_plan;
 
 /// Plans that are made at the same time. Each opens up to three sessions on a host, and sshd
 /// allows 10 by default.
@@ -74,8 +75,8 @@ pub async fn plan_all(
 
 async fn plan_one(args: &RunbookArgs, environment: &Environment) -> Start {
     let planned = async {
-        let mut inputs = Inputs::read(args, true, environment)?;
-        make_plan(args, &mut inputs, environment).await
+        let inputs = Inputs::read(args, true, environment)?;
+        make_plan(&args.connection, &inputs, environment).await
     };
     let plan = match planned.await {
         Ok(planned) => planned.plan,

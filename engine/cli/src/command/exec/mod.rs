@@ -23,8 +23,9 @@ use crate::failure::Failure;
 use crate::operator::{ask_steps, check_can_ask_steps, confirm_with};
 use crate::output::{print_json, print_plan};
 use crate::plan_file;
-use crate::planning::{Inputs, PlannedRun, exit_code, make_plan, unreachable_failure};
+use crate::planning::{Inputs, unreachable_failure};
 use crate::progress::ProgressOptions;
+use crate::real_hosts::{PlannedRun, exit_code, make_plan};
 use crate::reconnect::connection_record;
 use crate::runbooks::parameters;
 use crate::runner::{self, run_with_progress};
@@ -98,9 +99,9 @@ pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
     if args.list_hosts {
         return list_hosts(&args.common, environment);
     }
-    let mut inputs = Inputs::read(&args.common, args.dry_run, environment)?;
+    let inputs = Inputs::read(&args.common, args.dry_run, environment)?;
     let result = runner::block_on(async {
-        let planned = make_plan(&args.common, &mut inputs, environment).await?;
+        let planned = make_plan(&args.common.connection, &inputs, environment).await?;
         show_or_run(args, planned, None, environment).await
     });
     // Other runbooks that save a backup can fail for reasons that have nothing to do with it.
@@ -115,7 +116,7 @@ pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
 
 fn list_hosts(args: &RunbookArgs, environment: &Environment) -> CommandResult {
     let inputs = Inputs::read(args, true, environment)?;
-    let prepared = inputs.prepare(args)?;
+    let prepared = inputs.prepare()?;
     print_json(&serde_json::json!(prepared.targets()))?;
     Ok(exit::OK)
 }

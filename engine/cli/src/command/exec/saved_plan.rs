@@ -8,9 +8,10 @@ use runbook_model::plan::Source;
 use runbook_model::saved_plan::SavedPlan;
 use runbook_model::view::View;
 use runbook_plan::{
-    Drift, DriftLocation, Files as _, PlanFile, PreparedRequest, collect_facts, control_facts,
-    detect_drift, diff_facts, diff_inventory, diff_resources, diff_sources, plan, source_file,
-    source_text_diff, supply_secrets, upload_digests,
+    Drift, DriftLocation, Files as _, Observer, PlanFile, PlannedCluster, PlanningError,
+    PreparedRequest, collect_facts, control_facts, detect_drift, diff_facts, diff_inventory,
+    diff_resources, diff_sources, plan_cluster, source_file, source_text_diff, supply_secrets,
+    upload_digests,
 };
 use runbook_run::world::Observe as _;
 
@@ -25,9 +26,8 @@ use crate::failure::Failure;
 use crate::library::{EMBEDDED, find, template};
 use crate::output::print_json;
 use crate::plan_file::{format_drift, timestamp};
-use crate::planning::{
-    HostAccess, Inputs, PlannedRun, host_access, observe_hosts, unreachable_failure,
-};
+use crate::planning::{Inputs, unreachable_failure};
+use crate::real_hosts::{HostAccess, PlannedRun, RealHosts};
 use crate::reconnect::apply_saved_login;
 use crate::runbooks::parameters;
 use crate::runner;
@@ -143,6 +143,26 @@ fn with_saved_inputs(args: &ExecArgs, saved: &SavedPlan) -> Result<ExecArgs, Fai
     Ok(args)
 }
 
+/// The hosts of a saved plan. Nothing is discovered: the plan says how etcd was installed.
+struct SavedHosts<'a> {
+    real: RealHosts<'a>,
+    inputs: &'a Inputs,
+    check: &'a DriftCheck<'a>,
+}
+
+impl Observer for SavedHosts<'_> {
+    type Error = Failure;
+
+    async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Failure> {
+        let access = self.real.connect(prepared)?;
+        let drift = self.check.local_drift(self.inputs, prepared, &access).await;
+        self.check.refuse(drift)?;
+        let view = self.real.observe_with(access, prepared).await;
+        self.check.check_reachable(&view)?;
+        Ok(view)
+    }
+}
+
 /// Compares a saved plan with the current runbook, inventory and hosts.
 struct DriftCheck<'a> {
     /// Path of the plan file.
@@ -173,13 +193,22 @@ impl DriftCheck<'_> {
         let sources = inputs.checked.sources().iter();
         let sources: Vec<Source> = sources.map(|s| source_file(&s.name, &s.text)).collect();
         self.refuse(diff_sources(&saved.plan.sources, &sources))?;
-        let prepared = inputs.prepare(args).map_err(|why| self.cannot_plan(why))?;
-        let access = host_access(args, inputs, &prepared, self.environment)?;
-        self.refuse(self.local_drift(inputs, &prepared, &access).await)?;
-        let view = observe_hosts(args, inputs, &prepared, &access).await;
-        self.check_reachable(&view)?;
+        let mut hosts = SavedHosts {
+            real: RealHosts::new(&args.connection, inputs, self.environment),
+            inputs,
+            check: self,
+        };
+        let (now, view) = match plan_cluster(&inputs.request(), &mut hosts).await {
+            Ok(PlannedCluster { plan, view }) => (Ok(plan), view),
+            Err(PlanningError::Plan(errors, view)) => (Err(errors), *view),
+            Err(PlanningError::Observer(failure)) => return Err(failure),
+            Err(invalid @ PlanningError::Request(_)) => {
+                return Err(self.cannot_plan(invalid.into()));
+            }
+        };
+        let access = hosts.real.into_access()?;
         let seen = collect_facts(&view, &saved.plan, &access.connections);
-        let now = match plan(&prepared, &view) {
+        let now = match now {
             Ok(now) => now,
             Err(errors) => {
                 self.refuse(diff_facts(&saved.facts, &seen))?;

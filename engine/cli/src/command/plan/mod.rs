@@ -14,7 +14,8 @@ use crate::environment::Environment;
 use crate::exit;
 use crate::output::print_plan;
 use crate::plan_file;
-use crate::planning::{Inputs, exit_code, make_plan};
+use crate::planning::Inputs;
+use crate::real_hosts::{exit_code, make_plan};
 use crate::runner;
 
 #[derive(Args, Clone, Debug)]
@@ -101,8 +102,8 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, environment: &Environment) -> Co
         None => runbook,
     };
     runner::block_on(async {
-        let mut inputs = Inputs::read(runbook, args.out.is_none(), environment)?;
-        let planned = make_plan(runbook, &mut inputs, environment).await?;
+        let inputs = Inputs::read(runbook, args.out.is_none(), environment)?;
+        let planned = make_plan(&runbook.connection, &inputs, environment).await?;
         let saved = match &args.out {
             Some(file) => Some(save::save(
                 file,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use runbook_model::saved_plan::{PlanRequest, SavedPlan};
-use runbook_plan::{Files as _, LocalFiles, collect_facts, saved_arguments, write_plan_file};
+use runbook_plan::{Files as _, collect_facts, saved_arguments, write_plan_file};
 use runbook_report::review::Footer;
 use runbook_text::file::replace;
 use runbook_text::literal::duration;
@@ -17,8 +17,10 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::inventories::{absolute_inventory, absolute_key};
 use crate::library::{EMBEDDED, find};
+use crate::local_files::LocalFiles;
 use crate::plan_file::{looks_like_plan, timestamp};
-use crate::planning::{Inputs, PlannedRun};
+use crate::planning::Inputs;
+use crate::real_hosts::PlannedRun;
 use crate::reconnect::login_flags;
 
 /// Milliseconds of `--valid-for`.

@@ -21,7 +21,7 @@ const RUN: &str = "simulated";
 
 /// The inputs of a simulated run, read and checked.
 pub(super) struct SimulationInputs {
-    pub(super) checked: CheckedRunbook,
+    checked: CheckedRunbook,
     inventory: Inventory,
     arguments: BTreeMap<String, Json>,
     overrides: BTreeMap<String, String>,
@@ -77,7 +77,7 @@ impl SimulationInputs {
         prepare(&self.request(args)).map_err(|errors| Failure::all(exit::BAD_INPUT, errors))
     }
 
-    fn request<'a>(&'a self, args: &'a RunbookArgs) -> Request<'a> {
+    pub(super) fn request<'a>(&'a self, args: &'a RunbookArgs) -> Request<'a> {
         Request {
             checked: &self.checked,
             inventory: &self.inventory,

@@ -6,13 +6,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use runbook_model::view::SnapshotFacts;
 use runbook_pki::layout::Layout;
-use runbook_plan::{FileDigest, LocalFiles, PreparedRequest};
+use runbook_plan::{FileDigest, PreparedRequest};
 use runbook_run::world::Observe;
 use runbook_sim::{ControlFile, Store};
 use runbook_world::{RealWorld, WorldSettings};
 
 use crate::environment::Environment;
 use crate::failure::Failure;
+use crate::local_files::LocalFiles;
 use crate::planning::snapshot_failure;
 
 /// Size of a simulated file.

@@ -4,17 +4,15 @@ mod inputs;
 mod local_files;
 mod report;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use miette::Diagnostic as _;
-use runbook_dsl::checked::GuardUse;
 use runbook_model::guard::Guard;
 use runbook_model::plan::{Plan, PlannedGuard};
 use runbook_model::program::ProgramEnd;
 use runbook_model::view::View;
-use runbook_plan::{PlanError, PreparedRequest, evaluate_guards, plan};
+use runbook_plan::{PlanError, PreparedRequest, Request, evaluate_guards};
 use runbook_report::plan::summarize;
 use runbook_sim::campaign::{Campaign, Start};
 use runbook_sim::{Model, SimWorld, StartingConditions, starting_states};
@@ -26,7 +24,7 @@ use crate::args::RunbookArgs;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::observation::{observe_simulated, other_units};
+use crate::observation::{members, other_units, plan_simulated};
 use crate::output::{print, print_json};
 
 #[derive(Args, Clone, Debug)]
@@ -74,7 +72,7 @@ pub fn run(args: &SimulateArgs, environment: &Environment) -> CommandResult {
     let conditions = starting_conditions(&inputs, &prepared, environment)?;
     let (mut starts, mut skipped) = (Vec::new(), Vec::new());
     for (name, mut model) in starting_states(&conditions) {
-        match plan_start(&prepared, inputs.checked.done_when(), &mut model) {
+        match plan_start(&inputs.request(&args.common), &mut model) {
             Ok(plan) => starts.push(Start {
                 name: name.to_owned(),
                 model,
@@ -120,15 +118,10 @@ fn starting_conditions(
     prepared: &PreparedRequest<'_>,
     environment: &Environment,
 ) -> Result<StartingConditions, Failure> {
-    let members: BTreeMap<_, _> = prepared
-        .members()
-        .iter()
-        .map(|m| (m.host.clone(), m.clone()))
-        .collect();
     let units = other_units(prepared, Model::default());
     let control = inputs.control_files(prepared, environment)?;
     Ok(StartingConditions {
-        members,
+        members: members(prepared),
         units,
         control: control.files,
         snapshots: control.snapshots,
@@ -136,17 +129,15 @@ fn starting_conditions(
 }
 
 /// The plan for a starting state, or why a run can't start there.
-fn plan_start(
-    prepared: &PreparedRequest<'_>,
-    done_when: &[GuardUse],
-    model: &mut Model,
-) -> Result<Plan, String> {
-    let mut view = runbook_sim::run(async {
-        observe_simulated(&SimWorld::new(model.clone()), prepared).await
+fn plan_start(request: &Request<'_>, model: &mut Model) -> Result<Plan, String> {
+    let is_not_done = |prepared: &PreparedRequest<'_>, view: &mut View| {
+        let guards = evaluate_guards(prepared, view, request.checked.done_when());
+        fail_programs(&guards.unwrap_or_default(), view);
+    };
+    let planned = runbook_sim::run(async {
+        plan_simulated(request, &SimWorld::new(model.clone()), is_not_done).await
     });
-    let guards = evaluate_guards(prepared, &view, done_when).unwrap_or_default();
-    fail_programs(&guards, &mut view);
-    let plan = plan(prepared, &view).map_err(|errors| planning_error(&errors))?;
+    let plan = planned.map_err(|errors| planning_error(&errors))?.plan;
     if let Some(reason) = &plan.converged {
         return Err(format!("nothing to do: {reason}"));
     }

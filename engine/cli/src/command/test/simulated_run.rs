@@ -12,7 +12,7 @@ use runbook_model::guard::{Verdict, evaluate};
 use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlannedGuard};
 use runbook_model::view::{Needs, View};
-use runbook_plan::{PlanError, PreparedRequest, Request, evaluate_guards, plan, prepare};
+use runbook_plan::{PlanError, PlannedCluster, PreparedRequest, Request, evaluate_guards, prepare};
 use runbook_report::plan::summarize;
 use runbook_report::run::replay;
 use runbook_run::{observe_guards, refusal};
@@ -24,7 +24,7 @@ use super::cluster::{host_event, initial_state};
 use super::files::{SimulatedFiles, is_simulated, parameter_path};
 use super::inventory::{inventory, literal_json};
 use crate::failure::Failure;
-use crate::observation::observe_simulated;
+use crate::observation::plan_simulated;
 
 /// Fixed ID of simulated runs.
 const RUN: &str = "simulated";
@@ -100,14 +100,18 @@ pub(super) fn run(runbook: &CheckedRunbook, test: &Test) -> Result<SimulatedRun,
     let files = SimulatedFiles::new(runbook, &test.given);
     let inventory = inventory(runbook, &test.given)?;
     let arguments = TestArguments::new(runbook, test);
-    let prepared = match prepare(&arguments.request(runbook, &inventory, &files)) {
+    let request = arguments.request(runbook, &inventory, &files);
+    let prepared = match prepare(&request) {
         Ok(prepared) => prepared,
         Err(errors) => return Ok(SimulatedRun::bad_input(test, &errors)),
     };
     let model = initial_state(&test.given, &inventory, &files, &prepared)?;
     Ok(runbook_sim::run(async {
         let world = SimWorld::new(model);
-        simulate(&world, &prepared, test).await
+        match plan_simulated(&request, &world, |_, _| {}).await {
+            Ok(planned) => simulate(&world, &prepared, planned, test).await,
+            Err(errors) => SimulatedRun::bad_input(test, &errors),
+        }
     }))
 }
 
@@ -162,13 +166,14 @@ impl TestArguments {
     }
 }
 
-async fn simulate(world: &SimWorld, prepared: &PreparedRequest<'_>, test: &Test) -> SimulatedRun {
+async fn simulate(
+    world: &SimWorld,
+    prepared: &PreparedRequest<'_>,
+    planned: PlannedCluster,
+    test: &Test,
+) -> SimulatedRun {
     let shared = Arc::new(world.clone());
-    let view = observe_simulated(world, prepared).await;
-    let plan = match plan(prepared, &view) {
-        Ok(plan) => plan,
-        Err(errors) => return SimulatedRun::bad_input(test, &errors),
-    };
+    let PlannedCluster { plan, view } = planned;
     world.edit(|model| model.declare_undos(&plan));
     let before = world.model();
     let mut run = match refused_at_start(&plan, &view) {

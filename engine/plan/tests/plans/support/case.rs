@@ -10,8 +10,8 @@ use runbook_inventory::{Inventory, InventorySpec, Overrides, StdFiles};
 use runbook_model::plan::Plan;
 use runbook_model::view::{Needs, View};
 use runbook_plan::{
-    BackupProblem, FileDigest, Files, LocalFiles, PlanError, Request, Wanted, plan, prepare,
-    rehearse, without_restore_records,
+    BackupProblem, FileDigest, Files, PlanError, Request, Wanted, plan, prepare, rehearse,
+    without_restore_records,
 };
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -63,6 +63,7 @@ pub struct Case {
 }
 
 /// Files on this machine, in memory.
+#[derive(Default)]
 pub struct MemoryFiles(pub BTreeMap<String, FileDigest>);
 
 impl Files for MemoryFiles {
@@ -99,6 +100,31 @@ impl Files for MemoryFiles {
     }
     fn absolute(&self, path: &str) -> String {
         Path::new("/home/ops").join(path).display().to_string()
+    }
+}
+
+/// The files that a test has written, by their absolute paths.
+struct DiskFiles;
+
+impl Files for DiskFiles {
+    fn digest(&self, path: &str) -> Result<FileDigest, String> {
+        let bytes = std::fs::read(path).map_err(|error| error.to_string())?;
+        Ok(FileDigest {
+            size: bytes.len() as u64,
+            sha256: runbook_model::facts::sha256(&bytes),
+        })
+    }
+    fn exists(&self, path: &str) -> bool {
+        Path::new(path).exists()
+    }
+    fn text(&self, path: &str) -> Option<String> {
+        std::fs::read_to_string(path).ok()
+    }
+    fn matching(&self, pattern: &str) -> Vec<String> {
+        vec![pattern.to_owned()]
+    }
+    fn absolute(&self, path: &str) -> String {
+        path.to_owned()
     }
 }
 
@@ -360,7 +386,7 @@ pub fn plan_shipped(
         overrides: &BTreeMap::new(),
         run,
         tool: "0.0.0",
-        files: &LocalFiles::default(),
+        files: &DiskFiles,
         now: view::NOW,
     };
     plan_request(&request, observe).map(|(plan, _)| plan)

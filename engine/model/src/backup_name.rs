@@ -1,8 +1,11 @@
-//! Which backup a run needs.
+//! How parameters and plans name backups.
 
 use std::fmt;
+use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
+
+const RUN_PREFIX: &str = "run=";
 
 /// A backup in the cluster's store, as a parameter names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +50,7 @@ impl Wanted {
 }
 
 /// Whether a directory's name is that of a backup.
-pub(crate) fn is_id(name: &str) -> bool {
+pub fn is_id(name: &str) -> bool {
     let Some((time, revision)) = name.split_once("Z-r") else {
         return false;
     };
@@ -73,4 +76,52 @@ impl fmt::Display for Wanted {
             Self::Id(id) => write!(f, "backup `{id}`"),
         }
     }
+}
+
+/// The backup that a run saves in a store. Its name has a time and a revision, which are only known
+/// afterwards. Until then, plans call it `STORE/run=RUN`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PendingBackup<'a> {
+    /// The store's directory or URL.
+    pub store: &'a Path,
+    pub run: &'a str,
+}
+
+impl<'a> PendingBackup<'a> {
+    /// None if this is any other path.
+    pub fn parse(path: &'a Path) -> Option<Self> {
+        Some(Self {
+            run: path.file_name()?.to_str()?.strip_prefix(RUN_PREFIX)?,
+            store: path.parent()?,
+        })
+    }
+
+    pub fn path(&self) -> PathBuf {
+        self.store.join(format!("{RUN_PREFIX}{}", self.run))
+    }
+}
+
+/// The protocols of buckets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BucketScheme {
+    S3,
+    Google,
+    Azure,
+}
+
+impl BucketScheme {
+    /// The scheme of a URL, and what follows `://`. None for a path on this machine.
+    pub fn of(url: &Path) -> Option<(Self, &str)> {
+        match url.to_str()?.split_once("://")? {
+            ("s3", rest) => Some((Self::S3, rest)),
+            ("gs", rest) => Some((Self::Google, rest)),
+            ("az", rest) => Some((Self::Azure, rest)),
+            _ => None,
+        }
+    }
+}
+
+/// Whether this is the URL of a bucket or an object in one, and not a path on this machine.
+pub fn is_url(path: &Path) -> bool {
+    BucketScheme::of(path).is_some()
 }

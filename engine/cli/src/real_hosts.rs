@@ -1,0 +1,158 @@
+//! Plans for the inventory's real hosts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use runbook_model::host::{Connection, HostName, MemberSpec};
+use runbook_model::plan::Plan;
+use runbook_model::view::{Needs, View};
+use runbook_plan::{Files as _, Observer, PlannedCluster, PreparedRequest, plan_cluster};
+use runbook_report::plan::host_list;
+use runbook_report::text::escape;
+use runbook_run::refusal;
+use runbook_world::RealWorld;
+
+use crate::args::ConnectionArgs;
+use crate::discovery::Discovery;
+use crate::environment::Environment;
+use crate::exit;
+use crate::failure::Failure;
+use crate::inventories::{self, connections};
+use crate::observation::{members, observe_request};
+use crate::planning::{Inputs, check_snapshots};
+use crate::runner;
+
+/// A plan, and the connections it was made with.
+pub struct PlannedRun {
+    pub plan: Plan,
+    pub view: View,
+    pub access: HostAccess,
+}
+
+/// Plans for the inventory's hosts.
+pub async fn make_plan(
+    connection: &ConnectionArgs,
+    inputs: &Inputs,
+    environment: &Environment,
+) -> Result<PlannedRun, Failure> {
+    let mut hosts = RealHosts::new(connection, inputs, environment);
+    let PlannedCluster { plan, view } = plan_cluster(&inputs.request(), &mut hosts).await?;
+    let access = hosts.into_access()?;
+    Ok(PlannedRun { plan, view, access })
+}
+
+/// 0, 3 if a guard refuses, 4 if a required host didn't answer.
+pub fn exit_code(planned: &PlannedRun) -> u8 {
+    refusal(&planned.plan, &planned.view).map_or(exit::OK, |end| end.exit_code())
+}
+
+pub struct HostAccess {
+    pub connections: BTreeMap<HostName, Connection>,
+    pub members: BTreeMap<HostName, MemberSpec>,
+    pub world: Arc<RealWorld>,
+    pub group: String,
+}
+
+pub struct RealHosts<'a> {
+    args: &'a ConnectionArgs,
+    inputs: &'a Inputs,
+    environment: &'a Environment,
+    discovery: Discovery,
+    /// None until the request has named its hosts.
+    access: Option<HostAccess>,
+}
+
+impl<'a> RealHosts<'a> {
+    pub fn new(args: &'a ConnectionArgs, inputs: &'a Inputs, environment: &'a Environment) -> Self {
+        Self {
+            args,
+            inputs,
+            environment,
+            discovery: Discovery::default(),
+            access: None,
+        }
+    }
+
+    /// The connections that the hosts were observed with.
+    pub fn into_access(self) -> Result<HostAccess, Failure> {
+        let unobserved = || Failure::with_message(exit::INTERNAL, "no host was observed", None);
+        self.access.ok_or_else(unobserved)
+    }
+
+    /// Prepares the connections. Nothing is contacted yet.
+    pub fn connect(&self, prepared: &PreparedRequest<'_>) -> Result<HostAccess, Failure> {
+        let inventory = &self.inputs.inventory;
+        let hosts: Vec<_> = prepared.hosts().cloned().collect();
+        inventories::print_advice(inventory, &hosts, self.environment);
+        let connections = connections(inventory, &hosts, self.args)?;
+        let members = members(prepared);
+        let world = runner::real_world(
+            connections.clone(),
+            members.clone(),
+            self.args,
+            inventory,
+            self.inputs.files.backup_keys(),
+            self.environment,
+        )?;
+        Ok(HostAccess {
+            connections,
+            members,
+            world,
+            group: prepared.group().to_owned(),
+        })
+    }
+
+    /// Observes everything that the request needs, and keeps the connections.
+    pub async fn observe_with(
+        &mut self,
+        mut access: HostAccess,
+        prepared: &PreparedRequest<'_>,
+    ) -> View {
+        // Hash the files to upload in the meantime: that is the slowest part of planning.
+        let (files, sources) = (Arc::clone(&self.inputs.files), prepared.upload_sources());
+        let reading = tokio::task::spawn_blocking(move || {
+            for source in sources {
+                // The plan reports any error.
+                let _ = files.digest(&source);
+            }
+        });
+        let forks = self.args.forks;
+        let view = observe_request(&access.world, prepared, forks, announce_programs).await;
+        let _ = reading.await;
+        access.members = members(prepared);
+        self.access = Some(access);
+        view
+    }
+}
+
+impl Observer for RealHosts<'_> {
+    type Error = Failure;
+
+    async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Failure> {
+        let access = match self.access.take() {
+            Some(access) => access,
+            None => {
+                let access = self.connect(prepared)?;
+                check_snapshots(self.inputs, prepared, &access.world).await?;
+                access
+            }
+        };
+        Ok(self.observe_with(access, prepared).await)
+    }
+
+    async fn discover(&mut self, view: &View) -> Option<BTreeMap<HostName, MemberSpec>> {
+        let world = &mut self.access.as_mut()?.world;
+        self.discovery.learn(view, world, self.environment).await
+    }
+}
+
+/// Even a dry run starts these programs, so they are shown first.
+fn announce_programs(needs: &Needs) {
+    for (program, hosts) in needs.programs() {
+        eprintln!(
+            "running on {}: {}",
+            host_list(&hosts),
+            escape(&program.to_string())
+        );
+    }
+}

@@ -1,0 +1,97 @@
+//! Which crate may depend on which. `docs/architecture.md` gives the reasons.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
+
+use serde_json::Value;
+
+/// Each crate and the crates of the workspace that it uses, other than in tests. The command
+/// itself may use every crate.
+const ALLOWED: [(&str, &[&str]); 16] = [
+    ("text", &[]),
+    ("etcd", &[]),
+    ("snapshot", &[]),
+    ("dsl", &["text"]),
+    ("model", &["etcd"]),
+    ("backups", &["model", "snapshot", "text"]),
+    ("capacity", &["model", "snapshot"]),
+    ("inventory", &["model", "text"]),
+    ("lsp", &["dsl", "model"]),
+    ("pki", &["model", "text"]),
+    ("report", &["etcd", "model", "text"]),
+    ("run", &["model"]),
+    ("monitor", &["model", "pki"]),
+    (
+        "plan",
+        &[
+            "dsl",
+            "etcd",
+            "inventory",
+            "model",
+            "pki",
+            "snapshot",
+            "text",
+        ],
+    ),
+    ("sim", &["etcd", "model", "run", "snapshot"]),
+    (
+        "world",
+        &["backups", "etcd", "model", "pki", "run", "snapshot", "text"],
+    ),
+];
+
+/// Libraries that reach the network or the terminal, and the only crates that may use them.
+const RESTRICTED: [(&str, &[&str]); 7] = [
+    ("clap", &["runbook"]),
+    ("etcd-client", &["world"]),
+    ("object_store", &["backups"]),
+    ("openssh", &["world"]),
+    ("reqwest", &["backups"]),
+    ("tokio", &["backups", "run", "runbook", "sim", "world"]),
+    ("tonic", &["world"]),
+];
+
+/// The direct dependencies of each crate, without the prefix `runbook-`.
+fn dependencies() -> BTreeMap<String, BTreeSet<String>> {
+    let output = Command::new(env!("CARGO"))
+        .args(["metadata", "--format-version=1", "--no-deps", "--offline"])
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let name = |item: &Value| {
+        let name = item["name"].as_str().unwrap();
+        name.trim_start_matches("runbook-").to_owned()
+    };
+    let packages = metadata["packages"].as_array().unwrap().iter();
+    let packages = packages.map(|package| {
+        let used = package["dependencies"].as_array().unwrap().iter();
+        let used = used.filter(|dependency| dependency["kind"] != "dev");
+        (name(package), used.map(name).collect())
+    });
+    packages.collect()
+}
+
+#[test]
+fn crates_use_only_the_allowed_crates() {
+    let all = dependencies();
+    let libraries = all.iter().filter(|(name, _)| *name != "runbook");
+    let found = libraries.map(|(name, used)| {
+        let own = used.iter().filter(|other| all.contains_key(*other));
+        (name.as_str(), own.map(String::as_str).collect())
+    });
+    let found: BTreeMap<_, Vec<_>> = found.collect();
+    let allowed = ALLOWED.map(|(name, used)| (name, used.to_vec()));
+    assert_eq!(found, BTreeMap::from(allowed));
+}
+
+#[test]
+fn only_the_outer_crates_reach_the_network() {
+    let all = dependencies();
+    for (library, allowed) in RESTRICTED {
+        let users = all.iter().filter(|(_, used)| used.contains(library));
+        let users: Vec<_> = users.map(|(name, _)| name.as_str()).collect();
+        assert_eq!(users, allowed, "the crates that use {library}");
+    }
+}
