@@ -215,7 +215,11 @@ codes! {
         "Two tests in the file have the same name, so a report couldn't say which one failed."
     Error ShellBypasses "runbook::check::shell_bypasses"
         "A `shell` program that changes members, data or the etcd service bypasses the guards, the plan and undo. Use the verb that the message names instead."
+    Error ShellValue "runbook::check::shell_value"
+        "A value in braces reaches a program as a variable. At some places the shell doesn't expand variables, or dash and bash differ: after a backslash or `$`, in `$'...'`, in a variable's name, and in a here-document with a quoted delimiter. The value wouldn't arrive as it is. Move it, or name it with `with NAME = VALUE` and write `\"$NAME\"` yourself."
 
+    Warning InnerShell "runbook::check::inner_shell"
+        "`sh -c`, `eval`, `trap`, `ssh` and `su -c` read their text as a program, including the values in it. The plan refuses a value that the inner shell would change or run, such as one with a space or `$`. A value that is the whole inner program runs as code. To pass any value, make it an argument or the input of the inner program."
     Warning OpaqueShell "runbook::check::opaque_shell"
         "It is unknown what the program changes, so the plan shows it as OPAQUE with its text, and the run asks first. Add `creates PATH`, `check \"PROGRAM\"` or `changes nothing`."
     Warning EvenMembers "runbook::check::even_members"

@@ -17,6 +17,7 @@
 //! 5. [`mod@check`]: names, types and arguments first, then the safety rules (`check/safety.rs`,
 //!    `check/membership.rs`, `check/ca_rotation.rs`). Procedure calls are inlined in between.
 //! 6. [`codes`]: every error and warning, with its explanation.
+//! 7. [`shell`]: where values stand in a runbook's own programs.
 
 pub mod ansible;
 pub mod ast;
@@ -29,6 +30,7 @@ pub mod explain;
 pub mod expr;
 mod format;
 pub mod parse;
+pub mod shell;
 pub mod span;
 mod suggest;
 pub mod test_spec;

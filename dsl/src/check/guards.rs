@@ -54,7 +54,7 @@ impl Checker<'_> {
             },
         );
         if let Some(program) = arguments.get("program") {
-            self.check_shell_text(program, &[]);
+            self.check_shell_text(program, None);
         }
         Some(GuardUse {
             name,

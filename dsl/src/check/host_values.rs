@@ -72,7 +72,7 @@ impl Checker<'_> {
                     value.span,
                     Evaluation::PerHost,
                 );
-                checker.check_shell_text(arguments.get("program")?, &[]);
+                checker.check_shell_text(arguments.get("program")?, None);
                 checker.host_values.insert(name.to_owned());
                 Some((output.result)())
             }

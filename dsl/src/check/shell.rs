@@ -7,14 +7,19 @@ use crate::catalogue::Verb;
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::{Expr, TextPart};
+use crate::shell::places;
 use crate::span::Node;
 
 /// `with NAME = VALUE`.
 pub(super) type Variable = (String, Node<Expr>);
 
 impl Checker<'_> {
-    /// Checks the program of `shell`, `check`, `output` or `succeeds`.
-    pub(super) fn check_shell_text(&mut self, program: &Node<Expr>, variables: &[Variable]) {
+    /// Checks the program of `shell`, `check`, `output` or `succeeds`. The last two take no `with`.
+    pub(super) fn check_shell_text(
+        &mut self,
+        program: &Node<Expr>,
+        variables: Option<&[Variable]>,
+    ) {
         let Expr::Text(parts) = &program.value else {
             self.report(
                 Diagnostic::new(
@@ -32,7 +37,39 @@ impl Checker<'_> {
                 self.shell_texts.insert(text.clone());
             }
         }
-        self.check_bypass(program, variables);
+        self.check_bypass(program, variables.unwrap_or_default());
+        self.check_places(parts, variables.is_some());
+    }
+
+    fn check_places(&mut self, parts: &[TextPart], takes_with: bool) {
+        let values = parts.iter().filter_map(|part| match part {
+            TextPart::Expr(value) => Some(value.span),
+            TextPart::Literal(_) => None,
+        });
+        for (span, place) in values.zip(places(parts)) {
+            let value = self.source_text(span);
+            match place.map(|place| place.inner) {
+                Ok(None) => {}
+                Ok(Some(shell)) => {
+                    let message = format!("`{}` reads this value as shell code", shell.name());
+                    let warning = Diagnostic::new(Code::InnerShell, message, span);
+                    let warning = warning.label("part of another program");
+                    self.report(warning.help(shell.advice(&value)));
+                }
+                Err(refusal) => {
+                    let message = format!("a value can't stand {}", refusal.place());
+                    let error = Diagnostic::new(Code::ShellValue, message, span);
+                    let named = match takes_with {
+                        true => format!("write `shell \"...\" with value = {value}`"),
+                        false => format!("start the program with `value={{{value}}};`"),
+                    };
+                    self.report(error.label("wouldn't arrive as it is").help(format!(
+                        "{}; to quote the value yourself, {named}, and use `\"$value\"`",
+                        refusal.fix()
+                    )));
+                }
+            }
+        }
     }
 
     pub(super) fn check_variables(&mut self, verb: Verb, call: &ast::Call) -> Vec<Variable> {

@@ -302,7 +302,7 @@ impl Checker<'_> {
 
     fn check_shell(&mut self, arguments: &NamedArguments, variables: &[Variable], span: Span) {
         for program in ["script", "check"].iter().filter_map(|a| arguments.get(a)) {
-            self.check_shell_text(program, variables);
+            self.check_shell_text(program, Some(variables));
         }
         if ["creates", "check", "changes"]
             .iter()

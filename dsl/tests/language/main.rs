@@ -8,3 +8,4 @@ mod procedures;
 mod properties;
 mod reference;
 mod safety_rules;
+mod shell_values;

@@ -59,6 +59,8 @@ fn is_safety_rule(code: Code) -> bool {
             | C::CaReversible
             | C::CaKept
             | C::ShellBypasses
+            | C::ShellValue
+            | C::InnerShell
             | C::OpaqueShell
             | C::ConfirmInOutage
             | C::NothingIrreversible

@@ -188,6 +188,9 @@ pub enum PlanErrorKind {
         problem: String,
         help: String,
     },
+    /// A value that a program wouldn't get as it is.
+    #[error("the value {problem}")]
+    ProgramValue { problem: String, help: String },
     /// A file on this machine that can't be used.
     #[error("`{path}` cannot be read: {detail}")]
     LocalFile { path: String, detail: String },
@@ -299,6 +302,7 @@ impl PlanErrorKind {
             PlanErrorKind::NoTemplate { .. } => "runbook::plan::no-template",
             PlanErrorKind::Template { .. } => "runbook::plan::template",
             PlanErrorKind::SecretShown { .. } => "runbook::plan::secret-shown",
+            PlanErrorKind::ProgramValue { .. } => "runbook::plan::program_value",
             PlanErrorKind::Output { .. } => "runbook::plan::output",
             PlanErrorKind::LocalFile { .. } => "runbook::plan::local-file",
             PlanErrorKind::WouldOverwrite { .. } => "runbook::plan::would-overwrite",
@@ -362,7 +366,9 @@ impl PlanErrorKind {
                 )
             }
             PlanErrorKind::Pattern { help, .. } => return help.clone(),
-            PlanErrorKind::Output { help, .. } => help.clone(),
+            PlanErrorKind::Output { help, .. } | PlanErrorKind::ProgramValue { help, .. } => {
+                help.clone()
+            }
             PlanErrorKind::Pki { help, .. } => (*help).to_owned(),
             PlanErrorKind::EmptyTarget { by, .. } => match by {
                 HostSelection::Group => {

@@ -16,10 +16,10 @@ use runbook_model::view::View;
 use crate::error::{PlanErrorKind, PlanResult, to_place};
 use crate::eval::{EvalScope, eval, to_hosts};
 use crate::limits::limit_ms;
+use crate::program::program;
 use crate::request::Request;
 use crate::targets::join_names;
 use crate::value::Value;
-use crate::verbs;
 
 /// A guard whose arguments were evaluated.
 pub(crate) struct ResolvedGuard {
@@ -112,7 +112,7 @@ impl GuardArguments<'_> {
                 host: Some(&host),
                 ..*self.scope
             };
-            let program = verbs::program(&scope, node)?;
+            let program = program(&scope, node)?;
             self.programs.insert(host, program);
         }
         Ok(match eval(self.scope, node) {

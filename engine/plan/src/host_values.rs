@@ -8,8 +8,8 @@ use runbook_model::program::{OUTPUT_LIMIT, Program, ProgramEnd};
 
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
 use crate::eval::{EvalScope, eval};
+use crate::program::program;
 use crate::value::Value;
-use crate::verbs;
 
 /// The let of this name, if the scope's host has its own value for it.
 pub(crate) fn host_let<'a>(scope: &EvalScope<'a>, name: &str) -> Option<&'a Let> {
@@ -39,7 +39,7 @@ pub(crate) fn programs(scope: &EvalScope<'_>, step: &Step) -> Vec<Program> {
         .host_values
         .iter()
         .filter_map(|name| host_let(scope, name));
-    lets.filter_map(|binding| verbs::program(scope, binding.program()?).ok())
+    lets.filter_map(|binding| program(scope, binding.program()?).ok())
         .collect()
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn eval_let(scope: &EvalScope<'_>, binding: &Let) -> PlanResult<Value
     let (Some(host), Some(facts)) = (scope.host, facts(scope)) else {
         return Ok(not_read());
     };
-    let Some(end) = facts.program_end(&verbs::program(scope, written)?) else {
+    let Some(end) = facts.program_end(&program(scope, written)?) else {
         return Ok(not_read());
     };
     let unusable = |problem: String, fix: &str, suffix: &str| {

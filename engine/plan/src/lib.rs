@@ -37,6 +37,7 @@ mod plan_cluster;
 mod plan_file;
 mod predict;
 mod prepare;
+mod program;
 mod rehearse;
 mod request;
 mod saved_arguments;

@@ -532,7 +532,7 @@ fn keyword(verb: Verb, name: &str, node: &Node<Expr>) -> Option<Value> {
     }
 }
 
-/// Evaluates a call's arguments on a host. For the program of `shell`, see [`verbs::script`].
+/// Evaluates a call's arguments on a host. For the program of `shell`, see [`crate::program::script`].
 pub(crate) fn eval_arguments(
     scope: &EvalScope<'_>,
     call: &runbook_dsl::checked::Call,

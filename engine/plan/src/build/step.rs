@@ -19,6 +19,7 @@ use crate::error::{PlanResult, to_place};
 use crate::eval::{EvalScope, eval_hosts};
 use crate::limits::limit_ms;
 use crate::prepare::eval_arguments;
+use crate::program;
 use crate::value::Value;
 use crate::verbs::{self, VerbContext, Work};
 use crate::{guards, targets};
@@ -373,7 +374,7 @@ impl<'a> PlanBuilder<'a> {
         let script = match call.arguments.get("script") {
             Some(node) if call.verb == Verb::Shell => {
                 let check = call.arguments.get("check");
-                Some(verbs::script(&scope, node, check, &call.variables)?)
+                Some(program::script(&scope, node, check, &call.variables)?)
             }
             _ => None,
         };

@@ -32,13 +32,13 @@ use runbook_model::view::View;
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::eval::EvalScope;
 use crate::host_files::CONTENT_LIMIT;
+use crate::program::Script;
 use crate::request::Files;
 use crate::value::Value;
 
 pub use certificates::certificate_requests;
 pub(crate) use install::SERVER_PACKAGE;
 pub(crate) use member::configure::check_values;
-pub(crate) use shell::{Script, program, script};
 
 type NeedsFn = fn(&VerbCall<'_>) -> PlanResult<ProbeRequest>;
 type WorkFn = fn(&VerbContext<'_>) -> PlanResult<Work>;
