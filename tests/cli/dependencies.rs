@@ -1,6 +1,7 @@
 //! Which crate may depend on which. `docs/architecture.md` gives the reasons.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -94,4 +95,28 @@ fn only_the_outer_crates_reach_the_network() {
         let users: Vec<_> = users.map(|(name, _)| name.as_str()).collect();
         assert_eq!(users, allowed, "the crates that use {library}");
     }
+}
+
+#[test]
+fn the_evaluator_imports_no_verbs() {
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plan/src");
+    let (mut open, mut seen) = (vec!["eval".to_owned()], BTreeSet::new());
+    while let Some(module) = open.pop() {
+        let Ok(text) = std::fs::read_to_string(sources.join(format!("{module}.rs"))) else {
+            panic!("the evaluator uses `{module}`, through some of {seen:?}");
+        };
+        for path in text.split("crate::").skip(1) {
+            // `crate::a::...` or `crate::{a, b}`.
+            let names = match path.strip_prefix('{') {
+                Some(list) => list.split('}').next(),
+                None => path.split([':', ';']).next(),
+            };
+            let names = names.unwrap().split(',').map(|name| name.trim().to_owned());
+            open.extend(names.filter(|name| !name.is_empty() && seen.insert(name.clone())));
+        }
+    }
+    assert!(
+        seen.contains("template") && !seen.contains("verbs"),
+        "{seen:?}"
+    );
 }

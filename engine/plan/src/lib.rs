@@ -14,7 +14,8 @@
 //! - `prepare` and `build`: the two halves.
 //! - `verbs`: what each verb does, one file per family.
 //! - `predict`: what the cluster looks like after an action.
-//! - `eval`, `value` and `template`: expressions, their values, and templates.
+//! - `eval`, `value`, `program` and `template`: expressions, their values, a runbook's own programs,
+//!   and templates. Verbs use them, and never the other way around.
 //! - `rehearse`: turns a plan into its rehearsal.
 //! - `plan_file`, `facts` and `drift`: saved plans, what they depend on, and what changed since.
 

@@ -5,6 +5,9 @@ use runbook_model::facts::HostFacts;
 use runbook_model::host::{Install, MemberSpec, Scheme};
 use serde_json::{Map, Value as Json, json};
 
+/// The distribution's package with the server.
+pub(crate) const SERVER_PACKAGE: &str = "etcd-server";
+
 /// Where the distribution's packages install etcd.
 pub(crate) const PACKAGE_BIN_DIR: &str = "/usr/bin";
 

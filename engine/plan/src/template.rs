@@ -10,13 +10,15 @@ use runbook_dsl::catalogue::{HostFact, Type};
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_etcd::environment_file;
 use runbook_model::action::FileContent;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::secret::{SIZE_LIMIT, SecretFile, SecretText};
+use runbook_model::view::View;
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
+use crate::eval::EvalScope;
 use crate::secrets::Secret;
 use crate::value::Value;
-use crate::verbs::VerbContext;
 use crate::{host_values, hosts, member};
 
 /// The number of steps that a template may take, so that an endless loop becomes an error.
@@ -47,28 +49,34 @@ pub(crate) struct Context {
     secrets: BTreeMap<String, Secret>,
 }
 
+/// The host that a template is rendered for, and its run.
+pub(crate) struct TemplateHost<'a> {
+    pub(crate) name: &'a HostName,
+    pub(crate) scope: &'a EvalScope<'a>,
+    pub(crate) view: &'a View,
+    pub(crate) members: &'a [MemberSpec],
+}
+
 impl Context {
     /// The context of a template with this text, on a host.
-    pub(crate) fn new(context: &VerbContext<'_>, text: &str) -> PlanResult<Self> {
+    pub(crate) fn new(on: &TemplateHost<'_>, text: &str) -> PlanResult<Self> {
+        let scope = on.scope;
         let mut values = Map::new();
         let mut secrets = BTreeMap::new();
         let used = used_names(text);
         let mut own = BTreeMap::new();
         for name in &used {
-            if let Some(binding) = host_values::host_let(&context.scope, name) {
-                own.insert(
-                    name.clone(),
-                    host_values::eval_let(&context.scope, binding)?,
-                );
+            if let Some(binding) = host_values::host_let(scope, name) {
+                own.insert(name.clone(), host_values::eval_let(scope, binding)?);
             }
         }
-        for (name, value) in context.scope.values.iter().chain(&own) {
+        for (name, value) in scope.values.iter().chain(&own) {
             if let Value::Secret(secret) = value {
                 if used.contains(name) {
                     secrets.insert(name.clone(), secret.clone());
                 }
             } else if let Value::Snapshot(path) = value {
-                if let Some(found) = context.view.snapshots.get(path) {
+                if let Some(found) = on.view.snapshots.get(path) {
                     let snapshot = json!({
                         "size": found.size,
                         "revision": found.revision,
@@ -81,20 +89,18 @@ impl Context {
                 values.insert(name.clone(), json);
             }
         }
-        let (call, scope) = (&context.call, &context.scope);
-        let run = call.run;
-        values.insert("run".to_owned(), json!({"id": run.id}));
-        values.insert("cluster".to_owned(), Json::from(run.cluster));
-        let address = hosts::address(scope.inventory, scope.connection, call.host)?;
-        let mut host = json!({"name": call.host.as_str(), "address": address});
+        values.insert("run".to_owned(), json!({"id": scope.run}));
+        values.insert("cluster".to_owned(), Json::from(scope.cluster));
+        let address = hosts::address(scope.inventory, scope.connection, on.name)?;
+        let mut host = json!({"name": on.name.as_str(), "address": address});
         for fact in HostFact::ALL {
             host[fact.as_str()] = host_values::eval_fact(scope, fact).to_json().into();
         }
         values.insert("host".to_owned(), host);
-        if let Some(spec) = call.member {
-            let fields = member::fields(spec, Some(context.facts));
+        if let Some(spec) = scope.member {
+            let fields = member::fields(spec, on.view.facts(on.name));
             values.insert("member".to_owned(), Json::Object(fields));
-            let all = member::initial_cluster(run.members.iter());
+            let all = member::initial_cluster(on.members.iter());
             values.insert("initial_cluster".to_owned(), Json::from(all));
         }
         Ok(Self { values, secrets })
@@ -137,10 +143,14 @@ pub(crate) fn uses_secret(runbook: &CheckedRunbook, text: &str) -> bool {
 }
 
 /// What the verb `template` writes on a host.
-pub(crate) fn file_content(verb: &VerbContext<'_>, name: &str) -> PlanResult<FileContent> {
-    let (run, host) = (verb.call.run, verb.call.host.as_str());
-    let text = find(run.checked, name)?;
-    let context = Context::new(verb, text)?;
+pub(crate) fn file_content(
+    on: &TemplateHost<'_>,
+    runbook: &CheckedRunbook,
+    name: &str,
+) -> PlanResult<FileContent> {
+    let host = on.name.as_str();
+    let text = find(runbook, name)?;
+    let context = Context::new(on, text)?;
     if context.secrets.is_empty() {
         return render(name, text, host, &context).map(FileContent::Text);
     }
@@ -155,7 +165,7 @@ pub(crate) fn file_content(verb: &VerbContext<'_>, name: &str) -> PlanResult<Fil
         values,
         secrets: secrets
             .iter()
-            .map(|(name, secret)| (name.clone(), secret.describe(run.cluster)))
+            .map(|(name, secret)| (name.clone(), secret.describe(on.scope.cluster)))
             .collect(),
         text: None,
     };

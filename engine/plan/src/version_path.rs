@@ -11,8 +11,8 @@ use runbook_model::host::Install;
 use crate::archives;
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::eval::{EvalScope, eval, eval_hosts};
+use crate::member::SERVER_PACKAGE;
 use crate::value::Value;
-use crate::verbs::SERVER_PACKAGE;
 
 /// Evaluates `version-path(members, version)`.
 pub(crate) fn version_path(scope: &EvalScope<'_>, arguments: &[Node<Expr>]) -> PlanResult<Value> {

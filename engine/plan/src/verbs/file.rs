@@ -83,7 +83,8 @@ pub(super) fn template(context: &VerbContext<'_>) -> PlanResult<Work> {
             return Ok(work);
         }
     }
-    let content = template::file_content(context, &name)?;
+    let content =
+        template::file_content(&context.template_host(), context.call.run.checked, &name)?;
     write_file(context, &dest, content, access(call, 0o644)?)
 }
 

@@ -12,11 +12,8 @@ use super::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, runt
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::{archives, host_files, member, paths};
 
-/// The distribution's package with the server.
-pub(crate) const SERVER_PACKAGE: &str = "etcd-server";
-
 /// The distribution's packages.
-pub(super) const PACKAGES: [&str; 2] = [SERVER_PACKAGE, "etcd-client"];
+pub(super) const PACKAGES: [&str; 2] = [member::SERVER_PACKAGE, "etcd-client"];
 
 /// The binaries in a release archive.
 const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];

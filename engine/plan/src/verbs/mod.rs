@@ -34,10 +34,10 @@ use crate::eval::EvalScope;
 use crate::host_files::CONTENT_LIMIT;
 use crate::program::Script;
 use crate::request::Files;
+use crate::template::TemplateHost;
 use crate::value::Value;
 
 pub use certificates::certificate_requests;
-pub(crate) use install::SERVER_PACKAGE;
 pub(crate) use member::configure::check_values;
 
 type NeedsFn = fn(&VerbCall<'_>) -> PlanResult<ProbeRequest>;
@@ -161,6 +161,15 @@ pub(crate) struct VerbContext<'a> {
 }
 
 impl VerbContext<'_> {
+    fn template_host(&self) -> TemplateHost<'_> {
+        TemplateHost {
+            name: self.call.host,
+            scope: &self.scope,
+            view: self.view,
+            members: self.call.run.members,
+        }
+    }
+
     /// Whether an earlier `package` installs something on the host. Its files and services are
     /// unknown until then.
     pub(crate) fn has_new_packages(&self) -> bool {

@@ -140,7 +140,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
 fn write_own_file(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -> PlanResult<Work> {
     let call = &context.call;
     let text = template::find(call.run.checked, CONFIG_TEMPLATE)?;
-    let mut template_context = template::Context::new(context, text)?;
+    let mut template_context = template::Context::new(&context.template_host(), text)?;
     let token = cluster_token(context, spec, state);
     if state == "existing"
         && let Some(members) = cluster::initial_cluster(context)

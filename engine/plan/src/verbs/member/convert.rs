@@ -66,7 +66,7 @@ pub(super) fn convert(
         work.actions.push(keep_copy(context, &path));
     }
     let text = template::find(context.call.run.checked, UNIT_TEMPLATE)?;
-    let values = template::Context::new(context, text)?;
+    let values = template::Context::new(&context.template_host(), text)?;
     let text = template::render(UNIT_TEMPLATE, text, context.call.host.as_str(), &values)?;
     let access = host_files::root_access(0o644);
     let unit = host_files::write_file(facts, &path, text.into(), access);
