@@ -118,7 +118,7 @@ codes! {
     Error UnknownGuard "runbook::check::unknown_guard"
         "A guard is a condition on the cluster. Guards come from a fixed list, so that the checker, the plan and the simulator all know what each one means."
     Error UnknownFunction "runbook::check::unknown_function"
-        "Functions select hosts (`group`, `hosts`, `first`, `leader`, `followers`, `gone`, `best`, `furthest`, `listed`, `unlisted`, `api-servers`), read a file on this machine (`snapshot.inspect`), list versions of etcd (`version-path`), or run a program (`output`)."
+        "Functions select hosts (`group`, `hosts`, `first`, `leader`, `followers`, `gone`, `best`, `furthest`, `listed`, `unlisted`, `moved`, `api-servers`), read a file on this machine (`snapshot.inspect`), list versions of etcd (`version-path`), or run a program (`output`)."
     Error UnknownField "runbook::check::unknown_field"
         "The value has no field with this name."
     Error UnknownWord "runbook::check::unknown_word"

@@ -25,6 +25,8 @@ pub enum Function {
     Listed,
     /// `unlisted(TARGET)`
     Unlisted,
+    /// `moved(TARGET)`
+    Moved,
     /// `api-servers(TARGET)`
     ApiServers,
     /// `version-path(TARGET, VERSION)`
@@ -153,6 +155,13 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         true,
         "the hosts that aren't members of the cluster when the run starts; none if no member answers",
         "target newcomers = unlisted(members) expect any",
+    ),
+    of_target(
+        Function::Moved,
+        "moved",
+        true,
+        "the hosts that no longer have an address in their member's settings, and have another one in the inventory",
+        "target renumbered = moved(members) expect any",
     ),
     of_target(
         Function::ApiServers,

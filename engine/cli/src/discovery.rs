@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::sync::Arc;
 
+use runbook_dsl::checked::CheckedRunbook;
 use runbook_etcd::{CertificateFiles, client_certificates};
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::host::{HostName, MemberSpec};
@@ -25,9 +26,18 @@ pub struct Discovery {
     /// The members as the inventory describes them.
     declared: BTreeMap<HostName, MemberSpec>,
     has_asked: bool,
+    /// Whether the run moves members to the inventory's peer URLs.
+    moves_peers: bool,
 }
 
 impl Discovery {
+    pub fn for_runbook(runbook: &CheckedRunbook) -> Self {
+        Self {
+            moves_peers: runbook_plan::moves_peers(runbook),
+            ..Self::default()
+        }
+    }
+
     /// Learns from a view of the hosts. Returns the members if there is something new about them,
     /// so that the hosts have to be observed again.
     pub async fn learn(
@@ -41,6 +51,9 @@ impl Discovery {
         }
         self.rounds += 1;
         let mut members = view.installed_members(&self.declared);
+        for (host, member) in members.iter_mut().filter(|_| self.moves_peers) {
+            member.use_declared_peer_url(&self.declared[host]);
+        }
         if environment.can_ask && !self.has_asked {
             self.has_asked = ask_for_certificate(view, &mut members, world).await;
         }
@@ -68,13 +81,11 @@ async fn ask_for_certificate(
         else {
             continue;
         };
-        let Some(process) = view
-            .member_process(host)
-            .filter(|_| spec.client_cert.is_none())
-        else {
+        let settings = view.installation(host).and_then(|i| i.current_settings());
+        let Some(settings) = settings.filter(|_| spec.client_cert.is_none()) else {
             continue;
         };
-        let candidates = client_certificates(&process.settings);
+        let candidates = client_certificates(settings);
         let Ok(Some(files)) = world.find_client_certificate(spec, candidates).await else {
             continue;
         };

@@ -68,7 +68,7 @@ impl<'a> RealHosts<'a> {
             args,
             inputs,
             environment,
-            discovery: Discovery::default(),
+            discovery: Discovery::for_runbook(&inputs.checked),
             access: None,
         }
     }

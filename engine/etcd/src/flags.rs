@@ -234,8 +234,10 @@ pub(crate) const FEATURE_GATES: [(&str, &str); 6] = [
 ];
 
 /// Defaults that all versions share.
-const DEFAULTS: [(&str, &str); 2] = [
+const DEFAULTS: [(&str, &str); 4] = [
+    ("initial-advertise-peer-urls", "http://localhost:2380"),
     ("listen-client-urls", "http://localhost:2379"),
+    ("listen-peer-urls", "http://localhost:2380"),
     ("name", "default"),
 ];
 

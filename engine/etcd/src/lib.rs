@@ -2,7 +2,8 @@
 //!
 //! - [`releases`] has the known faults of etcd's versions, and what an upgrade requires. No other
 //!   place knows that.
-//! - [`flags`] knows which versions have a flag, and what replaces it.
+//! - [`flags`] knows which versions have a flag, and what replaces it. [`FlagClass`] says how
+//!   runs treat it.
 //! - [`spelling`] writes settings with the names that a version knows.
 //! - [`Settings`] are etcd's flags by name, wherever they were written: on a command line, in the
 //!   environment, or in a configuration file.
@@ -15,6 +16,7 @@
 mod client_certificates;
 mod command_line;
 pub mod environment_file;
+mod flag_class;
 pub mod flags;
 mod next_start;
 pub mod releases;
@@ -24,6 +26,7 @@ pub mod spelling;
 pub mod version;
 
 pub use client_certificates::{CertificateFiles, client_certificates};
+pub use flag_class::{BOOTSTRAP_FLAGS, FlagClass};
 pub use next_start::{CONFIG_FILE, NextStart};
 pub use settings::{Setting, Settings, flag_of, variable_of};
 pub use settings_file::{

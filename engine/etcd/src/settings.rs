@@ -35,6 +35,21 @@ impl Settings {
             .unwrap_or_default()
     }
 
+    /// Whether a flag has a value that turns something on. Go has many words for `false`.
+    pub fn is_on(&self, flag: &str) -> bool {
+        let value = self.get(flag).unwrap_or_default().to_ascii_lowercase();
+        !matches!(
+            value.as_str(),
+            "" | "0" | "f" | "false" | "n" | "no" | "off"
+        )
+    }
+
+    /// The items of a flag whose value is a list.
+    pub fn list(&self, flag: &str) -> impl Iterator<Item = &str> {
+        let items = self.value(flag).split(',').map(str::trim);
+        items.filter(|item| !item.is_empty())
+    }
+
     /// Where a flag was set.
     pub fn source(&self, flag: &str) -> Option<&str> {
         self.0.get(flag).map(|setting| setting.source.as_str())

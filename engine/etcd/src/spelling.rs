@@ -57,6 +57,14 @@ pub fn corruption_check(version: Version) -> Option<(String, String)> {
         .map(|(flag, value)| (variable_of(&flag), value))
 }
 
+/// Whether a setting is what [`corruption_check`] returns for some version.
+pub fn is_corruption_check(flag: &str, value: &str) -> bool {
+    matches!(
+        (flag, value),
+        (CORRUPTION_CHECK, "true") | (GATES, "CompactHashCheck=true")
+    )
+}
+
 /// Whether settings say anything about that check.
 pub fn has_corruption_check(settings: &Settings) -> bool {
     let gates = settings.get(GATES).unwrap_or_default();

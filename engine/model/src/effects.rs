@@ -65,9 +65,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         }
         Action::Package { name, change } => change_package(host, name, change),
         Action::Reboot { .. } => reboot(host),
-        Action::RemoveUpload { path } | Action::RemoveFile { path } => {
-            host.files.insert(path.clone(), FileFacts::default());
-        }
+        Action::RemoveUpload { path } | Action::RemoveFile { path } => remove_file(host, path),
         Action::RemoveCreated { path } => {
             host.dirs.insert(path.clone(), DirFacts::default());
         }
@@ -158,6 +156,19 @@ fn write_content(host: &mut HostFacts, path: &str, content: &FileContent, access
     }
 }
 
+/// Removes a file, which may change how a service starts next time.
+fn remove_file(host: &mut HostFacts, path: &str) {
+    host.files.insert(path.to_owned(), FileFacts::default());
+    for service in host.services.values_mut() {
+        if let Some(pod) = &mut service.static_pod {
+            pod.copies.retain(|copy| copy != path);
+        }
+        if let Some(next) = &mut service.next_start {
+            next.file_changed(path, "");
+        }
+    }
+}
+
 /// A new manifest, in a directory where runs keep those of stopped pods, brings such a pod.
 fn add_stopped_pod(host: &mut HostFacts, path: &str, content: &FileContent) -> Option<()> {
     let (dir, name) = path.rsplit_once('/')?;
@@ -176,6 +187,7 @@ fn add_stopped_pod(host: &mut HostFacts, path: &str, content: &FileContent) -> O
         static_pod: Some(StaticPodFacts {
             manifest: file.path,
             moved_to: Some(dir.to_owned()),
+            copies: Vec::new(),
         }),
         ..ServiceFacts::default()
     };

@@ -33,6 +33,11 @@ impl EndpointUrl {
         self.host.parse().ok()
     }
 
+    /// Whether a server with this URL listens on all addresses.
+    pub fn is_wildcard(&self) -> bool {
+        self.host.is_empty() || self.ip().is_some_and(|ip| ip.is_unspecified())
+    }
+
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.ip().is_some_and(|ip| ip.is_loopback())
     }

@@ -5,6 +5,7 @@ mod probe_request;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 
 use runbook_etcd::{NextStart, Settings};
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,8 @@ pub struct HostFacts {
     pub user: String,
     /// Whether a reachable systemd is PID 1.
     pub has_systemd: bool,
+    /// The addresses that a program can listen on; empty if that is unknown, or any address.
+    pub addresses: Vec<IpAddr>,
     /// etcd's binaries found, first match first.
     pub tools: Vec<Tool>,
     /// By unit.
@@ -271,6 +274,9 @@ pub struct ServiceFacts {
     pub lacks_reload: bool,
     /// The unit file and drop-ins that systemd loaded (`FragmentPath`, `DropInPaths`).
     pub sources: Vec<String>,
+    /// The files of the unit that have changed since systemd loaded it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unloaded_files: Vec<String>,
     /// For a unit or a static pod that starts etcd: how it will be started next time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_start: Option<NextStart>,
@@ -290,6 +296,9 @@ pub struct StaticPodFacts {
     /// The directory to which a run moved it, to stop the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub moved_to: Option<String>,
+    /// Other files in the kubelet's directory that define the same pod.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copies: Vec<String>,
 }
 
 impl StaticPodFacts {
@@ -333,6 +342,9 @@ pub struct FileFacts {
     /// Whether runbook wrote the file: by its own records, or by its name in the file.
     #[serde(default)]
     pub ours: bool,
+    /// Whether it has runbook's name, but not the content that runbook wrote.
+    #[serde(default)]
+    pub edited: bool,
     /// It may hold secrets: it has no `content`, and its digest must not be shown or stored.
     #[serde(default)]
     pub secret: bool,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::IpAddr;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -154,6 +155,15 @@ pub struct MemberSpec {
     pub cluster: String,
     /// `etcd_address`, or the connection's address: the advertised host, without brackets or port.
     pub address: String,
+    /// `etcd_peer_address`: the host in the peer URL, if it isn't `address`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_address: Option<String>,
+    /// The member's other peer URLs, if its host has several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more_peer_urls: Vec<String>,
+    /// IP addresses in the member's settings that its host no longer has.
+    #[serde(skip)]
+    pub former_addresses: Vec<IpAddr>,
     /// `etcd_scheme`: of the client URLs.
     pub scheme: Scheme,
     /// `etcd_peer_scheme`; none: that of the client URLs.
@@ -232,6 +242,10 @@ impl Origins {
         self.0.insert(variable.to_owned(), place);
     }
 
+    pub fn remove(&mut self, variable: &str) {
+        self.0.remove(variable);
+    }
+
     /// Where a variable is set; none: it has its default.
     pub fn get(&self, variable: &str) -> Option<&str> {
         self.0.get(variable).map(String::as_str)
@@ -249,12 +263,28 @@ impl Eq for Origins {}
 impl MemberSpec {
     /// `https://address:2379`, an IPv6 address in brackets.
     pub fn client_url(&self) -> String {
-        self.url(self.scheme, self.client_port)
+        url(self.scheme, &self.address, self.client_port)
     }
 
     /// `https://address:2380`, an IPv6 address in brackets.
     pub fn peer_url(&self) -> String {
-        self.url(self.peer_scheme(), self.peer_port)
+        url(self.peer_scheme(), self.peer_address(), self.peer_port)
+    }
+
+    /// All URLs at which peers reach the member.
+    pub fn peer_urls(&self) -> Vec<String> {
+        [&[self.peer_url()], &self.more_peer_urls[..]].concat()
+    }
+
+    /// The host in the peer URL.
+    pub fn peer_address(&self) -> &str {
+        self.peer_address.as_ref().unwrap_or(&self.address)
+    }
+
+    /// Whether settings that are only in runbook's own file stay there: the inventory says nothing
+    /// about further settings.
+    pub fn keeps_extra_settings(&self) -> bool {
+        self.extra.is_empty() && self.origins.get("etcd_extra").is_none()
     }
 
     /// The scheme of the peer URLs.
@@ -313,6 +343,10 @@ impl MemberSpec {
             "etcd_config" => self.config = value,
             "etcd_data_dir" => self.data_dir = value,
             "etcd_name" => self.name = value,
+            "etcd_peer_address" => self.peer_address = Some(value),
+            "etcd_peer_port" => self.peer_port = value.parse().unwrap_or(self.peer_port),
+            "etcd_peer_scheme" if value == "http" => self.peer_scheme = Some(Scheme::Http),
+            "etcd_peer_scheme" => self.peer_scheme = Some(Scheme::Https),
             "etcd_pki_dir" => self.pki_dir = value,
             "etcd_scheme" if value == "http" => self.scheme = Scheme::Http,
             "etcd_scheme" => self.scheme = Scheme::Https,
@@ -332,6 +366,9 @@ impl MemberSpec {
             "etcd_config" => self.config.clone(),
             "etcd_data_dir" => self.data_dir.clone(),
             "etcd_name" => self.name.clone(),
+            "etcd_peer_address" => self.peer_address().to_owned(),
+            "etcd_peer_port" => self.peer_port.to_string(),
+            "etcd_peer_scheme" => self.peer_scheme().to_string(),
             "etcd_pki_dir" => self.pki_dir.clone(),
             "etcd_scheme" => self.scheme.to_string(),
             "etcd_unit" => self.unit.clone(),
@@ -350,6 +387,7 @@ impl MemberSpec {
                 self.set_found(variable, earlier.found_value(variable));
             }
         }
+        self.more_peer_urls.clone_from(&earlier.more_peer_urls);
         self.pki_files.clone_from(&earlier.pki_files);
         self.settings_files.clone_from(&earlier.settings_files);
         self.client_cert = self.client_cert.or_else(|| earlier.client_cert.clone());
@@ -364,13 +402,13 @@ impl MemberSpec {
             Some((dir, _)) => dir.to_owned(),
         }
     }
+}
 
-    fn url(&self, scheme: Scheme, port: u16) -> String {
-        if self.address.contains(':') {
-            format!("{scheme}://[{}]:{port}", self.address)
-        } else {
-            format!("{scheme}://{}:{port}", self.address)
-        }
+fn url(scheme: Scheme, address: &str, port: u16) -> String {
+    if address.contains(':') {
+        format!("{scheme}://[{address}]:{port}")
+    } else {
+        format!("{scheme}://{address}:{port}")
     }
 }
 

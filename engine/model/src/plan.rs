@@ -320,7 +320,7 @@ pub struct PlannedAction {
 
 impl PlannedAction {
     /// Whether it changes something, or may.
-    fn may_change(&self) -> bool {
+    pub(crate) fn may_change(&self) -> bool {
         !matches!(self.change, Change::None { .. } | Change::Reads)
     }
 

@@ -174,7 +174,15 @@ pub fn diff_facts(before: &Facts, now: &Facts) -> Vec<Drift> {
         &before.cluster,
         &now.cluster,
     ));
-    out.extend(diff_hosts(&before.hosts, &now.hosts));
+    // A later release may read more files. If they matter, the plans differ, too.
+    let is_newly_read = |drift: &Drift| {
+        let kinds = ["file ", "directory ", "certificate "];
+        drift.before.is_none()
+            && drift.property.is_empty()
+            && kinds.iter().any(|kind| drift.resource.starts_with(kind))
+    };
+    let hosts = diff_hosts(&before.hosts, &now.hosts).into_iter();
+    out.extend(hosts.filter(|drift| !is_newly_read(drift)));
     out
 }
 

@@ -71,3 +71,4 @@ pub use runbook_model::backup_name::Wanted;
 pub use saved_arguments::{SavedArguments, saved_arguments};
 pub use secrets::{SecretError, supply_secrets};
 pub use verbs::certificate_requests;
+pub use walk::moves_peers;

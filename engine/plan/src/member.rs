@@ -27,7 +27,7 @@ pub(crate) fn fields(spec: &MemberSpec, facts: Option<&HostFacts>) -> Map<String
         "client_url": spec.client_url(),
         "peer_url": spec.peer_url(),
         "listen_client_urls": listen_client_urls(spec),
-        "listen_peer_urls": listen_url(&spec.address, spec.peer_scheme(), spec.peer_port),
+        "listen_peer_urls": listen_url(spec.peer_address(), spec.peer_scheme(), spec.peer_port),
         "peer_scheme": spec.peer_scheme().to_string(),
         "peer_tls": spec.peer_scheme() == Scheme::Https,
         "data_dir": spec.data_dir,
@@ -132,7 +132,11 @@ pub(crate) fn installed_version(spec: &MemberSpec, facts: &HostFacts) -> Option<
 /// The value for `--initial-cluster`: `name=url` of every member.
 pub(crate) fn initial_cluster<'a>(members: impl Iterator<Item = &'a MemberSpec>) -> String {
     members
-        .map(|m| format!("{}={}", m.name, m.peer_url()))
+        .flat_map(|m| {
+            m.peer_urls()
+                .into_iter()
+                .map(|url| format!("{}={url}", m.name))
+        })
         .collect::<Vec<_>>()
         .join(",")
 }

@@ -17,7 +17,15 @@ pub(crate) fn is_selector(name: &str) -> bool {
 pub(crate) fn needs_view(name: &str) -> bool {
     matches!(
         name,
-        "leader" | "followers" | "gone" | "best" | "furthest" | "listed" | "unlisted" | API_SERVERS
+        "leader"
+            | "followers"
+            | "gone"
+            | "best"
+            | "furthest"
+            | "listed"
+            | "unlisted"
+            | "moved"
+            | API_SERVERS
     )
 }
 
@@ -63,6 +71,14 @@ pub(crate) fn select(
         "unlisted" => hosts
             .into_iter()
             .filter(|h| listed_member(h, view).is_none())
+            .collect(),
+        "moved" => hosts
+            .into_iter()
+            .filter(|h| {
+                view.specs
+                    .get(h)
+                    .is_some_and(|m| !m.former_addresses.is_empty())
+            })
             .collect(),
         API_SERVERS => hosts
             .into_iter()

@@ -125,6 +125,17 @@ pub(crate) fn find<'a>(runbook: &'a CheckedRunbook, name: &str) -> PlanResult<&'
     })
 }
 
+/// Whether this is the text of a template that comes with runbook.
+pub(crate) fn is_built_in(text: &str) -> bool {
+    BUILT_IN.iter().any(|(_, built_in)| *built_in == text)
+}
+
+/// Whether the built-in template of the environment file has a line for this variable.
+pub(crate) fn sets_variable(name: &str) -> bool {
+    let mut lines = BUILT_IN.iter().flat_map(|(_, text)| text.lines());
+    lines.any(|line| line.split_once('=').is_some_and(|(own, _)| own == name))
+}
+
 /// The names that a template reads. The checker has reported its syntax errors.
 fn used_names(text: &str) -> BTreeSet<String> {
     let env = Environment::new();

@@ -163,3 +163,9 @@ fn group_in<'a>(runbook: &'a CheckedRunbook, expr: &'a Expr) -> Option<&'a str> 
         _ => None,
     }
 }
+
+/// Whether the runbook changes peer URLs in the member list.
+pub fn moves_peers(runbook: &CheckedRunbook) -> bool {
+    let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
+    calls.any(|call| call.verb == Verb::UpdateMember)
+}

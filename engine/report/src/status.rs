@@ -9,6 +9,7 @@ use runbook_model::cluster::{MemberProbe, MemberStatus, SilentCause};
 use runbook_model::facts::HostError;
 use runbook_model::guard::{hints, listed_member};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::Hazard;
 use runbook_model::quorum::{MAX_VOTERS, Quorum, quorum};
 use runbook_model::units::bytes;
 use runbook_model::view::View;
@@ -223,9 +224,23 @@ fn explanations(view: &View) -> Vec<StatusLine> {
     lines.extend(certificates::explanations(view));
     lines.extend(reported_problems(view));
     lines.extend(versions::explanations(view));
+    lines.extend(hazards(view));
     lines.extend(moved_members(view));
     lines.extend(unknown_members(view));
     lines
+}
+
+/// What would do harm when a member starts next time.
+fn hazards(view: &View) -> Vec<StatusLine> {
+    let installations = view.specs.keys().filter_map(|host| view.installation(host));
+    let hazards = installations.flat_map(|installation| installation.hazards());
+    let lines = hazards.flat_map(|Hazard { host, what, help }| {
+        [
+            StatusLine::Bad(escape(&format!("{host}: {what}"))),
+            StatusLine::Note(escape(&format!("  {help}"))),
+        ]
+    });
+    lines.collect()
 }
 
 /// Why there was no login to a silent member's host. If the host doesn't answer at all, the member

@@ -118,7 +118,10 @@ pub(crate) fn restore_data_dir(host: &mut SimHost, run: &str, action: &Action) -
         .iter()
         .find(|m| m.name == *name)
         .ok_or_else(|| format!("couldn't find local name \"{name}\" in the initial cluster"))?;
-    if !own.peer_urls.contains(peer_url) {
+    if !peer_url
+        .split(',')
+        .all(|url| own.peer_urls.iter().any(|own| own == url))
+    {
         return Err(format!(
             "--initial-cluster has {name}={} but missing from --initial-advertise-peer-urls={peer_url}",
             own.peer_urls.join(",")

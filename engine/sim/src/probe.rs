@@ -345,6 +345,7 @@ impl SimHost {
         Some(StaticPodFacts {
             manifest: format!("{MANIFESTS}{file}"),
             moved_to: (dir != MANIFESTS).then(|| dir.to_owned()),
+            copies: Vec::new(),
         })
     }
 
@@ -383,6 +384,7 @@ impl SimHost {
                 },
                 restarts: 0,
                 sources: Vec::new(),
+                unloaded_files: Vec::new(),
                 next_start: None,
                 problem: None,
                 static_pod: None,

@@ -133,6 +133,18 @@ fn mounts(spec: &Node, container: &Node) -> Vec<(String, String)> {
 }
 
 impl SettingsFile {
+    /// Whether another manifest is for the same pod, or for an etcd with the same data directory.
+    pub fn is_same_pod(&self, other: &Self) -> bool {
+        let name = |manifest: &Self| {
+            let pod = parse(&manifest.text).ok()?;
+            let metadata = pod.get("metadata")?;
+            Some((text_of(metadata, "name")?, text_of(metadata, "namespace")))
+        };
+        let data_dir = |manifest: &Self| Some(manifest.settings().ok()?.data_dir("/"));
+        name(self).is_some_and(|own| Some(own) == name(other))
+            || data_dir(self).is_some_and(|own| Some(own) == data_dir(other))
+    }
+
     /// The manifest for a host with another IP address. Besides flags, probes and annotations have
     /// it, too.
     #[must_use]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 use runbook_etcd::version::Version;
-use runbook_etcd::{Format, SettingsFile, flags, variable_of};
+use runbook_etcd::{FlagClass, Format, SettingsFile, flags, variable_of};
 
 /// The newest version first.
 const VERSIONS: [&str; 4] = ["3.7.4", "3.6.17", "3.5.36", "3.4.23"];
@@ -54,6 +54,11 @@ fn table_matches_each_minor_version() {
         }
         let help = run(&etcd, &["--help"]);
         for flag in table {
+            assert_ne!(
+                FlagClass::of(&flag),
+                FlagClass::Unknown,
+                "{version} --{flag}"
+            );
             if let Some(default) = flags::default_of(&flag) {
                 let line = format!("--{flag} '{default}'");
                 assert!(help.contains(&line), "{version}: {line}");

@@ -19,7 +19,7 @@ use reader::MemberReader;
 pub use backup_settings::BackupSettings;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 33] = [
+pub const VARIABLES: [&str; 34] = [
     "backup_identity",
     "backup_keep",
     "backup_recipients",
@@ -41,6 +41,7 @@ pub const VARIABLES: [&str; 33] = [
     "etcd_install",
     "etcd_name",
     "etcd_password_file",
+    "etcd_peer_address",
     "etcd_peer_port",
     "etcd_peer_scheme",
     "etcd_pki_dir",

@@ -60,6 +60,11 @@ impl<'a> MemberReader<'a> {
             "as an address in a URL",
             is_address_char,
         );
+        let peer_address = self.vars.word(
+            &["etcd_peer_address"],
+            "as an address in a URL",
+            is_address_char,
+        );
         let schemes = [("https", Scheme::Https), ("http", Scheme::Http)];
         let scheme = self.vars.choice(&["etcd_scheme"], &schemes);
         let peer_scheme = self.vars.choice(&["etcd_peer_scheme"], &schemes);
@@ -81,6 +86,7 @@ impl<'a> MemberReader<'a> {
             name,
             cluster,
             address,
+            peer_address,
             scheme: scheme.unwrap_or_default(),
             peer_scheme,
             client_port,

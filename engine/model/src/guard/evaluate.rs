@@ -40,6 +40,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::ClusterFormed { members } => members::formed(members, view),
         Guard::ClusterAbsent { members } => cluster_absent(members, view),
         Guard::AccessGranted { members } => access::granted(members, view),
+        Guard::SafeToRestart { members } => installation::safe_to_restart(members, view),
         Guard::ForeignFilesKept { files } => installation::foreign_files(files, view),
         Guard::InstallationMatches { members, installs } => {
             installation::matches(members, installs, view)

@@ -7,7 +7,9 @@ use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::{FileKind, Launcher};
 use crate::host::HostName;
 use crate::installation::differences::{address_difference, differences};
-use crate::installation::{Distribution, Installation, Runtime, own_process, several_etcds};
+use crate::installation::{
+    Distribution, Hazard, Installation, Runtime, own_process, several_etcds,
+};
 use crate::view::View;
 
 const OTHER_TOOL: &str = "runbook can't change etcd there yet: use the tool that installed it; `runbook status` and `backup.etcdrb` work";
@@ -96,6 +98,19 @@ fn unsupported(installation: &Installation<'_>) -> Option<(String, &'static str)
     })
 }
 
+/// Holds if no member has a hazard now. The planner also looks at what the run changes first.
+pub(super) fn safe_to_restart(members: &[HostName], view: &View) -> Verdict {
+    let mut hazards = Vec::new();
+    for host in members {
+        match view.installation(host) {
+            Some(installation) => hazards.extend(installation.hazards()),
+            None => return unknown(why_unknown(host, view)),
+        }
+    }
+    let all = format!("{0} of {0} members", members.len());
+    Hazard::verdict(&hazards).unwrap_or_else(|| holds(all))
+}
+
 /// Holds if runbook wrote every file that the run replaces.
 pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
     const SHOWN: usize = 20;
@@ -107,7 +122,7 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
         let Some(found) = view.facts(host).and_then(|facts| facts.files.get(path)) else {
             return unknown(why_unknown(host, view));
         };
-        if found.ours || found.kind == FileKind::Absent {
+        if found.ours && !found.edited || found.kind == FileKind::Absent {
             continue;
         }
         if !paths.contains(&path) {

@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 pub use certificates::{Certificate, certificates, expiry};
 pub use evaluate::evaluate;
 pub use membership::{all_queried, listed_member};
-pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, member_probe, needs};
+pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, installation_probe, member_probe, needs};
 pub use prediction::CHECKED_LATER;
 
 use crate::host::HostName;
@@ -110,6 +110,8 @@ pub enum Guard {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         installs: Vec<HostName>,
     },
+    /// Nothing on these hosts would do harm when a member stops or starts, or keep it from starting.
+    SafeToRestart { members: Vec<HostName> },
     /// This machine may make every call: authentication is off, or it is logged in as a user with
     /// the role `root`.
     AccessGranted { members: Vec<HostName> },

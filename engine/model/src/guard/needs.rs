@@ -45,7 +45,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::AllStopped { members } | Guard::PortsFree { members } => {
             of_hosts_with(members, specs, running_probe)
         }
-        Guard::InstallationMatches { members, .. } => {
+        Guard::InstallationMatches { members, .. } | Guard::SafeToRestart { members } => {
             of_hosts_with(members, specs, installation_probe)
         }
         Guard::ForeignFilesKept { files } => replaced_files(files),
@@ -135,7 +135,7 @@ pub(super) fn peers<'a>(
     others.filter_map(|host| {
         let other = specs.get(host)?;
         let endpoint = Endpoint {
-            address: other.address.clone(),
+            address: other.peer_address().to_owned(),
             port: other.peer_port,
         };
         Some((host, endpoint))
@@ -197,7 +197,7 @@ fn replaced_files(files: &[ReplacedFile]) -> Needs {
 }
 
 /// How a member was started, and how it will be started next time.
-fn installation_probe(spec: &MemberSpec) -> ProbeRequest {
+pub fn installation_probe(spec: &MemberSpec) -> ProbeRequest {
     let config = FileQuery {
         path: spec.config.clone(),
         content_limit: CONFIG_LIMIT,

@@ -250,8 +250,13 @@ impl VersionChange<'_> {
         let config = format!("{}:", spec.config);
         for (flag, setting) in on_host {
             let is_kept = match SettingsOwner::of(spec) {
-                // The run writes this file from the inventory.
-                SettingsOwner::Ours => setting.source.starts_with(&config),
+                // The run writes this file from the inventory, and keeps what only the file has.
+                SettingsOwner::Ours => {
+                    setting.source.starts_with(&config)
+                        && (!spec.keeps_extra_settings()
+                            || spelling::is_corruption_check(flag, &setting.value)
+                            || has_new_name(flag, &setting.value, to))
+                }
                 // In another tool's file, settings only get their new names.
                 SettingsOwner::Theirs(_) => has_new_name(flag, &setting.value, to),
             };

@@ -115,8 +115,8 @@ pub(crate) fn is_file_name(name: &str) -> bool {
     !name.is_empty() && !name.contains('/') && !matches!(name, "." | "..")
 }
 
-/// Name, addresses and directories. Not peer URLs: those are in the member list, and
-/// `member-update` changes them.
+/// Name, addresses and directories. Not peer URLs: the inventory may have others than the host,
+/// because `member-update` changes them.
 fn settings_differences(spec: &MemberSpec, settings: &Settings) -> Vec<SettingDifference> {
     let mut found = Vec::new();
     let name = settings.value("name");
@@ -193,7 +193,7 @@ pub(crate) fn address_difference(
     // A host name could be any address.
     let expected = spec.address.parse::<std::net::IpAddr>().ok()?;
     let reaches = |url: &EndpointUrl| match url.ip() {
-        Some(ip) => ip == expected || ip.is_unspecified(),
+        Some(ip) => ip == expected || ip.is_unspecified() || spec.former_addresses.contains(&ip),
         None => !url.is_loopback() || expected.is_loopback(),
     };
     let is_reachable = on_port().any(reaches);

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use runbook_etcd::{CONFIG_FILE, NextStart};
+use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 
 use super::differences::{differences, is_file_name};
+use super::urls::{former_addresses, use_peer_urls};
 use super::{Installation, Runtime};
 use crate::cluster::Member;
 use crate::endpoint_url::EndpointUrl;
@@ -36,38 +37,22 @@ impl View {
             .iter()
             .filter_map(|(host, spec)| {
                 let installation = Installation::new(spec, self.facts(host)?, self);
-                let mut member = discover(&installation);
+                let mut member = self.discover(&installation);
                 self.use_listed_name(&mut member);
                 Some((host, (member, installation.process.is_some())))
             })
             .collect();
-        let listed = self.cluster.membership().unwrap_or_default();
         let running = || found.values().filter(|(_, is_running)| *is_running);
-        let is_installed = |host: &HostName, member: &MemberSpec| {
-            let data = self
-                .facts(host)
-                .and_then(|facts| facts.data_dirs.get(&member.data_dir));
-            let has_data = data.is_none_or(|data| data.exists && !data.empty);
-            let same_tool = |(other, _): &(MemberSpec, bool)| {
-                !member.settings_files.is_empty() && other.settings_files == member.settings_files
-            };
-            // The cluster still lists the member of a host that was reinstalled.
-            let service = self
-                .facts(host)
-                .and_then(|facts| facts.services.get(&member.unit));
-            let is_listed = listed.iter().any(|m| m.name == member.name);
-            has_data || service.is_none_or(|s| s.exists) && (is_listed || running().any(same_tool))
-        };
         let installed = self.specs.keys().map(|host| {
-            // A unit without data, such as that of a new package, starts no member of a cluster.
-            let found = found.get(host);
-            let found = found.filter(|(member, running)| *running || is_installed(host, member));
+            let others = running().map(|(member, _)| member);
+            let found = found.get(host).filter(|(member, is_running)| {
+                *is_running || self.is_installed(member, others.clone())
+            });
             let new = || {
-                let others = running().map(|(member, _)| member);
                 let mut member = like_others(&declared[host], others.clone());
                 member
                     .settings_files
-                    .extend(self.new_manifest(&member, others));
+                    .extend(self.new_manifest(&member, others.clone()));
                 member
             };
             let mut member = found.map_or_else(new, |(member, _)| member.clone());
@@ -77,6 +62,66 @@ impl View {
             (host.clone(), member)
         });
         installed.collect()
+    }
+
+    /// Whether a stopped member is as its host describes it. A unit or a manifest with a member's
+    /// settings is an installation, with or without data. `running` are the members that run.
+    fn is_installed<'a>(
+        &self,
+        member: &MemberSpec,
+        mut running: impl Iterator<Item = &'a MemberSpec>,
+    ) -> bool {
+        let Some(facts) = self.facts(&member.host) else {
+            return true;
+        };
+        let data = facts.data_dirs.get(&member.data_dir);
+        // If discovery has just found the directory or the unit, the next round looks at them.
+        let Some(service) = facts.services.get(&member.unit) else {
+            return true;
+        };
+        if data.is_none_or(|data| data.exists && !data.empty) {
+            return true;
+        }
+        let files = &member.settings_files;
+        let is_like_others = !files.is_empty() && running.any(|m| m.settings_files == *files);
+        let belongs = match self.cluster.membership() {
+            // On a host that is about to join, other settings are leftovers.
+            Some(listed) => listed.iter().any(|m| m.name == member.name),
+            None => {
+                let next = service.next_start.as_ref();
+                next.is_some_and(|next| has_member_settings(&next.settings))
+                    || member.is_declared("etcd_config") && !files.is_empty()
+            }
+        };
+        service.exists && (belongs || is_like_others)
+    }
+
+    /// The member as it is installed: variables that the inventory doesn't set have the host's values.
+    fn discover(&self, installation: &Installation<'_>) -> MemberSpec {
+        let mut found = installation.spec.clone();
+        let next = installation.next_start().map(|next| &next.settings);
+        if installation.process.is_none() && next.is_none_or(|next| next.get("data-dir").is_none())
+        {
+            // Such a unit isn't finished, or isn't a member's.
+            return found;
+        }
+        let status = self.status_of(&found.host);
+        if let Some(settings) = next.filter(|_| status.is_none_or(|status| status.leader == 0)) {
+            found.former_addresses = former_addresses(&found, installation.facts, settings);
+        } else {
+            found.former_addresses.clear();
+        }
+        use_variables(&mut found, installation);
+        use_files(&mut found, installation);
+        if let Some(settings) = installation.current_settings() {
+            let mut members = self.cluster.membership().unwrap_or_default().iter();
+            let listed = members.find(|listed| match status {
+                Some(status) => listed.id == status.member_id,
+                None => listed.name == found.name,
+            });
+            use_peer_urls(&mut found, settings, listed);
+        }
+        found
     }
 
     /// Where a new member's manifest belongs, if others run in static pods and its host can, too.
@@ -128,20 +173,20 @@ impl View {
     }
 }
 
-/// The member as it is installed: variables that the inventory doesn't set have the host's values.
-fn discover(installation: &Installation<'_>) -> MemberSpec {
-    let Installation {
-        spec,
-        facts,
-        process: running,
-        ..
-    } = *installation;
-    let mut found = spec.clone();
-    let next = installation.next_start();
-    if running.is_none() && next.is_none_or(|next| next.settings.get("data-dir").is_none()) {
-        // Such a unit isn't finished, or isn't a member's.
-        return found;
-    }
+/// Whether someone has set up a member. Packages come with a name, a data directory and URLs on the
+/// loopback address, and nothing else.
+fn has_member_settings(settings: &Settings) -> bool {
+    settings.iter().any(|(flag, _)| match flag {
+        "name" | "data-dir" | CONFIG_FILE => false,
+        _ if flag.ends_with("-urls") => {
+            let mut urls = settings.list(flag).map(EndpointUrl::parse);
+            urls.any(|url| url.is_none_or(|url| !url.is_loopback()))
+        }
+        _ => true,
+    })
+}
+
+fn use_variables(found: &mut MemberSpec, installation: &Installation<'_>) {
     let next = |found: &MemberSpec| {
         let mut differences = differences(&installation.with_spec(found), false).into_iter();
         differences.find_map(|d| {
@@ -152,15 +197,19 @@ fn discover(installation: &Installation<'_>) -> MemberSpec {
         })
     };
     // One at a time: a new port may show that the scheme or the address differs, too.
-    while let Some((variable, value, source)) = next(&found) {
+    while let Some((variable, value, source)) = next(found) {
         found.set_found(variable, value);
         found.origins.insert(variable, source);
     }
-    let settings = running.map(|process| &process.settings);
-    let settings = settings.filter(|settings| !settings.is_empty());
+}
+
+/// Finds the files with the member's settings and certificates.
+fn use_files(found: &mut MemberSpec, installation: &Installation<'_>) {
+    let facts = installation.facts;
     let next = facts.services.get(&found.unit);
     let next = next.and_then(|service| service.next_start.as_ref());
-    found.settings_files = next.map_or_else(Vec::new, |next| foreign_files(&found, facts, next));
+    found.settings_files = next.map_or_else(Vec::new, |next| foreign_files(found, facts, next));
+    let settings = installation.running_settings();
     let settings = settings.or(next.map(|next| &next.settings));
     for (name, flag) in PKI_FILES {
         let path = settings.and_then(|settings| settings.get(flag));
@@ -168,7 +217,6 @@ fn discover(installation: &Installation<'_>) -> MemberSpec {
             found.pki_files.insert(name.to_owned(), path.to_owned());
         }
     }
-    found
 }
 
 /// The files that decide how etcd starts, unless runbook wrote all of them.
@@ -200,8 +248,10 @@ fn like_others<'a>(
     for variable in [
         "etcd_client_port",
         "etcd_data_dir",
+        "etcd_peer_port",
         "etcd_pki_dir",
         "etcd_scheme",
+        "etcd_peer_scheme",
         "etcd_user",
         "etcd_wal_dir",
     ] {

@@ -4,14 +4,22 @@
 pub(crate) mod differences;
 mod discovery;
 mod distribution;
+mod hazards;
 mod installer;
 mod process;
+mod restart;
+mod urls;
+
+use std::borrow::Cow;
 
 use runbook_etcd::{NextStart, Settings};
 
 pub use distribution::Distribution;
+pub use hazards::Hazard;
 pub use installer::Installer;
 pub(crate) use process::{own_process, several_etcds};
+pub use restart::{PlannedStart, hazards_of_work, stops_service};
+pub use urls::{listens_at, moved_urls};
 
 use crate::facts::{EtcdProcess, HostFacts, Launcher, ServiceFacts, StaticPodFacts};
 use crate::host::{HostName, MemberSpec, ServiceManager};
@@ -127,6 +135,14 @@ impl<'a> Installation<'a> {
         match self.runtime {
             Runtime::Unit | Runtime::StaticPod(_) => self.service()?.next_start.as_ref(),
             Runtime::Process | Runtime::Container(_) | Runtime::Embedded(_) => None,
+        }
+    }
+
+    /// The settings that the member would start with now.
+    pub fn start_settings(&self) -> Cow<'a, Settings> {
+        match self.next_start() {
+            Some(next) => Cow::Borrowed(&next.settings),
+            None => Cow::Owned(next_settings(self.facts, self.spec)),
         }
     }
 

@@ -292,21 +292,35 @@ fn unfinished_units_say_nothing() {
 }
 
 #[test]
-fn units_without_data_start_no_member() {
-    let mut next = own_next_start();
-    next.settings.set("name", "default", "etcd.service");
-    next.settings
-        .set("data-dir", "/var/lib/etcd/default", "etcd.service");
-    let found = |view: &View| {
-        let declared = view.specs.clone();
-        view.installed_members(&declared)[&host(2)].data_dir.clone()
+fn a_unit_without_data_is_an_installation_if_it_has_a_members_settings() {
+    let found = |settings: &Settings, has_list: bool| {
+        let mut view = stopped(NextStart {
+            settings: settings.clone(),
+            ..own_next_start()
+        });
+        // It isn't known yet whether there is data.
+        assert_eq!(
+            view.installed_members(&view.specs)[&host(2)].data_dir,
+            "/srv/etcd"
+        );
+        let dirs = &mut facts(&mut view, 2).data_dirs;
+        dirs.insert("/srv/etcd".into(), DataDirFacts::default());
+        silence(&mut view, 2, SilentCause::Refused);
+        if !has_list {
+            silence(&mut view, 1, SilentCause::Refused);
+            silence(&mut view, 3, SilentCause::Refused);
+        }
+        view.installed_members(&view.specs)[&host(2)]
+            .data_dir
+            .clone()
     };
-    let mut view = stopped(next);
-    // It isn't known yet whether there is data.
-    assert_eq!(found(&view), "/var/lib/etcd/default");
-    let dirs = &mut facts(&mut view, 2).data_dirs;
-    dirs.insert("/var/lib/etcd/default".into(), DataDirFacts::default());
-    assert_eq!(found(&view), DATA);
+    let member = settings(&[("name", "other"), ("data-dir", "/srv/etcd")]);
+    assert_eq!(found(&member, false), "/srv/etcd");
+    // The cluster doesn't list this name, so it is a leftover.
+    assert_eq!(found(&member, true), DATA);
+    let mut package = member;
+    package.set("listen-client-urls", "http://localhost:2379", "");
+    assert_eq!(found(&package, false), DATA);
 }
 
 #[test]

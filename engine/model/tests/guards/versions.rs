@@ -211,8 +211,9 @@ fn settings_that_no_name_can_keep_are_refused() {
 
 #[test]
 fn only_settings_that_the_upgrade_keeps_count() {
-    let upgrade_with = |source: &str| {
+    let upgrade_with = |source: &str, extra: &[(String, String)]| {
         let mut view = running("3.5.36");
+        view.specs.get_mut(&host(1)).unwrap().extra = extra.to_vec();
         let variables = [
             ("ETCD_ENABLE_V2", "true"),
             ("ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK", "true"),
@@ -227,9 +228,12 @@ fn only_settings_that_the_upgrade_keeps_count() {
         upgrade(&view, "3.6.17")
     };
     let parts = ["`enable-v2` in /etc/default/etcd:3"];
-    assert_refused(&upgrade_with("/etc/default/etcd:3"), &parts);
-    // runbook rewrites this file.
-    assert!(upgrade_with("/etc/etcd/etcd.conf:3").holds());
+    assert_refused(&upgrade_with("/etc/default/etcd:3", &[]), &parts);
+    // runbook rewrites this file from `etcd_extra`. Without that, it keeps what the file has.
+    let extra = [("ETCD_MAX_WALS".to_owned(), "9".to_owned())];
+    assert!(upgrade_with("/etc/etcd/etcd.conf:3", &extra).holds());
+    let parts = ["`enable-v2` in /etc/etcd/etcd.conf:3"];
+    assert_refused(&upgrade_with("/etc/etcd/etcd.conf:3", &[]), &parts);
 }
 
 #[test]

@@ -12,6 +12,7 @@ use runbook_dsl::span::Node;
 use runbook_model::action::Action;
 use runbook_model::guard::{CHECKED_LATER, Guard, Verdict};
 use runbook_model::host::HostName;
+use runbook_model::installation::Hazard;
 use runbook_model::plan::{
     self, Change, PLAN_VERSION, Place, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard,
     Source,
@@ -85,6 +86,8 @@ struct PlanBuilder<'a> {
     /// Guards of steps that don't hold now, and that no earlier step fixes. It is better to refuse
     /// before the first step than halfway.
     certain_refusals: Vec<PlannedGuard>,
+    /// What would go wrong where the run stops or starts a member.
+    hazards: Vec<Hazard>,
     /// Whether a program from the runbook may have changed anything: its effect is unknown.
     is_opaque: bool,
     /// Unreachable hosts that steps work on.
@@ -121,6 +124,7 @@ impl<'a> PlanBuilder<'a> {
             implied: Vec::new(),
             undecided: Vec::new(),
             certain_refusals: Vec::new(),
+            hazards: Vec::new(),
             is_opaque: false,
             unreachable: BTreeSet::new(),
             required_hosts: BTreeSet::new(),
@@ -145,6 +149,7 @@ impl<'a> PlanBuilder<'a> {
             if !requires.iter().any(is_installation) {
                 requires.extend(self.installation_guard());
             }
+            requires.extend(self.restart_refusal());
             let undecided = std::mem::take(&mut self.undecided);
             for guard in undecided
                 .into_iter()
@@ -164,6 +169,11 @@ impl<'a> PlanBuilder<'a> {
             &self.prediction.view,
             &self.values,
         );
+        warnings.extend(warnings::settings(
+            self.observed,
+            &self.items,
+            &self.hazards,
+        ));
         warnings.extend(warnings::unreachable(&self.unreachable));
         warnings.append(&mut self.warnings);
         Ok(Plan {
@@ -426,6 +436,15 @@ impl<'a> PlanBuilder<'a> {
             requires.iter().any(PlannedGuard::refuses) || self.items.iter().any(changes);
         let planned = is_needed.then(|| self.implied_guard(guard, Place::default()));
         planned.filter(PlannedGuard::refuses)
+    }
+
+    /// Refuses a run that would stop or start a member that isn't ready for it.
+    fn restart_refusal(&self) -> Option<PlannedGuard> {
+        let verdict = Hazard::verdict(&self.hazards)?;
+        let members: BTreeSet<_> = self.hazards.iter().map(|h| h.host.clone()).collect();
+        let members = members.into_iter().collect();
+        let guard = self.implied_guard(Guard::SafeToRestart { members }, Place::default());
+        Some(PlannedGuard { verdict, ..guard })
     }
 
     /// Requires hosts to be reachable that no step can skip.

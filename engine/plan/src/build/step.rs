@@ -7,8 +7,10 @@ use runbook_dsl::checked::{self, Call, Limit, Step};
 use runbook_dsl::expr::Expr;
 use runbook_model::action::Action;
 use runbook_model::cluster::MemberProbe;
+use runbook_model::facts::HostFacts;
 use runbook_model::guard::{CHECKED_LATER, Guard, ReplacedFile, Verdict};
 use runbook_model::host::HostName;
+use runbook_model::installation::hazards_of_work;
 use runbook_model::plan::{
     Change, HostWork, OnUnreachable, Place, PlanStep, PlannedAction, PlannedGuard, Strategy,
 };
@@ -136,6 +138,15 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
+    /// Records what would go wrong in a host's work. `facts` are those before the work.
+    fn record_hazards(&mut self, host: &HostName, facts: HostFacts, actions: &[PlannedAction]) {
+        for hazard in hazards_of_work(&self.prediction.view, host, facts, actions) {
+            if !self.hazards.contains(&hazard) {
+                self.hazards.push(hazard);
+            }
+        }
+    }
+
     /// Marks a verdict as predicted if earlier steps affect it.
     fn mark_predicted(&self, guard: PlannedGuard) -> PlannedGuard {
         let verdict = match guard.guard {
@@ -170,6 +181,12 @@ impl<'a> PlanBuilder<'a> {
                 unreachable.push(host.clone());
                 continue;
             }
+            let before = self
+                .prediction
+                .view
+                .facts(host)
+                .filter(|_| !self.is_opaque)
+                .cloned();
             let mut actions: Vec<PlannedAction> = Vec::new();
             for call in &step.calls {
                 let turn = HostTurn {
@@ -186,6 +203,9 @@ impl<'a> PlanBuilder<'a> {
                 }
                 notes.add(host, work.notes);
                 actions.extend(work.actions);
+            }
+            if let Some(facts) = before {
+                self.record_hazards(host, facts, &actions);
             }
             if !actions.is_empty() {
                 planned.work.push(HostWork {

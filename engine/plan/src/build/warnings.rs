@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::host::HostName;
+use runbook_model::installation::Hazard;
+use runbook_model::plan::{PlanItem, PlannedAction};
 use runbook_model::quorum::{MAX_VOTERS, fault_tolerance, quorum};
 use runbook_model::units;
 use runbook_model::view::View;
@@ -31,6 +33,40 @@ pub(super) fn collect(
             out.extend(snapshot_warnings(path, view, prepared.request.now));
         }
     }
+    out
+}
+
+/// For a run that changes members: settings that runbook doesn't know, and hazards that don't refuse
+/// this run, but wait for the next restart.
+pub(super) fn settings(view: &View, items: &[PlanItem], refused: &[Hazard]) -> Vec<String> {
+    let changes_member = |item: &PlanItem| match item {
+        PlanItem::Step(step) => step.work.iter().any(|work| {
+            view.specs.contains_key(&work.host)
+                && work.actions.iter().any(PlannedAction::changes_host)
+        }),
+        _ => false,
+    };
+    let hosts = view
+        .specs
+        .keys()
+        .filter(|_| items.iter().any(changes_member));
+    let (mut out, mut unknown) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    for installation in hosts.filter_map(|host| view.installation(host)) {
+        let hazards = installation.hazards().into_iter();
+        for Hazard { host, what, help } in hazards.filter(|hazard| !refused.contains(hazard)) {
+            out.push(format!("`{host}`: {what}; {help}"));
+        }
+        for setting in installation.unknown_settings() {
+            let hosts = unknown.entry(setting).or_default();
+            hosts.push(installation.spec.host.clone());
+        }
+    }
+    out.extend(unknown.into_iter().map(|(setting, hosts)| {
+        let hosts = targets::join_names(&hosts);
+        format!(
+            "runbook doesn't know the setting {setting} of {hosts}, and didn't check what it does"
+        )
+    }));
     out
 }
 

@@ -303,7 +303,7 @@ impl Prediction {
         if let Some(origin) = restored {
             return Some(MemberStatus {
                 cluster_id: u64::from_str_radix(&origin.cluster_id, 16).ok()?,
-                member_id: ids::member_id(&[spec.peer_url()], &origin.token).ok()?,
+                member_id: ids::member_id(&spec.peer_urls(), &origin.token).ok()?,
                 version,
                 revision: origin.revision,
                 ..MemberStatus::default()
@@ -328,7 +328,7 @@ impl Prediction {
         let initial = settings.get("initial-cluster")?;
         Some(MemberStatus {
             cluster_id: ids::cluster_id(token, initial).ok()?,
-            member_id: ids::member_id(&[spec.peer_url()], token).ok()?,
+            member_id: ids::member_id(&spec.peer_urls(), token).ok()?,
             version,
             revision: 1,
             ..MemberStatus::default()
@@ -433,11 +433,11 @@ impl Prediction {
                 let known = self.status(&spec.host).map(|s| s.member_id);
                 let created = token
                     .as_deref()
-                    .and_then(|t| ids::member_id(&[spec.peer_url()], t).ok());
+                    .and_then(|t| ids::member_id(&spec.peer_urls(), t).ok());
                 Member {
                     id: known.or(created).unwrap_or(0),
                     name: spec.name.clone(),
-                    peer_urls: vec![spec.peer_url()],
+                    peer_urls: spec.peer_urls(),
                     client_urls: vec![spec.client_url()],
                     is_learner: false,
                 }

@@ -98,7 +98,7 @@ pub(super) fn add(context: &VerbContext<'_>) -> PlanResult<Work> {
         check_peer_schemes(context, spec)?;
     }
     let own = [spec.host.clone()];
-    let peer_urls = vec![spec.peer_url()];
+    let peer_urls = spec.peer_urls();
     let undo = match planned {
         Change::None { .. } => Vec::new(),
         _ => vec![removal(context, spec)],
@@ -141,7 +141,7 @@ fn removal(context: &VerbContext<'_>, spec: &MemberSpec) -> Action {
     let remove = ClusterChange::RemoveMember {
         name: spec.name.clone(),
         id: None,
-        peer_urls: vec![spec.peer_url()],
+        peer_urls: spec.peer_urls(),
     };
     action(context, remove, std::slice::from_ref(&spec.host))
 }
@@ -174,7 +174,7 @@ pub(super) fn promote(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     let promote = ClusterChange::PromoteMember {
         member: spec.host.clone(),
-        peer_urls: vec![spec.peer_url()],
+        peer_urls: spec.peer_urls(),
         lag,
     };
     let summary = format!(
@@ -227,7 +227,7 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
         let remove = ClusterChange::RemoveMember {
             name: spec.name.clone(),
             id: found.map(|m| format!("{:x}", m.id)),
-            peer_urls: found.map_or_else(|| vec![spec.peer_url()], |m| m.peer_urls.clone()),
+            peer_urls: found.map_or_else(|| spec.peer_urls(), |m| m.peer_urls.clone()),
         };
         let summary = format!("remove {} from the cluster", spec.name);
         actions.push(draft(context, remove, &leaving, planned, summary));
@@ -239,9 +239,14 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
     })
 }
 
+/// etcd sorts a member's URLs.
+fn is_same_set(a: &[String], b: &[String]) -> bool {
+    a.len() == b.len() && a.iter().all(|url| b.contains(url))
+}
+
 pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
-    let wanted = vec![spec.peer_url()];
+    let wanted = spec.peer_urls();
     let Some(member) = listed_member(&spec.host, context.view) else {
         let why = if has_member_list(context) {
             format!("`{}` isn't a member of the cluster", spec.name)
@@ -256,7 +261,7 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
         id: id.clone(),
         peer_urls,
     };
-    let (planned, undo) = if member.peer_urls == wanted {
+    let (planned, undo) = if is_same_set(&member.peer_urls, &wanted) {
         (unchanged(wanted.join(",")), Vec::new())
     } else {
         let back = action(context, to(member.peer_urls.clone()), &[]);

@@ -198,7 +198,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
             name: spec.name.clone(),
             initial_cluster,
             token,
-            peer_url: spec.peer_url(),
+            peer_url: spec.peer_urls().join(","),
             bump,
             owner: member::owner(spec, Some(context.facts)).to_owned(),
             skip_hash_check: from.is_some_and(|s| !s.has_hash),

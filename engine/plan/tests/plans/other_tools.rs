@@ -22,7 +22,7 @@ const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 const ENVIRONMENT: &str = "/etc/etcd.env";
 
 /// Three members, and perhaps more hosts.
-fn hosts(dir: &Path, count: usize, variables: &str) -> Inventory {
+pub fn hosts(dir: &Path, count: usize, variables: &str) -> Inventory {
     let host = |n| format!("etcd{n} ansible_host=10.0.0.{n}\n");
     let hosts: String = (1..=count).map(host).collect();
     let path = dir.join("hosts.inv");
@@ -36,7 +36,7 @@ fn hosts(dir: &Path, count: usize, variables: &str) -> Inventory {
 }
 
 /// How kubeadm starts a member: the manifest, and what it says.
-fn kubeadm(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
+pub fn kubeadm(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
     let text = include_str!("../../../etcd/tests/files/kubeadm.yaml");
     let text = text.replace("cp2", &spec.name);
     let text = text.replace("10.0.0.12", &spec.address);
@@ -53,7 +53,7 @@ fn kubeadm(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
 }
 
 /// How kubespray starts a member: its environment file, and what the unit says.
-fn kubespray(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
+pub fn kubespray(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
     let text = include_str!("../../../etcd/tests/files/kubespray.env");
     let text = text.replace("ETCD_NAME=etcd2", &format!("ETCD_NAME={}", spec.name));
     let text = text.replace("10.0.0.12", &spec.address);
@@ -70,7 +70,7 @@ fn kubespray(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
     (file(text), service, Launcher::Unit("etcd".to_owned()))
 }
 
-fn file(text: String) -> FileFacts {
+pub fn file(text: String) -> FileFacts {
     FileFacts {
         kind: FileKind::File,
         mode: 0o600,
@@ -81,10 +81,10 @@ fn file(text: String) -> FileFacts {
     }
 }
 
-type Tool = fn(&MemberSpec) -> (FileFacts, ServiceFacts, Launcher);
+pub type Tool = fn(&MemberSpec) -> (FileFacts, ServiceFacts, Launcher);
 
 /// Running members that a tool installed. Hosts after the third one are new.
-fn installed_by(tool: Tool, needs: &Needs) -> View {
+pub fn installed_by(tool: Tool, needs: &Needs) -> View {
     let mut view = view::running(needs);
     for (host, spec) in &needs.members {
         if host.as_str() > "etcd3" {

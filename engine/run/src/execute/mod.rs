@@ -7,6 +7,7 @@ mod guards;
 mod locks;
 mod orders;
 mod reconcile;
+mod restarts;
 mod snapshot_origin;
 mod step;
 mod undo;

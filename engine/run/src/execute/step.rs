@@ -80,6 +80,7 @@ impl<W: World> Executor<W> {
         // each batch must be healthy before the next one starts, also after a resume.
         let mut check_due = self.has_started_work(step.number);
         let mut ensured = false;
+        let mut checked = Vec::new();
         loop {
             let pending = self.pending(step);
             let finished = pending.is_empty();
@@ -103,6 +104,12 @@ impl<W: World> Executor<W> {
                         return Ok(Some(failure));
                     }
                 }
+                let mut done = self.done_hosts(step);
+                done.retain(|host| !checked.contains(host));
+                if let Some(failure) = self.check_starts(step, &done).await? {
+                    return Ok(Some(failure));
+                }
+                checked.extend(done);
                 (check_due, ensured) = (false, true);
             }
             if finished {
@@ -179,6 +186,13 @@ impl<W: World> Executor<W> {
         if started.is_empty() { fresh } else { started }
     }
 
+    /// Hosts whose work in the step has succeeded.
+    fn done_hosts(&self, step: &PlanStep) -> Vec<HostName> {
+        let hosts = self.state.steps.get(&step.number).map(|s| &s.hosts);
+        let done = hosts.into_iter().flatten().filter(|(_, h)| h.is_done());
+        done.map(|(host, _)| host.clone()).collect()
+    }
+
     /// Hosts that were skipped, or whose turn hasn't ended.
     fn unfinished(&self, step: &PlanStep) -> Vec<HostName> {
         let state = self.state.steps.get(&step.number);
@@ -225,12 +239,12 @@ impl<W: World> Executor<W> {
         }
         let guards = self.step_guards(step);
         let guards: Vec<_> = guards.iter().collect();
-        let mut needs = Needs::default();
+        let mut needs = self.stop_needs(step, &fresh);
         if needs_members(step) {
             needs.members = self.plan.members.clone();
             needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
         }
-        let view = if guards.is_empty() && !needs_members(step) {
+        let view = if guards.is_empty() && needs == Needs::default() {
             View::default()
         } else {
             match self.fresh_view(&guards, needs).await? {
@@ -245,6 +259,7 @@ impl<W: World> Executor<W> {
         };
         *waiting = None;
         let refused = self.check_guards(Some(step.number), &guards, &hosts, &view)?;
+        let refused = refused.or_else(|| self.refuse_stops(step, &hosts, &view));
         hosts.extend(in_flight);
         Ok(refused.map_or(BatchDecision::Start(hosts), BatchDecision::Failed))
     }

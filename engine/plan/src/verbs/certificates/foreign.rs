@@ -42,8 +42,18 @@ fn is_missing(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     found().is_some_and(|file| file.kind == FileKind::Absent)
 }
 
-/// Whether one of the member's certificates expires within `renew_s` seconds.
+/// Whether one of the member's certificates expires within `renew_s` seconds, or lacks the address
+/// that the member moves to.
 pub(super) fn are_due(context: &VerbContext<'_>, spec: &MemberSpec, renew_s: Option<u64>) -> bool {
+    let lacks = |name, address: &str| {
+        let info = installed(context.observed, spec, name).and_then(|pem| inspect(pem).ok());
+        info.is_some_and(|info| !info.sans.iter().any(|san| san == address))
+    };
+    if !spec.former_addresses.is_empty()
+        && (lacks("server.crt", &spec.address) || lacks("peer.crt", spec.peer_address()))
+    {
+        return true;
+    }
     let Some(limit) = renew_s.map(|s| context.call.run.now.saturating_add_unsigned(s)) else {
         return false;
     };
@@ -139,6 +149,7 @@ pub(super) fn check_ca<'a>(
             spec.pki_file(name)
         ),
         help: match context.call.seconds("renew") {
+            None if !spec.former_addresses.is_empty() => "the member needs certificates for its new address: let that tool issue them; or copy the CA's ca.crt and ca.key into this directory",
             Some(_) => "let that tool renew it, such as with `kubeadm certs renew all`; or copy the CA's ca.crt and ca.key into this directory; or only ca.crt, and have the requests signed that `runbook csr --renew` writes",
             None => "let that tool add the host, such as with `kubeadm join --control-plane`; or copy the CA's ca.crt and ca.key into this directory; or only ca.crt, and have the requests signed that `runbook csr` writes",
         },

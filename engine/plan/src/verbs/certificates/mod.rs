@@ -16,6 +16,7 @@ use runbook_pki::{CertificateAction, CertificateId, PkiError, PkiSpec, plan_rota
 
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::verbs::file::{PlannedUpload, upload_file};
+use crate::verbs::member::constraints;
 use crate::verbs::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, unchanged};
 use crate::{host_files, member};
 
@@ -63,7 +64,8 @@ pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<Certific
                 server: uses.server,
                 peer: uses.peer,
                 server_names: foreign::names(view, m, "server.crt"),
-                peer_names: foreign::names(view, m, "peer.crt"),
+                peer_names: foreign::names(view, m, "peer.crt")
+                    .or_else(|| constraints::required_peer_names(view, members, m)),
                 client_names: None,
             }
         })
@@ -75,8 +77,13 @@ pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<Certific
 fn addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
     let member = listed_member(&spec.host, view);
     let urls = member.iter().flat_map(|m| &m.peer_urls);
+    let own = spec.peer_urls();
     let mut all = vec![spec.address.clone()];
-    for address in urls.filter_map(|url| member::url_address(url)) {
+    for address in own
+        .iter()
+        .chain(urls)
+        .filter_map(|url| member::url_address(url))
+    {
         if !all.contains(&address) {
             all.push(address);
         }
@@ -106,6 +113,7 @@ pub(super) fn issue_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let spec = call.member()?;
+    constraints::check_newcomer(context, spec)?;
     let mut members = certificate_requests(call.run.members, context.view);
     if members.is_empty() {
         return Ok(Work::skipped(
@@ -407,6 +415,25 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     })
 }
 
+/// A certificate that is already on this machine may have other names than the members allow.
+fn check_stored_peer_certificate(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+    files: &[PlannedUpload],
+) -> PlanResult<()> {
+    let peer = files
+        .iter()
+        .find(|file| file.dest == spec.pki_file("peer.crt"));
+    let Some(peer) = peer.filter(|file| !is_created(context, Path::new(&file.source))) else {
+        return Ok(());
+    };
+    let pem = context.call.run.files.text(&peer.source);
+    match pem.and_then(|pem| runbook_pki::inspect(&pem).ok()) {
+        Some(info) => constraints::check_peer_names(context, &peer.source, &info.names()),
+        None => Ok(()),
+    }
+}
+
 pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let spec = call.member()?;
@@ -424,6 +451,7 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         // After `rotate-ca add`, only the CA file is new.
         files.truncate(1);
     }
+    check_stored_peer_certificate(context, spec, &files)?;
     let mut work = Work::default();
     // Certificates issued by this CA belong to this cluster, whoever installed them.
     let is_same_ca = foreign::have_this_ca(context, spec);

@@ -1,6 +1,6 @@
 //! `trust-peers`, and the settings for peers in a member's environment file.
 
-use runbook_etcd::{Format, SettingsFile};
+use runbook_etcd::{Format, Settings, SettingsFile};
 use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::guard::listed_member;
 use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
@@ -97,8 +97,15 @@ pub(in crate::verbs) fn settings(
 fn lacks_certificate(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     let certificate = context.facts.files.get(&spec.pki_file("peer.crt"));
     let exists = certificate.is_some_and(|f| f.kind == FileKind::File);
-    let has_run = next_settings(context.facts, spec).get("name").is_some();
-    has_run && !exists && !names_peer_ca(context, spec)
+    let next = next_settings(context.facts, spec);
+    next.get("name").is_some() && !exists && !has_peer_tls(&next)
+}
+
+/// Whether these settings let a member speak TLS to its peers.
+pub(super) fn has_peer_tls(settings: &Settings) -> bool {
+    [PEER_CA, "peer-cert-file", "peer-auto-tls"]
+        .iter()
+        .any(|flag| settings.is_on(flag))
 }
 
 fn listed_urls<'a>(context: &VerbContext<'a>) -> impl Iterator<Item = &'a String> {

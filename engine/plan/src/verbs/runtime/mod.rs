@@ -36,6 +36,11 @@ pub(super) fn service_needs(service: &Service<'_>) -> ProbeRequest {
             manager: member.map_or(ServiceManager::Systemd, |member| member.manager),
             run_dir: process.map(MemberSpec::run_dir),
         }],
+        // systemd reports what a unit reads. For a plain process, the file has to be read.
+        files: process
+            .map(|m| with_content(m.config.clone()))
+            .into_iter()
+            .collect(),
         // A plain process is started through its binary.
         tools: process.is_some(),
         bin_dirs: member.and_then(|m| m.bin_dir.clone()).into_iter().collect(),

@@ -220,7 +220,10 @@ fn adapt(
                     .find(|name| other.pki_file(name) == setting.value);
                 spec.pki_file(name.ok_or_else(|| SettingsError {
                     place: manifest.path.clone(),
-                    reason: format!("a new member wouldn't get {}", setting.value),
+                    reason: format!(
+                        "a new member wouldn't get {}, the file of `{flag}`",
+                        setting.value
+                    ),
                 })?)
             }
             _ => continue,

@@ -104,7 +104,7 @@ impl Files for MemoryFiles {
 }
 
 /// The files that a test has written, by their absolute paths.
-struct DiskFiles;
+pub struct DiskFiles;
 
 impl Files for DiskFiles {
     fn digest(&self, path: &str) -> Result<FileDigest, String> {

@@ -14,6 +14,7 @@ mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use runbook_etcd::SettingsFile;
 use runbook_model::facts::{HostFacts, ProbeRequest, ServiceFacts, Tool};
 use runbook_pki::file_not_after;
 
@@ -22,6 +23,7 @@ use etcd::EtcdFrames;
 use hardware::parse_fsync;
 use host::parse_os;
 pub(crate) use lock::parse_lock;
+use network::parse_addresses;
 use paths::Stat;
 use ports::{parse_proc_net, parse_ss};
 
@@ -48,6 +50,8 @@ pub struct ProbeAnswers<'a> {
     /// The tools found by this probe.
     tools: KnownTools,
     etcd: EtcdFrames,
+    /// The manifest of the last static pod.
+    manifest: Option<SettingsFile>,
     /// The host's clock when it answered, in milliseconds since the epoch.
     host_ms: Option<i64>,
     is_complete: bool,
@@ -67,6 +71,7 @@ impl<'a> ProbeAnswers<'a> {
             program_output: Vec::new(),
             tools: KnownTools::new(),
             etcd: EtcdFrames::default(),
+            manifest: None,
             host_ms: None,
             is_complete: false,
         }
@@ -126,6 +131,9 @@ impl<'a> ProbeAnswers<'a> {
             "at-boot" => self.read_enabled(&frame.text()),
             "process" => self.read_process(frame),
             "static-pod" => self.read_static_pod(frame),
+            "other-manifest" => self.read_other_manifest(frame),
+            "unloaded-files" => self.read_unloaded_files(frame),
+            "addresses" => self.facts.addresses = parse_addresses(&frame.text()),
             "kubelet" => self.facts.static_pod_dir = Some(frame.text()),
             "users" => self.read_users(&frame.payload),
             "packages" => self.read_packages(&frame.text()),

@@ -1,5 +1,8 @@
 //! Which addresses a host can reach.
 
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv6Addr};
+
 use runbook_model::facts::Connect;
 
 use super::ProbeAnswers;
@@ -58,4 +61,14 @@ fn parse_connect(status: Option<usize>, message: &str) -> Connect {
             ),
         },
     }
+}
+
+/// Reads one address per line: IPv4 with dots, IPv6 as 32 hexadecimal digits.
+pub(super) fn parse_addresses(text: &str) -> Vec<IpAddr> {
+    let parse = |line: &str| {
+        let v6 = || u128::from_str_radix(line, 16).ok().map(Ipv6Addr::from);
+        line.parse().ok().or_else(|| v6().map(IpAddr::V6))
+    };
+    let addresses: BTreeSet<_> = text.lines().filter_map(parse).collect();
+    addresses.into_iter().collect()
 }

@@ -76,7 +76,9 @@ impl ProbeAnswers<'_> {
         let pod = StaticPodFacts {
             manifest: format!("{manifests}/{name}"),
             moved_to: (dir != manifests).then(|| dir.to_owned()),
+            copies: Vec::new(),
         };
+        self.manifest = Some(SettingsFile::new(path, Format::Manifest, content));
         let is_active = pod.moved_to.is_none();
         let next_start = read_manifest(&pod.manifest, content);
         let problem = next_start.as_ref().err().map(ToString::to_string);
@@ -106,6 +108,33 @@ impl ProbeAnswers<'_> {
             ..FileFacts::default()
         };
         self.facts.files.insert(path.to_owned(), file);
+    }
+
+    /// Reads the path of another file in the kubelet's directory on the first line, and then its text.
+    pub(super) fn read_other_manifest(&mut self, frame: &Frame) {
+        let text = frame.text();
+        let (path, content) = text.split_once('\n').unwrap_or_default();
+        let other = SettingsFile::new(path, Format::Manifest, content);
+        let is_copy = self
+            .manifest
+            .as_ref()
+            .is_some_and(|m| m.is_same_pod(&other));
+        let service = self.service_of(frame).filter(|_| is_copy);
+        if let Some(pod) = service.and_then(|service| service.static_pod.as_mut()) {
+            pod.copies.push(path.to_owned());
+        }
+    }
+
+    pub(super) fn read_unloaded_files(&mut self, frame: &Frame) {
+        if let Some(service) = self.service_of(frame) {
+            service.unloaded_files = frame.text().lines().map(str::to_owned).collect();
+        }
+    }
+
+    /// The unit or static pod whose index a frame has.
+    fn service_of(&mut self, frame: &Frame) -> Option<&mut ServiceFacts> {
+        let units = systemd_units(&self.request.services);
+        self.facts.services.get_mut(*units.get(frame.number(0)?)?)
     }
 
     pub(super) fn read_process(&mut self, frame: &Frame) {

@@ -253,13 +253,54 @@ listeners() {
 units() {
   [ "$systemd" = 1 ] || return 0
   shown=$(systemctl show -p LoadState -p ActiveState -p MainPID -p NRestarts -p FragmentPath -p DropInPaths \
-    -p CanReload -p User -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
+    -p NeedDaemonReload -p CanReload -p User -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
   frame units
   printf '%s\n' "$shown"
   # is-enabled reads the files. systemd's own state may be from before its last reload.
   frame at-boot
   for unit; do printf '%s\n' "$(systemctl is-enabled -- "$unit" 2>/dev/null)"; done
   case $shown in *'/etcd ;'*) settings_files; removed_files ;; esac
+  case $shown in *NeedDaemonReload=yes*) unloaded_files "$@" ;; esac
+  addresses
+}
+
+# unloaded_files UNIT...: for each unit that has changed on disk, prints its index and the files that
+# may have. Each reload creates the generators' directory again.
+unloaded_files() {
+  index=-1
+  for unit; do
+    index=$((index + 1))
+    [ "$(systemctl show -p NeedDaemonReload -- "$unit")" = NeedDaemonReload=yes ] || continue
+    files=$({
+      systemctl show -p FragmentPath -p DropInPaths -- "$unit" | sed 's/^[A-Za-z]*=//' | tr ' ' '\n'
+      for file in /etc/systemd/system/"$unit" /etc/systemd/system/"$unit".d/*.conf; do
+        [ ! -e "$file" ] || printf '%s\n' "$file"
+      done
+    } | sed '/^$/d' | sort -u)
+    newer=$(printf '%s\n' "$files" | while IFS= read -r file; do
+      if [ ! -e "$file" ] || [ "$file" -nt /run/systemd/generator ]; then printf '%s\n' "$file"; fi
+    done)
+    # After any unit was enabled or disabled, newer versions of systemd say it of all units.
+    if [ "$(systemctl show -p NeedDaemonReload basic.target)" = NeedDaemonReload=yes ]; then
+      [ -d /run/systemd/generator ] && [ -n "$newer" ] || continue
+    fi
+    frame unloaded-files "$index"
+    printf '%s' "${newer:-$files}"
+  done
+}
+
+# Prints the host's IPv4 addresses, and its IPv6 addresses as 32 digits, unless programs may listen
+# on any address.
+addresses() {
+  for file in /proc/sys/net/ipv4/ip_nonlocal_bind /proc/sys/net/ipv6/ip_nonlocal_bind; do
+    any=0
+    [ ! -r "$file" ] || read -r any <"$file"
+    [ "$any" != 1 ] || return 0
+  done
+  [ -r /proc/net/fib_trie ] || return 0
+  frame addresses
+  sed -n -e '/|-- /{s/.*-- //;h;}' -e '\,/32 host LOCAL,{g;p;}' /proc/net/fib_trie
+  [ ! -r /proc/net/if_inet6 ] || while read -r address _; do printf '%s\n' "$address"; done </proc/net/if_inet6
 }
 
 # Prints the unit files and programs that systemd knows, but that no longer exist.
@@ -301,6 +342,13 @@ static_pods() {
       frame static-pod "$index"
       printf '%s\n' "$manifests" "$manifest" "$(stat -c '%a %U %G' -- "$manifest")"
       head -c 65536 -- "$manifest"
+      # The kubelet also reads files such as etcd.yaml.bak.
+      for file in "$manifests"/*; do
+        [ "$file" != "$manifests/$name.yaml" ] && [ -f "$file" ] && grep -qsF -e "$name" -- "$file" || continue
+        frame other-manifest "$index"
+        printf '%s\n' "$file"
+        head -c 65536 -- "$file"
+      done
     fi
     index=$((index + 1))
   done

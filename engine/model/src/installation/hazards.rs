@@ -1,0 +1,151 @@
+//! What would go wrong if a member stopped or started now.
+
+use runbook_etcd::{BOOTSTRAP_FLAGS, FlagClass, Settings};
+
+use super::urls::{LISTEN_FLAGS, addresses_in};
+use super::{Installation, Runtime};
+use crate::facts::StaticPodFacts;
+use crate::guard::Verdict;
+use crate::host::HostName;
+
+/// Something on a host that would do harm, or make a run fail halfway.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hazard {
+    pub host: HostName,
+    /// With the file and the line, where there is one.
+    pub what: String,
+    pub help: String,
+}
+
+impl Hazard {
+    /// The refusal for these hazards, if there are any.
+    pub fn verdict(hazards: &[Self]) -> Option<Verdict> {
+        let (mut whats, mut helps) = (Vec::new(), Vec::new());
+        for Self { host, what, help } in hazards {
+            whats.push(format!("`{host}`: {what}"));
+            if !helps.contains(&help.as_str()) {
+                helps.push(help.as_str());
+            }
+        }
+        (!hazards.is_empty()).then(|| Verdict::Violated {
+            observed: whats.join("; "),
+            help: Some(helps.join("; ")),
+        })
+    }
+
+    /// The kubelet runs every file in its directory whose name doesn't start with a dot.
+    pub(super) fn of_pod(host: &HostName, pod: &StaticPodFacts) -> Option<Self> {
+        (!pod.copies.is_empty()).then(|| Self {
+            host: host.clone(),
+            what: format!(
+                "the pod of {} is also in {}, which the kubelet may run instead",
+                pod.manifest,
+                pod.copies.join(" and ")
+            ),
+            help: "move copies of manifests out of the kubelet's directory".to_owned(),
+        })
+    }
+}
+
+impl Installation<'_> {
+    /// What would do harm at the member's next start.
+    pub fn hazards(&self) -> Vec<Hazard> {
+        let settings = self.start_settings();
+        let flags = settings.iter();
+        let dangerous = flags.filter(|(flag, _)| {
+            FlagClass::of(flag) == FlagClass::Dangerous && settings.is_on(flag)
+        });
+        let dangerous = dangerous.map(|(flag, setting)| {
+            self.hazard(
+                format!(
+                    "{} sets `{flag}`: at its next start, the member throws all others out of the cluster",
+                    setting.source
+                ),
+                format!("remove `{flag}` from that file, and from `etcd_extra` if it is there; it is only for a single start"),
+            )
+        });
+        let mut found: Vec<_> = dangerous.collect();
+        found.extend(match self.runtime {
+            Runtime::Unit => self.unloaded_unit(),
+            Runtime::StaticPod(pod) => Hazard::of_pod(&self.spec.host, pod),
+            Runtime::Process | Runtime::Container(_) | Runtime::Embedded(_) => None,
+        });
+        found
+    }
+
+    /// systemd reports the unit as it was loaded, but a reload or a reboot brings the one on disk.
+    fn unloaded_unit(&self) -> Option<Hazard> {
+        let files = &self.service()?.unloaded_files;
+        (!files.is_empty()).then(|| {
+            self.hazard(
+                format!(
+                    "{} changed since systemd loaded {}.service, so it is unknown how etcd starts next time",
+                    files.join(" or "),
+                    self.spec.unit
+                ),
+                "check that the change is wanted, and run `systemctl daemon-reload` on that host",
+            )
+        })
+    }
+
+    /// Why etcd would exit at its next start.
+    pub(super) fn start_failures(&self) -> Vec<Hazard> {
+        let settings = self.start_settings();
+        let failures = [
+            self.missing_address(&settings),
+            self.two_bootstraps(&settings),
+        ];
+        failures.into_iter().flatten().collect()
+    }
+
+    fn missing_address(&self, settings: &Settings) -> Option<Hazard> {
+        let known = &self.facts.addresses;
+        let (flag, address) = LISTEN_FLAGS.iter().find_map(|flag| {
+            let mut addresses = addresses_in(settings, flag);
+            Some((flag, addresses.find(|address| !known.contains(address))?))
+        })?;
+        let help = match self.spec.former_addresses.contains(&address) {
+            true => format!(
+                "correct the address in that file, or let `restore.etcdrb` move the member to {}",
+                self.spec.address
+            ),
+            false => "give the host that address again, or set `etcd_address` to one that it has"
+                .to_owned(),
+        };
+        let place = settings.source(flag)?;
+        let what = format!(
+            "etcd wouldn't start: {place} makes it listen on {address}, which the host doesn't have"
+        );
+        (!known.is_empty()).then(|| self.hazard(what, help))
+    }
+
+    fn two_bootstraps(&self, settings: &Settings) -> Option<Hazard> {
+        let set = BOOTSTRAP_FLAGS.iter().filter(|flag| settings.is_on(flag));
+        let set = set.filter_map(|flag| Some(format!("`{flag}` ({})", settings.source(flag)?)));
+        let set: Vec<_> = set.collect();
+        (set.len() > 1).then(|| {
+            self.hazard(
+                format!("etcd wouldn't start with both {}", set.join(" and ")),
+                "remove all but one of these settings: a member that has data needs none of them",
+            )
+        })
+    }
+
+    /// The settings that no supported version of etcd has, each with its place.
+    pub fn unknown_settings(&self) -> Vec<String> {
+        let settings = self.start_settings();
+        let unknown = settings.iter();
+        let unknown = unknown.filter(|(flag, _)| FlagClass::of(flag) == FlagClass::Unknown);
+        unknown
+            .map(|(flag, setting)| format!("`{flag}` ({})", setting.source))
+            .collect()
+    }
+
+    fn hazard(&self, what: String, help: impl Into<String>) -> Hazard {
+        Hazard {
+            host: self.spec.host.clone(),
+            what,
+            help: help.into(),
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Checks a member right before it stops, and again once it has started.
+
+use runbook_model::action::Action;
+use runbook_model::facts::{ProbeRequest, ServiceQuery};
+use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe};
+use runbook_model::host::{HostName, ServiceManager};
+use runbook_model::installation::{Hazard, PlannedStart, hazards_of_work, stops_service};
+use runbook_model::plan::{HostWork, PlanStep};
+use runbook_model::view::{Needs, View};
+
+use super::{Executor, RunError};
+use crate::failure::RunFailure;
+use crate::world::World;
+
+impl<W: World> Executor<W> {
+    /// The work of these hosts that stops a member or a static pod. Work that was begun before isn't
+    /// checked again: it has to end.
+    fn stopping<'s>(&self, step: &'s PlanStep, hosts: &[HostName]) -> Vec<&'s HostWork> {
+        let state = self.state.steps.get(&step.number);
+        let stops = |work: &&HostWork| {
+            let member = self.plan.members.get(&work.host);
+            hosts.contains(&work.host)
+                && state.is_none_or(|s| !s.host(&work.host).forward.may_have_changed())
+                && work.actions.iter().any(|a| stops_service(a, member))
+        };
+        step.work.iter().filter(stops).collect()
+    }
+
+    /// What [`Self::refuse_stops`] has to know about these hosts.
+    pub(super) fn stop_needs(&self, step: &PlanStep, hosts: &[HostName]) -> Needs {
+        let mut needs = Needs::default();
+        for work in self.stopping(step, hosts) {
+            let member = self.plan.members.get(&work.host);
+            let mut request = member.map(installation_probe).unwrap_or_default();
+            let pods = work.actions.iter().filter_map(|a| match &a.action {
+                Action::StaticPod { name, .. } => Some(ServiceQuery {
+                    unit: name.clone(),
+                    manager: ServiceManager::Systemd,
+                    run_dir: None,
+                }),
+                _ => None,
+            });
+            request.merge(&ProbeRequest {
+                services: pods.collect(),
+                ..ProbeRequest::default()
+            });
+            needs.hosts.insert(work.host.clone(), request);
+        }
+        needs
+    }
+
+    /// Refuses a stop that has become unsafe since the plan was made.
+    pub(super) fn refuse_stops(
+        &self,
+        step: &PlanStep,
+        hosts: &[HostName],
+        view: &View,
+    ) -> Option<RunFailure> {
+        let stopping = self.stopping(step, hosts).into_iter();
+        let hazards = stopping.filter_map(|work| {
+            let facts = view.facts(&work.host)?.clone();
+            Some(hazards_of_work(view, &work.host, facts, &work.actions))
+        });
+        let verdict = Hazard::verdict(&hazards.flatten().collect::<Vec<_>>())?;
+        let (why, help) = (verdict.headline(), verdict.help().unwrap_or_default());
+        Some(RunFailure::Refused(format!("{why}; {help}")))
+    }
+
+    /// Checks that the members on these hosts run with the binary and the settings that the run gave
+    /// them, if the step has started them.
+    pub(super) async fn check_starts(
+        &mut self,
+        step: &PlanStep,
+        hosts: &[HostName],
+    ) -> Result<Option<RunFailure>, RunError> {
+        let planned = |host| Some((host, PlannedStart::of(&self.plan, step.number, host)?));
+        let starts: Vec<_> = hosts.iter().filter_map(planned).collect();
+        let mut needs = Needs::default();
+        needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
+        for (host, spec) in &self.plan.members {
+            if starts.iter().any(|(started, _)| *started == host) {
+                needs.hosts.insert(host.clone(), installation_probe(spec));
+                needs.members.insert(host.clone(), spec.clone());
+            }
+        }
+        if starts.is_empty() {
+            return Ok(None);
+        }
+        let Some(view) = self.fresh_view(&[], needs).await? else {
+            return Ok(Some(RunFailure::Interrupted));
+        };
+        let mut starts = starts.iter();
+        let difference = starts.find_map(|(host, start)| start.difference(&view, host));
+        Ok(difference.map(RunFailure::NotEnsured))
+    }
+}
