@@ -19,7 +19,7 @@ use runbook_model::host::{HostName, Install, MemberSpec, Scheme, ServiceManager}
 use runbook_pki::PkiSpec;
 
 #[path = "ports.rs"]
-mod ports;
+pub mod ports;
 pub use ports::free_port;
 
 /// Long enough for a busy machine, short enough for a test that hangs.
@@ -27,8 +27,13 @@ pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The versions to test with, unless RUNBOOK_TEST_ETCD lists others, such as `3.5.1 sid`.
 pub fn versions() -> Vec<String> {
-    let named = std::env::var("RUNBOOK_TEST_ETCD").unwrap_or_else(|_| "3.4.23 3.5.16".to_owned());
+    let named = std::env::var("RUNBOOK_TEST_ETCD").unwrap_or_else(|_| "3.5.36 3.7.4".to_owned());
     named.split_whitespace().map(str::to_owned).collect()
+}
+
+/// The version for tests that use only one: the first of [`versions`].
+pub fn first_version() -> String {
+    versions().swap_remove(0)
 }
 
 /// The directory with `etcd` and `etcdctl` of a version that `tests/lab/etcd-versions` knows.
@@ -77,7 +82,7 @@ pub struct ClusterOptions<'a> {
 impl Default for ClusterOptions<'_> {
     fn default() -> Self {
         Self {
-            version: "3.5.16",
+            version: "3.5.36",
             members: 1,
             scheme: Scheme::Https,
             flags: &[],

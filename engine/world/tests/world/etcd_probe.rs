@@ -490,7 +490,7 @@ async fn connects_through_ssh() {
     };
     let routes = Routes::new(forward);
     let status = serving(member_probe(&routes, &spec, &credentials(&spec), query(5000)).await);
-    assert_eq!(status.version, "3.5.16");
+    assert_eq!(status.version, ClusterOptions::default().version);
     // Another host's loopback address is never used directly.
     assert!(matches!(
         routes.known_route(&spec.host),

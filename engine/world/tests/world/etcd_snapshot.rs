@@ -110,15 +110,22 @@ async fn saves_a_verified_snapshot() {
         assert_eq!(manifest.revision, 42);
         assert_eq!(manifest.proven_by_member, Some(true));
         assert!(manifest.version == version || version == "sid");
-        let status = cluster.etcdctl(0, &["snapshot", "status", file.to_str().unwrap()]);
+        // Since 3.6, only etcdutl has this command, and it counts keys in another way.
+        let (tool, compared) = match version.as_str() < "3.6" || version == "sid" {
+            true => ("etcdctl", 3),
+            false => ("etcdutl", 2),
+        };
+        let mut status = Command::new(cluster.bin.join(tool));
+        let status = status.args(["snapshot", "status"]).arg(&file).output();
+        let status = String::from_utf8(status.unwrap().stdout).unwrap();
         let fields: Vec<_> = status.trim().split(", ").collect();
         assert_eq!(
-            fields[..3],
+            fields[..compared],
             [
                 manifest.hash.as_str(),
                 &manifest.revision.to_string(),
                 &manifest.total_keys.to_string()
-            ]
+            ][..compared]
         );
         let sum = Command::new("sha256sum")
             .arg(&file)

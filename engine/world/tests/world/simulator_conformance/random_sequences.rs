@@ -163,5 +163,5 @@ fn random_sequences() {
             });
         }
     }
-    check_all(runs);
+    check_all(&runs);
 }

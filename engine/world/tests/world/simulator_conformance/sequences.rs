@@ -1,5 +1,7 @@
 //! Sequences of operations that operators use, and some that they shouldn't.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use runbook_model::change::ClusterChange;
@@ -396,37 +398,40 @@ pub struct NamedRun<'a> {
     pub run: Box<dyn Fn() -> Result<ClusterPair, String> + Send + Sync + 'a>,
 }
 
-/// Runs all sequences at the same time, since they mostly wait.
-fn run_all(runs: &[NamedRun<'_>]) -> Vec<Result<ClusterPair, String>> {
+/// Sequences mostly wait. But with many more at once, members miss their heartbeats on two cores.
+const AT_ONCE: usize = 6;
+
+/// What a sequence has compared. Its members have been stopped.
+struct Compared {
+    agreed: usize,
+    counts: [usize; 3],
+}
+
+fn run_all(runs: &[NamedRun<'_>]) -> Vec<(String, Result<Compared, String>)> {
+    let next = AtomicUsize::new(0);
+    let work = || {
+        let mut ends = Vec::new();
+        while let Some(named) = runs.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let end = catch_unwind(AssertUnwindSafe(&named.run));
+            let end = end.unwrap_or_else(|_| Err("it panicked".to_owned()));
+            let end = end.map(|pair| Compared {
+                agreed: pair.agreed,
+                counts: pair.counts,
+            });
+            ends.push((named.name.clone(), end));
+        }
+        ends
+    };
     thread::scope(|scope| {
-        let started: Vec<_> = runs.iter().map(|named| scope.spawn(&named.run)).collect();
-        let panicked = |_| Err("it panicked".to_owned());
-        let ended = started.into_iter().map(|s| s.join());
-        ended.map(|s| s.unwrap_or_else(panicked)).collect()
+        let workers: Vec<_> = (0..AT_ONCE).map(|_| scope.spawn(work)).collect();
+        let ends = workers.into_iter().flat_map(|w| w.join().unwrap());
+        ends.collect()
     })
 }
 
-/// Fails if any sequence shows a difference. Such sequences are repeated once, because a machine
-/// may stall for seconds, but not twice at the same place.
-pub fn check_all(runs: Vec<NamedRun<'_>>) {
-    let first = run_all(&runs);
-    let (again, first): (Vec<_>, Vec<_>) = runs
-        .into_iter()
-        .zip(first)
-        .partition(|(_, end)| end.is_err());
-    for (run, end) in &again {
-        if let Err(difference) = end {
-            println!("once more: {}: {difference}", run.name);
-        }
-    }
-    let again: Vec<_> = again.into_iter().map(|(run, _)| run).collect();
-    let second = run_all(&again);
-    let ends: Vec<_> = again
-        .into_iter()
-        .zip(second)
-        .chain(first)
-        .map(|(run, end)| (run.name, end))
-        .collect();
+/// Fails if any sequence shows a difference.
+pub fn check_all(runs: &[NamedRun<'_>]) {
+    let ends = run_all(runs);
     let (mut agreed, mut counts) = (0, [0; 3]);
     let mut differences = Vec::new();
     for (name, end) in &ends {
@@ -483,5 +488,5 @@ fn known_sequences() {
             });
         }
     }
-    check_all(runs);
+    check_all(&runs);
 }
