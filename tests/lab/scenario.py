@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import zlib
 
 from hosts import machine, names, network
 from hosts.base import etcd_archive
@@ -45,6 +46,12 @@ def time_limit(text, took, limit):
         print(f"time  {text}", flush=True)
 
 
+def lab_name(name):
+    """With LAB set, the names of all labs start with its value. So scenarios that use the same name can run side by side."""
+    chosen = os.environ.get("LAB", name)
+    return name if chosen == name else f"{chosen[:15]}-{zlib.crc32(name.encode()) % 16**4:04x}"
+
+
 class Lab:
     """The hosts of a scenario, and commands to run on them."""
 
@@ -55,6 +62,7 @@ class Lab:
     busy = ()
 
     def __init__(self, name, count, version, install="present", options=()):
+        name = lab_name(name)
         self.name, self.version, self.install = name, version, install
         self.env = dict(os.environ, LAB=name, ETCDCTL_API="3", NO_COLOR="1", LC_ALL="C.UTF-8")
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix=f"runbook-{name}-"))

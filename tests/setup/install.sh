@@ -2,7 +2,11 @@
 # Installs the packages that this project needs, on Debian 12 with Rust, gcc, python3, node and git.
 #
 #   tests/setup/install.sh build   the protocol buffer compiler, which builds etcd-client
-#   tests/setup/install.sh test    build, etcd, cargo-nextest, age, Neovim, and Prometheus, which checks the files of `runbook monitor`
+#   tests/setup/install.sh python  pytest, ruff and mypy, in their own venv; prints the directory with these commands
+#   tests/setup/install.sh quick   build, python, shellcheck, cargo-nextest, age, Neovim, and Prometheus, which checks the files of
+#                                  `runbook monitor`
+#   tests/setup/install.sh test    quick, etcd and sshd
+#   tests/setup/install.sh azure   npm, which installs the emulator of Azure Storage
 #   tests/setup/install.sh lab     the tools that boot hosts for tests/lab, and ssh
 #   tests/setup/install.sh pages   the browser for tests/pages
 #   tests/setup/install.sh bench   lab, and the other tools of the benchmarks (Ansible in its own venv)
@@ -16,6 +20,8 @@ set -euo pipefail
 
 readonly NEXTEST_VERSION=0.9.148
 readonly ANSIBLE_CORE_VERSION=2.19.4
+readonly PYTHON_TOOLS=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-test
+readonly PYTHON_WHEELS=(pytest==9.2.0 pytest-xdist==3.9.0 ruff==0.17.8 mypy==2.5.0)
 readonly BENCH_VENV=${RUNBOOK_BENCH_VENV:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-bench/venv}
 readonly RELEASE_TOOLS=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-release
 # The bytes of a release depend on these versions. Zig compiles the C code of dependencies for both architectures.
@@ -96,6 +102,8 @@ apt_get() {
     apt-get -q -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 "$@"
 }
 
+lists_are_updated=no
+
 install_packages() {
   local missing
   mapfile -t missing < <(missing_of "$@")
@@ -105,7 +113,8 @@ install_packages() {
   require_root_for "${missing[@]}"
   say "installing ${missing[*]}"
   # Continue if a package source is unavailable: the installation fails if a package is missing.
-  apt_get update >&2 || say "apt-get update failed; continuing with the existing package lists"
+  [ "$lists_are_updated" = yes ] || apt_get update >&2 || say "apt-get update failed; continuing with the existing package lists"
+  lists_are_updated=yes
   forbid_service_starts
   apt_get install -y --no-install-recommends "${missing[@]}" >&2
   remove_policy
@@ -146,6 +155,15 @@ install_ansible() {
   "$BENCH_VENV/bin/pip" install --quiet --disable-pip-version-check "ansible-core==$ANSIBLE_CORE_VERSION" >&2
 }
 
+install_python_tools() {
+  grep -qsxF "${PYTHON_WHEELS[*]}" "$PYTHON_TOOLS/versions" && return
+  need_venv
+  say "installing ${PYTHON_WHEELS[*]} into $PYTHON_TOOLS"
+  python3 -m venv "$PYTHON_TOOLS" >&2
+  "$PYTHON_TOOLS/bin/pip" install --quiet --disable-pip-version-check --no-compile "${PYTHON_WHEELS[@]}" >&2
+  echo "${PYTHON_WHEELS[*]}" >"$PYTHON_TOOLS/versions"
+}
+
 install_release_tools() {
   local versions="${RELEASE_WHEELS[*]} ${RELEASE_CRATES[*]}"
   grep -qsxF "$versions" "$RELEASE_TOOLS/versions" && return
@@ -166,14 +184,25 @@ need_pip() { python3 -m pip --version >/dev/null 2>&1 || install_packages python
 
 need_venv() { python3 -c 'import ensurepip, venv' 2>/dev/null || install_packages python3-venv; }
 
-need_test() {
+need_python() {
+  install_python_tools
+  echo "$PYTHON_TOOLS/bin"
+}
+
+need_quick() {
   need_build
-  install_packages etcd-server etcd-client prometheus age neovim openssh-client openssh-server iproute2
+  install_packages shellcheck prometheus age neovim openssh-client iproute2
   need_pip
   install_nextest
-  # For the emulator of Azure Storage.
-  command -v npm >/dev/null || install_packages npm
+  install_python_tools
 }
+
+need_test() {
+  need_quick
+  install_packages etcd-server etcd-client openssh-server
+}
+
+need_azure() { command -v npm >/dev/null || install_packages npm; }
 
 need_lab() {
   install_packages systemd-container mmdebstrap debian-archive-keyring iproute2 nftables util-linux procps curl \
@@ -208,13 +237,17 @@ main() {
   for part in "$@"; do
     case $part in
     build) need_build ;;
+    python) need_python ;;
+    quick) need_quick ;;
     test) need_test ;;
+    azure) need_azure ;;
     lab) need_lab ;;
     pages) need_pages ;;
     bench) need_bench ;;
     release) need_release ;;
     all)
       need_test
+      need_azure
       need_pages
       need_bench
       need_release

@@ -33,6 +33,7 @@ def parser():
 
     sub = command("base", "build the base disk now, so that `up` is quick", do_base)
     sub.add_argument("--peers", action="store_true", help="the one with python3 and rsync on it")
+    sub.add_argument("--kubernetes", action="store_true", help="the one with containerd on it")
 
     sub = command("up", "boot fresh hosts and wait until sshd and systemd are ready", do_up)
     sub.add_argument("count", nargs="?", type=int, default=3, help="how many (default 3)")
@@ -105,7 +106,7 @@ def selected(lab, names):
 
 
 def do_base(_lab, options):
-    print(base.ensure(options.peers))
+    print(base.ensure(options.peers, options.kubernetes))
 
 
 def do_up(lab, options):
