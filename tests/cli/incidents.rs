@@ -56,7 +56,7 @@ fn expire_all(cluster: &LocalCluster) {
 }
 
 /// Starts a member with the settings of its environment file, without runbook.
-fn start(cluster: &LocalCluster, n: usize) {
+pub fn start(cluster: &LocalCluster, n: usize) {
     let root = cluster.sandbox.path();
     let script = format!(
         "set -a; . e{n}/etcd.conf; set +a; setsid \"$0\" >>e{n}/etcd.log 2>&1 </dev/null & \

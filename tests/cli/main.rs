@@ -28,6 +28,7 @@ mod preflight;
 mod protected_backups;
 mod read_only;
 mod rehearse;
+mod restores;
 mod resume;
 #[path = "../support/s3.rs"]
 mod s3;

@@ -84,6 +84,8 @@ CHANGES = {
     # Both happen within one run. `version-runs` shows their result.
     "enable-downgrade": lambda _: set(),
     "cancel-downgrade": lambda _: set(),
+    # The alarms come with the restored data, in the same run.
+    "disarm-restored": lambda _: set(),
     "disarm-nospace": lambda c: {("cluster", "disarmed", c["member"])},
 }
 

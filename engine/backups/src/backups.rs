@@ -20,6 +20,7 @@ use crate::hashing_writer::HashingWriter;
 use crate::keep_rules::KeepRules;
 use crate::keys::BackupKeys;
 use crate::manifest::Manifest;
+use crate::owner::Cluster;
 use crate::packing::pack;
 use crate::run_backup::RunBackup;
 use crate::signature::{Signers, sign, signing_key};
@@ -29,14 +30,6 @@ const REQUESTS_AT_ONCE: usize = 16;
 /// Seconds after a backup's own, if others already have its name.
 const NAMES_TO_TRY: u32 = 60;
 
-/// The owner of backups.
-#[derive(Clone, Debug, Default)]
-pub struct Cluster {
-    pub name: String,
-    /// Addresses of its hosts in the inventory. Two clusters can have the same name.
-    pub hosts: Vec<String>,
-}
-
 /// The backups of one cluster, in a store that no other cluster uses.
 #[derive(Clone, Debug)]
 pub struct Backups {
@@ -45,12 +38,15 @@ pub struct Backups {
     keys: BackupKeys,
 }
 
-/// Both lists start with the newest.
+/// All lists start with the newest.
 #[derive(Clone, Debug, Default)]
 pub struct Listing {
     pub backups: Vec<Backup>,
     /// With signatures, also the backups that are missing.
     pub unusable: Vec<Unusable>,
+    /// Backups of other clusters with the same name and addresses. They are never pruned, and only
+    /// chosen by name.
+    pub others: Vec<Backup>,
     chain: Chain,
 }
 
@@ -60,6 +56,8 @@ pub struct Chosen {
     pub backup: Backup,
     /// Newer ones that can't be used.
     pub skipped: Vec<Unusable>,
+    /// The newest backup of another cluster, if it would have been chosen instead.
+    pub newer_of_other: Option<Manifest>,
 }
 
 /// What [`Backups::prune`] does.
@@ -109,12 +107,16 @@ impl Backups {
         listing
             .backups
             .sort_by_key(|b| Reverse(b.manifest.position()));
-        self.check_owner(&listing.backups)?;
+        listing.others = self.cluster.take_others(&mut listing.backups);
+        self.cluster.check_store(&self.store, &listing.backups)?;
         if signers.is_some() {
-            self.refuse_other_clusters(&mut listing);
+            let planted = self.cluster.take_unrelated(&mut listing.backups);
+            listing.unusable.extend(planted);
         }
         if signers.is_some() || self.keys.signing_key.is_some() {
-            listing.chain = Chain::read(&self.store, &listing.backups, signers.as_ref())?;
+            // A manifest names the one before it in the store, whichever cluster that is of.
+            let all = [listing.backups.as_slice(), &listing.others].concat();
+            listing.chain = Chain::read(&self.store, &all, signers.as_ref())?;
         }
         listing
             .unusable
@@ -155,45 +157,6 @@ impl Backups {
         })
     }
 
-    /// Hosts can be replaced one after the other, so only the newest backup must have one of them.
-    fn check_owner(&self, backups: &[Backup]) -> Result<(), BackupError> {
-        let own = &self.cluster;
-        let other_name = |b: &&Backup| b.manifest.cluster != own.name;
-        let other_hosts = |b: &&Backup| {
-            let hosts = &b.manifest.hosts;
-            !hosts.is_empty() && !hosts.iter().any(|host| own.hosts.contains(host))
-        };
-        let other = backups.iter().find(other_name);
-        let Some(other) = other.or_else(|| backups.first().filter(other_hosts)) else {
-            return Ok(());
-        };
-        let describe = |name: &str, hosts: &[String]| format!("`{name}` on {}", hosts.join(", "));
-        Err(BackupError::OtherCluster {
-            store: self.store.place().to_owned(),
-            id: other.id.clone(),
-            other: describe(&other.manifest.cluster, &other.manifest.hosts),
-            wanted: describe(&own.name, &own.hosts),
-        })
-    }
-
-    /// The same key may sign the backups of several clusters with the same name. Each backup must have
-    /// a host in common with later ones.
-    fn refuse_other_clusters(&self, listing: &mut Listing) {
-        let mut hosts: BTreeSet<String> = self.cluster.hosts.iter().cloned().collect();
-        for backup in std::mem::take(&mut listing.backups) {
-            let own = &backup.manifest.hosts;
-            if own.is_empty() || own.iter().any(|host| hosts.contains(host)) {
-                hosts.extend(own.iter().cloned());
-                listing.backups.push(backup);
-            } else {
-                listing.unusable.push(Unusable {
-                    why: format!("it's of another cluster, on {}", own.join(", ")),
-                    id: backup.id,
-                });
-            }
-        }
-    }
-
     /// Creates the store's directory if it may be missing.
     ///
     /// # Errors
@@ -229,6 +192,9 @@ impl Backups {
     /// If there is none, or the store can't be used.
     pub fn choose(&self, wanted: &Wanted, now: Timestamp) -> Result<Chosen, BackupError> {
         let mut listing = self.list()?;
+        if matches!(wanted, Wanted::Id(_)) {
+            listing.backups.append(&mut listing.others);
+        }
         if matches!(wanted, Wanted::Until(_)) {
             listing.backups.sort_by(|a, b| b.id.cmp(&a.id));
         }
@@ -256,7 +222,14 @@ impl Backups {
             match usable {
                 Ok(()) => {
                     skipped.retain(|other| other.id > backup.id);
-                    return Ok(Chosen { backup, skipped });
+                    let mut others = listing.others.into_iter();
+                    let newer = others.find(|other| fits(&other.id) && other.id > backup.id);
+                    let newer_of_other = newer.map(|other| other.manifest);
+                    return Ok(Chosen {
+                        backup,
+                        skipped,
+                        newer_of_other,
+                    });
                 }
                 Err(BackupError::Unusable(unusable)) => skipped.push(unusable),
                 Err(error) => return Err(error),
@@ -384,6 +357,7 @@ impl Backups {
         is_dry: bool,
     ) -> Result<Pruned, BackupError> {
         let Listing { backups, chain, .. } = self.list()?;
+        self.cluster.check_one_owner(&self.store, &backups)?;
         if backups.is_empty() {
             return Ok(Pruned::default());
         }

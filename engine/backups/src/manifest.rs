@@ -29,6 +29,12 @@ pub struct Manifest {
     /// Addresses of the cluster's hosts in the inventory.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
+    /// The paths of the inventory that it was taken with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inventory: Option<String>,
+    /// A digest of machine and data directory for each member whose host answered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub machines: Vec<String>,
     /// The member's name in the inventory.
     pub member: String,
     /// Member id in hex without padding.
@@ -42,7 +48,7 @@ pub struct Manifest {
     pub sha256: String,
     /// Size of the snapshot in bytes.
     pub size: u64,
-    /// Revision of the newest record.
+    /// The revision that the member was at.
     pub revision: i64,
     /// The hash that etcd's `snapshot status` prints, in hex without padding.
     pub hash: String,
@@ -51,6 +57,9 @@ pub struct Manifest {
     /// Whether authentication is enabled in the snapshot. A restore brings back its users and
     /// passwords.
     pub auth_enabled: bool,
+    /// Whether the cluster had keys in its v2 store, which the snapshot lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub had_v2_keys: bool,
     /// Whether the content matches the member's HashKV at that revision; none if they couldn't be
     /// compared.
     pub proven_by_member: Option<bool>,
@@ -119,6 +128,14 @@ impl Manifest {
 
     pub fn taken_at(&self) -> Option<Timestamp> {
         self.taken_at.parse().ok()
+    }
+
+    /// Says whose backup it is, as in "it is ...".
+    pub fn as_other_cluster(&self) -> String {
+        match &self.inventory {
+            Some(inventory) => format!("of another cluster, with the inventory `{inventory}`"),
+            None => format!("of another cluster, with the id {}", self.cluster_id),
+        }
     }
 
     /// Greater for backups that were saved later, whatever the clocks said.

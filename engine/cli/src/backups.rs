@@ -48,9 +48,21 @@ pub fn of_group(
     let cluster = Cluster {
         name,
         hosts: connections.into_values().map(|c| c.address).collect(),
+        inventory: inventory_paths(inventory),
     };
     let backups = Backups::new(store, cluster, keys(&settings));
     Ok(Some((backups, settings)))
+}
+
+/// The inventory as manifests name it: the same from every working directory. None for a list of
+/// hosts.
+pub fn inventory_paths(inventory: &Inventory) -> Option<String> {
+    let paths = inventory
+        .sources()
+        .iter()
+        .filter_map(|path| path.canonicalize().ok());
+    let paths: Vec<_> = paths.map(|path| path.display().to_string()).collect();
+    (!paths.is_empty()).then(|| paths.join(", "))
 }
 
 pub fn keys(settings: &BackupSettings) -> BackupKeys {

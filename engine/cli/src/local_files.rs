@@ -62,9 +62,12 @@ impl LocalFiles {
         }
         let chosen = backups.choose(wanted, Timestamp::now()).map_err(problem)?;
         let skipped = chosen.skipped.iter();
+        let skipped = skipped.map(|b| format!("`{}`: {}", b.id, b.why));
+        let of_other = chosen.newer_of_other.iter();
+        let of_other = of_other.map(|m| format!("because it is {}", m.as_other_cluster()));
         Ok(FoundBackup {
             path: chosen.backup.path.display().to_string(),
-            skipped: skipped.map(|b| format!("`{}`: {}", b.id, b.why)).collect(),
+            skipped: skipped.chain(of_other).collect(),
         })
     }
 }
@@ -167,6 +170,14 @@ impl Files for LocalFiles {
             .unwrap_or_else(PoisonError::into_inner);
         let found = known.values().flatten();
         found.flat_map(|found| found.skipped.clone()).collect()
+    }
+
+    fn is_chosen_backup(&self, path: &str) -> bool {
+        let known = self
+            .found_backups
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        known.values().flatten().any(|found| found.path == path)
     }
 
     fn absolute(&self, path: &str) -> String {

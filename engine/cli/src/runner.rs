@@ -70,6 +70,7 @@ pub fn real_world(
     settings.tools_file = Some(environment.state_dir.join("tools.json"));
     settings.members = members;
     settings.backup_keys = backup_keys;
+    settings.inventory = crate::backups::inventory_paths(inventory);
     settings.credentials = environment.access.clone();
     settings.etcd_user = etcd_user;
     if Verbosity::of(args.verbose) == Verbosity::Connections {

@@ -1,7 +1,7 @@
 //! A parsed inventory: hosts, groups, and each host's variables with their origins.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use indexmap::{IndexMap, IndexSet};
 use runbook_model::host::{HostName, MemberSpec};
@@ -23,6 +23,7 @@ pub struct Inventory {
     /// The group that runbooks call [`MEMBER_GROUP`], if it has a different name.
     member_group: Option<String>,
     pub(crate) installed: BTreeMap<HostName, MemberSpec>,
+    sources: Vec<PathBuf>,
 }
 
 /// The name that runbooks use for the group of members.
@@ -42,7 +43,12 @@ pub struct Disagreement {
 
 impl Inventory {
     pub(crate) fn new(builder: InventoryBuilder, warnings: Vec<Problem>) -> Self {
-        let InventoryBuilder { groups, hosts, .. } = builder;
+        let InventoryBuilder {
+            groups,
+            hosts,
+            sources,
+            ..
+        } = builder;
         let mut inventory = Self {
             groups,
             hosts,
@@ -50,6 +56,7 @@ impl Inventory {
             warnings,
             member_group: None,
             installed: BTreeMap::new(),
+            sources,
         };
         inventory.host_names = inventory
             .hosts_below("all")
@@ -119,6 +126,11 @@ impl Inventory {
     /// there.
     pub fn dir_of(&self, host: &HostName) -> Option<&Path> {
         self.hosts.get(host.as_str()).map(|h| h.dir.as_path())
+    }
+
+    /// The absolute paths of the files, directories and scripts that `-i` named.
+    pub fn sources(&self) -> &[PathBuf] {
+        &self.sources
     }
 
     /// Warnings from reading the sources.

@@ -64,6 +64,13 @@ pub enum ClusterChange {
     },
     /// Clears a member's NOSPACE alarm; never CORRUPT.
     DisarmNospace { member: HostName },
+    /// Clears the alarms that a restored cluster got from its snapshot, as soon as it has a leader.
+    DisarmRestored {
+        /// The member to ask.
+        member: HostName,
+        /// The members of the old cluster that raised them, hexadecimal.
+        ids: Vec<String>,
+    },
     /// Lets the cluster convert its data for the minor version before its own.
     EnableDowngrade {
         /// Such as `3.5.16`.

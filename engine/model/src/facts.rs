@@ -16,7 +16,7 @@ use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
 pub use host_error::HostError;
-pub use probe_request::{Endpoint, FileQuery, ProbeRequest, ServiceQuery};
+pub use probe_request::{Endpoint, FileQuery, ProbeRequest, ServiceQuery, V2Query};
 
 /// The state of a host at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -68,6 +68,10 @@ pub struct HostFacts {
     pub certificate_ends: BTreeMap<String, i64>,
     /// By path.
     pub data_dirs: BTreeMap<String, DataDirFacts>,
+    /// Whether the member's data shows keys in the v2 store; none: not requested, or it couldn't be
+    /// read in time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub has_v2_keys: Option<bool>,
     /// Every process named etcd on the host.
     pub etcd_processes: Vec<EtcdProcess>,
     /// The cluster's lock on this host, if held.

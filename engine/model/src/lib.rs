@@ -42,6 +42,7 @@ pub mod saved_plan;
 pub mod secret;
 pub mod shell;
 pub mod sizing;
+pub mod snapshot;
 pub mod systemd;
 pub mod units;
 pub mod view;

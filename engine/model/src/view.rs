@@ -8,6 +8,7 @@ use crate::cluster::{ClusterView, MemberQuery};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::host::{HostName, MemberSpec};
 use crate::program::Program;
+pub use crate::snapshot::SnapshotFacts;
 
 /// What must be observed to build a [`View`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,6 +70,9 @@ pub struct View {
     /// or without one.
     #[serde(default)]
     pub client_not_after: Option<i64>,
+    /// The common name of that certificate: etcd takes it for the name of a user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_name: Option<String>,
     /// Files on the control host that the run will have created by then; only in predictions.
     #[serde(skip)]
     pub created_files: BTreeSet<String>,
@@ -81,36 +85,4 @@ impl View {
     pub fn facts(&self, host: &HostName) -> Option<&HostFacts> {
         self.hosts.get(host).and_then(|r| r.as_ref().ok())
     }
-}
-
-/// What the snapshot reader found in a file on the control host.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SnapshotFacts {
-    /// Why it is refused; empty: verified.
-    pub refused: Vec<String>,
-    /// Bytes of the file.
-    pub size: u64,
-    /// SHA-256 of the whole file, lower-case hex.
-    pub sha256: String,
-    /// The hash that etcd's status prints.
-    pub hash: u32,
-    /// Revision of the newest entry.
-    pub revision: i64,
-    /// Entries in all buckets, as 3.4 and 3.5 count them.
-    pub total_keys: u64,
-    /// Live keys, as a member counts them.
-    #[serde(default)]
-    pub live_keys: u64,
-    /// Whether the trailing SHA-256 is there.
-    pub has_hash: bool,
-    /// Lowest etcd minor version that can read it, such as `3.4`, if known.
-    pub needs_version: Option<String>,
-    /// Whether it has authentication enabled.
-    pub auth_enabled: bool,
-    /// When it was taken, in seconds since the epoch, if its manifest is there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub taken_s: Option<i64>,
-    /// Names of members that are also recorded as removed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub removed_members: Vec<String>,
 }

@@ -196,7 +196,7 @@ fn snapshot_field(scope: &EvalScope<'_>, path: &str, name: &str) -> Value {
         _ if !found.refused.is_empty() => {
             Value::Unknown(format!("`{path}` isn't a valid snapshot"))
         }
-        "revision" => Value::Int(found.revision),
+        "revision" => Value::Int(found.current_revision()),
         "hash" => Value::Text(format!("{:08x}", found.hash)),
         _ => Value::Int(i64::try_from(found.total_keys).unwrap_or(i64::MAX)),
     }

@@ -404,6 +404,15 @@ pub(crate) const REPLACE_FILES_OVERRIDE: &str = "replace-files";
 /// An override that every runbook has: restore a copied database file, which has no hash.
 pub const WITHOUT_HASH_OVERRIDE: &str = "without-hash";
 
+/// Overrides of every runbook that restores data.
+pub(crate) const RESTORE_OVERRIDES: [&str; 3] = [OTHER_CLUSTER, CORRUPT_SNAPSHOT, WITHOUT_LOGIN];
+pub(crate) const OTHER_CLUSTER: &str = "other-cluster";
+const CORRUPT_SNAPSHOT: &str = "corrupt-snapshot";
+const WITHOUT_LOGIN: &str = "without-login";
+
+/// An override of every runbook that saves a snapshot: save only one of the group's clusters.
+pub(crate) const SEVERAL_CLUSTERS_OVERRIDE: &str = "several-clusters";
+
 /// A guard that the planner adds itself.
 pub(crate) fn implied_guard(
     guard: Guard,
@@ -414,6 +423,10 @@ pub(crate) fn implied_guard(
     let override_name = match guard {
         Guard::ForeignFilesKept { .. } => Some(REPLACE_FILES_OVERRIDE),
         Guard::SnapshotHashed { .. } => Some(WITHOUT_HASH_OVERRIDE),
+        Guard::SnapshotOwned { .. } => Some(OTHER_CLUSTER),
+        Guard::SnapshotUncorrupted { .. } => Some(CORRUPT_SNAPSHOT),
+        Guard::SnapshotGrantsAccess { .. } => Some(WITHOUT_LOGIN),
+        Guard::OneCluster { .. } => Some(SEVERAL_CLUSTERS_OVERRIDE),
         _ => None,
     };
     let text = match &guard {
@@ -436,6 +449,11 @@ pub(crate) fn implied_guard(
         Guard::SafeToRestart { members } => format!("safe-to-restart({})", join_names(members)),
         Guard::AccessGranted { members } => format!("access-granted({})", join_names(members)),
         Guard::SnapshotHashed { path } => format!("snapshot-hashed({path})"),
+        Guard::SnapshotOwned { path, .. } => format!("snapshot-owned({path})"),
+        Guard::SnapshotUncorrupted { snapshot } => format!("snapshot-uncorrupted({snapshot})"),
+        Guard::SnapshotWithinQuota { snapshot, .. } => format!("snapshot-within-quota({snapshot})"),
+        Guard::SnapshotGrantsAccess { path, .. } => format!("snapshot-grants-access({path})"),
+        Guard::OneCluster { members } => format!("one-cluster({})", join_names(members)),
         Guard::RoomToDefragment { members } => {
             format!("room-to-defragment({})", join_names(members))
         }

@@ -113,6 +113,7 @@ impl PreparedRequest<'_> {
             files: self.request.files,
             now: self.request.now,
             replaces_files: self.request.overrides.contains_key(REPLACE_FILES_OVERRIDE),
+            accepts_other_cluster: self.request.overrides.contains_key(guards::OTHER_CLUSTER),
         }
     }
 
@@ -221,7 +222,7 @@ fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> Prepa
 }
 
 fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
-    let known: BTreeSet<String> = walk::guards(request.checked)
+    let mut known: BTreeSet<String> = walk::guards(request.checked)
         .iter()
         .filter_map(|g| g.override_name.as_ref().map(|n| n.value.clone()))
         .chain([
@@ -229,6 +230,12 @@ fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
             WITHOUT_HASH_OVERRIDE.to_owned(),
         ])
         .collect();
+    if crate::rehearse::restores_data(request.checked) {
+        known.extend(guards::RESTORE_OVERRIDES.map(str::to_owned));
+    }
+    if walk::saved_snapshots(request.checked).next().is_some() {
+        known.insert(guards::SEVERAL_CLUSTERS_OVERRIDE.to_owned());
+    }
     for name in request.overrides.keys() {
         if !known.contains(name) {
             problems.push(

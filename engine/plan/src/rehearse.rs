@@ -18,7 +18,7 @@ use runbook_model::plan::{
 use runbook_model::view::{SnapshotFacts, View};
 use runbook_snapshot::ids;
 
-use crate::verbs::changes;
+use crate::verbs::{DEFAULT_QUOTA_BYTES, changes};
 use crate::{guards, member, walk};
 
 /// The copy's peer URL. Nothing listens there: a single member has no peers.
@@ -29,9 +29,6 @@ const DEFAULT_WAIT_S: u64 = 300;
 
 /// Time limit for reading the copy back and for removing it, in milliseconds.
 const READ_TIMEOUT_MS: u64 = 120_000;
-
-/// etcd's default quota.
-const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// Why a plan can't be rehearsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -197,6 +194,7 @@ impl RehearsalBuilder<'_> {
             Guard::Reachable { hosts } => hosts.iter().any(|h| self.plan.members.contains_key(h)),
             Guard::SnapshotVerified { .. }
             | Guard::SnapshotFits { .. }
+            | Guard::SnapshotOwned { .. }
             | Guard::DiskFree { .. }
             | Guard::ClocksAgree { .. }
             | Guard::ToolsPresent { .. } => true,
@@ -232,6 +230,17 @@ impl RehearsalBuilder<'_> {
     fn warnings(&self) -> Vec<String> {
         let real = self.plan.warnings.iter();
         let mut out: Vec<_> = real.map(|w| format!("in a real run: {w}")).collect();
+        // The copies have settings of their own, so they may start where the members wouldn't.
+        let refusals = self.plan.requires.iter().filter(|g| {
+            g.refuses()
+                && matches!(
+                    g.guard,
+                    Guard::SnapshotUncorrupted { .. }
+                        | Guard::SnapshotWithinQuota { .. }
+                        | Guard::SnapshotGrantsAccess { .. }
+                )
+        });
+        out.extend(refusals.map(|g| format!("a real run is refused: {}", g.verdict.headline())));
         if self.view.snapshots.values().any(|s| s.auth_enabled) {
             out.push(
                 "the snapshot has authentication enabled: the copies are started, but their keys aren't counted, because that needs a login"

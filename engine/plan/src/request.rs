@@ -63,6 +63,11 @@ pub trait Files {
         Vec::new()
     }
 
+    /// Whether [`Files::backup`] chose this path, as opposed to a file that the operator named.
+    fn is_chosen_backup(&self, _path: &str) -> bool {
+        false
+    }
+
     /// The absolute path. Relative paths start from the working directory.
     fn absolute(&self, path: &str) -> String;
 }

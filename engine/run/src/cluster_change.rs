@@ -294,6 +294,9 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
             ClusterChange::Compact { keep } => self.compact(*keep).await,
             ClusterChange::Defragment { member, above } => self.defragment(member, *above).await,
             ClusterChange::DisarmNospace { member } => self.disarm_nospace(member).await,
+            ClusterChange::DisarmRestored { member, ids } => {
+                self.disarm_restored(member, ids).await
+            }
             ClusterChange::EnableDowngrade { version } => self.enable_downgrade(version).await,
             ClusterChange::CancelDowngrade => self.cancel_downgrade().await,
         }

@@ -17,7 +17,7 @@ use crate::world::{Observe, World};
 enum QueryResult {
     Host(HostName, Box<Result<HostFacts, HostError>>),
     Member(HostName, MemberProbe),
-    Snapshot(String, SnapshotFacts),
+    Snapshot(String, Box<SnapshotFacts>),
 }
 
 /// Observes what is needed, at most `forks` queries at a time. If a host or member doesn't answer,
@@ -51,7 +51,7 @@ pub async fn observe<W: Observe>(
         let world = world.clone();
         tasks.spawn(async move {
             let facts = world.snapshot(&path, sha256.as_deref()).await;
-            QueryResult::Snapshot(path, facts)
+            QueryResult::Snapshot(path, Box::new(facts))
         });
     }
     let mut view = View {
@@ -74,7 +74,7 @@ pub async fn observe<W: Observe>(
                 view.cluster.members.insert(host, probe);
             }
             Ok(QueryResult::Snapshot(path, facts)) => {
-                view.snapshots.insert(path, facts);
+                view.snapshots.insert(path, *facts);
             }
             // A panic in a probe is a bug in runbook: don't hide it.
             Err(error) => {
@@ -84,6 +84,11 @@ pub async fn observe<W: Observe>(
             }
         }
     }
+    // Only now: asking a member may have fetched the certificate from its host.
+    view.client_name = needs
+        .members
+        .values()
+        .find_map(|spec| world.client_name(spec));
     view.explain_refusals();
     view
 }

@@ -36,6 +36,11 @@ pub trait Observe: Send + Sync + 'static {
         None
     }
 
+    /// The common name of that certificate, if there is one.
+    fn client_name(&self, _: &MemberSpec) -> Option<String> {
+        None
+    }
+
     /// Verifies a snapshot file on the control host.
     fn snapshot(
         &self,

@@ -131,6 +131,7 @@ pub(crate) fn restore_data_dir(host: &mut SimHost, run: &str, action: &Action) -
         cluster_id: ids::cluster_id(token, initial_cluster).map_err(|e| e.to_string())?,
         member_id: own.id,
         members: members.clone(),
+        alarms: std::mem::take(&mut store.saved_alarms),
         store,
         ..MemberData::default()
     };
@@ -208,11 +209,11 @@ pub(crate) fn parse_initial_cluster(
 }
 
 pub(crate) fn save_snapshot(model: &mut Model, member: &HostName, dest: &str) -> ActionResult {
-    let store = model
+    let data = model
         .running_member(member)
-        .ok_or_else(|| format!("no member serves on `{member}`"))?
-        .store
-        .clone();
+        .ok_or_else(|| format!("no member serves on `{member}`"))?;
+    let mut store = data.store.clone();
+    store.saved_alarms.clone_from(&data.alarms);
     model.control.insert(dest.to_owned(), snapshot_file(store));
     Ok(true)
 }

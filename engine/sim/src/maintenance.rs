@@ -1,5 +1,6 @@
 //! etcd's maintenance calls: compact, defragment, alarms.
 
+use runbook_model::cluster::Alarm;
 use runbook_model::host::HostName;
 
 use crate::membership::EtcdError;
@@ -26,6 +27,14 @@ impl From<RevisionError> for EtcdError {
             RevisionError::Compacted => COMPACTED,
             RevisionError::Future => FUTURE,
         }
+    }
+}
+
+/// The only kind of alarm that is simulated.
+pub(crate) fn nospace_alarm(member_id: u64) -> Alarm {
+    Alarm {
+        member_id,
+        kind: "NOSPACE".to_owned(),
     }
 }
 

@@ -10,6 +10,7 @@ use runbook_model::host::HostName;
 use runbook_model::view::SnapshotFacts;
 
 use crate::cluster::{LogPosition, MemberData, MemberKey};
+use crate::maintenance::nospace_alarm;
 use crate::programs::Programs;
 use crate::receipts::{ReceiptKey, StoredReceipt};
 use crate::service;
@@ -261,10 +262,13 @@ impl ControlFile {
             total_keys: store.keys.len() as u64,
             live_keys: store.keys.len() as u64,
             has_hash: true,
-            needs_version: None,
-            auth_enabled: false,
-            taken_s: None,
-            removed_members: Vec::new(),
+            alarms: store
+                .saved_alarms
+                .iter()
+                .copied()
+                .map(nospace_alarm)
+                .collect(),
+            ..SnapshotFacts::default()
         }
     }
 }

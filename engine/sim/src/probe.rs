@@ -1,6 +1,6 @@
 //! How hosts and members answer probes.
 
-use runbook_model::cluster::{Alarm, HashKv, MemberProbe, MemberQuery, MemberStatus, SilentCause};
+use runbook_model::cluster::{HashKv, MemberProbe, MemberQuery, MemberStatus, SilentCause};
 use runbook_model::facts::{
     BlockDevice, Connect, DataDirFacts, DirFacts, DiskFacts, Endpoint, EtcdProcess, EtcdServers,
     EtcdServersError, FileFacts, FileKind, FileQuery, FsyncFacts, HostFacts, Launcher, LinkFacts,
@@ -9,6 +9,7 @@ use runbook_model::facts::{
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
 
 use crate::cluster::MemberData;
+use crate::maintenance::nospace_alarm;
 use crate::model::{DataDir, File, Model, RunningEtcd, Service, SimHost};
 
 /// The kubelet's directory.
@@ -166,10 +167,7 @@ impl Model {
         let progress = self.log_position(member);
         let learner = member.is_learner();
         let bytes = |size: u64| i64::try_from(size).unwrap_or(i64::MAX);
-        let alarms = member.alarms.iter().map(|id| Alarm {
-            member_id: *id,
-            kind: "NOSPACE".to_owned(),
-        });
+        let alarms = member.alarms.iter().copied().map(nospace_alarm);
         let etcd = self.running_etcd(name);
         let latency_ms = self.hosts.get(name).map_or(0, |h| h.latency_ms);
         MemberStatus {

@@ -1,6 +1,6 @@
 //! Keys and values with their history since the last compaction.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
@@ -14,6 +14,8 @@ pub struct Store {
     /// The revision of the last compaction; zero: never compacted.
     pub compacted: i64,
     pub keys: BTreeMap<String, String>,
+    /// Only in a snapshot: the members that had a NOSPACE alarm.
+    pub(crate) saved_alarms: BTreeSet<u64>,
     writes: BTreeMap<i64, Write>,
 }
 

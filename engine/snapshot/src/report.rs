@@ -120,6 +120,14 @@ pub struct Database {
     pub hash_kv: Option<SnapshotHashKv>,
 }
 
+impl Database {
+    /// The revision of a member that starts with this database. A compaction may have removed the
+    /// last records, if they were deletions.
+    pub fn current_revision(&self) -> i64 {
+        self.revision.max(self.compact_revision)
+    }
+}
+
 /// Fields that etcd's own tools also print have the same names there. Ids are in hex. For scripts,
 /// `reason` and `where` repeat the first of the `reasons`.
 pub fn to_json(report: &SnapshotReport) -> serde_json::Value {

@@ -67,7 +67,7 @@ pub struct Downgrade {
     pub target_version: String,
 }
 
-/// Users and roles that a restore brings back. Password hashes are never included.
+/// Users and roles that a restore brings back. Password hashes are never shown.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Auth {
@@ -87,6 +87,36 @@ pub struct User {
     pub name: String,
     /// The first [`MAX_LISTED`].
     pub roles: Vec<String>,
+    #[serde(skip)]
+    password: PasswordHash,
+}
+
+impl User {
+    /// Whether etcd would accept this password. Slow on purpose, as every bcrypt hash is.
+    pub fn has_password(&self, password: &str) -> bool {
+        let hash = std::str::from_utf8(&self.password.0).unwrap_or_default();
+        bcrypt::verify(password, hash).unwrap_or(false)
+    }
+}
+
+/// Empty for a user without a password. `Debug` doesn't show it.
+#[derive(Clone, Default, PartialEq, Eq)]
+struct PasswordHash(Vec<u8>);
+
+impl PasswordHash {
+    /// A bcrypt hash has 60 bytes.
+    const MAX_LEN: usize = 128;
+
+    fn extend(&mut self, bytes: &[u8]) {
+        let room = Self::MAX_LEN.saturating_sub(self.0.len());
+        self.0.extend(bytes.iter().take(room));
+    }
+}
+
+impl std::fmt::Debug for PasswordHash {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PasswordHash")
+    }
 }
 
 /// An alarm that was raised when the snapshot was taken.
@@ -227,9 +257,10 @@ impl SmallBuckets {
     fn add_user(&mut self, key: &[u8], value: &[u8]) -> Result<(), &'static str> {
         let mut name = Vec::new();
         let mut roles: Vec<Vec<u8>> = Vec::new();
-        // Field 2, the password hash, is skipped.
+        let mut password = PasswordHash::default();
         protobuf::parse_message(value, |field| match field {
             Field::Chunk { number: 1, bytes } => name.extend_from_slice(bytes),
+            Field::Chunk { number: 2, bytes } => password.extend(bytes),
             Field::Begin { number: 3 } if roles.len() < MAX_LISTED => roles.push(Vec::new()),
             Field::Chunk { number: 3, bytes } => {
                 if let Some(role) = roles.last_mut() {
@@ -246,7 +277,11 @@ impl SmallBuckets {
         if self.auth.users.len() < MAX_LISTED {
             let roles = roles.iter().map(|role| name_text(role)).collect();
             let name = name_text(&name);
-            self.auth.users.push(User { name, roles });
+            self.auth.users.push(User {
+                name,
+                roles,
+                password,
+            });
         }
         Ok(())
     }

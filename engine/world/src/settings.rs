@@ -39,6 +39,8 @@ pub struct WorldSettings {
     pub credentials: CredentialFiles,
     /// For the backups that a run saves or restores.
     pub backup_keys: BackupKeys,
+    /// The paths of the inventory. Backups record them.
+    pub inventory: Option<String>,
     /// The etcd user to log in as instead of the inventory's.
     pub etcd_user: Option<EtcdUser>,
     /// Sudo passwords of individual hosts.
@@ -95,6 +97,7 @@ impl WorldSettings {
             members: BTreeMap::new(),
             credentials: CredentialFiles::default(),
             backup_keys: BackupKeys::default(),
+            inventory: None,
             etcd_user: None,
             become_passwords: BTreeMap::new(),
             become_password: None,

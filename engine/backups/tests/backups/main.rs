@@ -8,6 +8,7 @@ mod directory;
 mod encryption;
 #[path = "../../../../tests/support/environment.rs"]
 mod environment;
+mod owners;
 #[path = "../../../../tests/support/ports.rs"]
 mod ports;
 #[path = "../../../../tests/support/s3.rs"]
@@ -32,6 +33,7 @@ fn backups_with(dir: &Path, name: &str, hosts: &[&str], keys: BackupKeys) -> Bac
     let cluster = Cluster {
         name: name.to_owned(),
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
+        inventory: None,
     };
     Backups::new(Store::new(dir), cluster, keys)
 }

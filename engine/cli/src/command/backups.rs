@@ -159,6 +159,12 @@ fn list(args: &BackupsArgs, environment: &Environment) -> CommandResult {
     for Unusable { id, why } in &listing.unusable {
         print(&format!("{id} can't be restored: {}\n", escape(why)))?;
     }
+    for Backup { id, manifest, .. } in &listing.others {
+        print(&format!(
+            "{id} is {}\n",
+            escape(&manifest.as_other_cluster())
+        ))?;
+    }
     Ok(exit::OK)
 }
 
@@ -238,6 +244,7 @@ fn to_json(listing: &Listing, proven: &ProvenRestores) -> serde_json::Value {
     json!({
         "backups": backups.collect::<Vec<_>>(),
         "unusable": unusable.collect::<Vec<_>>(),
+        "of_other_clusters": listing.others.iter().map(|b| &b.id).collect::<Vec<_>>(),
     })
 }
 
@@ -259,7 +266,9 @@ fn choose(backups: &Backups, text: &str) -> Result<Chosen, Failure> {
 
 fn get(args: &GetArgs) -> CommandResult {
     let (backups, _) = open(&args.cluster)?;
-    let Chosen { backup, skipped } = choose(&backups, &args.backup)?;
+    let Chosen {
+        backup, skipped, ..
+    } = choose(&backups, &args.backup)?;
     for Unusable { id, why } in &skipped {
         eprintln!("{id} is skipped: {}", escape(why));
     }
@@ -274,7 +283,9 @@ fn verify(args: &VerifyArgs, environment: &Environment) -> CommandResult {
         let listing = backups.list()?;
         (listing.backups, listing.unusable)
     } else {
-        let Chosen { backup, skipped } = choose(&backups, &args.backup)?;
+        let Chosen {
+            backup, skipped, ..
+        } = choose(&backups, &args.backup)?;
         (vec![backup], skipped)
     };
     for backup in &chosen {

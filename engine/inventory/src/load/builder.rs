@@ -42,6 +42,8 @@ pub struct InventoryBuilder {
     pub groups: IndexMap<String, Group>,
     pub hosts: IndexMap<String, Host>,
     pub problems: Vec<Problem>,
+    /// Absolute paths of the sources that aren't lists of hosts.
+    pub sources: Vec<PathBuf>,
     /// Absolute directory of the source that is being read.
     pub dir: PathBuf,
 }
@@ -52,6 +54,7 @@ impl Default for InventoryBuilder {
             groups: IndexMap::new(),
             hosts: IndexMap::new(),
             problems: Vec::new(),
+            sources: Vec::new(),
             dir: PathBuf::new(),
         };
         builder.add_group("all");

@@ -47,6 +47,7 @@ pub fn load(specs: &[InventorySpec], files: &dyn InventoryFiles) -> Result<Inven
                     PathKind::File => parent(path),
                 });
                 builder.dir = parent(&files.absolute(path));
+                builder.sources.push(files.absolute(path));
                 read_source(path, kind, 0, files, &mut builder);
             }
             None if spec.as_str().contains(',') => read_list(spec.as_str(), files, &mut builder),

@@ -29,6 +29,9 @@ pub struct ProbeRequest {
     pub certificates: Vec<String>,
     /// Members' data dirs: fills [`super::HostFacts::data_dirs`].
     pub data_dirs: Vec<String>,
+    /// Where to look for keys of the v2 store: fills [`super::HostFacts::has_v2_keys`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub v2_store: Option<V2Query>,
     /// Cluster whose lock to read.
     pub cluster: Option<String>,
     /// Distribution packages to report the installed version of, and those in the package lists.
@@ -126,6 +129,9 @@ impl ProbeRequest {
             self.api_server.clone_from(&other.api_server);
         }
         self.api_server_files |= other.api_server_files;
+        if self.v2_store.is_none() {
+            self.v2_store.clone_from(&other.v2_store);
+        }
         if self.measured_by.is_none() {
             self.measured_by.clone_from(&other.measured_by);
         }
@@ -150,6 +156,24 @@ impl std::fmt::Display for Endpoint {
             write!(f, "[{}]:{}", self.address, self.port)
         } else {
             write!(f, "{}:{}", self.address, self.port)
+        }
+    }
+}
+
+/// The files of a member's v2 store: its last saved state, and the log of the writes since.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct V2Query {
+    pub snap_dir: String,
+    pub wal_dir: String,
+}
+
+impl V2Query {
+    pub fn of(spec: &crate::host::MemberSpec) -> Self {
+        let member = format!("{}/member", spec.data_dir);
+        let default = || format!("{member}/wal");
+        Self {
+            snap_dir: format!("{member}/snap"),
+            wal_dir: spec.wal_dir.clone().unwrap_or_else(default),
         }
     }
 }

@@ -7,7 +7,7 @@ use super::check::{
 use super::{Guard, Verdict};
 use super::{
     access, certificates, disk, etcd_servers, hints, installation, members, membership, network,
-    restored, sizing, version_change, versions,
+    restored, sizing, snapshot_content, snapshot_owner, version_change, versions,
 };
 use crate::facts::{HostFacts, ServiceFacts, Tool};
 use crate::host::{HostName, MemberSpec};
@@ -18,6 +18,8 @@ use crate::view::View;
 const CLOCK_LIMIT_MS: i64 = 1_000;
 
 /// Evaluates a guard on a view.
+// One arm per guard.
+#[allow(clippy::too_many_lines)]
 pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
     match guard {
         Guard::Reachable { hosts } => reachable(hosts, view),
@@ -28,6 +30,17 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         }
         Guard::SnapshotHashed { path } => snapshot_hashed(path, view),
         Guard::SnapshotFits { members, path } => snapshot_fits(members, path, view),
+        Guard::SnapshotOwned { path, .. } => snapshot_owner::owned(path, view),
+        Guard::SnapshotUncorrupted { snapshot } => snapshot_content::uncorrupted(snapshot, view),
+        Guard::SnapshotWithinQuota { snapshot, quotas } => {
+            snapshot_content::within_quota(snapshot, quotas, view)
+        }
+        Guard::SnapshotGrantsAccess {
+            path,
+            accepts_certificates,
+            ..
+        } => snapshot_content::grants_access(path, *accepts_certificates, view),
+        Guard::OneCluster { .. } => snapshot_owner::one_cluster(view),
         Guard::DiskFree { hosts, bytes, path } => disk::free(hosts, *bytes, path.as_deref(), view),
         Guard::RoomToDefragment { members } => disk::room_to_defragment(members, view),
         Guard::ClusterHealthy { members } => members::healthy(members, view),
@@ -146,7 +159,7 @@ fn snapshot_verified(path: &str, sha256: Option<&str>, view: &View) -> Verdict {
         )),
         _ => holds(format!(
             "revision {}, {} keys, hash {:08x}, SHA-256 {}",
-            found.revision,
+            found.current_revision(),
             found.total_keys,
             found.hash,
             found.sha256.get(..12).unwrap_or(&found.sha256)

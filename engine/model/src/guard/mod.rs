@@ -19,6 +19,8 @@ mod prediction;
 mod programs;
 mod restored;
 mod sizing;
+mod snapshot_content;
+mod snapshot_owner;
 mod version_change;
 mod versions;
 mod voters;
@@ -32,10 +34,12 @@ pub use evaluate::evaluate;
 pub use membership::{all_queried, listed_member};
 pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, installation_probe, member_probe, needs};
 pub use prediction::CHECKED_LATER;
+pub use snapshot_owner::{SnapshotOwner, snapshot_owner};
 
 use crate::host::HostName;
 use crate::program::Program;
 use crate::sizing::SizeClass;
+use crate::snapshot::RestoredSnapshot;
 
 /// A guard with its arguments resolved. Names and documentation are in the language's catalogue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +78,31 @@ pub enum Guard {
         /// Path on the control host.
         path: String,
     },
+    /// Nothing shows that the snapshot is of another cluster than that of these members.
+    SnapshotOwned {
+        members: Vec<HostName>,
+        /// Path on the control host.
+        path: String,
+    },
+    /// The snapshot has no CORRUPT alarm.
+    SnapshotUncorrupted { snapshot: RestoredSnapshot },
+    /// A database of the snapshot's size has room to grow on every member.
+    SnapshotWithinQuota {
+        snapshot: RestoredSnapshot,
+        /// The quota that each member will start with, in bytes.
+        quotas: BTreeMap<HostName, u64>,
+    },
+    /// The snapshot has authentication off, or this machine can log in as one of its users with the
+    /// role `root`.
+    SnapshotGrantsAccess {
+        members: Vec<HostName>,
+        /// Path on the control host.
+        path: String,
+        /// Whether the members will take the name in a client certificate for a user.
+        accepts_certificates: bool,
+    },
+    /// All members that answer have the same cluster id.
+    OneCluster { members: Vec<HostName> },
     /// Every member has free space for a second database file.
     RoomToDefragment { members: Vec<HostName> },
     /// Every host has this much free space at the path (by default, its member's data directory).

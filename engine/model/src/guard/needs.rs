@@ -6,6 +6,7 @@ use super::{Guard, ReplacedFile};
 use crate::cluster::MemberQuery;
 use crate::facts::{Endpoint, FileQuery, ProbeRequest, ServiceQuery};
 use crate::host::{HostName, MemberSpec, ServiceManager};
+use crate::snapshot::RestoredSnapshot;
 use crate::view::Needs;
 
 /// Milliseconds before a member counts as not answering; etcdctl's default.
@@ -18,6 +19,8 @@ const CONFIG_LIMIT: u64 = 256 * 1024;
 pub const API_SERVER: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 
 /// What must be observed to evaluate a guard.
+// One arm per guard.
+#[allow(clippy::too_many_lines)]
 pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
     // Adds what the members themselves report.
     let and_members = |mut needs: Needs, members: &[HostName]| {
@@ -37,7 +40,19 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
             needs.merge(snapshot(path, None));
             needs
         }
-        Guard::RestoredFrom { members, path } => {
+        Guard::SnapshotUncorrupted { snapshot: restored }
+        | Guard::SnapshotWithinQuota {
+            snapshot: restored, ..
+        } => match restored {
+            RestoredSnapshot::File { path } => snapshot(path, None),
+            RestoredSnapshot::Member { host } => {
+                of_members(std::slice::from_ref(host), specs, None)
+            }
+        },
+        Guard::SnapshotGrantsAccess { members, path, .. } => {
+            and_members(snapshot(path, None), members)
+        }
+        Guard::RestoredFrom { members, path } | Guard::SnapshotOwned { members, path } => {
             let mut needs = and_members(of_hosts(members, specs), members);
             needs.merge(snapshot(path, None));
             needs
@@ -93,6 +108,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         | Guard::FurthestAhead { members, .. }
         | Guard::InventoryMatches { members }
         | Guard::CertificatesServed { members }
+        | Guard::OneCluster { members }
         | Guard::AccessGranted { members } => of_members(members, specs, None),
         // Any member of the cluster can answer this.
         Guard::AllUnlisted { .. } => {

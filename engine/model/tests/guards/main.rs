@@ -10,5 +10,6 @@ mod installation;
 mod membership;
 mod quorum;
 mod sizing;
+mod snapshots;
 mod support;
 mod versions;

@@ -1,11 +1,13 @@
 //! The second half of planning: goes through the runbook on a prediction of the cluster's state.
 
 mod host_values;
+mod snapshot_warnings;
 mod step;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use runbook_dsl::catalogue::GuardName;
 use runbook_dsl::checked::{GuardUse, Item, OnFailure};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::Node;
@@ -247,12 +249,23 @@ impl<'a> PlanBuilder<'a> {
         let planned = self.plan_guards(used, self.observed)?;
         let done = !planned.is_empty() && planned.iter().all(|g| g.verdict.holds());
         Ok(done.then(|| {
-            planned
-                .iter()
-                .map(|g| g.verdict.headline())
-                .collect::<Vec<_>>()
-                .join("; ")
+            let reasons = used.iter().zip(&planned).map(|(used, planned)| {
+                let forced = self.forcing_parameter(used);
+                let advice = forced.map(|name| format!("to run it anyway, add `-e {name}=true`"));
+                advice.unwrap_or_else(|| planned.verdict.headline().to_owned())
+            });
+            reasons.collect::<Vec<_>>().join("; ")
         }))
+    }
+
+    /// The parameter in `not chosen(PARAMETER)`.
+    fn forcing_parameter<'g>(&self, used: &'g GuardUse) -> Option<&'g str> {
+        let Expr::Name(name) = &used.arguments.get("value")?.value else {
+            return None;
+        };
+        let mut parameters = self.prepared.request.checked.parameters().iter();
+        let is_parameter = parameters.any(|parameter| parameter.name.value == *name);
+        (used.negated && used.name == GuardName::Chosen && is_parameter).then_some(name)
     }
 
     fn plan_items(&mut self, items: &[Item]) -> PlanResult<()> {

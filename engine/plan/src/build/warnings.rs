@@ -6,9 +6,9 @@ use runbook_model::host::HostName;
 use runbook_model::installation::Hazard;
 use runbook_model::plan::{PlanItem, PlannedAction};
 use runbook_model::quorum::{MAX_VOTERS, fault_tolerance, quorum};
-use runbook_model::units;
 use runbook_model::view::View;
 
+use super::snapshot_warnings;
 use crate::prepare::PreparedRequest;
 use crate::targets;
 use crate::value::Value;
@@ -30,9 +30,10 @@ pub(super) fn collect(
     out.extend(skipped.map(|backup| format!("a newer backup can't be used, {backup}")));
     for value in values.values() {
         if let Value::Snapshot(path) = value {
-            out.extend(snapshot_warnings(path, view, prepared.request.now));
+            out.extend(snapshot_warnings::of_file(path, view, prepared.request.now));
         }
     }
+    out.extend(snapshot_warnings::of_run(prepared, view));
     out
 }
 
@@ -128,45 +129,4 @@ fn size_warning(members: usize, of: &str) -> Option<String> {
             members - 1
         )
     })
-}
-
-/// What a restore of this snapshot loses, and what it brings back.
-fn snapshot_warnings(path: &str, view: &View, planned_s: i64) -> Vec<String> {
-    let Some(found) = view.snapshots.get(path) else {
-        return Vec::new();
-    };
-    if !found.refused.is_empty() {
-        return Vec::new();
-    }
-    let mut out = Vec::new();
-    if let Some(taken_s) = found.taken_s {
-        out.push(format!(
-            "the snapshot was taken at {}, {} before this plan",
-            units::time(taken_s),
-            units::age(planned_s - taken_s)
-        ));
-    }
-    let now = view.cluster.serving().map(|(_, s)| s.revision).max();
-    if let Some(now) = now
-        && now > found.revision
-    {
-        out.push(format!(
-            "the cluster is at revision {now}, the snapshot at {}: {} revisions are lost",
-            found.revision,
-            now - found.revision
-        ));
-    }
-    if found.auth_enabled {
-        out.push(
-            "the snapshot has authentication on: its users, roles and root password come back with it"
-                .to_owned(),
-        );
-    }
-    if !found.has_hash {
-        out.push(format!(
-            "{path} has no trailing hash: it is a copied database file and may lack the last writes; SHA-256 {}",
-            found.sha256
-        ));
-    }
-    out
 }

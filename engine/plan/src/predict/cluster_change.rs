@@ -43,6 +43,8 @@ impl Prediction {
             }
             ClusterChange::Defragment { member, above } => self.defragment(member, *above),
             ClusterChange::DisarmNospace { member } => self.disarm_nospace(member),
+            // Restored members are predicted without alarms.
+            ClusterChange::DisarmRestored { .. } => {}
             ClusterChange::EnableDowngrade { version } => self.update_all_statuses(|s| {
                 s.storage_version = Some(version.clone());
                 s.downgrade_to = Some(version.clone());
@@ -133,12 +135,12 @@ impl Prediction {
     }
 
     fn disarm_nospace(&mut self, member: &HostName) {
-        let Some(own) = self.status(member).map(|s| s.member_id) else {
+        let Some(status) = self.status(member).cloned() else {
             return;
         };
+        let (own, cleared) = (status.member_id, status.nospace_alarms());
         self.update_all_statuses(|s| {
-            s.alarms
-                .retain(|a| a.member_id != own || a.kind != "NOSPACE");
+            s.alarms.retain(|alarm| !cleared.contains(&alarm));
             if s.member_id == own {
                 s.errors.retain(|e| !e.contains("NOSPACE"));
             }

@@ -386,20 +386,13 @@ pub(super) fn disarm(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     let planned = match status(context, &spec.host) {
         None => unknown("the member doesn't report its alarms"),
-        Some(s) if has_nospace(s) => changes("NOSPACE -> no alarm"),
+        Some(s) if !s.nospace_alarms().is_empty() => changes("NOSPACE -> no alarm"),
         Some(_) => unchanged("no NOSPACE alarm"),
     };
     let summary = format!("clear the NOSPACE alarm of {}", spec.name);
     let member = spec.host.clone();
     let change = ClusterChange::DisarmNospace { member };
     Ok(vec![draft(context, change, &[], planned, summary)].into())
-}
-
-fn has_nospace(status: &MemberStatus) -> bool {
-    status
-        .alarms
-        .iter()
-        .any(|a| a.kind == "NOSPACE" && a.member_id == status.member_id)
 }
 
 /// The value of `--initial-cluster` for a joining member. It must match the member list at that

@@ -1,7 +1,7 @@
 //! `trial-restore`, `measure-disk`, `archive data-dir`, `restore data-dir`.
 
 use runbook_model::action::Action;
-use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, Tool};
+use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, Tool, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::host::MemberSpec;
 use runbook_model::plan::Change;
@@ -24,6 +24,14 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
         tools: true,
         bin_dirs: spec.bin_dir.iter().cloned().collect(),
         ..ProbeRequest::default()
+    })
+}
+
+/// A restore also loses the v2 store, so the plan has to know of it.
+pub(super) fn restore_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    Ok(ProbeRequest {
+        v2_store: Some(V2Query::of(call.member()?)),
+        ..needs(call)?
     })
 }
 
@@ -169,6 +177,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let from = found.map(|(_, found)| found);
     let requested_bump = call.int("bump").filter(|bump| *bump > 0);
     let bump = requested_bump.filter(|_| tool.restore_bump);
+    let bump = bump.map(|bump| bump.saturating_add(skipped_earlier(context, from)));
     let run = call.run;
     let token = new_cluster_token(run.cluster, run.id);
     let initial_cluster = match call.text("alone")? {
@@ -178,7 +187,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let cluster_id = ids::cluster_id(&token, &initial_cluster)
         .map_err(|e| PlanErrorKind::Expression { why: e.to_string() })?;
     // 0 if the run itself saves the snapshot: its revision isn't known yet.
-    let revision = from.map_or(0, |s| s.revision.saturating_add(bump.unwrap_or(0)));
+    let revision = from.map_or(0, |s| s.revision_after_restore(bump));
     let origin = DataDirOrigin {
         run: run.id.to_owned(),
         snapshot_sha256: from.map(|s| s.sha256.clone()).unwrap_or_default(),
@@ -209,6 +218,14 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         let path = path.clone();
         work.requires.push(Guard::SnapshotHashed { path });
     }
+    // A file that the operator names may be of any cluster. A saved plan names its backup as a file,
+    // and has to come out with the same overridden guard.
+    let is_checked = |path: &str| run.files.is_chosen_backup(path) || run.accepts_other_cluster;
+    if let Some((path, _)) = found.filter(|(path, _)| is_checked(path)) {
+        let (members, path) = (context.member_hosts(), path.clone());
+        work.requires
+            .extend(context.failing([Guard::SnapshotOwned { members, path }]));
+    }
     if requested_bump.is_some() && bump.is_none() {
         work.notes.push(format!(
             "{} {} can't bump revisions: clients and API servers that watched later revisions than {revision} get no error and no events \
@@ -217,6 +234,17 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     Ok(work)
+}
+
+/// How far an earlier restore has put the cluster ahead of the snapshot. A bump has to count from
+/// there: otherwise revisions would go back, and watchers would get no events.
+fn skipped_earlier(context: &VerbContext<'_>, from: Option<&SnapshotFacts>) -> i64 {
+    let receipts = context.observed.restore_receipts();
+    let restored_at = receipts.iter().map(|receipt| receipt.revision).max();
+    let ahead = restored_at
+        .zip(from)
+        .map(|(at, found)| at.saturating_sub(found.revision));
+    ahead.unwrap_or(0).max(0)
 }
 
 fn restore_change(facts: &HostFacts, spec: &MemberSpec, revision: i64, cluster_id: u64) -> Change {

@@ -10,6 +10,7 @@ mod line;
 mod member;
 mod package;
 mod reboot;
+mod restored_start;
 mod runtime;
 mod service;
 mod shell;
@@ -39,6 +40,7 @@ use crate::value::Value;
 
 pub use certificates::certificate_requests;
 pub(crate) use member::configure::check_values;
+pub(crate) use restored_start::DEFAULT_QUOTA_BYTES;
 
 type NeedsFn = fn(&VerbCall<'_>) -> PlanResult<ProbeRequest>;
 type WorkFn = fn(&VerbContext<'_>) -> PlanResult<Work>;
@@ -78,12 +80,12 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         ),
         Verb::Configure => (member::configure::needs, member::configure::work, true),
         Verb::TrustPeers => (member::peers::needs, member::peers::trust, true),
-        Verb::Service => (service::needs, service::work, false),
+        Verb::Service => (service::needs, restored_start::service, false),
         Verb::MeasureDisk => (no_needs, data::measure, true),
         Verb::TrialRestore => (data::needs, data::trial, true),
         Verb::Archive => (data::needs, data::archive, true),
-        Verb::Restore => (data::needs, data::restore, true),
-        Verb::SaveSnapshot => (no_needs, snapshot::save, true),
+        Verb::Restore => (data::restore_needs, data::restore, true),
+        Verb::SaveSnapshot => (snapshot::needs, snapshot::save, true),
         Verb::AddMember => (no_needs, cluster::add, true),
         Verb::PromoteMember => (no_needs, cluster::promote, true),
         Verb::RemoveMember => (no_needs, cluster::remove, true),
@@ -123,6 +125,8 @@ pub(crate) struct RunContext<'a> {
     pub(crate) now: i64,
     /// Whether the operator allows it to replace files that runbook didn't write.
     pub(crate) replaces_files: bool,
+    /// Whether the operator allows it to restore a backup of another cluster.
+    pub(crate) accepts_other_cluster: bool,
 }
 
 /// A verb with its arguments on a host, before the host is observed.
@@ -168,6 +172,18 @@ impl VerbContext<'_> {
             view: self.view,
             members: self.call.run.members,
         }
+    }
+
+    /// The hosts of the cluster's members, in inventory order.
+    fn member_hosts(&self) -> Vec<HostName> {
+        let members = self.call.run.members.iter();
+        members.map(|member| member.host.clone()).collect()
+    }
+
+    /// The guards that don't hold now. A plan lists the rarer dangers only if they are there.
+    fn failing(&self, guards: impl IntoIterator<Item = Guard>) -> Vec<Guard> {
+        let fails = |guard: &Guard| !runbook_model::guard::evaluate(guard, self.observed).holds();
+        guards.into_iter().filter(fails).collect()
     }
 
     /// Whether an earlier `package` installs something on the host. Its files and services are

@@ -4,10 +4,19 @@ use std::path::Path;
 
 use runbook_model::action::Action;
 use runbook_model::backup_name::{PendingBackup, is_url};
+use runbook_model::facts::{ProbeRequest, V2Query};
+use runbook_model::guard::Guard;
 use runbook_model::units;
 
-use super::{ActionDraft, VerbContext, Work, changes};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes};
 use crate::error::{PlanErrorKind, PlanResult};
+
+pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    Ok(ProbeRequest {
+        v2_store: Some(V2Query::of(call.member()?)),
+        ..ProbeRequest::default()
+    })
+}
 
 pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
@@ -51,7 +60,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             format!("absent -> {size}, and {dest}.json next to it"),
         ),
     };
-    Ok(vec![ActionDraft {
+    let mut work = Work::from(vec![ActionDraft {
         summary: format!("save a snapshot of {} {place} on this machine", spec.name),
         change: changes(change),
         action: Action::SaveSnapshot {
@@ -59,6 +68,8 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             dest,
         },
         undo: Vec::new(),
-    }]
-    .into())
+    }]);
+    let members = context.member_hosts();
+    work.requires = context.failing([Guard::OneCluster { members }]);
+    Ok(work)
 }

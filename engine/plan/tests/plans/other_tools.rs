@@ -269,3 +269,17 @@ fn conversion_replaces_the_unit() {
     let writes = |change: &String| change.starts_with("edit") || change.starts_with("write");
     assert!(!convert(kubeadm).iter().any(writes));
 }
+
+#[test]
+fn a_snapshot_is_compared_with_the_quota_that_the_restore_sets() {
+    for tool in [kubeadm as Tool, kubespray] {
+        for (quota, is_refused) in [("16MiB", true), ("64MiB", false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let inventory = hosts(dir.path(), 3, &format!("etcd_quota_bytes={quota}\n"));
+            let plan = planned(tool, "restore", inventory, &[("snapshot", "/41MiB.db")]).unwrap();
+            let mut guards = plan.requires.iter();
+            let found = guards.any(|guard| guard.text.starts_with("snapshot-within-quota"));
+            assert_eq!(found, is_refused, "{quota}: {:?}", plan.warnings);
+        }
+    }
+}

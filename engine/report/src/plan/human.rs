@@ -98,7 +98,8 @@ fn header(plan: &Plan, style: Style) -> String {
 }
 
 /// For runs that don't show their plan: which snapshots they use, and the warnings, which say how
-/// old they are and what is lost. A renewal of certificates or of the CA has warnings, too. Otherwise empty.
+/// old they are and what is lost. Backups and renewals of certificates or of the CA have warnings, too.
+/// Otherwise empty.
 pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
     let valid = view
         .snapshots
@@ -109,17 +110,18 @@ pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
         .steps()
         .flat_map(|step| &step.work)
         .flat_map(|work| &work.actions);
-    let renews = actions.any(|planned| {
+    let warns = actions.any(|planned| {
         matches!(
             planned.action,
             Action::IssueCertificates {
                 renew_s: Some(_),
                 ..
             } | Action::RotateCa { .. }
+                | Action::SaveSnapshot { .. }
         )
     });
     match lines.collect::<String>() {
-        lines if lines.is_empty() && !renews => lines,
+        lines if lines.is_empty() && !warns => lines,
         lines => lines + &warnings(plan, style),
     }
 }

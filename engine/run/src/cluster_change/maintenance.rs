@@ -3,8 +3,9 @@
 use runbook_model::cluster::{Alarm, MemberStatus};
 use runbook_model::host::HostName;
 use runbook_model::version::Version;
+use tokio::time::sleep;
 
-use super::{ApiCall, ChangeError, ClusterApi, ClusterChanger, FailedCall};
+use super::{ApiCall, ChangeError, ClusterApi, ClusterChanger, FailedCall, PAUSE};
 
 impl<A: ClusterApi> ClusterChanger<'_, A> {
     pub(super) async fn move_leader(&self, from: &HostName) -> Result<bool, ChangeError> {
@@ -130,22 +131,45 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
 
     pub(super) async fn disarm_nospace(&self, host: &HostName) -> Result<bool, ChangeError> {
         let status = self.require_status(host).await?;
-        let Some(alarm) = nospace_alarm(&status) else {
-            return Ok(false);
-        };
-        let call = ApiCall::DisarmAlarm(alarm);
-        match self.call(host, call).await {
-            Ok(()) => Ok(true),
-            Err(error @ FailedCall::Refused(_)) => Err(ChangeError::new(call, error)),
-            Err(error) => match self.require_status(host).await {
-                Ok(status) if nospace_alarm(&status).is_none() => Ok(true),
-                _ => Err(ChangeError::new(call, error)),
-            },
-        }
+        self.disarm(host, &status.nospace_alarms()).await
     }
-}
 
-fn nospace_alarm(status: &MemberStatus) -> Option<&Alarm> {
-    let mut alarms = status.alarms.iter();
-    alarms.find(|a| a.member_id == status.member_id && a.kind == "NOSPACE")
+    /// The member was only just started, so this waits until it has a leader.
+    pub(super) async fn disarm_restored(
+        &self,
+        host: &HostName,
+        ids: &[String],
+    ) -> Result<bool, ChangeError> {
+        let status = loop {
+            let why = match self.status(host).await? {
+                Ok(status) if status.leader != 0 => break status,
+                Ok(_) => "it has no leader".to_owned(),
+                Err(detail) => detail,
+            };
+            if self.time_left() <= PAUSE {
+                let why = vec![format!("`{}`: {why}", self.name(host))];
+                return Err(ChangeError::NoAnswer { why });
+            }
+            sleep(PAUSE).await;
+        };
+        let alarms = status.alarms.iter();
+        let restored = alarms.filter(|alarm| ids.contains(&format!("{:x}", alarm.member_id)));
+        self.disarm(host, &restored.collect::<Vec<_>>()).await
+    }
+
+    async fn disarm(&self, host: &HostName, alarms: &[&Alarm]) -> Result<bool, ChangeError> {
+        for alarm in alarms {
+            let call = ApiCall::DisarmAlarm(alarm);
+            match self.call(host, call).await {
+                Ok(()) => {}
+                Err(error @ FailedCall::Refused(_)) => return Err(ChangeError::new(call, error)),
+                // The call may have taken effect, although its answer was lost.
+                Err(error) => match self.require_status(host).await {
+                    Ok(status) if !status.alarms.contains(alarm) => {}
+                    _ => return Err(ChangeError::new(call, error)),
+                },
+            }
+        }
+        Ok(!alarms.is_empty())
+    }
 }

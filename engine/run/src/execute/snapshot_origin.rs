@@ -44,7 +44,7 @@ impl<W: World> Executor<W> {
         // A snapshot that is refused now has no revision, and is never restored.
         if facts.refused.is_empty() {
             origin.snapshot_sha256.clone_from(&facts.sha256);
-            origin.revision = facts.revision.saturating_add(bump.unwrap_or(0));
+            origin.revision = facts.revision_after_restore(*bump);
         }
     }
 

@@ -192,6 +192,12 @@ impl Credentials {
         let leaf = inspect_der(identity.chain.first()?).ok()?;
         Some(leaf.not_after)
     }
+
+    /// The common name of the client certificate, if there is one.
+    pub fn client_name(&self) -> Option<String> {
+        let identity = self.tls.as_ref()?.identity.as_ref()?;
+        inspect_der(identity.chain.first()?).ok()?.common_name
+    }
 }
 
 /// The user that the inventory names, if its password is in a file.

@@ -76,12 +76,16 @@ impl<F: Forward> Members<F> {
         }))
     }
 
+    /// The user to log in as, if this machine has a password.
+    pub(crate) fn user(&self, spec: &MemberSpec) -> Result<Option<EtcdUser>, CredentialsError> {
+        match &self.user {
+            Some(user) => Ok(Some(user.clone())),
+            None => inventory_user(spec),
+        }
+    }
+
     fn login(&self, spec: &MemberSpec) -> Result<Option<Arc<Login>>, CredentialsError> {
-        let user = match &self.user {
-            Some(user) => Some(user.clone()),
-            None => inventory_user(spec)?,
-        };
-        let Some(user) = user else {
+        let Some(user) = self.user(spec)? else {
             return Ok(None);
         };
         let mut logins = self.logins.lock().unwrap_or_else(|e| e.into_inner());

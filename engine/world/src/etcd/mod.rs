@@ -36,5 +36,7 @@ pub use login::{EtcdUser, Login};
 pub use members::Members;
 pub use probe::member_probe;
 pub use route::{Forward, NoForward, Route, Routes};
-pub use snapshot::{Destination, SaveError, SavedSnapshot, TransferProgress, save_snapshot};
+pub use snapshot::{
+    Destination, SaveError, SavedSnapshot, SourceCluster, TransferProgress, save_snapshot,
+};
 pub use write_probe::{WriteProbeError, write_probe};

@@ -159,12 +159,13 @@ fn read_status(answer: &StatusResponse) -> MemberStatus {
 /// `memberID:10501334649042878790 alarm:NOSPACE `. The alarm call isn't used because it goes
 /// through raft: it writes to the log, and hangs without quorum.
 fn read_alarm(text: &str) -> Option<Alarm> {
-    let (id, kind) = text
-        .trim()
-        .strip_prefix("memberID:")?
-        .split_once(" alarm:")?;
+    let (member, kind) = text.split_once("alarm:")?;
     Some(Alarm {
-        member_id: id.trim().parse().ok()?,
+        member_id: match member.trim() {
+            // The periodic check of etcd 3.5 blames no member, and protobuf leaves out a zero.
+            "" => 0,
+            member => member.strip_prefix("memberID:")?.trim().parse().ok()?,
+        },
         kind: kind.trim().to_owned(),
     })
 }
@@ -202,6 +203,7 @@ mod tests {
         let alarm = read_alarm("memberID:10501334649042878790 alarm:NOSPACE ").unwrap();
         assert_eq!(alarm.member_id, 10_501_334_649_042_878_790);
         assert_eq!(alarm.kind, "NOSPACE");
+        assert_eq!(read_alarm("alarm:CORRUPT ").unwrap().member_id, 0);
         assert_eq!(read_alarm("etcdserver: no leader"), None);
         assert_eq!(read_alarm("memberID:x alarm:NOSPACE"), None);
     }

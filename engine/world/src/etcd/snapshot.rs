@@ -26,13 +26,22 @@ const CALL_LIMIT: Duration = Duration::from_secs(10);
 const HASH_LIMIT: Duration = Duration::from_secs(60);
 const BUFFER_SIZE: usize = 1 << 20;
 
+/// What a [`Manifest`] says about the cluster, other than what the member reports.
+#[derive(Clone, Debug, Default)]
+pub struct SourceCluster {
+    /// Addresses of its hosts.
+    pub hosts: Vec<String>,
+    pub inventory: Option<String>,
+    pub machines: Vec<String>,
+    pub has_v2_keys: bool,
+}
+
 #[derive(Clone, Copy, Debug)]
 pub struct Destination<'a> {
     /// The file on the control host, or a [`RunBackup`]. It's called `FILE.part` until it is
     /// complete.
     pub path: &'a Path,
-    /// Addresses of the cluster's hosts, for the manifest.
-    pub hosts: &'a [String],
+    pub source: &'a SourceCluster,
     /// The run that saves the snapshot. A resumed run recognizes its own file by this.
     pub run: &'a str,
     /// For a [`RunBackup`].
@@ -176,10 +185,10 @@ pub async fn save_snapshot<F: Forward>(
     let database = snapshot.database();
     let expected = status.header().map_or(0, |h| h.revision());
     // A database that was never written to is at revision 1, but contains no record of it.
-    if database.revision.max(1) < expected {
+    if database.current_revision().max(1) < expected {
         return Err(SaveError::Stale {
             member: spec.name.clone(),
-            found: database.revision,
+            found: database.current_revision(),
             expected,
         });
     }
@@ -189,14 +198,17 @@ pub async fn save_snapshot<F: Forward>(
         run: destination.run.to_owned(),
         cluster: spec.cluster.clone(),
         cluster_id: format!("{:x}", status.header().map_or(0, |h| h.cluster_id())),
-        hosts: destination.hosts.to_vec(),
+        hosts: destination.source.hosts.clone(),
+        inventory: destination.source.inventory.clone(),
+        machines: destination.source.machines.clone(),
+        had_v2_keys: destination.source.has_v2_keys,
         member: spec.name.clone(),
         member_id: format!("{:x}", status.header().map_or(0, |h| h.member_id())),
         version: status.version().to_owned(),
         taken_at,
         sha256: snapshot.sha256().to_owned(),
         size: snapshot.report().size,
-        revision: database.revision,
+        revision: database.current_revision(),
         hash: format!("{:x}", database.hash),
         total_keys: database.total_key,
         auth_enabled: database.auth.enabled,
@@ -225,7 +237,8 @@ async fn open_store(
 ) -> Result<Backups, SaveError> {
     let cluster = Cluster {
         name: spec.cluster.clone(),
-        hosts: destination.hosts.to_vec(),
+        hosts: destination.source.hosts.clone(),
+        inventory: destination.source.inventory.clone(),
     };
     let backups = Backups::new(of_run.store, cluster, destination.keys.clone());
     let open = move || {

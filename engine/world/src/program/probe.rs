@@ -17,9 +17,11 @@ const PROBE: &str = concat!(
     include_str!("sh/package_lists.sh")
 );
 const OWN_PROGRAM: &str = include_str!("sh/own_program.sh");
+const V2_STORE: &str = include_str!("sh/v2_store.sh");
+
 /// The fixed parts of the program.
 #[cfg(test)]
-pub(super) const SOURCES: [&str; 2] = [PRELUDE, PROBE];
+pub(super) const SOURCES: [&str; 3] = [PRELUDE, PROBE, V2_STORE];
 
 /// Time for one connection attempt in seconds, which allows for one lost packet. All attempts run
 /// at the same time.
@@ -70,6 +72,11 @@ pub fn probe(
     call_indexed(&mut calls, "names", &request.dirs)?;
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     call_indexed(&mut calls, "data_dir", &request.data_dirs)?;
+    if let Some(query) = &request.v2_store {
+        let dirs = normalize_paths([&query.snap_dir, &query.wal_dir]);
+        calls.push_str(V2_STORE);
+        call(&mut calls, "v2_keys", &dirs)?;
+    }
     call(&mut calls, "disks", &normalize_paths(&request.disks))?;
     call_indexed(&mut calls, "media", &request.media)?;
     for (at, address) in request.links.iter().enumerate() {

@@ -69,14 +69,10 @@ impl OrderExecutor<'_> {
         let Some(spec) = world.specs.get(member) else {
             return failed(format!("`{member}` has no etcd member"));
         };
-        let connections = &world.state.settings.connections;
-        let members = world.specs.values().filter(|m| m.cluster == spec.cluster);
-        let hosts: Vec<String> = members
-            .filter_map(|member| Some(connections.get(&member.host)?.address.clone()))
-            .collect();
+        let source = world.source_cluster(spec);
         let destination = Destination {
             path: Path::new(dest),
-            hosts: &hosts,
+            source: &source,
             run: &self.order.run,
             keys: &world.state.settings.backup_keys,
             replace: false,

@@ -27,6 +27,7 @@ mod receipt;
 mod receipt_collector;
 mod receipt_lookup;
 mod snapshot;
+mod source_cluster;
 mod upload;
 mod world;
 

@@ -59,13 +59,28 @@ impl Observe for RealWorld {
         self.members.credentials(spec).ok()?.client_not_after()
     }
 
+    fn client_name(&self, spec: &MemberSpec) -> Option<String> {
+        self.members.credentials(spec).ok()?.client_name()
+    }
+
     async fn snapshot(&self, path: &str, sha256: Option<&str>) -> SnapshotFacts {
         let (file, expected) = (PathBuf::from(path), sha256.map(str::to_owned));
         // Hashing a large file would block the async threads.
         let state = Arc::clone(&self.state);
+        // The members' probes report a password file that can't be read.
+        let user = self
+            .specs
+            .values()
+            .find_map(|spec| self.members.user(spec).ok()?);
         let read = move || {
-            let keys = &state.settings.backup_keys;
-            snapshot_facts(&file, expected.as_deref(), &state.snapshots, keys)
+            let (unpacked, settings) = (&state.snapshots, &state.settings);
+            snapshot_facts(
+                &file,
+                expected.as_deref(),
+                unpacked,
+                settings,
+                user.as_ref(),
+            )
         };
         tokio::task::spawn_blocking(read)
             .await
@@ -133,6 +148,9 @@ impl RealWorld {
                 let (facts, tools) = answers.finish(began_ms, clock_ms);
                 if request.tools {
                     self.state.tools.lock().await.insert(host.clone(), tools);
+                }
+                if let Some(spec) = self.specs.get(host) {
+                    self.state.seen_members.record(spec, &facts);
                 }
                 drop(frames);
                 link.release(channel);

@@ -6,8 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
 use runbook_backups::{BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup};
-use runbook_model::view::SnapshotFacts;
-use runbook_snapshot::{Allow, SnapshotReport, parse_sha256, verify};
+use runbook_model::cluster::Alarm;
+use runbook_model::snapshot::{CheckedLogin, SnapshotFacts, SnapshotSource, SnapshotUsers};
+use runbook_snapshot::{Allow, Auth, SnapshotReport, parse_sha256, verify};
+use secrecy::ExposeSecret as _;
+
+use crate::etcd::EtcdUser;
+use crate::settings::WorldSettings;
 
 /// Copies of compressed snapshots. No one else can change them, so each is unpacked and verified
 /// only once, however often it's checked and sent.
@@ -48,13 +53,15 @@ impl UnpackedSnapshots {
     }
 }
 
-/// Verifies a snapshot file. Blocks while it hashes the file.
+/// Verifies a snapshot file, and compares its users with `user`. Blocks while it hashes the file.
 pub(super) fn snapshot_facts(
     path: &Path,
     sha256: Option<&str>,
     unpacked: &UnpackedSnapshots,
-    keys: &BackupKeys,
+    settings: &WorldSettings,
+    user: Option<&EtcdUser>,
 ) -> SnapshotFacts {
+    let keys = &settings.backup_keys;
     let plain = match (unpacked.open(path, keys), RunBackup::parse(path)) {
         (Ok(plain), _) => plain,
         (Err(BackupError::Encrypted(_)), Some(of_run)) => {
@@ -63,9 +70,12 @@ pub(super) fn snapshot_facts(
         (Err(error), _) => return unreadable(&error),
     };
     let verify = || {
-        let mut facts = verified_facts(plain.path(), sha256);
+        let mut facts = verified_facts(plain.path(), sha256, user);
         let manifest = Manifest::of(path, keys).filter(|m| m.sha256 == facts.sha256);
-        facts.taken_s = manifest.and_then(|m| Some(m.taken_at()?.as_second()));
+        if let Some(manifest) = manifest {
+            facts.taken_s = manifest.taken_at().map(Timestamp::as_second);
+            facts.source = Some(source(manifest, settings));
+        }
         facts
     };
     if !plain.is_copy() {
@@ -85,6 +95,16 @@ pub(super) fn snapshot_facts(
         known.insert(path.to_owned(), facts.clone());
     }
     facts
+}
+
+fn source(manifest: Manifest, settings: &WorldSettings) -> SnapshotSource {
+    SnapshotSource {
+        cluster_id: manifest.cluster_id,
+        machines: manifest.machines,
+        is_this_inventory: manifest.inventory.is_some() && manifest.inventory == settings.inventory,
+        inventory: manifest.inventory,
+        had_v2_keys: manifest.had_v2_keys,
+    }
 }
 
 fn unreadable(error: &BackupError) -> SnapshotFacts {
@@ -120,7 +140,7 @@ fn saved_facts(
     })
 }
 
-fn verified_facts(path: &Path, sha256: Option<&str>) -> SnapshotFacts {
+fn verified_facts(path: &Path, sha256: Option<&str>, user: Option<&EtcdUser>) -> SnapshotFacts {
     let expected = match sha256.map(parse_sha256).transpose() {
         Ok(expected) => expected,
         Err(error) => {
@@ -133,14 +153,14 @@ fn verified_facts(path: &Path, sha256: Option<&str>) -> SnapshotFacts {
     // A missing hash is checked by a separate guard.
     let allow = Allow { missing_hash: true };
     match verify(path, expected.as_ref(), allow) {
-        Ok(verified) => facts(verified.report(), Vec::new()),
+        Ok(verified) => facts(verified.report(), Vec::new(), user),
         Err(refused) => {
             let mut why: Vec<String> = refused.reasons().iter().map(ToString::to_string).collect();
             if why.is_empty() {
                 why.push(refused.to_string());
             }
             match refused.report() {
-                Some(report) => facts(report, why),
+                Some(report) => facts(report, why, None),
                 None => SnapshotFacts {
                     refused: why,
                     ..SnapshotFacts::default()
@@ -150,7 +170,7 @@ fn verified_facts(path: &Path, sha256: Option<&str>) -> SnapshotFacts {
     }
 }
 
-fn facts(report: &SnapshotReport, refused: Vec<String>) -> SnapshotFacts {
+fn facts(report: &SnapshotReport, refused: Vec<String>, user: Option<&EtcdUser>) -> SnapshotFacts {
     let mut facts = SnapshotFacts {
         refused,
         size: report.size,
@@ -170,6 +190,15 @@ fn facts(report: &SnapshotReport, refused: Vec<String>) -> SnapshotFacts {
         facts.live_keys = database.total_key_36.saturating_sub(placeholder);
         facts.needs_version = database.server_fit.least.map(|minor| minor.to_string());
         facts.auth_enabled = database.auth.enabled;
+        facts.users = database.auth.enabled.then(|| users(&database.auth, user));
+        facts.compacted_end =
+            Some(database.compact_revision).filter(|end| *end > database.revision);
+        facts.member_ids = database.members.iter().map(|member| member.id).collect();
+        let alarms = database.alarms.iter().map(|alarm| Alarm {
+            member_id: alarm.member_id,
+            kind: alarm.kind.to_owned(),
+        });
+        facts.alarms = alarms.collect();
         let removed = &database.members_removed;
         let members = database.members.iter();
         facts.removed_members = members
@@ -178,4 +207,23 @@ fn facts(report: &SnapshotReport, refused: Vec<String>) -> SnapshotFacts {
             .collect();
     }
     facts
+}
+
+fn users(auth: &Auth, own: Option<&EtcdUser>) -> SnapshotUsers {
+    let login = own.map(|own| {
+        let mut same_name = auth.users.iter().filter(|user| user.name == own.name);
+        CheckedLogin {
+            user: own.name.clone(),
+            password_fits: same_name.any(|user| user.has_password(own.password.expose_secret())),
+        }
+    });
+    let is_root = auth.users.iter().map(|user| {
+        let is_root = user.roles.iter().any(|role| role == "root");
+        (user.name.clone(), is_root)
+    });
+    SnapshotUsers {
+        is_root: is_root.collect(),
+        is_partial: auth.user_count > auth.users.len() as u64,
+        login,
+    }
 }

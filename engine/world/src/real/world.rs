@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 
 use super::forward::SshForwarder;
 use super::snapshot::UnpackedSnapshots;
+use super::source_cluster::SeenMembers;
 use crate::etcd::Members;
 use crate::program::KnownTools;
 use crate::settings::WorldSettings;
@@ -35,6 +36,7 @@ pub(super) struct RealWorldState {
     /// Held while a client certificate is read from a host.
     pub reading_certificate: Mutex<()>,
     pub snapshots: UnpackedSnapshots,
+    pub seen_members: SeenMembers,
     /// The tools as they were when this command started.
     saved_tools: BTreeMap<HostName, KnownTools>,
 }
@@ -95,6 +97,7 @@ impl RealWorld {
             tools: Mutex::new(saved_tools.clone()),
             reading_certificate: Mutex::default(),
             snapshots: UnpackedSnapshots::default(),
+            seen_members: SeenMembers::default(),
             saved_tools,
         });
         let forwarder = SshForwarder::new(Arc::clone(&state));

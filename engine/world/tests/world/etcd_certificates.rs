@@ -17,8 +17,8 @@ use runbook_pki::CertificateUsage::{Client, Server};
 use runbook_pki::layout::{Layout, Pair};
 use runbook_pki::{CertificateAuthority, CertificateUsage, Leaf, PrivateKey};
 use runbook_world::etcd::{
-    CredentialFiles, Credentials, CredentialsError, Destination, NoForward, Routes, member_probe,
-    save_snapshot, write_probe,
+    CredentialFiles, Credentials, CredentialsError, Destination, NoForward, Routes, SourceCluster,
+    member_probe, save_snapshot, write_probe,
 };
 use support::{ClusterOptions, TestCluster, now, versions};
 
@@ -318,7 +318,7 @@ async fn works_with_authentication() {
         let file = out.path().join("backup.db");
         let destination = Destination {
             path: &file,
-            hosts: &[],
+            source: &SourceCluster::default(),
             run: "r",
             keys: &NO_KEYS,
             replace: false,

@@ -15,7 +15,9 @@ use runbook_model::change::ClusterChange;
 use runbook_model::cluster::{MemberProbe, MemberQuery, MemberStatus, SilentCause};
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_run::ChangeTarget;
-use runbook_world::etcd::{CredentialFiles, Destination, EtcdUser, Members, NoForward};
+use runbook_world::etcd::{
+    CredentialFiles, Destination, EtcdUser, Members, NoForward, SourceCluster,
+};
 use support::{ClusterOptions, TestCluster};
 use tokio::time::Instant;
 
@@ -176,7 +178,7 @@ async fn changes_a_cluster() {
         let out = tempfile::tempdir().unwrap();
         let to = Destination {
             path: &out.path().join("backup.db"),
-            hosts: &[],
+            source: &SourceCluster::default(),
             keys: &BackupKeys::default(),
             run: "r1",
             replace: false,

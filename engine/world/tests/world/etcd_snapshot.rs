@@ -16,7 +16,7 @@ use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_world::etcd::{
     CredentialFiles, Credentials, Destination, Members, NoForward, Routes, SaveError,
-    SavedSnapshot, save_snapshot, write_probe,
+    SavedSnapshot, SourceCluster, save_snapshot, write_probe,
 };
 use support::{ClusterOptions, TestCluster, versions};
 
@@ -29,6 +29,13 @@ static NO_KEYS: BackupKeys = BackupKeys {
     ask_passphrase: None,
 };
 
+static NO_SOURCE: SourceCluster = SourceCluster {
+    hosts: Vec::new(),
+    inventory: None,
+    machines: Vec::new(),
+    has_v2_keys: false,
+};
+
 fn credentials(spec: &MemberSpec) -> Arc<Credentials> {
     Arc::new(Credentials::load(spec, &CredentialFiles::default()).unwrap())
 }
@@ -36,7 +43,7 @@ fn credentials(spec: &MemberSpec) -> Arc<Credentials> {
 fn destination(path: &Path) -> Destination<'_> {
     Destination {
         path,
-        hosts: &[],
+        source: &NO_SOURCE,
         run: "r1",
         keys: &NO_KEYS,
         replace: false,
@@ -218,6 +225,24 @@ async fn keeps_existing_files() {
 
 /// At the revision that it compacted to, 3.5 returns a HashKV from before the compaction. That's no
 /// difference.
+/// etcd 3.4.23 removes a deletion at the compacted revision, so no record has the newest revision.
+#[tokio::test]
+async fn saves_a_member_whose_last_write_was_compacted_away() {
+    let cluster = TestCluster::start(&ClusterOptions {
+        version: "3.4.23",
+        ..ClusterOptions::default()
+    });
+    cluster.etcdctl(0, &["put", "a", "1"]);
+    cluster.etcdctl(0, &["put", "b", "1"]);
+    cluster.etcdctl(0, &["del", "b"]);
+    cluster.etcdctl(0, &["compact", "--physical", "4"]);
+    let out = tempfile::tempdir().unwrap();
+    let file = out.path().join("backup.db");
+    let saved = save(&cluster.specs()[0], destination(&file)).await.unwrap();
+    assert_eq!(saved.snapshot.database().revision, 2);
+    assert_eq!(saved.manifest.revision, 4);
+}
+
 #[tokio::test]
 async fn saves_right_after_a_compaction() {
     for version in versions() {
@@ -293,8 +318,12 @@ async fn stores_one_backup_per_run() {
     let out = tempfile::tempdir().unwrap();
     let store = out.path().join("backups");
     let path = store.join("run=r1");
+    let source = SourceCluster {
+        hosts: vec!["10.0.0.1".to_owned()],
+        ..SourceCluster::default()
+    };
     let to = Destination {
-        hosts: &["10.0.0.1".to_owned()],
+        source: &source,
         ..destination(&path)
     };
     let save = async |spec, to| members.save_snapshot(spec, to, &mut |_, _| {}).await;

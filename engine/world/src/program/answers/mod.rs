@@ -118,6 +118,7 @@ impl<'a> ProbeAnswers<'a> {
                 }
             }
             "used" | "data-dir" | "origin" | "aside" => self.read_data_dir(frame),
+            "v2-keys" => self.facts.has_v2_keys = frame.number(0).map(|found| found == 1),
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),
             "card" => self.read_card(frame),

@@ -1,0 +1,135 @@
+//! Whose data a snapshot holds.
+//!
+//! No single fact tells. A restore changes the cluster id, and two clusters with the same addresses
+//! and token share one. Machines get reinstalled, and inventories moved. So a snapshot counts as
+//! another cluster's only if its inventory differs, and the machines or the cluster id do, too.
+
+use super::Verdict;
+use super::check::{holds, unknown, violated_help};
+use super::membership::several_clusters;
+use crate::facts::DataDirOrigin;
+use crate::snapshot::{SnapshotFacts, SnapshotSource, machine_fingerprint};
+use crate::view::View;
+
+/// Whether a snapshot is of the observed cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SnapshotOwner {
+    /// It is, or there is nothing to compare.
+    ThisCluster,
+    /// The evidence allows both: what differs.
+    Uncertain(String),
+    /// What shows that it isn't.
+    OtherCluster(String),
+}
+
+/// Compares where a snapshot was taken with the observed cluster.
+pub fn snapshot_owner(found: &SnapshotFacts, view: &View) -> SnapshotOwner {
+    let receipts = view.restore_receipts();
+    if receipts.iter().any(|r| r.snapshot_sha256 == found.sha256) {
+        return SnapshotOwner::ThisCluster;
+    }
+    match &found.source {
+        Some(source) => compare_source(source, &receipts, view),
+        None => compare_members(found, view),
+    }
+}
+
+fn compare_source(
+    source: &SnapshotSource,
+    receipts: &[&DataDirOrigin],
+    view: &View,
+) -> SnapshotOwner {
+    let running = view
+        .cluster
+        .serving()
+        .map(|(_, s)| format!("{:x}", s.cluster_id));
+    let restored = receipts.iter().map(|receipt| receipt.cluster_id.clone());
+    let ids: Vec<_> = running.chain(restored).collect();
+    let same_id = (!ids.is_empty()).then(|| ids.contains(&source.cluster_id));
+    let same_machines = shares_machine(source, view);
+
+    let mut differences = Vec::new();
+    let other_inventory = source
+        .inventory
+        .as_ref()
+        .filter(|_| !source.is_this_inventory);
+    differences.extend(other_inventory.map(|name| format!("with the inventory `{name}`")));
+    if same_machines == Some(false) {
+        differences.push("on other machines or data directories".to_owned());
+    }
+    if let (Some(false), Some(id)) = (same_id, ids.first()) {
+        differences.push(format!("of cluster {}, not {id}", source.cluster_id));
+    }
+    let why = match differences.is_empty() {
+        true => format!(
+            "it was taken of cluster {}, and no member answers to compare that id",
+            source.cluster_id
+        ),
+        false => format!("it was taken {}", differences.join(", ")),
+    };
+    // Clones of a machine look like the machine itself, but their cluster has another id.
+    let is_new_cluster = same_id == Some(false) && receipts.is_empty();
+    match (source.is_this_inventory, same_machines, same_id) {
+        (_, Some(true) | None, Some(true)) | (true, Some(true) | None, _) => {
+            SnapshotOwner::ThisCluster
+        }
+        (false, Some(false), _) => SnapshotOwner::OtherCluster(why),
+        _ if other_inventory.is_some() && is_new_cluster => SnapshotOwner::OtherCluster(why),
+        _ => SnapshotOwner::Uncertain(why),
+    }
+}
+
+/// None if the manifest names no machine, or no host answers.
+fn shares_machine(source: &SnapshotSource, view: &View) -> Option<bool> {
+    let specs = view.specs.values();
+    let own = specs.filter_map(|spec| Some(machine_fingerprint(view.facts(&spec.host)?, spec)));
+    let own: Vec<_> = own.collect();
+    (!own.is_empty() && !source.machines.is_empty())
+        .then(|| own.iter().any(|machine| source.machines.contains(machine)))
+}
+
+/// A file without a manifest has no cluster id, but it lists its members.
+fn compare_members(found: &SnapshotFacts, view: &View) -> SnapshotOwner {
+    let listed = view.cluster.membership().unwrap_or_default();
+    let is_shared = listed.iter().any(|m| found.member_ids.contains(&m.id));
+    if is_shared || listed.is_empty() || found.member_ids.is_empty() {
+        return SnapshotOwner::ThisCluster;
+    }
+    SnapshotOwner::Uncertain("none of its members has the id of a current member".to_owned())
+}
+
+pub(super) fn owned(path: &str, view: &View) -> Verdict {
+    let Some(found) = view.snapshots.get(path) else {
+        return unknown(format!("`{path}` was not read"));
+    };
+    match snapshot_owner(found, view) {
+        SnapshotOwner::OtherCluster(why) => violated_help(
+            format!("`{path}` is a backup of another cluster: {why}"),
+            "give each cluster its own `backup_store` in its inventory; to restore another backup from `runbook backups`, add `-e snapshot=NAME`",
+        ),
+        _ => holds("nothing shows that it is of another cluster"),
+    }
+}
+
+/// A snapshot of one member holds the data of one cluster only.
+pub(super) fn one_cluster(view: &View) -> Verdict {
+    several_clusters(view).unwrap_or_else(|| holds("all members that answer are of one cluster"))
+}
+
+impl View {
+    /// The receipts of the restore that created the cluster; empty if no run restored it. A receipt
+    /// stays when its data is lost, so it doesn't count if the members have another cluster id now.
+    pub fn restore_receipts(&self) -> Vec<&DataDirOrigin> {
+        let running = self.cluster.serving();
+        let running: Vec<_> = running
+            .map(|(_, s)| format!("{:x}", s.cluster_id))
+            .collect();
+        let receipts = self.specs.values().filter_map(|spec| {
+            let dir = self.facts(&spec.host)?.data_dirs.get(&spec.data_dir)?;
+            dir.origin.as_ref()
+        });
+        receipts
+            .filter(|receipt| running.is_empty() || running.contains(&receipt.cluster_id))
+            .collect()
+    }
+}

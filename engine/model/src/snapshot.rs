@@ -1,0 +1,158 @@
+//! What a snapshot holds, and where it was taken.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::Alarm;
+use crate::facts::{HostFacts, sha256};
+use crate::host::{HostName, MemberSpec};
+use crate::view::View;
+
+/// What the snapshot reader found in a file on the control host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotFacts {
+    /// Why it is refused; empty: verified.
+    pub refused: Vec<String>,
+    /// Bytes of the file.
+    pub size: u64,
+    /// SHA-256 of the whole file, lower-case hex.
+    pub sha256: String,
+    /// The hash that etcd's status prints.
+    pub hash: u32,
+    /// Revision of the newest entry.
+    pub revision: i64,
+    /// Entries in all buckets, as 3.4 and 3.5 count them.
+    pub total_keys: u64,
+    /// Live keys, as a member counts them.
+    #[serde(default)]
+    pub live_keys: u64,
+    /// Whether the trailing SHA-256 is there.
+    pub has_hash: bool,
+    /// Lowest etcd minor version that can read it, such as `3.4`, if known.
+    pub needs_version: Option<String>,
+    /// Whether it has authentication enabled.
+    pub auth_enabled: bool,
+    /// When it was taken, in seconds since the epoch, if its manifest is there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub taken_s: Option<i64>,
+    /// Names of members that are also recorded as removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed_members: Vec<String>,
+    /// The revision up to which history was compacted, if that is after the newest entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compacted_end: Option<i64>,
+    /// Ids of the members that its cluster had.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub member_ids: Vec<u64>,
+    /// Alarms that were active. A restore keeps them, with the ids of the old members.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub alarms: Vec<Alarm>,
+    /// Its users, if it has authentication enabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<SnapshotUsers>,
+    /// Where it was taken, if its manifest is there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<SnapshotSource>,
+}
+
+impl SnapshotFacts {
+    /// The revision that the cluster was at.
+    pub fn current_revision(&self) -> i64 {
+        self.compacted_end.unwrap_or(self.revision)
+    }
+
+    /// The revision of a cluster that is restored from it. etcdutl adds a bump to the newest entry,
+    /// whatever was compacted after it.
+    pub fn revision_after_restore(&self, bump: Option<i64>) -> i64 {
+        let bumped = self.revision.saturating_add(bump.unwrap_or(0));
+        bumped.max(self.current_revision())
+    }
+}
+
+/// Who can log in to a cluster that is restored from a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotUsers {
+    /// By name: whether the user has the role `root`.
+    pub is_root: BTreeMap<String, bool>,
+    /// Whether the snapshot has more users than those.
+    pub is_partial: bool,
+    /// This machine's login, if it has a password.
+    pub login: Option<CheckedLogin>,
+}
+
+/// This machine's user and password, compared with a snapshot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckedLogin {
+    pub user: String,
+    /// Whether the snapshot has the user with this password.
+    pub password_fits: bool,
+}
+
+/// What a snapshot's manifest says about its cluster. Manifests of earlier releases only have the
+/// cluster id.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotSource {
+    /// In hex without padding.
+    pub cluster_id: String,
+    /// The [`machine_fingerprint`] of each member whose host answered.
+    pub machines: Vec<String>,
+    /// The inventory that it was taken with.
+    pub inventory: Option<String>,
+    /// Whether this command has the same inventory.
+    pub is_this_inventory: bool,
+    /// Whether the cluster had keys in its v2 store.
+    pub had_v2_keys: bool,
+}
+
+/// Identifies a member's data directory on its machine. Unlike a cluster id or an address, this
+/// outlasts restores, lost data and new networks. It's a digest because a machine id is confidential.
+pub fn machine_fingerprint(facts: &HostFacts, spec: &MemberSpec) -> String {
+    // Machines from the same image may share their machine id.
+    let parts = [
+        "runbook",
+        &facts.machine_id,
+        &facts.hostname,
+        &spec.data_dir,
+    ];
+    let mut digest = sha256(parts.join("\0").as_bytes());
+    digest.truncate(16);
+    digest
+}
+
+/// The snapshot that a run restores.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "from", rename_all = "kebab-case")]
+pub enum RestoredSnapshot {
+    /// A file on the control host.
+    File { path: String },
+    /// One that the run takes of this host's member first.
+    Member { host: HostName },
+}
+
+impl RestoredSnapshot {
+    /// Its size in bytes and its alarms; none if the file wasn't read or the member doesn't answer.
+    pub fn size_and_alarms<'a>(&self, view: &'a View) -> Option<(u64, &'a [Alarm])> {
+        match self {
+            Self::File { path } => {
+                let found = view.snapshots.get(path)?;
+                Some((found.size, &found.alarms))
+            }
+            Self::Member { host } => {
+                let (_, status) = view.cluster.serving().find(|(own, _)| *own == host)?;
+                Some((u64::try_from(status.db_size).ok()?, &status.alarms))
+            }
+        }
+    }
+}
+
+impl fmt::Display for RestoredSnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File { path } => f.write_str(path),
+            Self::Member { host } => write!(f, "the snapshot of {host}"),
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Warnings about snapshots: whose data they hold, and what they lack.
+
+use runbook_model::guard::{SnapshotOwner, listed_member, snapshot_owner};
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::next_settings;
+use runbook_model::units;
+use runbook_model::view::{SnapshotFacts, View};
+use runbook_snapshot::MinorVersion;
+
+use crate::prepare::PreparedRequest;
+use crate::rehearse::restores_data;
+use crate::walk;
+
+/// What a restore of this snapshot loses, and what it brings back.
+pub(super) fn of_file(path: &str, view: &View, planned_s: i64) -> Vec<String> {
+    let Some(found) = view.snapshots.get(path) else {
+        return Vec::new();
+    };
+    if !found.refused.is_empty() {
+        return Vec::new();
+    }
+    let mut out = Vec::new();
+    if let Some(taken_s) = found.taken_s {
+        out.push(format!(
+            "the snapshot was taken at {}, {} before this plan",
+            units::time(taken_s),
+            units::age(planned_s - taken_s)
+        ));
+    }
+    out.extend(lost_revisions(found, view));
+    out.extend(skipped_versions(found, view));
+    if found.alarms.iter().any(|alarm| alarm.kind == "NOSPACE") {
+        out.push(
+            "the snapshot was taken during a NOSPACE alarm: the restore clears the alarm, but frees no space".to_owned(),
+        );
+    }
+    if found.auth_enabled {
+        out.push(
+            "the snapshot has authentication on: its users, roles and root password come back with it"
+                .to_owned(),
+        );
+    }
+    if !found.has_hash {
+        out.push(format!(
+            "{path} has no trailing hash: it is a copied database file and may lack the last writes; SHA-256 {}",
+            found.sha256
+        ));
+    }
+    out
+}
+
+/// etcd reads much older snapshots, but supports upgrades by one minor version only.
+fn skipped_versions(found: &SnapshotFacts, view: &View) -> Option<String> {
+    // A cluster calls itself 3.0 for its first seconds.
+    let written = MinorVersion::parse(found.needs_version.as_ref()?).filter(|v| v.1 > 0)?;
+    let hosts = view.specs.keys().filter_map(|host| view.facts(host));
+    let installed = hosts.filter_map(|facts| facts.tools.iter().find(|tool| tool.name == "etcd"));
+    let newest = installed
+        .filter_map(|etcd| MinorVersion::parse(&etcd.version))
+        .max()?;
+    (newest > MinorVersion(written.0, written.1 + 1)).then(|| {
+        format!("the snapshot is from etcd {written}, and the hosts have {newest}: etcd doesn't support skipping a minor version")
+    })
+}
+
+/// The revisions that an earlier restore skipped were never written, so they aren't counted.
+fn lost_revisions(found: &SnapshotFacts, view: &View) -> Option<String> {
+    let now = view.cluster.serving().map(|(_, s)| s.revision).max()?;
+    let then = found.current_revision();
+    let receipts = view.restore_receipts();
+    let lost = match receipts.iter().find(|receipt| receipt.revision > then) {
+        Some(receipt) if receipt.snapshot_sha256 == found.sha256 => {
+            format!(
+                "the {} revisions since its last restore are lost",
+                now - receipt.revision
+            )
+        }
+        Some(receipt) => format!(
+            "all that run {} restored is replaced, and the {} revisions since are lost",
+            receipt.run,
+            now - receipt.revision
+        ),
+        None => format!("{} revisions are lost", now - then),
+    };
+    (now > then)
+        .then(|| format!("the cluster is at revision {now}, the snapshot at {then}: {lost}"))
+}
+
+/// Warnings for a run that saves or restores a snapshot.
+pub(super) fn of_run(prepared: &PreparedRequest<'_>, view: &View) -> Vec<String> {
+    let checked = prepared.request.checked;
+    let restores = restores_data(checked);
+    let mut out = Vec::new();
+    if restores {
+        let valid = view.snapshots.values().filter(|f| f.refused.is_empty());
+        out.extend(valid.flat_map(|found| source_warnings(found, view)));
+        if view.cluster.is_split() {
+            out.push(format!(
+                "the members belong to different clusters, and this run makes one of them all: {}",
+                view.cluster.hosts_by_cluster()
+            ));
+        }
+    } else if walk::saved_snapshots(checked).next().is_some() {
+        out.extend(unlisted_data(&prepared.members, view));
+    } else {
+        return out;
+    }
+    out.extend(v2_warning(&prepared.members, view, restores));
+    out
+}
+
+fn source_warnings(found: &SnapshotFacts, view: &View) -> Vec<String> {
+    let mut out = match snapshot_owner(found, view) {
+        SnapshotOwner::ThisCluster => Vec::new(),
+        SnapshotOwner::Uncertain(why) => {
+            vec![format!("the snapshot may be of another cluster: {why}")]
+        }
+        SnapshotOwner::OtherCluster(why) => {
+            vec![format!("the snapshot is of another cluster: {why}")]
+        }
+    };
+    if found
+        .source
+        .as_ref()
+        .is_some_and(|source| source.had_v2_keys)
+    {
+        out.push(
+            "the cluster had keys in its v2 store when the snapshot was taken: the snapshot doesn't hold them".to_owned(),
+        );
+    }
+    out
+}
+
+/// A host of the group may belong to a second cluster that doesn't answer.
+fn unlisted_data(members: &[MemberSpec], view: &View) -> Option<String> {
+    view.cluster.membership()?;
+    let hosts = names(members, |spec| {
+        let data = view
+            .facts(&spec.host)
+            .and_then(|f| f.data_dirs.get(&spec.data_dir));
+        data.is_some_and(|dir| dir.has_member) && listed_member(&spec.host, view).is_none()
+    })?;
+    Some(format!(
+        "there is etcd data on {hosts}, but no member of this cluster: the snapshot doesn't hold that data"
+    ))
+}
+
+/// Up to etcd 3.5, clients can write to a second store, which is in no snapshot.
+fn v2_warning(members: &[MemberSpec], view: &View, restores: bool) -> Option<String> {
+    let has_keys = |spec: &MemberSpec| {
+        view.facts(&spec.host)
+            .is_some_and(|facts| facts.has_v2_keys == Some(true))
+    };
+    let found = match names(members, has_keys) {
+        Some(hosts) => format!("keys were written to the v2 store on {hosts}"),
+        None => format!(
+            "`enable-v2` is set on {}",
+            names(members, |spec| serves_v2(spec, view))?
+        ),
+    };
+    let effect = match restores {
+        true => "the restored cluster has none, and they stay only in the old data directories",
+        false => "to keep them, export them through the v2 API, which needs `enable-v2`",
+    };
+    Some(format!("{found}, but no snapshot holds v2 keys: {effect}"))
+}
+
+fn serves_v2(spec: &MemberSpec, view: &View) -> bool {
+    let running = view.member_process(&spec.host).map(|p| p.settings.clone());
+    let next = view
+        .facts(&spec.host)
+        .map(|facts| next_settings(facts, spec));
+    // With `experimental-enable-v2v3`, the v2 API writes to the v3 store.
+    running.into_iter().chain(next).any(|settings| {
+        settings.is_on("enable-v2") && settings.get("experimental-enable-v2v3").is_none()
+    })
+}
+
+/// The hosts of the members that match; none if no member does.
+fn names(members: &[MemberSpec], matches: impl Fn(&MemberSpec) -> bool) -> Option<String> {
+    let hosts = members.iter().filter(|spec| matches(spec));
+    let hosts: Vec<HostName> = hosts.map(|spec| spec.host.clone()).collect();
+    (!hosts.is_empty()).then(|| crate::targets::join_names(&hosts))
+}

@@ -1,0 +1,55 @@
+//! Describes a cluster for the manifest of its backup.
+//!
+//! The description comes from the probes that were made for the plan. So a backup takes no further
+//! round trip, and doesn't wait again for hosts that are down.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use runbook_model::facts::HostFacts;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::snapshot::machine_fingerprint;
+
+use super::world::RealWorld;
+use crate::etcd::SourceCluster;
+
+/// What probes have shown of the members' hosts.
+#[derive(Default)]
+pub(super) struct SeenMembers(Mutex<BTreeMap<HostName, SeenMember>>);
+
+#[derive(Default)]
+struct SeenMember {
+    machine: String,
+    has_v2_keys: bool,
+}
+
+impl SeenMembers {
+    pub(super) fn record(&self, spec: &MemberSpec, facts: &HostFacts) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let seen = all.entry(spec.host.clone()).or_default();
+        seen.machine = machine_fingerprint(facts, spec);
+        seen.has_v2_keys = facts.has_v2_keys.unwrap_or(seen.has_v2_keys);
+    }
+}
+
+impl RealWorld {
+    /// The cluster that a member belongs to.
+    pub(super) fn source_cluster(&self, spec: &MemberSpec) -> SourceCluster {
+        let settings = &self.state.settings;
+        let seen = self.state.seen_members.0.lock();
+        let seen = seen.unwrap_or_else(PoisonError::into_inner);
+        let mut source = SourceCluster {
+            inventory: settings.inventory.clone(),
+            ..SourceCluster::default()
+        };
+        for member in self.specs.values().filter(|m| m.cluster == spec.cluster) {
+            let connection = settings.connections.get(&member.host);
+            source.hosts.extend(connection.map(|c| c.address.clone()));
+            if let Some(seen) = seen.get(&member.host) {
+                source.machines.push(seen.machine.clone());
+                source.has_v2_keys |= seen.has_v2_keys;
+            }
+        }
+        source
+    }
+}

@@ -1,0 +1,221 @@
+//! Restores of real members, from snapshots that are unusual or aren't theirs.
+
+use std::fs;
+use std::process::Command;
+
+use crate::local_cluster::LocalCluster;
+
+const OVER_LIVE: [&str; 4] = ["--override", "restore-over-live", "--reason", "test"];
+
+/// The arguments for a quiet run of a shipped runbook.
+fn exec<'a>(runbook: &'a str, inventory: &'a str, more: &[&'a str]) -> Vec<&'a str> {
+    [&["exec", runbook, "-i", inventory, "--yes", "-q"], more].concat()
+}
+
+fn value(cluster: &LocalCluster, key: &str) -> String {
+    cluster
+        .etcdctl(&["get", key, "--print-value-only"])
+        .trim_end()
+        .to_owned()
+}
+
+/// Adds a line to the variables of an inventory.
+fn set(cluster: &LocalCluster, inventory: &str, line: &str) {
+    let text = fs::read_to_string(cluster.sandbox.path().join(inventory)).unwrap();
+    cluster
+        .sandbox
+        .write(inventory, format!("{text}{line}\n").as_bytes());
+}
+
+/// Runs etcdctl on the first member of a cluster without TLS. Returns whether it succeeded.
+fn plain_etcdctl(cluster: &LocalCluster, words: &[&str]) -> bool {
+    let mut command = Command::new("etcdctl");
+    command.arg(format!("--endpoints=127.0.0.1:{}", cluster.ports[0].0));
+    command.args(words).output().unwrap().status.success()
+}
+
+#[test]
+fn takes_no_backup_of_another_cluster_with_the_same_addresses() {
+    let cluster = LocalCluster::new(2, 1);
+    cluster.write_inventory("staging.inv", &[2], "");
+    let text = fs::read_to_string(cluster.sandbox.path().join("staging.inv")).unwrap();
+    let same_address = text.replace("etcd2 ", "etcd2 ansible_host=etcd1 ");
+    cluster
+        .sandbox
+        .write("staging.inv", same_address.as_bytes());
+    cluster.succeeds(&exec("deploy", "staging.inv", &[]));
+    cluster.succeeds(&exec("backup", "staging.inv", &[]));
+    cluster.etcdctl(&["put", "key", "prod"]);
+    let restore = exec("restore", "1.inv", &OVER_LIVE);
+    cluster.assert_refuses(
+        3,
+        &restore,
+        &[
+            "is a backup of another cluster",
+            "staging.inv",
+            "other-cluster",
+        ],
+    );
+    let of_both = exec("backup", "2.inv", &[]);
+    cluster.assert_refuses(3, &of_both, &["the members belong to different clusters"]);
+
+    cluster.succeeds(&exec("backup", "1.inv", &[]));
+    cluster.succeeds(&exec("backup", "staging.inv", &[]));
+    cluster.succeeds(&restore);
+    assert_eq!(value(&cluster, "key"), "prod");
+
+    // The cluster has a new id by now, and then loses all that it had.
+    cluster.kill(1);
+    fs::remove_dir_all(cluster.sandbox.path().join("e1/data")).unwrap();
+    fs::remove_file(cluster.sandbox.path().join("e1/data.runbook.json")).unwrap();
+    cluster.succeeds(&exec("restore", "1.inv", &[]));
+    assert_eq!(value(&cluster, "key"), "prod");
+}
+
+#[test]
+fn restores_the_same_snapshot_again_only_on_request() {
+    let cluster = LocalCluster::new(2, 1);
+    cluster.succeeds(&exec("scale-up", "2.inv", &[]));
+    cluster.etcdctl(&["put", "key", "saved"]);
+    cluster.succeeds(&exec("backup", "2.inv", &[]));
+    let restore = exec("restore", "2.inv", &OVER_LIVE);
+    cluster.succeeds(&restore);
+    cluster.etcdctl(&["put", "key", "later"]);
+    cluster
+        .sandbox
+        .runbook(&restore)
+        .assert_stderr(0, &["Nothing to do", "`-e again=true`"]);
+    assert_eq!(value(&cluster, "key"), "later");
+    let again = cluster
+        .sandbox
+        .runbook(&[&restore[..], &["-e", "again=true"]].concat());
+    again.assert_stderr(0, &[]);
+    assert_eq!(value(&cluster, "key"), "saved");
+}
+
+#[test]
+fn recovers_a_single_member_from_a_join_that_never_finished() {
+    let cluster = LocalCluster::new(2, 1);
+    cluster.etcdctl(&["put", "key", "kept"]);
+    let url = format!("--peer-urls=https://127.0.0.1:{}", cluster.ports[1].1);
+    cluster.etcdctl(&["member", "add", "etcd2", &url]);
+    wait_for_no_quorum(&cluster, "1.inv");
+    let attested = ["--override", "attested-dead", "--reason", "never started"];
+    cluster.succeeds(&exec("recover-majority", "1.inv", &attested));
+    assert_eq!(value(&cluster, "key"), "kept");
+    assert_eq!(cluster.voters(), ["etcd1"]);
+}
+
+/// For a cluster of two. Its leader steps down only after an election timeout without answers.
+fn wait_for_no_quorum(cluster: &LocalCluster, inventory: &str) {
+    let plans = || {
+        cluster
+            .sandbox
+            .runbook(&exec("recover-majority", inventory, &["--dry-run"]))
+    };
+    let lost = (0..300).any(|_| {
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        plans().stdout.contains("0 of 2 members healthy")
+    });
+    assert!(lost, "{}", plans().stdout);
+}
+
+#[test]
+fn clears_the_alarm_of_a_full_snapshot_once_the_quota_is_large_enough() {
+    let cluster = LocalCluster::prepare(2, "etcd_scheme=http\netcd_quota_bytes=1MiB\n");
+    cluster.succeeds(&exec("deploy", "1.inv", &[]));
+    cluster.succeeds(&exec("scale-up", "2.inv", &[]));
+    let large = "v".repeat(100_000);
+    assert!((0..100).any(|n| !plain_etcdctl(&cluster, &["put", &format!("key{n}"), &large])));
+    cluster.succeeds(&exec("backup", "2.inv", &[]));
+    cluster.kill(2);
+    wait_for_no_quorum(&cluster, "2.inv");
+    let runs = [
+        exec("recover-majority", "2.inv", &[]),
+        exec("restore", "2.inv", &OVER_LIVE),
+    ];
+    for run in &runs {
+        cluster
+            .sandbox
+            .runbook(run)
+            .assert_stderr(3, &["would refuse writes", "`etcd_quota_bytes="]);
+    }
+    set(&cluster, "2.inv", "etcd_quota_bytes=16MiB");
+    for run in &runs {
+        // The second run restores the snapshot that the first one took, with its alarm.
+        let again: &[&str] = if run[1] == "restore" {
+            &["-e", "again=true"]
+        } else {
+            &[]
+        };
+        cluster.succeeds(&[run, again].concat());
+        assert!(plain_etcdctl(&cluster, &["put", "after", &large]));
+    }
+}
+
+#[test]
+fn refuses_a_password_that_the_snapshot_does_not_have() {
+    let cluster = LocalCluster::prepare(1, "etcd_scheme=http\n");
+    cluster.succeeds(&exec("deploy", "1.inv", &[]));
+    for words in [
+        &["user", "add", "root:old"][..],
+        &["user", "grant-role", "root", "root"],
+        &["auth", "enable"],
+    ] {
+        assert!(plain_etcdctl(&cluster, words));
+    }
+    let run = |user: &[(&str, &str)], runbook| {
+        cluster
+            .sandbox
+            .runbook_with(user, &exec(runbook, "1.inv", &[]))
+    };
+    let old = [("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", "old")];
+    let new = [("ETCDCTL_USER", "root"), ("ETCDCTL_PASSWORD", "new")];
+    run(&old, "backup").assert_stderr(0, &[]);
+    cluster.kill(1);
+    run(&[], "restore").assert_stderr(3, &["this machine has no password"]);
+    run(&new, "restore").assert_stderr(3, &["`root` had another password"]);
+    run(&old, "restore").assert_stderr(0, &[]);
+    assert!(plain_etcdctl(
+        &cluster,
+        &["--user=root:old", "put", "key", "value"]
+    ));
+}
+
+#[test]
+fn says_that_no_snapshot_holds_v2_keys() {
+    // The second count saves the v2 store to a file after a few writes, which is searched before the log.
+    for count in [100_000, 2] {
+        let extra = |v2| {
+            format!(r#"etcd_extra={{"ETCD_ENABLE_V2": "{v2}", "ETCD_SNAPSHOT_COUNT": "{count}"}}"#)
+        };
+        let cluster = LocalCluster::prepare(1, &format!("etcd_scheme=http\n{}\n", extra(true)));
+        cluster.succeeds(&exec("deploy", "1.inv", &[]));
+        let run = |runbook, more: &[&str]| cluster.sandbox.runbook(&exec(runbook, "1.inv", more));
+        run("backup", &[]).assert_stderr(0, &["`enable-v2` is set on etcd1"]);
+        let url = format!(
+            "http://127.0.0.1:{}/v2/keys/service/leader",
+            cluster.ports[0].0
+        );
+        let put = Command::new("curl")
+            .args(["--noproxy", "*", "-sf", "-XPUT", "-d", "value=1", &url])
+            .output();
+        assert!(put.unwrap().status.success());
+        assert!((0..4).all(|_| plain_etcdctl(&cluster, &["put", "key", "value"])));
+
+        // The keys stay when the API is turned off.
+        cluster.kill(1);
+        set(&cluster, "1.inv", &extra(false));
+        let found = "keys were written to the v2 store on etcd1";
+        let config = cluster.sandbox.path().join("e1/etcd.conf");
+        let text = fs::read_to_string(&config).unwrap();
+        fs::write(&config, text.replace("V2=true", "V2=false")).unwrap();
+        crate::incidents::start(&cluster, 1);
+        assert!((0..20).any(|_| plain_etcdctl(&cluster, &["get", "key"])));
+        run("backup", &[]).assert_stderr(0, &[found]);
+        let of_snapshot = "the cluster had keys in its v2 store when the snapshot was taken";
+        run("restore", &OVER_LIVE).assert_stderr(0, &[found, of_snapshot]);
+        let after = run("backup", &[]);
+        assert!(!after.stderr.contains("v2"), "{}", after.stderr);
+    }
+}
