@@ -40,12 +40,12 @@ impl MemberProbe {
         }
     }
 
-    /// Whether the member refused the connection.
-    pub const fn is_refused(&self) -> bool {
+    /// Whether its host showed that the member is down.
+    pub const fn is_down(&self) -> bool {
         matches!(
             self,
             MemberProbe::Silent {
-                cause: SilentCause::Refused,
+                cause: SilentCause::Down,
                 ..
             }
         )
@@ -56,8 +56,15 @@ impl MemberProbe {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SilentCause {
-    /// Nothing listens there.
+    /// Its host shows that it isn't running, or that it exits at each start. No connection can show
+    /// this: see [`crate::view::View::explain_silence`]. Saved plans and `status` call it `refused`.
+    #[serde(rename = "refused")]
+    Down,
+    /// The connection was refused, by a closed port or by a firewall.
+    #[serde(rename = "connection-refused")]
     Refused,
+    /// The host answers over SSH, but no route leads to the member's port.
+    NoRoute,
     /// Nothing listens there, but etcd runs on the host and listens elsewhere.
     Elsewhere,
     /// The host cannot be reached.
@@ -77,7 +84,8 @@ pub enum SilentCause {
     Scheme,
     /// Authentication is on, and this machine's user isn't allowed to ask.
     Denied,
-    /// It has no leader. With authentication on, it answers nothing else then.
+    /// It has no leader. It answers nothing else then if authentication is on, or if it hasn't had a
+    /// leader since its start.
     NoLeader,
     /// The TLS handshake failed for another reason.
     Tls,
@@ -210,6 +218,13 @@ impl ClusterView {
             MemberProbe::Serving(status) => Some((host, status.as_ref())),
             MemberProbe::Silent { .. } => None,
         })
+    }
+
+    /// A member that reports a leader. It disproves that quorum is lost, except for the second or
+    /// two that it needs to notice the loss.
+    pub fn led_member(&self) -> Option<&HostName> {
+        let mut serving = self.serving();
+        serving.find(|(_, s)| s.leader != 0).map(|(host, _)| host)
     }
 
     /// The member list of the most advanced answer (highest term, then index).

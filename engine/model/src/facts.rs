@@ -1,6 +1,7 @@
 //! What a read-only probe of a host reports, in one round trip.
 
 mod host_error;
+mod log;
 mod probe_request;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
 pub use host_error::HostError;
+pub use log::{LogFacts, StartEnd, UnitStart};
 pub use probe_request::{Endpoint, FileQuery, ProbeRequest, ServiceQuery, V2Query};
 
 /// The state of a host at one moment.
@@ -74,6 +76,9 @@ pub struct HostFacts {
     pub has_v2_keys: Option<bool>,
     /// Every process named etcd on the host.
     pub etcd_processes: Vec<EtcdProcess>,
+    /// What the logs say about the member, if requested.
+    #[serde(skip)]
+    pub log: LogFacts,
     /// The cluster's lock on this host, if held.
     pub lock: Option<LockFacts>,
     /// By package name: installed version, if installed.

@@ -41,6 +41,7 @@ pub mod quorum;
 pub mod saved_plan;
 pub mod secret;
 pub mod shell;
+mod silence;
 pub mod sizing;
 pub mod snapshot;
 pub mod systemd;

@@ -141,8 +141,8 @@ const fn role(status: &MemberStatus) -> &'static str {
 
 const fn silent_state(cause: SilentCause) -> &'static str {
     match cause {
-        SilentCause::Refused => "down",
-        SilentCause::Elsewhere => "unknown",
+        SilentCause::Down => "down",
+        SilentCause::Elsewhere | SilentCause::Refused | SilentCause::NoRoute => "unknown",
         SilentCause::HostUnreachable => "host unreachable",
         SilentCause::Timeout => "no answer",
         SilentCause::NoCertificate => "no certificate",
@@ -176,6 +176,11 @@ fn explanations(view: &View) -> Vec<StatusLine> {
             "quorum unknown: no member reports the member list; ask the other members, too"
                 .to_owned(),
         )
+    } else if view.has_stale_leader() {
+        StatusLine::Bad(
+            "quorum unknown: too few members are left, but one still reports a leader; ask again"
+                .to_owned(),
+        )
     } else {
         quorum_line(view.quorum())
     }];
@@ -204,12 +209,12 @@ fn explanations(view: &View) -> Vec<StatusLine> {
             }
             helps.extend(match cause {
                 // No member can be replaced without quorum.
-                SilentCause::Refused | SilentCause::NoLeader
+                SilentCause::Down | SilentCause::NoLeader
                     if view.quorum().is_lost() && !view.lacks_voters() =>
                 {
                     Some(QUORUM_LOST.to_owned())
                 }
-                SilentCause::Refused => Some(hints::member_down(host)),
+                SilentCause::Down => Some(hints::member_down(host)),
                 cause => cause.help().map(str::to_owned),
             });
         }
@@ -246,9 +251,9 @@ fn hazards(view: &View) -> Vec<StatusLine> {
 /// Why there was no login to a silent member's host. If the host doesn't answer at all, the member
 /// says so itself.
 fn login_error<'a>(host: &HostName, cause: SilentCause, view: &'a View) -> Option<&'a HostError> {
-    use SilentCause::{HostUnreachable, Refused, Timeout};
+    use SilentCause::{HostUnreachable, Timeout};
     let error = view.hosts.get(host)?.as_ref().err();
-    error.filter(|_| !matches!(cause, HostUnreachable | Refused | Timeout))
+    error.filter(|_| !matches!(cause, HostUnreachable | Timeout))
 }
 
 /// What the host says about a silent member's service.

@@ -88,10 +88,10 @@ pub(crate) fn is_serving_voter(host: &HostName, view: &View) -> bool {
     matches!(view.cluster.members.get(host), Some(MemberProbe::Serving(s)) if s.leader != 0 && !s.is_learner)
 }
 
-/// Its host reported that nothing listens there, or no member is expected there.
+/// Its host showed that it is down, or no member is expected there.
 fn is_proven_down(host: &HostName, view: &View) -> bool {
     match view.cluster.members.get(host) {
-        Some(MemberProbe::Silent { cause, .. }) => *cause == SilentCause::Refused,
+        Some(MemberProbe::Silent { cause, .. }) => *cause == SilentCause::Down,
         Some(MemberProbe::Serving(status)) => status.is_learner,
         None => !view.specs.contains_key(host),
     }

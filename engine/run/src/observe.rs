@@ -14,6 +14,10 @@ use tokio::task::JoinSet;
 
 use crate::world::{Observe, World};
 
+/// Together three seconds: etcd's election timeout is one to two by default.
+const STALE_LEADER_POLLS: usize = 15;
+const STALE_LEADER_POLL_MS: u64 = 200;
+
 enum QueryResult {
     Host(HostName, Box<Result<HostFacts, HostError>>),
     Member(HostName, MemberProbe),
@@ -89,8 +93,46 @@ pub async fn observe<W: Observe>(
         .members
         .values()
         .find_map(|spec| world.client_name(spec));
-    view.explain_refusals();
+    explain_silences(world, &mut view, &semaphore).await;
+    // Boxed, because it holds a query of a member, which is a large future.
+    Box::pin(await_election_timeout(world, needs, &mut view)).await;
     view
+}
+
+/// Asks the hosts of members that didn't answer why that is.
+async fn explain_silences<W: Observe>(world: &Arc<W>, view: &mut View, forks: &Arc<Semaphore>) {
+    let mut tasks = JoinSet::new();
+    let hosts: Vec<_> = view.cluster.members.keys().cloned().collect();
+    for host in hosts {
+        let Some(request) = view.question_for_host(&host) else {
+            view.explain_silence(&host, None);
+            continue;
+        };
+        let (world, forks) = (world.clone(), forks.clone());
+        tasks.spawn(async move {
+            let _permit = forks.acquire_owned().await;
+            let answer = world.probe(&host, &request).await;
+            (host, answer)
+        });
+    }
+    for (host, answer) in tasks.join_all().await {
+        view.explain_silence(&host, answer.ok().as_ref());
+    }
+}
+
+/// A member notices the loss of quorum only after its election timeout, and reports a leader until
+/// then. Asks such a member again.
+async fn await_election_timeout<W: Observe>(world: &Arc<W>, needs: &Needs, view: &mut View) {
+    for _ in 0..STALE_LEADER_POLLS {
+        let led = view.cluster.led_member();
+        let led = led.filter(|_| view.has_stale_leader());
+        let Some(spec) = led.and_then(|host| needs.members.get(host)) else {
+            return;
+        };
+        world.sleep(STALE_LEADER_POLL_MS).await;
+        let probe = world.member(spec, needs.query).await;
+        view.cluster.members.insert(spec.host.clone(), probe);
+    }
 }
 
 /// Observes what guards need, including a write test if one of them asks for it.

@@ -80,6 +80,9 @@ impl Model {
             endpoints: host.etcd_servers.clone().ok_or(EtcdServersError::Absent),
         });
         facts.etcd_processes = host.processes();
+        if request.log_of.is_some() && self.running_member(name).is_some() && !self.is_ready(name) {
+            facts.log.leaderless = facts.etcd_processes.iter().map(|p| p.pid).collect();
+        }
         facts.lock = request
             .cluster
             .as_ref()

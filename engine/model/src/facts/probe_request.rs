@@ -18,6 +18,9 @@ pub struct ProbeRequest {
     pub ports: Vec<u16>,
     /// Services to look at.
     pub services: Vec<ServiceQuery>,
+    /// A member's unit: fills [`super::HostFacts::log`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_of: Option<String>,
     /// Whether to look for `etcd`, `etcdctl` and `etcdutl`: each unknown binary is run to see its
     /// version, which takes a while.
     pub tools: bool,
@@ -134,6 +137,9 @@ impl ProbeRequest {
         }
         if self.measured_by.is_none() {
             self.measured_by.clone_from(&other.measured_by);
+        }
+        if self.log_of.is_none() {
+            self.log_of.clone_from(&other.log_of);
         }
         if self.cluster.is_none() {
             self.cluster.clone_from(&other.cluster);

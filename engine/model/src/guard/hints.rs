@@ -67,7 +67,11 @@ impl SilentCause {
                  ETCDCTL_USER and ETCDCTL_PASSWORD; or use a client certificate whose common name is such a user"
             }
             SilentCause::NoLeader => NO_LEADER,
-            SilentCause::Refused
+            SilentCause::NoRoute => {
+                "let this machine reach `etcd_address` on `etcd_client_port`, allow port forwarding in the host's sshd, or install bash there"
+            }
+            SilentCause::Down
+            | SilentCause::Refused
             | SilentCause::Elsewhere
             | SilentCause::Tls
             | SilentCause::Error

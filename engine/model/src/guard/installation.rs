@@ -3,13 +3,10 @@
 
 use super::check::{holds, table, unknown, violated, violated_help, why_unknown};
 use super::{ReplacedFile, Verdict};
-use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::{FileKind, Launcher};
 use crate::host::HostName;
-use crate::installation::differences::{address_difference, differences};
-use crate::installation::{
-    Distribution, Hazard, Installation, Runtime, own_process, several_etcds,
-};
+use crate::installation::differences::differences;
+use crate::installation::{Distribution, Hazard, Installation, Runtime, several_etcds};
 use crate::view::View;
 
 const OTHER_TOOL: &str = "runbook can't change etcd there yet: use the tool that installed it; `runbook status` and `backup.etcdrb` work";
@@ -174,68 +171,4 @@ fn different(rows: &[[String; 4]], variables: &[&str]) -> Verdict {
         text(&names.join(", ")),
         "set these variables to what the hosts have",
     )
-}
-
-impl View {
-    /// Corrects the cause for members that didn't answer because etcd listens elsewhere, or because
-    /// another program has its port.
-    pub fn explain_refusals(&mut self) {
-        let members = self.cluster.members.iter();
-        let refused = members.filter(|(_, probe)| probe.is_refused());
-        let found: Vec<_> = refused
-            .filter_map(|(host, _)| Some((host.clone(), listens_elsewhere(host, self)?)))
-            .collect();
-        for (host, detail) in found {
-            let cause = SilentCause::Elsewhere;
-            let silent = MemberProbe::Silent { cause, detail };
-            self.cluster.members.insert(host, silent);
-        }
-        let hosts: Vec<_> = self.cluster.members.keys().cloned().collect();
-        for host in hosts {
-            if let Some(detail) = port_taken(&host, self) {
-                let cause = SilentCause::Refused;
-                let silent = MemberProbe::Silent { cause, detail };
-                self.cluster.members.insert(host, silent);
-            }
-        }
-    }
-}
-
-/// Which program listens on the port of a member that doesn't run.
-fn port_taken(host: &HostName, view: &View) -> Option<String> {
-    use SilentCause::{Error, Refused, Scheme, Timeout, Tls};
-    let Some(MemberProbe::Silent {
-        cause: Refused | Timeout | Scheme | Tls | Error,
-        ..
-    }) = view.cluster.members.get(host)
-    else {
-        return None;
-    };
-    let (spec, facts) = (view.specs.get(host)?, view.facts(host)?);
-    let listener = facts.ports.get(&spec.client_port)?.as_ref()?;
-    let is_other = !listener.command.is_empty() && listener.command != "etcd";
-    (is_other && facts.etcd_processes.is_empty()).then(|| {
-        format!(
-            "`{}` (process {}) listens on port {} instead of etcd",
-            listener.command, listener.pid, spec.client_port
-        )
-    })
-}
-
-fn listens_elsewhere(host: &HostName, view: &View) -> Option<String> {
-    let (spec, facts) = (view.specs.get(host)?, view.facts(host)?);
-    let Some(process) = own_process(spec, facts, view) else {
-        return several_etcds(spec, facts, view);
-    };
-    // If the addresses match, etcd is just starting or stopping.
-    let difference = address_difference(spec, &process.settings)?;
-    let known = !process.settings.is_empty();
-    known.then(|| {
-        format!(
-            "etcd is running, but not on {}: it listens on {}; check `{}`",
-            spec.client_url(),
-            process.settings.value("listen-client-urls"),
-            difference.variable.unwrap_or("etcd_address"),
-        )
-    })
 }

@@ -9,7 +9,6 @@ use super::check::{
 use super::{hints, membership, voters};
 use crate::cluster::{Alarm, MemberProbe, MemberStatus, SilentCause};
 use crate::host::HostName;
-use crate::installation::{own_process, several_etcds};
 use crate::quorum::{Quorum, quorum};
 use crate::view::View;
 
@@ -25,7 +24,7 @@ pub(super) fn serving<'a>(host: &HostName, view: &'a View) -> Option<&'a MemberS
 pub(super) fn silent(host: &HostName, view: &View) -> CheckResult {
     match view.cluster.members.get(host) {
         Some(MemberProbe::Silent {
-            cause: SilentCause::Refused,
+            cause: SilentCause::Down,
             detail,
         }) => CheckResult::Failed(format!("`{host}` is down: {detail}")),
         Some(MemberProbe::Silent {
@@ -119,48 +118,54 @@ pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &Vi
     )
 }
 
-/// Unreachable isn't down: a member counts as lost only if its host or a refused connection shows
-/// it. Having no leader isn't lost either: running members may be about to elect one, as they do
-/// for a second whenever a leader fails.
+/// Unreachable isn't down: a member counts as lost only if its host shows it. Having no leader isn't
+/// lost either: running members may be about to elect one, as they do for a second whenever a leader
+/// fails.
 pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
     let seen = view.quorum();
     if seen.holds() {
         return violated(count(seen));
     }
-    let undecided: Vec<_> = members
+    if let Some(host) = view.cluster.led_member() {
+        return violated(format!("{}, but `{host}` reports a leader", count(seen)));
+    }
+    let probe = |host: &HostName| view.cluster.members.get(host);
+    let is_down = |host: &HostName| probe(host).is_some_and(MemberProbe::is_down);
+    let is_learner = |host: &HostName| serving(host, view).is_some_and(|s| s.is_learner);
+    let (electing, undecided): (Vec<_>, Vec<_>) = members
         .iter()
-        .filter(|h| serving(h, view).is_none() && !proven_down(h, view))
-        .collect();
-    let electing: Vec<_> = members
-        .iter()
-        .filter(|h| serving(h, view).is_some_and(|s| !s.is_learner && s.leader == 0))
-        .collect();
-    let needed = quorum(seen.voters.max(1));
-    if seen.healthy + electing.len() + undecided.len() < needed {
+        .filter(|host| !is_down(host) && !is_learner(host))
+        .partition(|host| probe(host).is_some_and(MemberProbe::has_no_leader));
+    // Voters that the inventory doesn't have may be running, too.
+    let strangers = voters::strangers(view);
+    if electing.len() + undecided.len() + strangers.len() < quorum(seen.voters.max(1)) {
         return holds(count(seen));
     }
     let names = |hosts: &[&HostName]| {
         let names: Vec<_> = hosts.iter().map(|h| format!("`{h}`")).collect();
         names.join(", ")
     };
-    let listens_elsewhere = |host: &HostName| match view.cluster.members.get(host) {
+    // For these causes, the text says more than that the member may be running.
+    let reason = |host: &HostName| match probe(host) {
         Some(MemberProbe::Silent {
-            cause: SilentCause::Elsewhere,
+            cause: SilentCause::Elsewhere | SilentCause::NoRoute | SilentCause::Refused,
             detail,
         }) => Some(format!("`{host}`: {detail}")),
         _ => None,
     };
-    let elsewhere: Vec<_> = undecided
-        .iter()
-        .filter_map(|host| listens_elsewhere(host))
-        .collect();
+    let mut reasons: Vec<_> = undecided.iter().filter_map(|host| reason(host)).collect();
+    reasons.extend(
+        strangers
+            .iter()
+            .map(|m| format!("{m} isn't in the inventory")),
+    );
     let undecided: Vec<_> = undecided
         .into_iter()
-        .filter(|host| listens_elsewhere(host).is_none())
+        .filter(|host| reason(host).is_none())
         .collect();
     let mut why = count(seen);
-    if !elsewhere.is_empty() {
-        why += &format!("; {}", list(&elsewhere));
+    if !reasons.is_empty() {
+        why += &format!("; {}", list(&reasons));
     }
     if !undecided.is_empty() {
         let hosts = names(&undecided);
@@ -176,27 +181,6 @@ pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
         why += &format!("{joiner} {hosts} may elect a leader as soon as they reach each other");
     }
     unknown_help(why, voters::query_help(view))
-}
-
-/// Whether the host shows that a member is down. It isn't enough that nothing listens on the
-/// expected port.
-pub(super) fn proven_down(host: &HostName, view: &View) -> bool {
-    let (Some(spec), Some(facts)) = (view.specs.get(host), view.facts(host)) else {
-        return false;
-    };
-    let probe = view.cluster.members.get(host);
-    let refused = probe.is_some_and(MemberProbe::is_refused);
-    if own_process(spec, facts, view).is_some() {
-        // If it refuses connections, it is starting or stopping.
-        return refused;
-    }
-    let service = facts.services.get(&spec.unit);
-    let is_stopped = service.is_some_and(|s| !s.is_running() || (refused && s.pid == 0));
-    let port = facts.ports.get(&spec.client_port);
-    let port_is_free = refused || port.is_some_and(Option::is_none);
-    // It could be the member.
-    let has_hidden_process = facts.etcd_processes.iter().any(|p| p.data_dir.is_none());
-    is_stopped && port_is_free && !has_hidden_process && several_etcds(spec, facts, view).is_none()
 }
 
 pub(super) fn healthy(members: &[HostName], view: &View) -> Verdict {

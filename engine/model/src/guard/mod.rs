@@ -36,6 +36,8 @@ pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, installation_probe, member_probe,
 pub use prediction::CHECKED_LATER;
 pub use snapshot_owner::{SnapshotOwner, snapshot_owner};
 
+pub(crate) use needs::running_probe;
+
 use crate::host::HostName;
 use crate::program::Program;
 use crate::sizing::SizeClass;

@@ -191,7 +191,7 @@ pub fn member_probe(spec: &MemberSpec) -> ProbeRequest {
 }
 
 /// Whether a member's process is running.
-fn running_probe(spec: &MemberSpec) -> ProbeRequest {
+pub(crate) fn running_probe(spec: &MemberSpec) -> ProbeRequest {
     ProbeRequest {
         ports: vec![spec.client_port, spec.peer_port],
         services: vec![service(spec)],

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::members::proven_down;
 use super::membership::{host_of, member_text};
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::host::HostName;
@@ -38,10 +37,16 @@ impl View {
         self.is_partial && self.cluster.membership().is_none()
     }
 
+    /// Whether a member reports a leader although too few voters are left. Either the member is
+    /// about to notice, or the count is wrong.
+    pub fn has_stale_leader(&self) -> bool {
+        self.quorum().is_lost() && self.cluster.led_member().is_some() && !self.cluster.is_split()
+    }
+
     /// None if too few members could be checked.
     pub fn has_quorum(&self) -> Option<bool> {
         let current = self.quorum();
-        let is_lost = current.is_lost() || self.cluster.is_split();
+        let is_lost = (current.is_lost() && !self.has_stale_leader()) || self.cluster.is_split();
         (!self.lacks_voters() && (is_lost || current.holds())).then_some(!is_lost)
     }
 }
@@ -61,9 +66,7 @@ pub(super) fn health(host: &HostName, view: &View) -> MemberHealth {
     match view.cluster.members.get(host) {
         Some(MemberProbe::Serving(s)) if s.leader != 0 && !s.is_learner => MemberHealth::Healthy,
         Some(MemberProbe::Serving(_)) => MemberHealth::Unhealthy,
-        // If etcd runs on the host after all, the cause is `Elsewhere`.
-        Some(probe) if probe.is_refused() || probe.has_no_leader() => MemberHealth::Unhealthy,
-        _ if proven_down(host, view) => MemberHealth::Unhealthy,
+        Some(probe) if probe.is_down() || probe.has_no_leader() => MemberHealth::Unhealthy,
         _ => MemberHealth::Unknown,
     }
 }
@@ -85,6 +88,16 @@ pub(super) fn unknown(view: &View) -> Vec<String> {
             Some(spec) => is_unknown(&spec.host).then(|| name(&spec.host)),
             None => Some(member_text(member, None)),
         })
+        .collect()
+}
+
+/// Voters that aren't in the inventory, and so weren't queried.
+pub(super) fn strangers(view: &View) -> Vec<String> {
+    let answered: BTreeSet<u64> = view.cluster.serving().map(|(_, s)| s.member_id).collect();
+    let listed = view.cluster.membership().unwrap_or_default().iter();
+    listed
+        .filter(|m| !m.is_learner && !answered.contains(&m.id) && host_of(m, view).is_none())
+        .map(|m| member_text(m, None))
         .collect()
 }
 

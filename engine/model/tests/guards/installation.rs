@@ -2,7 +2,7 @@
 
 use runbook_etcd::{NextStart, Settings};
 use runbook_model::cluster::{MemberProbe, SilentCause};
-use runbook_model::facts::{DataDirFacts, EtcdProcess, Launcher, Listener};
+use runbook_model::facts::{DataDirFacts, EtcdProcess, Launcher};
 use runbook_model::guard::Guard;
 use runbook_model::host::Origins;
 use runbook_model::view::View;
@@ -132,8 +132,8 @@ fn a_member_that_listens_elsewhere_is_not_down() {
     let refused = |mut view: View| {
         for n in 1..=3 {
             silence(&mut view, n, SilentCause::Refused);
+            view.explain_silence(&host(n), None);
         }
-        view.explain_refusals();
         view
     };
     let mut moved = healthy_cluster(3);
@@ -153,30 +153,6 @@ fn a_member_that_listens_elsewhere_is_not_down() {
     );
     expect(&lost, &moved, "unknown", "it listens on");
     expect(&healthy, &moved, "unknown", "check `etcd_client_port`");
-
-    // Unreachable hosts prove nothing.
-    let mut unseen = refused(healthy_cluster(3));
-    unseen.hosts.clear();
-    expect(&lost, &unseen, "unknown", "may still be running");
-}
-
-#[test]
-fn another_program_on_the_port_is_named() {
-    let mut view = healthy_cluster(3);
-    silence(&mut view, 2, SilentCause::Tls);
-    let found = facts(&mut view, 2);
-    found.etcd_processes.clear();
-    let listener = Listener {
-        command: "nginx".into(),
-        pid: 7,
-    };
-    found.ports.insert(2379, Some(listener));
-    view.explain_refusals();
-    let down = MemberProbe::Silent {
-        cause: SilentCause::Refused,
-        detail: "`nginx` (process 7) listens on port 2379 instead of etcd".into(),
-    };
-    assert_eq!(view.cluster.members[&host(2)], down);
 }
 
 /// etcd reports it only since 3.6.

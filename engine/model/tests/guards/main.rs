@@ -9,6 +9,7 @@ mod hosts;
 mod installation;
 mod membership;
 mod quorum;
+mod silence;
 mod sizing;
 mod snapshots;
 mod support;

@@ -191,7 +191,7 @@ fn reports_members_that_are_not_in_the_inventory() {
 #[test]
 fn unhealthy_members_are_not_settled() {
     let mut view = healthy_cluster(3);
-    silence(&mut view, 3, SilentCause::Refused);
+    silence(&mut view, 3, SilentCause::Down);
     violated(
         settled(&view, &[]),
         "`etcd3` is down: no answer",
@@ -242,7 +242,7 @@ fn ignores_alarms_of_leaving_members() {
     assert!(settled(&view, &[2]).holds());
     raise(&mut view, "NOSPACE");
     assert!(!settled(&view, &[2]).holds());
-    silence(&mut view, 2, SilentCause::Refused);
+    silence(&mut view, 2, SilentCause::Down);
     assert!(settled(&view, &[2]).holds());
 }
 
@@ -296,8 +296,8 @@ fn removal_safe() {
 
     // Unhealthy members are removed first, in whatever order they are given.
     let mut view = healthy_cluster(5);
-    silence(&mut view, 4, SilentCause::Refused);
-    silence(&mut view, 5, SilentCause::Refused);
+    silence(&mut view, 4, SilentCause::Down);
+    silence(&mut view, 5, SilentCause::Down);
     holds(removal(&view, &[1, 4, 5]), &after(2, 2, 2));
     holds(removal(&view, &[4, 5]), &after(3, 3, 2));
     violated(
@@ -305,7 +305,7 @@ fn removal_safe() {
         "without `etcd1`, 2 of 4 voters are healthy, 3 needed for quorum",
         "remove fewer healthy members, or bring the others back first",
     );
-    silence(&mut view, 3, SilentCause::Refused);
+    silence(&mut view, 3, SilentCause::Down);
     violated(
         removal(&view, &[5]),
         "quorum is already lost: 2 of 5 voters are healthy, 3 needed for quorum",
@@ -443,7 +443,7 @@ proptest! {
     ) {
         let mut view = healthy_cluster(health.len());
         for (n, _) in health.iter().enumerate().filter(|(_, up)| !**up) {
-            silence(&mut view, n + 1, SilentCause::Refused);
+            silence(&mut view, n + 1, SilentCause::Down);
         }
         // Otherwise there is no member list.
         prop_assume!(health.contains(&true));

@@ -150,7 +150,7 @@ pub fn stop(view: &mut View, n: usize) {
         .values_mut()
         .for_each(|listener| *listener = None);
     facts.etcd_processes.clear();
-    silence(view, n, SilentCause::Refused);
+    silence(view, n, SilentCause::Down);
 }
 
 /// etcd is stopped, and its data is gone.

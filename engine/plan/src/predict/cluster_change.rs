@@ -84,7 +84,7 @@ impl Prediction {
         for probe in self.view.cluster.members.values_mut() {
             if matches!(probe, MemberProbe::Serving(s) if s.member_id == removed_id) {
                 *probe = MemberProbe::Silent {
-                    cause: SilentCause::Refused,
+                    cause: SilentCause::Down,
                     detail: "removed from the cluster by this run".to_owned(),
                 };
             }

@@ -237,7 +237,7 @@ impl Prediction {
         self.view.cluster.members.insert(
             host.clone(),
             MemberProbe::Silent {
-                cause: SilentCause::Refused,
+                cause: SilentCause::Down,
                 detail: "stopped by this run".to_owned(),
             },
         );

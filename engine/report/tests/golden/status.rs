@@ -95,12 +95,7 @@ fn healthy() {
 #[test]
 fn one_down() {
     let mut view = view(|_, _| {});
-    set_silent(
-        &mut view,
-        "etcd1",
-        SilentCause::Refused,
-        "connection refused",
-    );
+    set_silent(&mut view, "etcd1", SilentCause::Down, "connection refused");
     assert_snapshot!(render(&view));
     assert_snapshot!("one_down_json", format!("{:#}", to_json(&view)));
 }
@@ -121,12 +116,7 @@ fn no_quorum() {
         s.leader = 0;
         s.members = None;
     });
-    set_silent(
-        &mut view,
-        "etcd1",
-        SilentCause::Refused,
-        "connection refused",
-    );
+    set_silent(&mut view, "etcd1", SilentCause::Down, "connection refused");
     set_silent(
         &mut view,
         "etcd2",
@@ -155,7 +145,7 @@ fn members_without_access() {
 fn all_members_down() {
     let mut view = view(|_, _| {});
     for name in ["etcd1", "etcd2", "etcd3"] {
-        set_silent(&mut view, name, SilentCause::Refused, "connection refused");
+        set_silent(&mut view, name, SilentCause::Down, "connection refused");
     }
     assert_snapshot!(render(&view));
 }
@@ -217,7 +207,7 @@ fn member_missing_from_inventory() {
 fn host_without_member() {
     let mut view = view(|_, s| drop(s.members.as_mut().map(|m| m.remove(0))));
     let refused = "connection refused";
-    set_silent(&mut view, "etcd1", SilentCause::Refused, refused);
+    set_silent(&mut view, "etcd1", SilentCause::Down, refused);
     assert_snapshot!(render(&view));
 }
 

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::event::Event;
 use runbook_model::guard::{Guard, all_queried, needs};
-use runbook_model::host::HostName;
 use runbook_model::plan::PlannedGuard;
 use runbook_model::quorum::Quorum;
 use runbook_model::view::{Needs, View};
@@ -58,25 +56,18 @@ impl<W: World> Executor<W> {
         }
         let members = specs.keys().cloned().collect();
         let mut needs = needs(&Guard::QuorumLost { members }, &specs);
-        let hosts = std::mem::take(&mut needs.hosts);
+        // Only the hosts of members that don't answer are asked.
+        needs.hosts.clear();
         let since = Instant::now();
         let mut stop = self.options.stop.clone();
         let observe_until_settled = async {
             loop {
                 let view = observe(&self.world, &needs, &specs, self.options.forks).await;
-                // If nothing listens, the host shows whether the member is down.
-                let refused = hosts.iter().filter(|(host, _)| {
-                    !needs.hosts.contains_key(*host) && is_refused(host, &view)
-                });
-                let refused: Vec<_> = refused.map(|(h, r)| (h.clone(), r.clone())).collect();
                 let electing = view.cluster.serving().any(|(_, status)| status.leader == 0);
-                if refused.is_empty() && (!electing || since.elapsed() >= ELECTION_TIMEOUT) {
+                if !electing || since.elapsed() >= ELECTION_TIMEOUT {
                     return view;
                 }
-                if refused.is_empty() {
-                    self.world.sleep(ELECTION_POLL_MS).await;
-                }
-                needs.hosts.extend(refused);
+                self.world.sleep(ELECTION_POLL_MS).await;
             }
         };
         let view = tokio::select! {
@@ -88,8 +79,4 @@ impl<W: World> Executor<W> {
         };
         self.record_quorum(view.quorum())
     }
-}
-
-fn is_refused(host: &HostName, view: &View) -> bool {
-    matches!(view.cluster.members.get(host), Some(MemberProbe::Silent { cause, .. }) if *cause == SilentCause::Refused)
 }

@@ -65,7 +65,7 @@ fn view(members: &[Health], leader: usize) -> View {
         let probe = match health {
             Health::Healthy => serving(leader as u64 + 1),
             Health::Leaderless => serving(0),
-            Health::Down => silent(SilentCause::Refused),
+            Health::Down => silent(SilentCause::Down),
             Health::HealthyButUnreachable | Health::HostDown => silent(SilentCause::Timeout),
         };
         (name(index), probe)

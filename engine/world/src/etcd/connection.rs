@@ -12,7 +12,7 @@ use runbook_model::cluster::SilentCause;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_pki::CertificateInfo;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
 use tower::util::{BoxCloneSyncService, ServiceExt as _};
@@ -22,7 +22,7 @@ use super::endpoint::ClientEndpoint;
 use super::error::{CallError, ConnectError, one_line};
 use super::login::Login;
 use super::route::Route;
-use super::stream_record::{RecordingStream, StreamRecorder};
+use super::stream_record::{RecordingStream, StreamRecord, StreamRecorder};
 use super::tls::{self, ServerCertificate};
 
 /// HTTP/2 flow-control window. The default of 64 KiB allows only 3 MB/s at a round trip of 20 ms,
@@ -32,7 +32,8 @@ const FLOW_WINDOW: u32 = 4 << 20;
 /// How often a call is repeated after a login. A learner may refuse the first token.
 const LOGIN_ATTEMPTS: usize = 2;
 
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+/// A byte stream to a member.
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 /// A connection to one member. It never reconnects on its own, and never switches to another
@@ -57,58 +58,6 @@ impl std::fmt::Debug for MemberConnection {
 }
 
 impl MemberConnection {
-    /// Connects by the given route.
-    pub async fn open(
-        spec: &MemberSpec,
-        route: &Route,
-        credentials: &Arc<Credentials>,
-        deadline: Instant,
-    ) -> Result<Self, ConnectError> {
-        let stream = Self::open_stream(spec, route, deadline).await?;
-        Self::establish(
-            stream,
-            spec,
-            ClientEndpoint::new(spec, route),
-            credentials,
-            deadline,
-        )
-        .await
-    }
-
-    /// Opens only the byte stream: no TLS, and nothing is sent.
-    pub(crate) async fn open_stream(
-        spec: &MemberSpec,
-        route: &Route,
-        deadline: Instant,
-    ) -> Result<Box<dyn Stream>, ConnectError> {
-        let endpoint = ClientEndpoint::new(spec, route);
-        let started = Instant::now();
-        let connecting = tokio::time::timeout_at(deadline, async {
-            match route {
-                Route::Direct => {
-                    let stream =
-                        TcpStream::connect((spec.address.as_str(), spec.client_port)).await?;
-                    stream.set_nodelay(true)?;
-                    Ok(Box::new(stream) as Box<dyn Stream>)
-                }
-                Route::Socket(path) => {
-                    Ok(Box::new(UnixStream::connect(path).await?) as Box<dyn Stream>)
-                }
-            }
-        });
-        match connecting.await {
-            Ok(Ok(stream)) => Ok(stream),
-            Ok(Err(error)) => Err(explain_connect_error(&error, &endpoint)),
-            Err(_) => Err(ConnectError::new(
-                SilentCause::Timeout,
-                format!(
-                    "no connection to {endpoint} within {}: the host is down or the network drops packets",
-                    format_elapsed(started)
-                ),
-            )),
-        }
-    }
-
     /// Starts TLS (unless the member uses plain HTTP) and HTTP/2 on a stream.
     pub(crate) async fn establish(
         stream: Box<dyn Stream>,
@@ -125,13 +74,26 @@ impl MemberConnection {
             Err(_) => return Err(stalled_error(&endpoint, started)),
         };
         let (stream, recorder) = RecordingStream::new(stream);
-        let connecting = http2_clients(stream, &endpoint, spec, credentials.login.clone());
+        let connecting = async {
+            let login = credentials.login.clone();
+            let clients = http2_clients(stream, &endpoint, spec, login).await;
+            let clients = clients.map_err(|error| root_cause(&error))?;
+            // Without TLS, nothing has shown yet that ssh forwards. An HTTP/2 server answers our
+            // first bytes.
+            let is_unproven = endpoint.route == Route::Forwarded && credentials.tls.is_none();
+            if is_unproven && !recorder.first_bytes().await {
+                return Err("it was closed".to_owned());
+            }
+            Ok(clients)
+        };
         let (client, login_client) = match tokio::time::timeout_at(deadline, connecting).await {
             Ok(Ok(clients)) => clients,
-            Ok(Err(error)) => {
-                return Err(ConnectError::new(
-                    SilentCause::Error,
-                    format!("no HTTP/2 with {endpoint}: {error}"),
+            Ok(Err(text)) => {
+                return Err(explain_broken_connection(
+                    recorder.record(),
+                    &endpoint,
+                    credentials,
+                    &text,
                 ));
             }
             Err(_) => return Err(stalled_error(&endpoint, started)),
@@ -234,45 +196,79 @@ impl MemberConnection {
             etcd_client::Error::TransportError(error) => root_cause(&error),
             other => other.to_string(),
         };
-        self.explain_broken_connection(&text).into()
+        explain_broken_connection(
+            self.recorder.record(),
+            &self.endpoint,
+            &self.credentials,
+            &text,
+        )
+        .into()
     }
+}
 
-    fn explain_broken_connection(&self, text: &str) -> ConnectError {
-        let record = self.recorder.record();
-        let endpoint = &self.endpoint;
-        let closed_early =
-            record.first_bytes.is_empty() && (record.closed || record.error.is_some());
-        match &self.credentials.tls {
-            Some(tls) if record.alert.is_some() || closed_early => {
-                return tls::explain_rejection(record.alert, tls, endpoint, now());
-            }
-            // A TLS alert, or an HTTP/1 error page.
-            None if record.first_bytes.starts_with(&[0x15, 3])
-                || record.first_bytes.starts_with(b"HTTP/1") =>
-            {
-                return ConnectError::new(
-                    SilentCause::Scheme,
-                    format!("{endpoint} uses TLS, but the URL here says http"),
-                );
-            }
-            None if closed_early => {
-                return endpoint
-                    .explain_early_close(SilentCause::Scheme, "immediately: does it need https?");
-            }
-            _ => {}
+/// Explains a connection that broke with what its stream showed.
+fn explain_broken_connection(
+    record: StreamRecord,
+    endpoint: &ClientEndpoint,
+    credentials: &Credentials,
+    text: &str,
+) -> ConnectError {
+    let closed_early = record.first_bytes.is_empty() && (record.closed || record.error.is_some());
+    match &credentials.tls {
+        Some(tls) if record.alert.is_some() || closed_early => {
+            return tls::explain_rejection(record.alert, tls, endpoint, now());
         }
-        // An HTTP/2 server's first frame is SETTINGS, which has type 4.
-        if record.first_bytes.get(3).is_some_and(|kind| *kind != 4) {
+        // A TLS alert, or an HTTP/1 error page.
+        None if record.first_bytes.starts_with(&[0x15, 3])
+            || record.first_bytes.starts_with(b"HTTP/1") =>
+        {
             return ConnectError::new(
-                SilentCause::Error,
-                format!("{endpoint} answers, but not like etcd: is this the client port?"),
+                SilentCause::Scheme,
+                format!("{endpoint} uses TLS, but the URL here says http"),
             );
         }
-        let why = record.error.unwrap_or_else(|| text.to_owned());
-        ConnectError::new(
+        None if closed_early => {
+            return endpoint
+                .explain_early_close(SilentCause::Scheme, "immediately: does it need https?");
+        }
+        _ => {}
+    }
+    // An HTTP/2 server's first frame is SETTINGS, which has type 4.
+    if record.first_bytes.get(3).is_some_and(|kind| *kind != 4) {
+        return ConnectError::new(
             SilentCause::Error,
-            format!("the connection to {endpoint} broke: {why}"),
-        )
+            format!("{endpoint} answers, but not like etcd: is this the client port?"),
+        );
+    }
+    let why = record.error.unwrap_or_else(|| text.to_owned());
+    ConnectError::new(
+        SilentCause::Error,
+        format!("the connection to {endpoint} broke: {why}"),
+    )
+}
+
+/// Opens a direct connection: no TLS, and nothing is sent.
+pub(crate) async fn open_tcp(
+    spec: &MemberSpec,
+    deadline: Instant,
+) -> Result<Box<dyn Stream>, ConnectError> {
+    let endpoint = ClientEndpoint::new(spec, Route::Direct);
+    let started = Instant::now();
+    let connecting = tokio::time::timeout_at(deadline, async {
+        let stream = TcpStream::connect((spec.address.as_str(), spec.client_port)).await?;
+        stream.set_nodelay(true)?;
+        Ok(stream)
+    });
+    match connecting.await {
+        Ok(Ok(stream)) => Ok(Box::new(stream)),
+        Ok(Err(error)) => Err(explain_connect_error(&error, &endpoint)),
+        Err(_) => Err(ConnectError::new(
+            SilentCause::Timeout,
+            format!(
+                "no connection to {endpoint} within {}: the host is down or the network drops packets",
+                format_elapsed(started)
+            ),
+        )),
     }
 }
 
@@ -341,10 +337,9 @@ async fn http2_clients(
 fn explain_connect_error(error: &io::Error, endpoint: &ClientEndpoint) -> ConnectError {
     use io::ErrorKind as Kind;
     match error.kind() {
-        // The socket file of a closed port forward counts as a closed port.
-        Kind::ConnectionRefused | Kind::NotFound => ConnectError::new(
+        Kind::ConnectionRefused => ConnectError::new(
             SilentCause::Refused,
-            format!("nothing is listening on {endpoint}"),
+            format!("{endpoint} refuses connections"),
         ),
         Kind::HostUnreachable | Kind::NetworkUnreachable => ConnectError::new(
             SilentCause::HostUnreachable,
@@ -362,13 +357,17 @@ fn explain_connect_error(error: &io::Error, endpoint: &ClientEndpoint) -> Connec
 }
 
 fn stalled_error(endpoint: &ClientEndpoint, started: Instant) -> ConnectError {
-    ConnectError::new(
-        SilentCause::Timeout,
-        format!(
-            "{endpoint} accepts connections but didn't answer within {}: the process is paused or hangs",
-            format_elapsed(started)
+    let elapsed = format_elapsed(started);
+    let detail = match endpoint.route {
+        // ssh accepts a connection before its host does.
+        Route::Forwarded => format!(
+            "{endpoint} didn't answer through SSH within {elapsed}: the process is paused or hangs, or a firewall drops packets"
         ),
-    )
+        Route::Direct | Route::Piped => format!(
+            "{endpoint} accepts connections but didn't answer within {elapsed}: the process is paused or hangs"
+        ),
+    };
+    ConnectError::new(SilentCause::Timeout, detail)
 }
 
 /// Elapsed time to a tenth of a second, as `1.5 s`.

@@ -12,29 +12,28 @@ use super::route::Route;
 pub(crate) struct ClientEndpoint {
     /// `host:port`, as in a URL.
     pub(crate) authority: String,
-    /// The connection goes through SSH.
-    forwarded: bool,
+    pub(crate) route: Route,
 }
 
 impl ClientEndpoint {
-    pub(crate) fn new(spec: &MemberSpec, route: &Route) -> Self {
+    pub(crate) fn new(spec: &MemberSpec, route: Route) -> Self {
         let url = spec.client_url();
         Self {
             authority: url
                 .split_once("://")
                 .map_or_else(String::new, |(_, rest)| rest.to_owned()),
-            forwarded: matches!(route, Route::Socket(_)),
+            route,
         }
     }
 
     /// The error for a connection that closed before any data arrived. ssh accepts connections
-    /// before it knows whether anything listens on the port, so over SSH this means a closed port.
-    /// On a direct connection something is listening, but it rejects what we sent.
+    /// before it knows whether it can forward them, so that says nothing about the member. On the
+    /// other routes something is listening, but it rejects what we sent.
     pub(crate) fn explain_early_close(&self, cause: SilentCause, why: &str) -> ConnectError {
-        if self.forwarded {
+        if self.route == Route::Forwarded {
             ConnectError::new(
-                SilentCause::Refused,
-                format!("nothing answers on {self} through the SSH connection"),
+                SilentCause::NoRoute,
+                format!("ssh doesn't forward to {self}"),
             )
         } else {
             ConnectError::new(cause, format!("{self} closes the connection {why}"))

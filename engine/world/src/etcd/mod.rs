@@ -29,13 +29,14 @@ mod stream_record;
 mod tls;
 mod write_probe;
 
-pub use connection::MemberConnection;
+pub use crate::transport::PipeError;
+pub use connection::{MemberConnection, Stream};
 pub use credentials::{ClientPem, CredentialFiles, Credentials, CredentialsError};
 pub use error::{CallError, ConnectError};
 pub use login::{EtcdUser, Login};
 pub use members::Members;
 pub use probe::member_probe;
-pub use route::{Forward, NoForward, Route, Routes};
+pub use route::{Forward, NoForward, Routes};
 pub use snapshot::{
     Destination, SaveError, SavedSnapshot, SourceCluster, TransferProgress, save_snapshot,
 };

@@ -7,7 +7,7 @@ use etcd_client::{HashKvResponse, MemberListResponse, StatusResponse};
 use runbook_model::cluster::{
     Alarm, HashKv, Member, MemberProbe, MemberQuery, MemberStatus, SilentCause,
 };
-use runbook_model::host::{MemberSpec, Scheme};
+use runbook_model::host::MemberSpec;
 use runbook_pki::inspect;
 use runbook_pki::layout::Layout;
 use tokio::time::Instant;
@@ -53,17 +53,6 @@ pub async fn member_probe<F: Forward>(
         },
         Err(error) => error,
     };
-    if error.cause == SilentCause::Refused && !routes.is_closed(spec).await {
-        let other = match spec.scheme {
-            Scheme::Http => Scheme::Https,
-            Scheme::Https => Scheme::Http,
-        };
-        let hangs_up = format!(
-            "`{}:{}` closes the connection immediately: does it need {other}?",
-            spec.address, spec.client_port
-        );
-        return ConnectError::new(SilentCause::Scheme, hangs_up).into();
-    }
     error.into()
 }
 

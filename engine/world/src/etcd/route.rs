@@ -1,4 +1,6 @@
 //! Routes to a member's client port: direct, or through its host's SSH connection.
+//!
+//! No failure here says that a member is down. Only its host can show that.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -10,25 +12,26 @@ use std::time::Duration;
 use runbook_model::cluster::SilentCause;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
-use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
-use super::connection::MemberConnection;
+use super::connection::{MemberConnection, Stream, open_tcp};
 use super::credentials::Credentials;
 use super::endpoint::ClientEndpoint;
 use super::error::ConnectError;
+use crate::transport::PipeError;
 
 /// Time for a direct connection before SSH is tried, but never more than a third of the caller's
 /// limit.
 const DIRECT_LIMIT: Duration = Duration::from_millis(1500);
 
-/// Time for ssh to report a closed port.
-const CLOSED_PORT_LIMIT: Duration = Duration::from_secs(1);
+/// How often a pipe must reach a member that forwarding didn't reach, before forwarding is given
+/// up. The first time, the member may have started between the two attempts.
+const PIPES_BEFORE_GIVING_UP: u8 = 2;
 
-/// Forwards a port of a host over its SSH connection.
+/// Reaches the ports of a host over its SSH connection.
 pub trait Forward: Send + Sync {
-    /// Whether the host is reached over SSH. If not, [`Forward::forward`] is never called.
+    /// Whether the host is reached over SSH. If not, the other methods are never called.
     fn is_remote(&self, host: &HostName) -> bool;
 
     /// Returns a Unix socket on the control host that leads to `address`:`port` as seen from the
@@ -39,6 +42,14 @@ pub trait Forward: Send + Sync {
         address: &str,
         port: u16,
     ) -> impl Future<Output = Result<PathBuf, HostError>> + Send;
+
+    /// Connects to `address`:`port` with a program on the host.
+    fn pipe(
+        &self,
+        host: &HostName,
+        address: &str,
+        port: u16,
+    ) -> impl Future<Output = Result<Box<dyn Stream>, PipeError>> + Send;
 }
 
 /// Connects to every member directly.
@@ -56,21 +67,37 @@ impl Forward for NoForward {
             detail: "unreachable over SSH".to_owned(),
         })
     }
+
+    async fn pipe(&self, _: &HostName, _: &str, _: u16) -> Result<Box<dyn Stream>, PipeError> {
+        Err(PipeError::Failed("unreachable over SSH".to_owned()))
+    }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Route {
+/// The routes, in the order in which they are tried.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
     /// TCP to the member's address.
     Direct,
-    /// A Unix socket on the control host that leads to the member.
-    Socket(PathBuf),
+    /// ssh's port forwarding.
+    Forwarded,
+    /// A program on the host that copies between the port and an SSH session.
+    Piped,
 }
 
-/// Finds routes to members, and remembers them by host.
+/// What earlier connections showed about the routes to a host.
+#[derive(Clone, Copy, Debug, Default)]
+struct Experience {
+    /// A direct connection timed out, although the host answers over SSH.
+    skips_direct: bool,
+    /// How often in a row only the pipe reached the member.
+    pipes: u8,
+}
+
+/// Finds routes to members, and remembers by host which ones aren't worth trying.
 #[derive(Debug, Default)]
 pub struct Routes<F> {
     forward: F,
-    by_host: Mutex<HashMap<HostName, Route>>,
+    by_host: Mutex<HashMap<HostName, Experience>>,
 }
 
 impl<F: Forward> Routes<F> {
@@ -81,136 +108,147 @@ impl<F: Forward> Routes<F> {
         }
     }
 
-    /// Connects to a member. Uses the route that worked last time; otherwise tries a direct
-    /// connection, then SSH.
+    /// Connects to a member by the first route that reaches it.
     pub async fn connect(
         &self,
         spec: &MemberSpec,
         credentials: &Arc<Credentials>,
         limit: Duration,
     ) -> Result<MemberConnection, ConnectError> {
-        let deadline = Instant::now() + limit;
-        if let Some(route) = self.known_route(&spec.host) {
-            match MemberConnection::open(spec, &route, credentials, deadline).await {
-                Ok(connection) => return Ok(connection),
-                Err(error) => self.forget_route(&spec.host, error)?,
+        let attempt = Attempt {
+            spec,
+            credentials,
+            deadline: Instant::now() + limit,
+        };
+        if !self.forward.is_remote(&spec.host) {
+            let stream = open_tcp(spec, attempt.deadline).await?;
+            return attempt.establish(stream, Route::Direct).await;
+        }
+        // Another host's loopback address must not be dialed directly: we would reach a different
+        // member on this machine.
+        if is_loopback(&spec.address) || self.experience(&spec.host, |e| e.skips_direct) {
+            let connected = self.through_ssh(&attempt).await;
+            if connected.as_ref().is_err_and(is_host_unreachable) {
+                self.experience(&spec.host, |e| e.skips_direct = false);
+            }
+            return connected;
+        }
+        let direct_error = match open_tcp(spec, Instant::now() + DIRECT_LIMIT.min(limit / 3)).await
+        {
+            Ok(stream) => return attempt.establish(stream, Route::Direct).await,
+            Err(error) => error,
+        };
+        let connected = self.through_ssh(&attempt).await;
+        // If a host is down, SSH adds nothing to the error of the direct connection.
+        if connected.as_ref().is_err_and(is_host_unreachable) {
+            return Err(direct_error);
+        }
+        let is_slow = direct_error.cause == SilentCause::Timeout;
+        self.experience(&spec.host, |e| e.skips_direct = is_slow);
+        connected
+    }
+
+    fn experience<T>(&self, host: &HostName, access: impl FnOnce(&mut Experience) -> T) -> T {
+        let mut by_host = self.by_host.lock().unwrap_or_else(|e| e.into_inner());
+        access(by_host.entry(host.clone()).or_default())
+    }
+
+    async fn through_ssh(&self, attempt: &Attempt<'_>) -> Result<MemberConnection, ConnectError> {
+        let host = &attempt.spec.host;
+        if self.experience(host, |e| e.pipes) < PIPES_BEFORE_GIVING_UP {
+            match self.forwarded(attempt).await {
+                Err(error) if error.cause == SilentCause::NoRoute => {}
+                Err(error) => return Err(error),
+                Ok(connection) => {
+                    self.experience(host, |e| e.pipes = 0);
+                    return Ok(connection);
+                }
             }
         }
-        let (route, connection) = self.find_route(spec, credentials, deadline).await?;
-        self.remember(&spec.host, route);
+        let connection = self.piped(attempt).await?;
+        self.experience(host, |e| e.pipes = e.pipes.saturating_add(1));
         Ok(connection)
     }
 
-    /// Forgets a route that failed. Returns the error, unless the route failed before it reached
-    /// the member, so that another one is worth trying now.
-    fn forget_route(&self, host: &HostName, error: ConnectError) -> Result<(), ConnectError> {
-        let mut by_host = self.by_host.lock().unwrap_or_else(|e| e.into_inner());
-        by_host.remove(host);
-        match error.cause {
-            SilentCause::Refused | SilentCause::HostUnreachable => Ok(()),
-            _ => Err(error),
-        }
-    }
-
-    /// The route that worked last time.
-    pub fn known_route(&self, host: &HostName) -> Option<Route> {
-        let by_host = self.by_host.lock().unwrap_or_else(|e| e.into_inner());
-        by_host.get(host).cloned()
-    }
-
-    fn remember(&self, host: &HostName, route: Route) {
-        let mut by_host = self.by_host.lock().unwrap_or_else(|e| e.into_inner());
-        by_host.insert(host.clone(), route);
-    }
-
-    async fn find_route(
-        &self,
-        spec: &MemberSpec,
-        credentials: &Arc<Credentials>,
-        deadline: Instant,
-    ) -> Result<(Route, MemberConnection), ConnectError> {
-        let remote = self.forward.is_remote(&spec.host);
-        // Another host's loopback address must not be dialed directly: we would reach a different
-        // member on this machine.
-        if remote && is_loopback(&spec.address) {
-            return self.through_ssh(spec, credentials, deadline).await;
-        }
-        let direct_deadline = if remote {
-            let now = Instant::now();
-            now + DIRECT_LIMIT.min(deadline.saturating_duration_since(now) / 3)
-        } else {
-            deadline
-        };
-        let direct_error =
-            match MemberConnection::open_stream(spec, &Route::Direct, direct_deadline).await {
-                Ok(stream) => {
-                    let endpoint = ClientEndpoint::new(spec, &Route::Direct);
-                    let connection =
-                        MemberConnection::establish(stream, spec, endpoint, credentials, deadline)
-                            .await?;
-                    return Ok((Route::Direct, connection));
-                }
-                Err(error) => error,
-            };
-        if !remote {
-            return Err(direct_error);
-        }
-        // If a host is down, SSH adds nothing to the error of the direct connection.
-        self.through_ssh(spec, credentials, deadline)
-            .await
-            .map_err(|ssh_error| match ssh_error.cause {
-                SilentCause::HostUnreachable => direct_error,
-                _ => ssh_error,
-            })
-    }
-
-    /// Whether the port is closed, after a connection to it ended immediately. Over SSH, a closed
-    /// port looks like a member that hangs up on us; but a member waits until we send something.
-    pub(crate) async fn is_closed(&self, spec: &MemberSpec) -> bool {
-        if !self.forward.is_remote(&spec.host) {
-            return true;
-        }
-        let read = async {
-            let forward = self
-                .forward
-                .forward(&spec.host, &spec.address, spec.client_port);
-            let mut stream = UnixStream::connect(forward.await.ok()?).await.ok()?;
-            stream.read(&mut [0]).await.ok().filter(|bytes| *bytes > 0)
-        };
-        matches!(
-            tokio::time::timeout(CLOSED_PORT_LIMIT, read).await,
-            Ok(None)
-        )
-    }
-
-    async fn through_ssh(
-        &self,
-        spec: &MemberSpec,
-        credentials: &Arc<Credentials>,
-        deadline: Instant,
-    ) -> Result<(Route, MemberConnection), ConnectError> {
+    /// Fails with [`SilentCause::NoRoute`] if ssh closes the connection. It does that both for a
+    /// closed port and if sshd forbids forwarding.
+    async fn forwarded(&self, attempt: &Attempt<'_>) -> Result<MemberConnection, ConnectError> {
+        let spec = attempt.spec;
         let forward = self
             .forward
             .forward(&spec.host, &spec.address, spec.client_port);
-        let socket = match tokio::time::timeout_at(deadline, forward).await {
-            Ok(Ok(socket)) => socket,
-            Ok(Err(error)) => {
-                return Err(ConnectError::new(
-                    SilentCause::HostUnreachable,
-                    error.to_string(),
-                ));
-            }
+        let unreachable = |detail| ConnectError::new(SilentCause::HostUnreachable, detail);
+        let socket = match timeout_at(attempt.deadline, forward).await {
+            Ok(socket) => socket.map_err(|error| unreachable(error.to_string()))?,
             Err(_) => {
-                return Err(ConnectError::new(
-                    SilentCause::HostUnreachable,
-                    format!("timed out while connecting to `{}` over SSH", spec.host),
-                ));
+                let host = &spec.host;
+                let detail = format!("timed out while connecting to `{host}` over SSH");
+                return Err(unreachable(detail));
             }
         };
-        let route = Route::Socket(socket);
-        let connection = MemberConnection::open(spec, &route, credentials, deadline).await?;
-        Ok((route, connection))
+        let stream = UnixStream::connect(socket).await;
+        let stream = stream.map_err(|e| ConnectError::new(SilentCause::NoRoute, e.to_string()))?;
+        attempt.establish(Box::new(stream), Route::Forwarded).await
     }
+
+    async fn piped(&self, attempt: &Attempt<'_>) -> Result<MemberConnection, ConnectError> {
+        let spec = attempt.spec;
+        let (host, endpoint) = (&spec.host, ClientEndpoint::new(spec, Route::Piped));
+        let pipe = Box::pin(self.forward.pipe(host, &spec.address, spec.client_port));
+        let (cause, detail) = match timeout_at(attempt.deadline, pipe).await {
+            Ok(Ok(stream)) => return attempt.establish(stream, Route::Piped).await,
+            Ok(Err(PipeError::Host(error))) => (SilentCause::HostUnreachable, error.to_string()),
+            Ok(Err(PipeError::Refused)) => (
+                SilentCause::Refused,
+                format!("{endpoint} refuses connections, even from `{host}`"),
+            ),
+            Ok(Err(PipeError::Failed(why))) => (
+                SilentCause::NoRoute,
+                format!(
+                    "{endpoint} can't be reached directly, by ssh's port forwarding, or with bash on `{host}`: {why}"
+                ),
+            ),
+            Err(_) => (
+                SilentCause::NoRoute,
+                format!(
+                    "{endpoint} can't be reached directly or by ssh's port forwarding, and bash on `{host}` didn't connect in time"
+                ),
+            ),
+        };
+        Err(ConnectError::new(cause, detail))
+    }
+}
+
+/// One call of [`Routes::connect`].
+struct Attempt<'a> {
+    spec: &'a MemberSpec,
+    credentials: &'a Arc<Credentials>,
+    deadline: Instant,
+}
+
+impl Attempt<'_> {
+    async fn establish(
+        &self,
+        stream: Box<dyn Stream>,
+        route: Route,
+    ) -> Result<MemberConnection, ConnectError> {
+        let endpoint = ClientEndpoint::new(self.spec, route);
+        let (spec, credentials) = (self.spec, self.credentials);
+        // Boxed, because it's a large future, and each route would hold a copy.
+        let establish = MemberConnection::establish;
+        Box::pin(establish(
+            stream,
+            spec,
+            endpoint,
+            credentials,
+            self.deadline,
+        ))
+        .await
+    }
+}
+
+fn is_host_unreachable(error: &ConnectError) -> bool {
+    error.cause == SilentCause::HostUnreachable
 }
 
 fn is_loopback(address: &str) -> bool {

@@ -2,10 +2,10 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::watch;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StreamRecord {
@@ -21,15 +21,23 @@ pub(crate) struct StreamRecord {
 
 /// Shared access to the record of a [`RecordingStream`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct StreamRecorder(Arc<Mutex<StreamRecord>>);
+pub(crate) struct StreamRecorder(watch::Sender<StreamRecord>);
 
 impl StreamRecorder {
     pub(crate) fn record(&self) -> StreamRecord {
-        self.0.lock().unwrap_or_else(|e| e.into_inner()).clone()
+        self.0.borrow().clone()
+    }
+
+    /// Waits for the first bytes. Returns false if the stream ends without any.
+    pub(crate) async fn first_bytes(&self) -> bool {
+        let mut changes = self.0.subscribe();
+        let decided =
+            changes.wait_for(|r| !r.first_bytes.is_empty() || r.closed || r.error.is_some());
+        decided.await.is_ok_and(|r| !r.first_bytes.is_empty())
     }
 
     fn update(&self, change: impl FnOnce(&mut StreamRecord)) {
-        change(&mut self.0.lock().unwrap_or_else(|e| e.into_inner()));
+        self.0.send_modify(change);
     }
 
     fn record_error(&self, error: &io::Error) {

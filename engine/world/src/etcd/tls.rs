@@ -161,6 +161,8 @@ pub(crate) fn explain_handshake_error(
         Some(other) => {
             ConnectError::new(SilentCause::Tls, format!("no TLS with {endpoint}: {other}"))
         }
+        // It has spoken TLS, so it hung up on our certificate before the handshake was over for us.
+        None if certificate.get().is_some() => explain_rejection(None, tls, endpoint, now),
         None => explain_io_error(error, endpoint),
     }
 }

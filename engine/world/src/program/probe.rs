@@ -14,6 +14,7 @@ use crate::quote::{NulByte, script_with, word, words};
 
 const PROBE: &str = concat!(
     include_str!("sh/probe.sh"),
+    include_str!("sh/logs.sh"),
     include_str!("sh/package_lists.sh")
 );
 const OWN_PROGRAM: &str = include_str!("sh/own_program.sh");
@@ -109,6 +110,9 @@ pub fn probe(
         calls.push_str(&compile_api_server(manifest)?);
     }
     calls.push_str("etcds\n");
+    if let Some(Ok(unit)) = request.log_of.as_ref().map(|u| check_name("unit", u)) {
+        calls.push_str(&format!("logs {}\n", word(&unit_name(unit))?));
+    }
     if request.cluster.is_some() {
         calls.push_str("held_lock\n");
     }

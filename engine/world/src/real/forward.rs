@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::world::RealWorldState;
-use crate::etcd::Forward;
+use crate::etcd::{Forward, PipeError, Stream};
 
 /// Time for the ssh master to set up a forward.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -63,6 +63,16 @@ impl SshForwarder {
 impl Forward for SshForwarder {
     fn is_remote(&self, host: &HostName) -> bool {
         self.state.link(host).is_ok_and(|link| !link.is_local())
+    }
+
+    async fn pipe(
+        &self,
+        host: &HostName,
+        address: &str,
+        port: u16,
+    ) -> Result<Box<dyn Stream>, PipeError> {
+        let link = self.state.link(host).map_err(PipeError::Host)?;
+        Ok(Box::new(link.pipe(address, port).await?))
     }
 
     async fn forward(

@@ -115,7 +115,7 @@ pub fn check(connection: &Connection) -> Result<(), BadConnection> {
 }
 
 /// Letters, digits, and punctuation that has no meaning in a shell or for ssh.
-fn is_plain(word: &str) -> bool {
+pub(super) fn is_plain(word: &str) -> bool {
     !word.is_empty()
         && word
             .chars()

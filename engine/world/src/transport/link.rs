@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use openssh::Session;
@@ -11,7 +11,7 @@ use runbook_model::host::{Connection, HostName, Transport};
 use secrecy::{ExposeSecret, SecretString};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Mutex, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::channel::{Channel, ChannelInput, ChannelOutput, ShellProcess, drain};
 use super::command::{ShellMode, check, command_line, shell_command};
@@ -19,10 +19,15 @@ use super::connection_event::ConnectionEvent;
 use super::master;
 use crate::settings::WorldSettings;
 
-/// sshd's default for MaxSessions is 10. Two are left for the user's own sessions.
+/// sshd's default for MaxSessions is 10. Two are left for the user's own sessions. If sshd allows
+/// fewer, callers take turns.
 const MAX_SESSIONS: usize = 8;
 /// Timeout for opening a channel on an existing connection, and for sudo's prompt.
 const OPEN_LIMIT: Duration = Duration::from_secs(20);
+/// Pause before sshd is asked again for a session that it refused.
+const SESSION_PAUSE: Duration = Duration::from_millis(50);
+/// How long a refused login stands for further attempts. Repeated ones get the operator banned.
+const REFUSAL_STANDS: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
@@ -40,7 +45,11 @@ pub struct Link {
     connection: Connection,
     settings: Arc<WorldSettings>,
     session: Mutex<Option<Arc<Session>>>,
+    /// The last refused login, and when it was.
+    refusal: std::sync::Mutex<Option<(Instant, HostError)>>,
     session_permits: Arc<Semaphore>,
+    /// Callers that wait for one of sshd's sessions.
+    waiting: AtomicUsize,
     /// Shells that wait for a program. A new shell costs a login, sudo's checks and a session,
     /// which take the host about 20 ms.
     idle: std::sync::Mutex<Vec<Channel>>,
@@ -64,6 +73,8 @@ impl Link {
             settings,
             session: Mutex::new(None),
             session_permits: Arc::new(Semaphore::new(MAX_SESSIONS)),
+            refusal: std::sync::Mutex::default(),
+            waiting: AtomicUsize::new(0),
             idle: std::sync::Mutex::default(),
             forks,
             logged_first_shell: AtomicBool::new(false),
@@ -97,8 +108,18 @@ impl Link {
         if let Some(session) = current.as_ref() {
             return Ok(Arc::clone(session));
         }
+        let refusal = || self.refusal.lock().unwrap_or_else(|e| e.into_inner());
+        if let Some((at, error)) = refusal().clone()
+            && at.elapsed() < REFUSAL_STANDS
+        {
+            return Err(error);
+        }
         let _fork = self.forks.acquire().await;
-        let session = Arc::new(master::attach(&self.host, &self.connection, &self.settings).await?);
+        let attached = master::attach(&self.host, &self.connection, &self.settings).await;
+        if let Err(error @ HostError::LoginRefused { .. }) = &attached {
+            *refusal() = Some((Instant::now(), error.clone()));
+        }
+        let session = Arc::new(attached?);
         *current = Some(Arc::clone(&session));
         Ok(session)
     }
@@ -161,15 +182,28 @@ impl Link {
         self.start(ShellMode::ProgramWithInput, program).await
     }
 
+    /// Starts a command as the login user.
+    pub(super) async fn command(&self, words: &[String]) -> Result<Channel, LinkError> {
+        self.connect().await.map_err(LinkError::NotSent)?;
+        Ok(self.spawn(words).await?.into())
+    }
+
     /// Returns a channel from [`Self::run`] whose program has ended, so that its shell can be
     /// reused.
     pub fn release(&self, channel: Channel) {
         // Don't keep idle shells while someone waits for a session.
-        if self.session_permits.available_permits() > 0
+        if self.waiting.load(Ordering::Relaxed) == 0
             && let Ok(mut idle) = self.idle.lock()
         {
             idle.push(channel);
         }
+    }
+
+    /// Closes the idle shells, and those that become idle while the caller waits.
+    fn make_room(&self) -> Waiting<'_> {
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        while self.take_idle().is_some() {}
+        Waiting(&self.waiting)
     }
 
     fn take_idle(&self) -> Option<Channel> {
@@ -228,21 +262,7 @@ impl Link {
             .await;
             answered.map_err(|_| LinkError::NotSent(timed_out()))??;
         }
-        let OpenShell {
-            input,
-            output,
-            errors,
-            process,
-            permit,
-        } = shell;
-        Ok(Channel {
-            input,
-            output,
-            errors: drain(errors),
-            process,
-            has_run_program: false,
-            _permit: permit,
-        })
+        Ok(shell.into())
     }
 
     async fn explain_send_error(&self, channel: &mut Channel, error: &std::io::Error) -> LinkError {
@@ -296,12 +316,22 @@ impl Link {
                 permit: None,
             });
         }
+        let mut waiting = (self.session_permits.available_permits() == 0).then(|| self.make_room());
         let permit = Arc::clone(&self.session_permits).acquire_owned().await.ok();
-        let mut retried = false;
+        let (started, mut retried) = (Instant::now(), false);
         loop {
             let session = self.session().await.map_err(LinkError::NotSent)?;
             let mut child = match spawn_ssh(&session, words).await {
                 Ok(child) => child,
+                Err(e) if is_out_of_sessions(&e) => {
+                    if started.elapsed() > OPEN_LIMIT * 3 / 4 {
+                        let why = "its sshd refuses another session: raise `MaxSessions` there";
+                        return Err(failed(why.to_owned()));
+                    }
+                    waiting.replace(self.make_room());
+                    tokio::time::sleep(SESSION_PAUSE).await;
+                    continue;
+                }
                 // The master of an earlier command may have exited just now.
                 Err(_) if !retried => {
                     self.drop_session(&session).await;
@@ -396,6 +426,33 @@ struct OpenShell {
     errors: ChannelOutput,
     process: ShellProcess,
     permit: Option<tokio::sync::OwnedSemaphorePermit>,
+}
+
+impl From<OpenShell> for Channel {
+    fn from(shell: OpenShell) -> Self {
+        Self {
+            input: shell.input,
+            output: shell.output,
+            errors: drain(shell.errors),
+            process: shell.process,
+            has_run_program: false,
+            _permit: shell.permit,
+        }
+    }
+}
+
+/// Counts a caller as waiting for a session until it's dropped.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Whether sshd has no session left for this connection (`MaxSessions`).
+fn is_out_of_sessions(error: &openssh::Error) -> bool {
+    matches!(error, openssh::Error::SshMux(e) if e.to_string().contains("Session open refused"))
 }
 
 /// Sends a program, preceded by its length.

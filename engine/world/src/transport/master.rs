@@ -10,19 +10,22 @@ use openssh::Session;
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, HostName};
 use sha2::{Digest, Sha256};
+use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 
 use super::cipher::chooses_cipher;
 use super::command::BadConnection;
 use super::connection_event::{ConnectionEvent, mask_secrets};
-use super::ssh_failure::{SshFailure, classify};
+use super::ssh_failure::{SshFailure, classify, classify_proxy, proxy_failed};
 use crate::settings::WorldSettings;
 
 /// How often to retry a connection that is dropped before authentication.
 const DROPPED_RETRIES: u32 = 8;
 /// Unanswered keepalives after which ssh gives up.
 const ALIVE_COUNT: u32 = 3;
+/// Bytes that are read of the messages of a jump host.
+const MESSAGES_LIMIT: u64 = 64 * 1024;
 
 /// The files of one master on the control host.
 #[derive(Clone, Debug)]
@@ -191,6 +194,12 @@ async fn start_master(
             .user
             .as_deref()
             .unwrap_or("the ssh configuration's user");
+        if attempt == 0
+            && proxy_failed(&log)
+            && let Some(error) = proxy_error(host, connection, settings, limit).await
+        {
+            return Err(error);
+        }
         match classify(host, user, &log, known_fingerprint) {
             SshFailure::Dropped if attempt < DROPPED_RETRIES => {
                 tokio::time::sleep(backoff(attempt)).await
@@ -216,6 +225,26 @@ async fn start_master(
     Ok(())
 }
 
+/// Why a jump host or a proxy command failed; none if another attempt is worthwhile. A master
+/// discards their messages, so this connects once more without one.
+async fn proxy_error(
+    host: &HostName,
+    connection: &Connection,
+    settings: &WorldSettings,
+    limit_s: u64,
+) -> Option<HostError> {
+    let mut ssh = Command::new("ssh");
+    ssh.args(["-T", "-S", "none", "-o", "ControlPersist=no"]);
+    add_connection(&mut ssh, connection, settings, limit_s);
+    let mut ssh = ssh.arg("true").stderr(Stdio::piped()).spawn().ok()?;
+    let mut errors = ssh.stderr.take()?.take(MESSAGES_LIMIT);
+    let mut log = Vec::new();
+    let read = timeout(Duration::from_secs(limit_s), errors.read_to_end(&mut log));
+    let _ = read.await;
+    terminate(&mut ssh).await;
+    classify_proxy(host, &String::from_utf8_lossy(&log), known_fingerprint)
+}
+
 fn timed_out(log: &str) -> bool {
     log.contains("Connection timed out") || log.contains("timed out during banner exchange")
 }
@@ -230,9 +259,20 @@ fn ssh_command(
     ssh.args(["-M", "-f", "-N", "-T", "-S"])
         .arg(&files.socket)
         .arg("-E")
-        .arg(&files.log);
+        .arg(&files.log)
+        .args(["-o", &format!("ControlPersist={}", settings.keep_alive_s)]);
+    add_connection(&mut ssh, connection, settings, limit_s);
+    ssh
+}
+
+/// Adds the options and the destination of a connection.
+fn add_connection(
+    ssh: &mut Command,
+    connection: &Connection,
+    settings: &WorldSettings,
+    limit_s: u64,
+) {
     for option in [
-        format!("ControlPersist={}", settings.keep_alive_s),
         "BatchMode=yes".to_owned(),
         "LogLevel=INFO".to_owned(),
         "RemoteCommand=none".to_owned(),
@@ -267,7 +307,6 @@ fn ssh_command(
         .stderr(Stdio::null())
         .process_group(0)
         .kill_on_drop(true);
-    ssh
 }
 
 fn masked_command_line(command: &Command) -> Vec<String> {

@@ -9,6 +9,7 @@ mod command;
 mod connection_event;
 mod link;
 mod master;
+mod pipe;
 mod ssh_failure;
 
 pub use channel::{Channel, ChannelInput};
@@ -17,3 +18,4 @@ pub use command::BadConnection;
 pub use connection_event::ConnectionEvent;
 pub use link::{Link, LinkError, sudo_error};
 pub use master::prepare_socket_dir;
+pub use pipe::PipeError;

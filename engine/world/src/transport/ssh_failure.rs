@@ -51,6 +51,53 @@ pub fn classify(
     })
 }
 
+/// Whether the connection ended in a jump host or a proxy command. ssh has no address for those.
+pub fn proxy_failed(log: &str) -> bool {
+    log.contains("by UNKNOWN port 65535")
+}
+
+/// The failure that a jump host or a proxy command reported in ssh's error output, unless it only
+/// dropped the connection.
+pub fn classify_proxy(
+    host: &HostName,
+    errors: &str,
+    known_fingerprint: impl Fn(&str, usize) -> Option<String>,
+) -> Option<HostError> {
+    if !proxy_failed(errors) {
+        return None;
+    }
+    // The outer ssh adds only that the connection was closed.
+    let own: Vec<_> = errors
+        .lines()
+        .filter(|line| !proxy_failed(line) && !line.starts_with("kex_exchange_identification"))
+        .collect();
+    let is_dropped = |line: &&str| {
+        line.starts_with("Connection closed by") || line.starts_with("Connection reset by")
+    };
+    if own.iter().all(is_dropped) {
+        return None;
+    }
+    // As in `ops@bastion: Permission denied (publickey).`
+    let user = own.iter().find_map(|line| {
+        let (login, _) = line.split_once(": Permission denied")?;
+        Some(crate::text::escape_line(
+            login.rsplit_once('@')?.0.as_bytes(),
+        ))
+    });
+    let user = user.as_deref().unwrap_or("the ssh configuration's user");
+    let SshFailure::Final(mut error) = classify(host, user, &own.join("\n"), known_fingerprint)
+    else {
+        return None;
+    };
+    if let HostError::Unreachable { detail, .. }
+    | HostError::HostKey { detail, .. }
+    | HostError::LoginRefused { detail, .. } = &mut error
+    {
+        *detail = format!("at its jump host or proxy: {detail}");
+    }
+    Some(error)
+}
+
 /// ssh's last lines, without its banners.
 fn last_lines(log: &str) -> String {
     let lines: Vec<&str> = log
@@ -146,6 +193,24 @@ mod tests {
                 "{log}"
             );
         }
+    }
+
+    #[test]
+    fn reports_what_a_jump_host_said() {
+        let closed = "kex_exchange_identification: Connection closed by remote host\r\nConnection closed by UNKNOWN port 65535\r\n";
+        let said = |own: &str| {
+            let error =
+                classify_proxy(&HostName::new("e1"), &format!("{own}{closed}"), |_, _| None);
+            error.map(|error| error.to_string())
+        };
+        assert_eq!(
+            said("ann@bastion: Permission denied (publickey).\r\n").unwrap(),
+            "`e1` refused the login of `ann`: at its jump host or proxy: ann@bastion: Permission denied (publickey)."
+        );
+        let prohibited = "channel 0: open failed: administratively prohibited: open failed\r\n";
+        assert!(said(prohibited).unwrap().contains("prohibited"));
+        assert_eq!(said(""), None);
+        assert_eq!(said("Connection closed by 127.0.0.1 port 22\r\n"), None);
     }
 
     #[test]

@@ -4,20 +4,16 @@
 
 use crate::{etcd as support, time_limit};
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client};
 use runbook_model::cluster::{MemberProbe, MemberQuery, MemberStatus, SilentCause};
-use runbook_model::facts::HostError;
-use runbook_model::host::{HostName, MemberSpec, Scheme};
-use runbook_world::etcd::{
-    CredentialFiles, Credentials, Forward, NoForward, Route, Routes, member_probe,
-};
+use runbook_model::host::{MemberSpec, Scheme};
+use runbook_world::etcd::{CredentialFiles, Credentials, NoForward, Routes, member_probe};
 use support::{ClusterOptions, TestCluster, unique_address, versions};
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::TcpListener;
 
 fn query(timeout_ms: u64) -> MemberQuery {
     MemberQuery {
@@ -192,7 +188,7 @@ async fn explains_stopped_members_and_lost_quorum() {
         assert_eq!(cause, SilentCause::Refused);
         assert_eq!(
             normalize(&specs[0], &detail),
-            "nothing is listening on `MEMBER`"
+            "`MEMBER` refuses connections"
         );
 
         // The kernel accepts connections for a stopped process.
@@ -445,92 +441,5 @@ async fn explains_dropped_packets() {
             SilentCause::Timeout,
             "no connection to `MEMBER` within 0.5 s: the host is down or the network drops packets"
         )
-    );
-}
-
-/// Replaces an SSH connection: a Unix socket that leads to the real port.
-struct SocketForward {
-    dir: tempfile::TempDir,
-    target: (String, u16),
-}
-
-impl Forward for SocketForward {
-    fn is_remote(&self, _: &HostName) -> bool {
-        true
-    }
-
-    async fn forward(&self, _: &HostName, _: &str, _: u16) -> Result<PathBuf, HostError> {
-        let path = self.dir.path().join("etcd.sock");
-        let Ok(listener) = UnixListener::bind(&path) else {
-            return Ok(path);
-        };
-        let target = self.target.clone();
-        tokio::spawn(async move {
-            while let Ok((mut near, _)) = listener.accept().await {
-                let target = target.clone();
-                tokio::spawn(async move {
-                    // Like ssh, accepts the local connection before it opens the remote one.
-                    if let Ok(mut far) = tokio::net::TcpStream::connect(target).await {
-                        let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
-                    }
-                });
-            }
-        });
-        Ok(path)
-    }
-}
-
-#[tokio::test]
-async fn connects_through_ssh() {
-    let mut cluster = TestCluster::start(&ClusterOptions::default());
-    let spec = cluster.specs().remove(0);
-    let forward = SocketForward {
-        dir: tempfile::tempdir().unwrap(),
-        target: (spec.address.clone(), spec.client_port),
-    };
-    let routes = Routes::new(forward);
-    let status = serving(member_probe(&routes, &spec, &credentials(&spec), query(5000)).await);
-    assert_eq!(status.version, ClusterOptions::default().version);
-    // Another host's loopback address is never used directly.
-    assert!(matches!(
-        routes.known_route(&spec.host),
-        Some(Route::Socket(_))
-    ));
-    serving(member_probe(&routes, &spec, &credentials(&spec), query(5000)).await);
-
-    // If nothing answers at 0.0.0.0, the socket is used and remembered.
-    let mut elsewhere = spec.clone();
-    elsewhere.host = HostName::new("elsewhere");
-    elsewhere.address = "0.0.0.0".to_owned();
-    let files = CredentialFiles {
-        server_name: Some("e1".to_owned()),
-        ..CredentialFiles::default()
-    };
-    let named = Arc::new(Credentials::load(&elsewhere, &files).unwrap());
-    serving(member_probe(&routes, &elsewhere, &named, query(5000)).await);
-    assert!(matches!(
-        routes.known_route(&elsewhere.host),
-        Some(Route::Socket(_))
-    ));
-
-    // A member that hangs up because of the wrong scheme is distinguished from a closed port,
-    // although ssh shows both in the same way.
-    let mut plain_text = spec.clone();
-    plain_text.scheme = Scheme::Http;
-    let bare = credentials(&plain_text);
-    let (cause, detail) = silent(member_probe(&routes, &plain_text, &bare, query(5000)).await);
-    assert_eq!(cause, SilentCause::Scheme);
-    assert_eq!(
-        normalize(&spec, &detail),
-        "`MEMBER` closes the connection immediately: does it need https?"
-    );
-
-    cluster.kill(0);
-    let (cause, detail) =
-        silent(member_probe(&routes, &spec, &credentials(&spec), query(5000)).await);
-    assert_eq!(cause, SilentCause::Refused);
-    assert_eq!(
-        normalize(&spec, &detail),
-        "nothing answers on `MEMBER` through the SSH connection"
     );
 }

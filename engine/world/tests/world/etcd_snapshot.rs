@@ -432,7 +432,8 @@ async fn fails_without_directory_or_member() {
     assert!(
         error
             .to_string()
-            .starts_with("`e1` sent no snapshot: nothing is listening on `127."),
+            .starts_with("`e1` sent no snapshot: `127.")
+            && error.to_string().ends_with("refuses connections"),
         "{error}"
     );
     assert_eq!(names(out.path()), [""; 0]);
@@ -473,7 +474,8 @@ async fn probes_writes_and_saves_without_quorum() {
         assert!(
             error
                 .to_string()
-                .starts_with("read through `e2` failed: nothing is listening on `127."),
+                .starts_with("read through `e2` failed: `127.")
+                && error.to_string().ends_with("refuses connections"),
             "{error}"
         );
         assert_eq!(

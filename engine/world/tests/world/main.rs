@@ -5,6 +5,7 @@ mod etcd_certificates;
 mod etcd_cluster_change;
 mod etcd_login;
 mod etcd_probe;
+mod etcd_routes;
 mod etcd_snapshot;
 mod local;
 mod preflight;

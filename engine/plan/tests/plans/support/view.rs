@@ -124,7 +124,7 @@ fn tool(name: &str) -> Tool {
 
 fn refused() -> MemberProbe {
     MemberProbe::Silent {
-        cause: SilentCause::Refused,
+        cause: SilentCause::Down,
         detail: "connection refused".to_owned(),
     }
 }

@@ -5,6 +5,7 @@ mod etcd;
 mod hardware;
 mod host;
 mod lock;
+mod logs;
 mod mounts;
 mod network;
 mod paths;
@@ -85,13 +86,7 @@ impl<'a> ProbeAnswers<'a> {
     /// Processes a frame. `known_tools` are tools from an earlier probe.
     pub fn read(&mut self, frame: &Frame, known_tools: &KnownTools) {
         match frame.tag() {
-            "clock" => {
-                self.host_ms = frame
-                    .head
-                    .get(1)
-                    .and_then(|ns| ns.parse::<i64>().ok())
-                    .map(|ns| ns / 1_000_000)
-            }
+            "clock" => self.host_ms = clock_ms(frame),
             "base" => self.read_base(&frame.text()),
             "os" => self.facts.os = parse_os(&frame.text()),
             "tool" => self.read_tool(&frame.text(), known_tools),
@@ -147,6 +142,8 @@ impl<'a> ProbeAnswers<'a> {
             "unreadable-file" => self.read_unreadable_file(&frame.text()),
             "removed-file" => self.etcd.removed.push(frame.text().to_string()),
             "settings-file" => self.read_settings_file(&frame.text()),
+            "unit-starts" => self.read_unit_starts(frame),
+            "election" => self.read_election(frame),
             "lock" => self.facts.lock = parse_lock(&frame.text()),
             "end" => self.is_complete = true,
             _ => {}
@@ -196,4 +193,9 @@ impl<'a> ProbeAnswers<'a> {
                 });
         }
     }
+}
+
+/// The host's clock, from a frame whose first argument is in nanoseconds since the epoch.
+fn clock_ms(frame: &Frame) -> Option<i64> {
+    Some(frame.head.get(1)?.parse::<i64>().ok()? / 1_000_000)
 }

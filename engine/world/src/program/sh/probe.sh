@@ -493,6 +493,7 @@ data_dir() {
 
 # Reports every running etcd: its working directory, control group, variables and command line.
 etcds() {
+  etcd_pids=
   for comm in /proc/[0-9]*/comm; do
     read -r name 2>/dev/null <"$comm" || continue
     case $name in etcd | k3s-server) ;; *) continue ;; esac
@@ -523,6 +524,7 @@ etcds() {
     still=
     read -r still 2>/dev/null <"$dir/cmdline"
     [ -n "$still" ] || continue
+    etcd_pids="$etcd_pids ${dir#/proc/}"
     frame etcd "${dir#/proc/}"
     printf '%s\n' "$cwd" "$group" "$variables" = "$words"
     case $group in

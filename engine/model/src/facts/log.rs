@@ -1,0 +1,57 @@
+//! What a host's logs say about a member that doesn't answer.
+
+use serde::{Deserialize, Serialize};
+
+/// A start that lasted longer than this may have served clients, so it isn't part of a crash loop.
+const LONGEST_FAILED_START_MS: i64 = 60_000;
+/// How much longer than the failed starts the current one may take, besides twice their time.
+const SLACK_MS: i64 = 2_000;
+
+/// Empty if the logs can't be read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogFacts {
+    /// The last starts of the member's unit since the host booted, oldest first.
+    pub starts: Vec<UnitStart>,
+    /// The etcd processes that logged within the last seconds that they have no leader.
+    pub leaderless: Vec<u32>,
+}
+
+/// One start of a unit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnitStart {
+    /// Until it ended, or until now.
+    pub lasted_ms: i64,
+    pub end: StartEnd,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StartEnd {
+    /// It hasn't ended.
+    Running,
+    /// It was stopped, or it exited without an error.
+    Stopped,
+    /// Its process exited with an error, in systemd's words: `code=exited, status=2`.
+    Failed(String),
+}
+
+impl LogFacts {
+    /// How the last start failed, if the unit is in a crash loop: its last two starts failed soon,
+    /// and the current one, if any, hasn't clearly outlasted them.
+    pub fn crash_loop(&self) -> Option<&str> {
+        let (current_ms, ended) = match self.starts.split_last()? {
+            (last, ended) if last.end == StartEnd::Running => (last.lasted_ms, ended),
+            _ => (0, &self.starts[..]),
+        };
+        let [.., before, last] = ended else {
+            return None;
+        };
+        let (StartEnd::Failed(_), StartEnd::Failed(how)) = (&before.end, &last.end) else {
+            return None;
+        };
+        let longest_ms = before.lasted_ms.max(last.lasted_ms);
+        let is_loop = longest_ms <= LONGEST_FAILED_START_MS
+            && (0..=2 * longest_ms + SLACK_MS).contains(&current_ms);
+        is_loop.then_some(how)
+    }
+}

@@ -1,0 +1,160 @@
+//! Why a member doesn't answer. This is the only place that concludes that a member is down.
+//!
+//! A connection that fails proves nothing: a firewall or an sshd that forbids forwarding looks just
+//! like a closed port. So the member's host decides:
+//!
+//! | the host shows | cause |
+//! |---|---|
+//! | no etcd process of the member, and nothing on its ports | [`SilentCause::Down`] |
+//! | that the last starts ended with an error | [`SilentCause::Down`], even if a process exists |
+//! | an etcd that logs that it has no leader | [`SilentCause::NoLeader`] |
+//! | an etcd that listens on another address | [`SilentCause::Elsewhere`] |
+//! | anything else, or nothing | the connection's own cause: the member's state is unknown |
+
+use crate::cluster::{MemberProbe, SilentCause};
+use crate::facts::{EtcdProcess, HostFacts, Listener, ProbeRequest};
+use crate::guard::running_probe;
+use crate::host::{HostName, MemberSpec};
+use crate::installation::differences::address_difference;
+use crate::installation::{own_process, several_etcds};
+use crate::view::View;
+
+impl View {
+    /// What to ask the host of a member that didn't answer. None if the view already shows that the
+    /// member is down, or if its host has nothing to add.
+    pub fn question_for_host(&self, host: &HostName) -> Option<ProbeRequest> {
+        let (spec, cause) = (self.specs.get(host)?, self.unexplained(host)?.0);
+        let is_worth_asking = match self.hosts.get(host) {
+            Some(Ok(facts)) => absence(spec, facts, self).is_none(),
+            Some(Err(_)) => false,
+            // After a timeout the host is probably gone, and waiting for SSH would delay each guard.
+            None => !matches!(cause, SilentCause::HostUnreachable | SilentCause::Timeout),
+        };
+        is_worth_asking.then(|| ProbeRequest {
+            log_of: Some(spec.unit.clone()),
+            ..running_probe(spec)
+        })
+    }
+
+    /// Replaces the cause of a member's silence with what its host shows. `answer` is the host's
+    /// answer to [`View::question_for_host`]; without one, the view's own facts are used.
+    pub fn explain_silence(&mut self, host: &HostName, answer: Option<&HostFacts>) {
+        let explained = || {
+            let (cause, detail) = self.unexplained(host)?;
+            let (spec, facts) = (self.specs.get(host)?, answer.or(self.facts(host))?);
+            explain(cause, detail, spec, facts, self)
+        };
+        if let Some((cause, detail)) = explained() {
+            let silent = MemberProbe::Silent { cause, detail };
+            self.cluster.members.insert(host.clone(), silent);
+        }
+    }
+
+    /// The cause and the text of a silence that leaves open whether the member runs.
+    fn unexplained(&self, host: &HostName) -> Option<(SilentCause, &str)> {
+        use SilentCause::{Denied, Down, Elsewhere, NoLeader};
+        match self.cluster.members.get(host)? {
+            MemberProbe::Serving(_)
+            | MemberProbe::Silent {
+                cause: Down | Elsewhere | NoLeader | Denied,
+                ..
+            } => None,
+            MemberProbe::Silent { cause, detail } => Some((*cause, detail)),
+        }
+    }
+}
+
+fn explain(
+    cause: SilentCause,
+    detail: &str,
+    spec: &MemberSpec,
+    facts: &HostFacts,
+    view: &View,
+) -> Option<(SilentCause, String)> {
+    if let Some(why) = absence(spec, facts, view) {
+        return Some((SilentCause::Down, why));
+    }
+    // With any other cause, a member that serves would be just as silent.
+    let was_reached = matches!(
+        cause,
+        SilentCause::Refused
+            | SilentCause::Timeout
+            | SilentCause::Scheme
+            | SilentCause::Tls
+            | SilentCause::Error
+    );
+    let listener = facts.ports.get(&spec.client_port).and_then(Option::as_ref);
+    if let Some(how) = facts.log.crash_loop()
+        && (was_reached || listener.is_none())
+    {
+        let why = format!("etcd exits each time it starts ({how})");
+        return Some((SilentCause::Down, why));
+    }
+    let is_closed = matches!(cause, SilentCause::Refused | SilentCause::NoRoute);
+    let Some(process) = own_process(spec, facts, view) else {
+        let several = several_etcds(spec, facts, view).filter(|_| is_closed);
+        return several.map(|why| (SilentCause::Elsewhere, why));
+    };
+    if let Some(why) = listens_elsewhere(spec, process).filter(|_| is_closed) {
+        return Some((SilentCause::Elsewhere, why));
+    }
+    // Wrong certificates or a wrong scheme are still to be fixed once it has a leader.
+    if facts.log.leaderless.contains(&process.pid) && (is_closed || cause == SilentCause::Timeout) {
+        let why = "etcd is running, and its log says that it waits for a leader";
+        return Some((SilentCause::NoLeader, why.to_owned()));
+    }
+    let (pid, port) = (process.pid, spec.client_port);
+    let seen = match listener {
+        Some(_) => {
+            format!("etcd (process {pid}) listens on port {port}: is a firewall in the way?")
+        }
+        None => format!("etcd (process {pid}) is running: it may be starting or stopping"),
+    };
+    (cause == SilentCause::Refused).then(|| (cause, format!("{detail}, but {seen}")))
+}
+
+/// How the host shows that the member isn't running, if it does.
+fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> {
+    // A unit may run etcd under another name, or in a container with a network of its own.
+    let service = facts.services.get(&spec.unit)?;
+    let may_run = service.is_running() && service.pid != 0
+        || own_process(spec, facts, view).is_some()
+        || several_etcds(spec, facts, view).is_some()
+        || facts.etcd_processes.iter().any(|p| p.data_dir.is_none());
+    if may_run {
+        return None;
+    }
+    let listener = |port| Some(facts.ports.get(&port)?.as_ref().map(|found| (port, found)));
+    match (listener(spec.client_port)?, listener(spec.peer_port)?) {
+        (None, None) => {
+            let url = spec.client_url();
+            let address = url.split_once("://").map_or(&url[..], |(_, rest)| rest);
+            Some(format!("nothing is listening on `{address}`"))
+        }
+        (Some((port, other)), None) | (None, Some((port, other))) if is_other_program(other) => {
+            let Listener { command, pid } = other;
+            Some(format!(
+                "`{command}` (process {pid}) listens on port {port} instead of etcd"
+            ))
+        }
+        // A program on both ports may be the proxy of a container.
+        _ => None,
+    }
+}
+
+fn is_other_program(listener: &Listener) -> bool {
+    let command = &listener.command;
+    !command.is_empty() && !command.contains("etcd") && !command.starts_with("k3s")
+}
+
+fn listens_elsewhere(spec: &MemberSpec, process: &EtcdProcess) -> Option<String> {
+    let difference = address_difference(spec, &process.settings)?;
+    (!process.settings.is_empty()).then(|| {
+        format!(
+            "etcd is running, but not on {}: it listens on {}; check `{}`",
+            spec.client_url(),
+            process.settings.value("listen-client-urls"),
+            difference.variable.unwrap_or("etcd_address"),
+        )
+    })
+}

@@ -1,0 +1,193 @@
+//! What the logs say about a member that doesn't answer.
+
+use jiff::Timestamp;
+use runbook_model::facts::{StartEnd, UnitStart};
+use serde_json::Value;
+
+use super::{ProbeAnswers, clock_ms};
+use crate::frame::Frame;
+use crate::text::escape_line;
+
+/// An etcd without a leader logs that every 7 seconds at the least. It logs that it has found one
+/// only at the level `info`, so an older line says nothing about now.
+const FRESH_MS: i64 = 10_000;
+const WITHOUT_LEADER: [&str; 4] = [
+    "starting a new election",
+    "lost leader",
+    "publish error",
+    "failed to publish local member",
+];
+
+impl ProbeAnswers<'_> {
+    pub(super) fn read_unit_starts(&mut self, frame: &Frame) {
+        if let Some(now_ms) = clock_ms(frame) {
+            self.facts.log.starts = parse_starts(&frame.text(), now_ms);
+        }
+    }
+
+    pub(super) fn read_election(&mut self, frame: &Frame) {
+        let pid = frame.number(1).and_then(|pid| u32::try_from(pid).ok());
+        if let (Some(pid), Some(now_ms)) = (pid, clock_ms(frame))
+            && is_leaderless(&frame.text(), now_ms)
+        {
+            self.facts.log.leaderless.push(pid);
+        }
+    }
+}
+
+/// The time and the message of a line of `journalctl --output=json`.
+fn journal_entry(line: &str) -> Option<(i64, String)> {
+    let entry: Value = serde_json::from_str(line).ok()?;
+    let us: i64 = entry["__REALTIME_TIMESTAMP"].as_str()?.parse().ok()?;
+    Some((us / 1000, entry["MESSAGE"].as_str()?.to_owned()))
+}
+
+/// Reads systemd's messages about a unit. A unit that reports its readiness logs `Starting` and
+/// then `Started`; others log only `Started`.
+fn parse_starts(text: &str, now_ms: i64) -> Vec<UnitStart> {
+    let mut starts = Vec::new();
+    let mut began_ms = None;
+    for (at_ms, message) in text.lines().filter_map(journal_entry) {
+        if message.starts_with("Starting ") || message.starts_with("Started ") {
+            began_ms.get_or_insert(at_ms);
+        } else if let Some(end) = end_of_start(&message)
+            && let Some(began_ms) = began_ms.take()
+        {
+            let lasted_ms = at_ms - began_ms;
+            starts.push(UnitStart { lasted_ms, end });
+        }
+    }
+    starts.extend(began_ms.map(|began_ms| UnitStart {
+        lasted_ms: now_ms - began_ms,
+        end: StartEnd::Running,
+    }));
+    starts
+}
+
+fn end_of_start(message: &str) -> Option<StartEnd> {
+    // systemd 219 starts the message in lower case.
+    if let Some((_, how)) = message.split_once("ain process exited, ")
+        && !how.contains("status=0/")
+    {
+        return Some(StartEnd::Failed(escape_line(how.as_bytes())));
+    }
+    let is_end = ["Stopping ", "Stopped ", "Failed to start "]
+        .iter()
+        .any(|start| message.starts_with(start));
+    (is_end || message.contains("restart job") || message.contains("scheduling restart"))
+        .then_some(StartEnd::Stopped)
+}
+
+/// Whether the last line about an election says that there is no leader, and is recent.
+fn is_leaderless(line: &str, now_ms: i64) -> bool {
+    let is_fresh = logged_ms(line.trim()).is_some_and(|at_ms| (now_ms - at_ms).abs() <= FRESH_MS);
+    is_fresh && WITHOUT_LEADER.iter().any(|text| line.contains(text))
+}
+
+/// The time of a line from the journal, from a container runtime, or from etcd's own JSON.
+fn logged_ms(line: &str) -> Option<i64> {
+    let parse = |text: &str| Some(text.parse::<Timestamp>().ok()?.as_millisecond());
+    let from_runtime = || parse(line.split(' ').next()?);
+    let from_etcd = || parse(serde_json::from_str::<Value>(line).ok()?["ts"].as_str()?);
+    let from_journal = journal_entry(line).map(|(at_ms, _)| at_ms);
+    from_journal.or_else(from_runtime).or_else(from_etcd)
+}
+
+#[cfg(test)]
+mod tests {
+    use runbook_model::facts::LogFacts;
+
+    use super::*;
+
+    const EXITED: &str = "etcd.service: Main process exited, code=exited, status=2/INVALIDARGUMENT";
+
+    fn entry(at_ms: i64, message: &str) -> String {
+        let time = (at_ms * 1000).to_string();
+        serde_json::json!({ "__REALTIME_TIMESTAMP": time, "MESSAGE": message }).to_string()
+    }
+
+    fn crash_loop(entries: &[(i64, &str)], now_ms: i64) -> Option<String> {
+        let lines: Vec<_> = entries.iter().map(|(at, text)| entry(*at, text)).collect();
+        let log = LogFacts {
+            starts: parse_starts(&lines.join("\n"), now_ms),
+            ..LogFacts::default()
+        };
+        log.crash_loop().map(str::to_owned)
+    }
+
+    #[test]
+    fn finds_a_crash_loop_until_a_start_outlasts_it() {
+        let entries = [
+            (0, "Starting etcd.service - etcd..."),
+            (200, EXITED),
+            (201, "Failed to start etcd.service - etcd."),
+            (
+                5200,
+                "etcd.service: Scheduled restart job, restart counter is at 1.",
+            ),
+            (5201, "Stopped etcd.service - etcd."),
+            (5202, "Starting etcd.service - etcd..."),
+            (5400, EXITED),
+            (10_400, "Starting etcd.service - etcd..."),
+        ];
+        let how = "code=exited, status=2/INVALIDARGUMENT";
+        assert_eq!(crash_loop(&entries, 10_500).as_deref(), Some(how));
+        assert_eq!(crash_loop(&entries[..7], 9000).as_deref(), Some(how));
+        assert_eq!(crash_loop(&entries, 14_000), None, "this start lasts");
+        assert_eq!(crash_loop(&entries[..6], 5300), None, "one failure");
+    }
+
+    #[test]
+    fn reads_the_messages_of_systemd_219() {
+        let exited = "etcd.service: main process exited, code=killed, status=6/ABRT";
+        let entries = [
+            (0, "Started etcd."),
+            (0, "Starting etcd..."),
+            (100, exited),
+            (200, "etcd.service holdoff time over, scheduling restart."),
+            (200, "Started etcd."),
+            (300, exited),
+        ];
+        assert!(crash_loop(&entries, 350).is_some());
+    }
+
+    #[test]
+    fn restarts_and_rare_crashes_are_no_crash_loop() {
+        let start = "Started etcd.";
+        let restarted = [
+            (0, start),
+            (100, EXITED),
+            (200, start),
+            (300, "Stopping etcd..."),
+            (400, EXITED),
+            (500, start),
+        ];
+        assert_eq!(crash_loop(&restarted, 600), None);
+        let hour = 3_600_000;
+        let rare = [
+            (0, start),
+            (hour, EXITED),
+            (hour, start),
+            (2 * hour, EXITED),
+            (2 * hour, start),
+        ];
+        assert_eq!(crash_loop(&rare, 2 * hour + 100), None);
+    }
+
+    #[test]
+    fn only_a_recent_line_shows_that_there_is_no_leader() {
+        let at_ms = 1_700_000_000_000;
+        for line in [
+            entry(at_ms, "publish error: etcdserver: request timed out"),
+            "2023-11-14T22:13:20.000000001Z stderr F a1 is starting a new election at term 2"
+                .into(),
+            r#"{"ts":"2023-11-14T23:13:20.000+0100","msg":"failed to publish local member"}"#
+                .into(),
+        ] {
+            assert!(is_leaderless(&line, at_ms + 7000), "{line}");
+            assert!(!is_leaderless(&line, at_ms + 60_000), "{line}");
+        }
+        assert!(!is_leaderless(&entry(at_ms, "a1 elected leader b2"), at_ms));
+        assert!(!is_leaderless("", at_ms));
+    }
+}

@@ -1,0 +1,153 @@
+//! Routes to a real member through a real sshd. The member's address is a loopback address, which
+//! is never dialed directly for a remote host.
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+
+use crate::{etcd, hosts, sshd};
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use etcd::{ClusterOptions, TestCluster};
+use hosts::Lab;
+use runbook_model::cluster::{MemberProbe, SilentCause};
+use runbook_model::guard::{Guard, needs};
+use runbook_model::host::{MemberSpec, Scheme};
+use runbook_model::view::View;
+use runbook_run::observe;
+use runbook_run::world::World;
+use sshd::Sshd;
+
+/// A member, as seen through an sshd with these settings.
+struct Remote {
+    lab: Lab,
+    spec: MemberSpec,
+    _sshd: Sshd,
+}
+
+impl Remote {
+    fn new(cluster: &TestCluster, settings: &str) -> Self {
+        let sshd = Sshd::start(settings);
+        let lab = Lab::with_connection(sshd.connection(sshd.port));
+        let spec = MemberSpec {
+            host: lab.host.clone(),
+            ..cluster.specs().remove(0)
+        };
+        Self {
+            lab,
+            spec,
+            _sshd: sshd,
+        }
+    }
+
+    async fn view(&self) -> View {
+        let specs = BTreeMap::from([(self.spec.host.clone(), self.spec.clone())]);
+        let members = vec![self.spec.host.clone()];
+        let mut needs = needs(&Guard::QuorumLost { members }, &specs);
+        needs.query.timeout_ms = 30_000;
+        observe(&Arc::new(self.lab.world.clone()), &needs, &specs, 10).await
+    }
+
+    async fn silence(&self) -> (SilentCause, String) {
+        match self.view().await.cluster.members.remove(&self.spec.host) {
+            Some(MemberProbe::Silent { cause, detail }) => (cause, detail),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn reaches_members_whatever_sshd_forbids() {
+    for scheme in [Scheme::Https, Scheme::Http] {
+        let mut cluster = TestCluster::start(&ClusterOptions {
+            scheme,
+            ..ClusterOptions::default()
+        });
+        let remotes = [
+            "",
+            "AllowTcpForwarding no",
+            "PermitOpen localhost:1",
+            "DisableForwarding yes\nMaxSessions 1",
+        ];
+        let remotes = remotes.map(|settings| (settings, Remote::new(&cluster, settings)));
+        for (settings, remote) in &remotes {
+            // Often enough that forwarding is given up, and that sessions would run out.
+            for _ in 0..4 {
+                let view = remote.view().await;
+                assert_eq!(
+                    view.has_quorum(),
+                    Some(true),
+                    "{settings}: {:?}",
+                    view.cluster
+                );
+                assert!(view.facts(&remote.spec.host).is_some(), "{view:?}");
+            }
+            let members = std::slice::from_ref(&remote.spec);
+            remote.lab.world.write_probe(members).await.unwrap();
+        }
+        cluster.kill(0);
+        for (settings, remote) in &remotes {
+            let (cause, detail) = remote.silence().await;
+            assert_eq!(cause, SilentCause::Down, "{settings}: {detail}");
+            remote.lab.world.disconnect().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_member_without_a_route_is_unknown_until_its_host_shows_it_down() {
+    let mut cluster = TestCluster::start(&ClusterOptions::default());
+    // A host without bash.
+    let bin = tempfile::tempdir().unwrap();
+    for program in ["id", "head"] {
+        std::os::unix::fs::symlink(format!("/usr/bin/{program}"), bin.path().join(program))
+            .unwrap();
+    }
+    let settings = format!(
+        "AllowTcpForwarding no\nSetEnv PATH={}",
+        bin.path().display()
+    );
+    let remote = Remote::new(&cluster, &settings);
+    let (cause, detail) = remote.silence().await;
+    assert_eq!(cause, SilentCause::NoRoute, "{detail}");
+    assert!(detail.ends_with("No such file or directory"), "{detail}");
+    assert_eq!(remote.view().await.has_quorum(), None);
+    cluster.kill(0);
+    assert_eq!(remote.silence().await.0, SilentCause::Down);
+    remote.lab.world.disconnect().await;
+}
+
+/// ssh's forwarding shows a member that hangs up just like a closed port.
+#[tokio::test]
+async fn finds_a_wrong_scheme_through_ssh() {
+    let cluster = TestCluster::start(&ClusterOptions::default());
+    let mut remote = Remote::new(&cluster, "");
+    remote.spec.scheme = Scheme::Http;
+    let (cause, detail) = remote.silence().await;
+    assert_eq!(cause, SilentCause::Scheme, "{detail}");
+    remote.lab.world.disconnect().await;
+}
+
+#[tokio::test]
+async fn reads_in_its_log_that_a_member_waits_for_a_leader() {
+    let mut cluster = TestCluster::prepare(&ClusterOptions {
+        members: 3,
+        scheme: Scheme::Http,
+        ..ClusterOptions::default()
+    });
+    cluster.start_member(0, "new");
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while !cluster.log(0).contains("starting a new election") {
+        assert!(std::time::Instant::now() < deadline, "{}", cluster.log(0));
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    let lab = Lab::local();
+    let spec = MemberSpec {
+        host: lab.host.clone(),
+        ..cluster.specs().remove(0)
+    };
+    let specs = BTreeMap::from([(lab.host.clone(), spec)]);
+    let members = vec![lab.host.clone()];
+    let needs = needs(&Guard::QuorumLost { members }, &specs);
+    let view = observe(&Arc::new(lab.world.clone()), &needs, &specs, 10).await;
+    assert!(view.cluster.members[&lab.host].has_no_leader(), "{view:?}");
+}
