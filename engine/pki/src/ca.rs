@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyUsagePurpose, date_time_ymd,
 };
 use runbook_model::action::CertificateNames;
 
+use crate::chain::{may_issue, parse};
 use crate::fault::{CertificateFault, Rfc3339};
 use crate::inspect::inspect;
 use crate::key::PrivateKey;
-use crate::trust::{Trust, certificates, check_key};
+use crate::signing_key::SigningKey;
+use crate::trust::{Trust, certificates, key_of};
 
 /// Organization in the subject of every certificate issued here. It tells them apart from the
 /// user's own, which are never reissued.
@@ -99,7 +101,7 @@ pub struct CertificateAuthority {
     pem: String,
     trust: Trust,
     not_after: i64,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: Issuer<'static, SigningKey>,
 }
 
 impl CertificateAuthority {
@@ -124,7 +126,7 @@ impl CertificateAuthority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         validity(&mut params, now - BACKDATE_S, now + CA_DAYS * DAY_S);
         let certificate = params.self_signed(key.pair()).map_err(refused)?;
-        Self::new(certificate.pem(), key)
+        Self::new(certificate.pem(), key.pem())
     }
 
     /// Reads a CA from its files. Of several certificates, it uses the one that matches the key.
@@ -134,16 +136,19 @@ impl CertificateAuthority {
             return Err(CertificateFault::NoCertificate);
         }
         let own = all.swap_remove(find_issuer(&all, key_pem)?);
-        Self::new(own, PrivateKey::from_pem(key_pem)?)
+        Self::new(own, key_pem)
     }
 
-    fn new(pem: String, key: PrivateKey) -> Result<Self, CertificateFault> {
+    fn new(pem: String, key_pem: &str) -> Result<Self, CertificateFault> {
         let trust = Trust::from_pem(&pem)?;
         let ders = certificates(&pem)?;
         let first = ders.first().ok_or(CertificateFault::NoCertificate)?;
+        if !may_issue(&parse(first)?) {
+            return Err(CertificateFault::NotACa);
+        }
         Ok(Self {
             not_after: inspect(&pem)?.not_after,
-            issuer: Issuer::from_ca_cert_der(first, key.into_pair()).map_err(refused)?,
+            issuer: Issuer::from_ca_cert_der(first, key_of(&pem, key_pem)?).map_err(refused)?,
             pem,
             trust,
         })
@@ -200,8 +205,8 @@ pub(crate) fn pem_blocks(pem: &str) -> Vec<String> {
 pub(crate) fn find_issuer(blocks: &[String], key_pem: &str) -> Result<usize, CertificateFault> {
     let mut first = None;
     for (i, block) in blocks.iter().enumerate() {
-        match check_key(block, key_pem) {
-            Ok(()) => return Ok(i),
+        match key_of(block, key_pem) {
+            Ok(_) => return Ok(i),
             Err(fault) => {
                 first.get_or_insert(fault);
             }

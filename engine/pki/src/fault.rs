@@ -3,7 +3,6 @@
 use std::fmt;
 
 use jiff::Timestamp;
-use rustls::CertificateError;
 
 /// What is wrong with a certificate or key. The message follows a file name: "`ca.crt` expired on
 /// ...".
@@ -19,8 +18,14 @@ pub enum CertificateFault {
     #[error("contains a private key with a passphrase, which etcd can't read")]
     EncryptedKey,
     /// A key of a kind that is not supported.
-    #[error("contains no EC P-256, EC P-384, RSA or Ed25519 key")]
+    #[error("contains no EC P-256, P-384 or P-521, RSA or Ed25519 key")]
     UnusableKey,
+    /// A key that can be used with an existing certificate at most.
+    #[error(
+        "contains no key that runbook can put into a certificate or a request (EC P-256 or P-384, RSA of 2048 to 4096 bits, Ed25519): \
+         move it away, and a new key is created"
+    )]
+    UncertifiableKey,
     /// Not X.509.
     #[error("cannot be decoded: {0}")]
     Malformed(String),
@@ -48,6 +53,13 @@ pub enum CertificateFault {
         /// The CA's subject.
         ca: String,
     },
+    /// A CA in its chain has a fault.
+    #[error("was issued by `{issuer}`, which {fault}")]
+    Issuer {
+        /// The CA's subject.
+        issuer: String,
+        fault: Box<CertificateFault>,
+    },
     /// The extended key usage doesn't allow it.
     #[error("does not allow {usage}")]
     WrongUsage {
@@ -66,49 +78,13 @@ pub enum CertificateFault {
 }
 
 impl CertificateFault {
-    /// Converts an error of the TLS library. `issuer` is that of the certificate, `ca` the subject
-    /// of the CA.
-    pub(crate) fn from_tls(error: &CertificateError, issuer: &str, ca: &str) -> Self {
-        match error {
-            CertificateError::ExpiredContext { not_after, .. } => CertificateFault::Expired {
-                not_after: seconds(not_after.as_secs()),
-            },
-            CertificateError::NotValidYetContext { not_before, .. } => {
-                CertificateFault::NotYetValid {
-                    not_before: seconds(not_before.as_secs()),
-                }
-            }
-            CertificateError::NotValidForNameContext {
-                expected,
-                presented,
-            } => CertificateFault::WrongName {
-                missing: vec![expected.to_str().into_owned()],
-                present: presented.iter().map(|name| plain_name(name)).collect(),
-            },
-            // The right issuer name with a wrong signature means another CA of the same name.
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                CertificateFault::UnknownIssuer {
-                    issuer: issuer.to_owned(),
-                    ca: ca.to_owned(),
-                }
-            }
-            CertificateError::BadEncoding => CertificateFault::Malformed("not X.509".to_owned()),
-            other => CertificateFault::Refused(other.to_string()),
+    /// Whether the certificate, or a CA in its chain, has expired.
+    pub fn is_expired(&self) -> bool {
+        match self {
+            CertificateFault::Issuer { fault, .. } => fault.is_expired(),
+            fault => matches!(fault, CertificateFault::Expired { .. }),
         }
     }
-}
-
-/// `e1` from `DnsName("e1")`, `10.0.0.1` from `IpAddress(10.0.0.1)`.
-fn plain_name(presented: &str) -> String {
-    let inner = presented
-        .split_once('(')
-        .and_then(|(_, rest)| rest.strip_suffix(')'))
-        .unwrap_or(presented);
-    inner.trim_matches('"').to_owned()
-}
-
-fn seconds(unsigned: u64) -> i64 {
-    i64::try_from(unsigned).unwrap_or(i64::MAX)
 }
 
 /// Seconds since the epoch as RFC 3339.

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use runbook_model::action::CertificateNames;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use x509_parser::prelude::{
-    AttributeTypeAndValue, FromDer, GeneralName, ParsedExtension, X509Certificate,
-};
+use x509_parser::prelude::{AttributeTypeAndValue, GeneralName, ParsedExtension, X509Certificate};
 
 use crate::ca::{INHERITED, ORGANIZATION};
+use crate::chain::parse;
 use crate::fault::CertificateFault;
+use crate::signature::is_signed_by;
 use crate::trust::certificates;
 
 /// The fields of a certificate. Nothing is verified.
@@ -77,8 +77,7 @@ pub fn file_not_after(pem: &str) -> Option<i64> {
 
 /// Reads one certificate from DER.
 pub fn inspect_der(der: &[u8]) -> Result<CertificateInfo, CertificateFault> {
-    let (_, cert) = X509Certificate::from_der(der)
-        .map_err(|e| CertificateFault::Malformed(printable(&e.to_string())))?;
+    let cert = parse(der)?;
     let has_other_ca =
         first_text(cert.issuer().iter_organization()).as_deref() != Some(ORGANIZATION);
     let unit = first_text(cert.subject().iter_organizational_unit());
@@ -110,13 +109,7 @@ pub fn is_issued_by(pem: &str, ca_pem: &str) -> bool {
     let (Ok(chain), Ok(cas)) = (certificates(pem), certificates(ca_pem)) else {
         return false;
     };
-    let is_signed = |cert: &[u8], ca: &[u8]| {
-        let (cert, ca) = (
-            X509Certificate::from_der(cert),
-            X509Certificate::from_der(ca),
-        );
-        matches!((cert, ca), (Ok((_, cert)), Ok((_, ca))) if cert.verify_signature(Some(ca.public_key())).is_ok())
-    };
+    let is_signed = |cert: &[u8], ca: &[u8]| matches!((parse(cert), parse(ca)), (Ok(cert), Ok(ca)) if is_signed_by(&cert, &ca));
     chain
         .iter()
         .any(|cert| cas.iter().any(|ca| is_signed(cert, ca)))
@@ -137,7 +130,7 @@ fn is_same_name(a: &str, b: &str) -> bool {
     }
 }
 
-fn sans(cert: &X509Certificate<'_>) -> Vec<String> {
+pub(crate) fn sans(cert: &X509Certificate<'_>) -> Vec<String> {
     let Ok(Some(extension)) = cert.subject_alternative_name() else {
         return Vec::new();
     };
@@ -151,7 +144,7 @@ fn sans(cert: &X509Certificate<'_>) -> Vec<String> {
         .collect()
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+pub(crate) fn address(bytes: &[u8]) -> Option<IpAddr> {
     if let Ok(four) = <[u8; 4]>::try_from(bytes) {
         return Some(IpAddr::from(four));
     }
@@ -185,7 +178,7 @@ fn usages(cert: &X509Certificate<'_>) -> Vec<String> {
 }
 
 /// Certificates are untrusted text: control characters must never reach a terminal.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { '\u{fffd}' } else { c })
         .collect()

@@ -7,14 +7,14 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::fault::CertificateFault;
 
-/// A private key. `Debug` never shows it.
+/// The private key for a new certificate. `Debug` never shows it.
 pub struct PrivateKey {
     pair: KeyPair,
     pem: SecretString,
 }
 
 impl PrivateKey {
-    /// Generates a P-256 key: the only use of randomness in this crate.
+    /// Generates a P-256 key.
     pub fn generate() -> Result<Self, CertificateFault> {
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
             .map_err(|e| CertificateFault::Refused(e.to_string()))?;
@@ -25,11 +25,7 @@ impl PrivateKey {
     /// Reads a key as OpenSSL, cfssl and kubeadm write them: PKCS #8, SEC 1 (`EC PRIVATE KEY`) or
     /// PKCS #1 (`RSA PRIVATE KEY`).
     pub fn from_pem(pem: &str) -> Result<Self, CertificateFault> {
-        if pem.contains("ENCRYPTED") {
-            return Err(CertificateFault::EncryptedKey);
-        }
-        let der =
-            PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| CertificateFault::NoKey)?;
+        let der = key_der(pem)?;
         let candidates = match &der {
             PrivateKeyDer::Pkcs8(key) => vec![key.secret_pkcs8_der().to_vec()],
             PrivateKeyDer::Sec1(key) => EC_CURVES
@@ -42,7 +38,7 @@ impl PrivateKey {
         let pair = candidates
             .iter()
             .find_map(|der| KeyPair::try_from(der.as_slice()).ok())
-            .ok_or(CertificateFault::UnusableKey)?;
+            .ok_or(CertificateFault::UncertifiableKey)?;
         Ok(Self {
             pair,
             pem: SecretString::from(pem),
@@ -57,10 +53,17 @@ impl PrivateKey {
     pub(crate) fn pair(&self) -> &KeyPair {
         &self.pair
     }
+}
 
-    pub(crate) fn into_pair(self) -> KeyPair {
-        self.pair
+/// The first private key of a PEM text. As in Go, its content says which format it has, not its
+/// label.
+pub(crate) fn key_der(pem: &str) -> Result<PrivateKeyDer<'static>, CertificateFault> {
+    if pem.contains("ENCRYPTED") {
+        return Err(CertificateFault::EncryptedKey);
     }
+    let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| CertificateFault::NoKey)?;
+    let by_content = PrivateKeyDer::try_from(der.secret_der()).map(|key| key.clone_key());
+    Ok(by_content.unwrap_or(der))
 }
 
 impl std::fmt::Debug for PrivateKey {

@@ -4,17 +4,21 @@
 //!   [`plan`] says what it would change. The user's own certificates stay.
 //! - [`rotate`] replaces the CA in three steps, and [`reinstate`] undoes what a run replaced.
 //! - [`layout::Layout`] knows where each file is.
-//! - [`inspect()`] reads a certificate, and [`Trust`] checks it as a TLS peer would.
+//! - [`inspect()`] reads a certificate, and [`Trust`] checks it as etcd and its clients do.
 //! - [`CertificateAuthority`] issues certificates in memory.
 //!
 //! Start with [`store`]: the rest serves it. Only `store` writes files, and only
-//! [`PrivateKey::generate`] uses randomness. Callers pass the time, as seconds since the epoch.
+//! keys and signatures use randomness. Callers pass the time, as seconds since the epoch.
 
 mod ca;
+mod chain;
 mod fault;
 mod inspect;
 mod key;
 pub mod layout;
+mod names;
+mod signature;
+mod signing_key;
 pub mod store;
 mod trust;
 
@@ -24,6 +28,8 @@ pub use inspect::{
     CertificateInfo, file_not_after, inspect, inspect_all, inspect_der, is_issued_by,
 };
 pub use key::PrivateKey;
+pub use signature::{SIGNATURE_SCHEMES, signed_handshake};
+pub use signing_key::SigningKey;
 pub use store::{
     CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec, certificate_ids,
     ensure, import_ca, plan, plan_rotation, reinstate, request, rotate,

@@ -1,18 +1,16 @@
-//! Checks certificates against a CA, as a TLS peer would.
+//! Checks certificates against a CA, as etcd and its clients do.
 
-use std::sync::Arc;
+use std::cell::Cell;
 
-use rustls::client::WebPkiServerVerifier;
-use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::CryptoProvider;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
-use rustls::sign::CertifiedKey;
-use rustls::{InconsistentKeys, RootCertStore};
+use x509_parser::prelude::X509Certificate;
 
+use crate::chain::{Purpose, Search, check_alone, check_dates, parse};
 use crate::fault::CertificateFault;
-use crate::inspect::{CertificateInfo, inspect_der};
+use crate::inspect::{CertificateInfo, inspect_der, printable};
+use crate::names::check_name;
+use crate::signing_key::SigningKey;
 
 /// The certificates in a PEM text, in order; other blocks are skipped.
 pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, CertificateFault> {
@@ -25,31 +23,22 @@ pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Certifica
     Ok(found)
 }
 
-/// The CAs that a cluster trusts: one, or several during a rotation.
+/// The certificates that a cluster trusts: one CA, or several during a rotation. A certificate that
+/// isn't a CA stands only for itself.
 #[derive(Clone, Debug)]
 pub struct Trust {
-    roots: Arc<RootCertStore>,
+    roots: Vec<CertificateDer<'static>>,
     ca_certificates: Vec<CertificateInfo>,
 }
 
 impl Trust {
     /// Reads a CA file: one certificate or a bundle.
     pub fn from_pem(pem: &str) -> Result<Self, CertificateFault> {
-        let mut roots = RootCertStore::empty();
-        let mut ca_certificates = Vec::new();
-        for der in certificates(pem)? {
-            let info = inspect_der(&der)?;
-            if !info.is_ca {
-                return Err(CertificateFault::NotACa);
-            }
-            roots
-                .add(der)
-                .map_err(|e| CertificateFault::Malformed(e.to_string()))?;
-            ca_certificates.push(info);
-        }
+        let roots = certificates(pem)?;
+        let infos = roots.iter().map(|der| inspect_der(der));
         Ok(Self {
-            roots: Arc::new(roots),
-            ca_certificates,
+            ca_certificates: infos.collect::<Result<_, _>>()?,
+            roots,
         })
     }
 
@@ -68,29 +57,13 @@ impl Trust {
         subjects.join("`, `")
     }
 
-    /// For the configuration of a TLS client.
-    pub fn roots(&self) -> Arc<RootCertStore> {
-        Arc::clone(&self.roots)
-    }
-
-    /// Checks that one of the CAs is valid now. Go checks this for root certificates, rustls
-    /// doesn't.
+    /// Checks that one of the CAs is valid now.
     pub fn check_validity(&self, now: i64) -> Result<(), CertificateFault> {
-        let mut fault = None;
-        for ca in &self.ca_certificates {
-            if now > ca.not_after {
-                fault = Some(CertificateFault::Expired {
-                    not_after: ca.not_after,
-                });
-            } else if now < ca.not_before {
-                fault = Some(CertificateFault::NotYetValid {
-                    not_before: ca.not_before,
-                });
-            } else {
-                return Ok(());
-            }
+        let mut result = Err(CertificateFault::NoCertificate);
+        for root in parse_all(&self.roots)? {
+            result = result.or_else(|_| check_dates(&root, now));
         }
-        fault.map_or(Err(CertificateFault::NoCertificate), Err)
+        result
     }
 
     /// Checks a server's certificate chain (leaf first) for this name.
@@ -100,14 +73,9 @@ impl Trust {
         name: &str,
         now: i64,
     ) -> Result<(), CertificateFault> {
-        let (leaf, intermediates) = chain.split_first().ok_or(CertificateFault::NoCertificate)?;
-        let verifier = self.server_verifier()?;
-        let name = ServerName::try_from(name.to_owned())
-            .map_err(|e| CertificateFault::Refused(e.to_string()))?;
-        verifier
-            .verify_server_cert(leaf, intermediates, &name, &[], unix(now))
-            .map(|_| ())
-            .map_err(|e| self.fault(&e, leaf, "serverAuth"))
+        let chain = parse_all(chain)?;
+        self.verify(&chain, Purpose::Server, now)?;
+        check_name(chain.first().ok_or(CertificateFault::NoCertificate)?, name)
     }
 
     /// Checks a client's certificate chain (leaf first).
@@ -116,66 +84,41 @@ impl Trust {
         chain: &[CertificateDer<'_>],
         now: i64,
     ) -> Result<(), CertificateFault> {
-        let (leaf, intermediates) = chain.split_first().ok_or(CertificateFault::NoCertificate)?;
-        let verifier = WebPkiClientVerifier::builder_with_provider(self.roots(), provider())
-            .build()
-            .map_err(|e| CertificateFault::Refused(e.to_string()))?;
-        verifier
-            .verify_client_cert(leaf, intermediates, unix(now))
-            .map(|_| ())
-            .map_err(|e| self.fault(&e, leaf, "clientAuth"))
+        self.verify(&parse_all(chain)?, Purpose::Client, now)
     }
 
-    /// The verifier that a TLS client uses.
-    pub fn server_verifier(&self) -> Result<Arc<WebPkiServerVerifier>, CertificateFault> {
-        WebPkiServerVerifier::builder_with_provider(self.roots(), provider())
-            .build()
-            .map_err(|e| CertificateFault::Refused(e.to_string()))
-    }
-
-    /// Converts a verification error of a certificate used for `serverAuth` or `clientAuth`.
-    pub fn fault(
+    fn verify(
         &self,
-        error: &rustls::Error,
-        leaf: &[u8],
-        usage: &'static str,
-    ) -> CertificateFault {
-        use rustls::CertificateError::{InvalidPurpose, InvalidPurposeContext};
-        match error {
-            rustls::Error::InvalidCertificate(InvalidPurpose | InvalidPurposeContext { .. }) => {
-                CertificateFault::WrongUsage { usage }
-            }
-            rustls::Error::InvalidCertificate(error) => {
-                let issuer = inspect_der(leaf).map_or_else(|_| "?".to_owned(), |info| info.issuer);
-                CertificateFault::from_tls(error, &issuer, &self.subject())
-            }
-            other => CertificateFault::Refused(other.to_string()),
-        }
+        chain: &[X509Certificate<'_>],
+        purpose: Purpose,
+        now: i64,
+    ) -> Result<(), CertificateFault> {
+        let (leaf, intermediates) = chain.split_first().ok_or(CertificateFault::NoCertificate)?;
+        check_alone(leaf, now)?;
+        let search = Search {
+            roots: &parse_all(&self.roots)?,
+            intermediates,
+            purpose,
+            now,
+            signature_checks: Cell::new(0),
+        };
+        search.run(leaf).map_err(|fault| {
+            fault.unwrap_or_else(|| CertificateFault::UnknownIssuer {
+                issuer: printable(&leaf.issuer().to_string()),
+                ca: self.subject(),
+            })
+        })
     }
 }
 
-/// Checks that a private key (PKCS #8, SEC 1 or PKCS #1) belongs to a PEM certificate.
-pub(crate) fn check_key(cert_pem: &str, key_pem: &str) -> Result<(), CertificateFault> {
-    if key_pem.contains("ENCRYPTED") {
-        return Err(CertificateFault::EncryptedKey);
-    }
-    let key =
-        PrivateKeyDer::from_pem_slice(key_pem.as_bytes()).map_err(|_| CertificateFault::NoKey)?;
-    match CertifiedKey::from_der(certificates(cert_pem)?, key, &provider()) {
-        Ok(_) => Ok(()),
-        Err(rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
-            Err(CertificateFault::KeyMismatch)
-        }
-        Err(_) => Err(CertificateFault::UnusableKey),
-    }
+fn parse_all<'a>(
+    all: &'a [CertificateDer<'_>],
+) -> Result<Vec<X509Certificate<'a>>, CertificateFault> {
+    all.iter().map(|der| parse(der)).collect()
 }
 
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
-
-fn unix(now: i64) -> UnixTime {
-    UnixTime::since_unix_epoch(std::time::Duration::from_secs(
-        u64::try_from(now).unwrap_or(0),
-    ))
+/// Reads the private key of the first certificate of a PEM text, and checks that it belongs to it.
+pub(crate) fn key_of(cert_pem: &str, key_pem: &str) -> Result<SigningKey, CertificateFault> {
+    let all = certificates(cert_pem)?;
+    SigningKey::of_certificate(all.first().ok_or(CertificateFault::NoCertificate)?, key_pem)
 }

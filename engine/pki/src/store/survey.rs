@@ -10,7 +10,7 @@ use crate::fault::CertificateFault;
 use crate::inspect::{CertificateInfo, inspect, is_issued_by, missing_names};
 use crate::key::PrivateKey;
 use crate::layout::{Layout, Pair};
-use crate::trust::{Trust, certificates, check_key};
+use crate::trust::{Trust, certificates, key_of};
 
 /// Certificates issued here are renewed if they have less time left than this: they could expire
 /// during the run.
@@ -96,6 +96,11 @@ fn check_ca(pair: Pair, now: i64) -> Result<(Finding, CaState), PkiError> {
         }
         (Some(cert), key) => {
             let trust = Trust::from_pem(&cert).map_err(invalid)?;
+            // A self-signed certificate may stand for itself.
+            let mut all = trust.ca_certificates().iter();
+            if !all.any(|ca| ca.is_ca || ca.subject == ca.issuer) {
+                return Err(invalid(CertificateFault::NotACa));
+            }
             trust.check_validity(now).map_err(|fault| match fault {
                 CertificateFault::Expired { not_after } => PkiError::CaExpired {
                     path: pair.cert.clone(),
@@ -251,9 +256,7 @@ impl LeafChecker<'_> {
         let result = match files::read(&pair.key)? {
             None if can_replace => Err(CertificateFault::NoKey),
             None => return Err(PkiError::NoKey { path: path() }),
-            Some(key) => {
-                check_key(&cert, &key).and_then(|()| check_leaf(trust, &cert, leaf, self.now))
-            }
+            Some(key) => key_of(&cert, &key).and_then(|_| check_leaf(trust, &cert, leaf, self.now)),
         };
         match result {
             Ok(()) if self.expires_soon(pair, &cert, &info)? => {

@@ -252,6 +252,14 @@ fn issues_certificates_with_the_users_ca() {
             "-----BEGIN EC PRIVATE KEY-----",
         ),
         (
+            "openssl ecparam -name secp521r1 -genkey -out ca.key",
+            "-----BEGIN EC PRIVATE KEY-----",
+        ),
+        (
+            "openssl genrsa -out ca.key 1024",
+            "-----BEGIN PRIVATE KEY-----",
+        ),
+        (
             "openssl genrsa -traditional -out ca.key 2048",
             "-----BEGIN RSA PRIVATE KEY-----",
         ),
@@ -310,10 +318,10 @@ fn refuses_unusable_ca_keys() {
     };
     assert_eq!(
         refusal(
-            "openssl ecparam -name secp521r1 -genkey -noout -out ca.key
+            "openssl ecparam -name secp256k1 -genkey -noout -out ca.key
              openssl req -x509 -new -key ca.key -subj /CN=Root -days 30 -out ca.crt",
         ),
-        "`ca.key` contains no EC P-256, EC P-384, RSA or Ed25519 key",
+        "`ca.key` contains no EC P-256, P-384 or P-521, RSA or Ed25519 key",
     );
     assert_eq!(
         refusal(

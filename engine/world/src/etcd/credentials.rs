@@ -6,9 +6,8 @@ use std::sync::Arc;
 use runbook_model::cluster::SilentCause;
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_pki::layout::Layout;
-use runbook_pki::{CertificateFault, Trust, certificates, inspect_der};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use runbook_pki::{CertificateFault, SigningKey, Trust, certificates, inspect_der};
+use rustls::pki_types::CertificateDer;
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::login::{EtcdUser, Login};
@@ -63,7 +62,7 @@ pub struct ClientPem {
 pub(crate) struct Identity {
     pub(crate) path: PathBuf,
     pub(crate) chain: Vec<CertificateDer<'static>>,
-    pub(crate) key: PrivateKeyDer<'static>,
+    pub(crate) key: SigningKey,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -244,7 +243,10 @@ fn load_identity(cert: PathBuf, key: &Path) -> Result<Option<Identity>, Credenti
         .map_err(|error| match error {
             // The certificate was fine.
             CredentialsError::Invalid {
-                fault: fault @ (CertificateFault::EncryptedKey | CertificateFault::NoKey),
+                fault:
+                    fault @ (CertificateFault::EncryptedKey
+                    | CertificateFault::NoKey
+                    | CertificateFault::UnusableKey),
                 ..
             } => invalid(key, fault),
             error => error,
@@ -253,12 +255,10 @@ fn load_identity(cert: PathBuf, key: &Path) -> Result<Option<Identity>, Credenti
 
 fn identity(path: PathBuf, cert: &str, key: &str) -> Result<Identity, CredentialsError> {
     let chain = certificates(cert).map_err(|fault| invalid(&path, fault))?;
-    if key.contains("ENCRYPTED") {
-        return Err(invalid(&path, CertificateFault::EncryptedKey));
-    }
-    match PrivateKeyDer::from_pem_slice(key.as_bytes()) {
+    let leaf = chain.first().ok_or(CertificateFault::NoCertificate);
+    match leaf.and_then(|leaf| SigningKey::of_certificate(leaf, key)) {
         Ok(key) => Ok(Identity { path, chain, key }),
-        Err(_) => Err(invalid(&path, CertificateFault::NoKey)),
+        Err(fault) => Err(invalid(&path, fault)),
     }
 }
 

@@ -5,11 +5,16 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use runbook_model::cluster::SilentCause;
-use runbook_pki::{CertificateFault, CertificateInfo, inspect_der};
-use rustls::client::WebPkiServerVerifier;
+use runbook_pki::{
+    CertificateFault, CertificateInfo, SIGNATURE_SCHEMES, Trust, inspect_der, signed_handshake,
+};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{AlertDescription, ClientConfig, DigitallySignedStruct, SignatureScheme};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, OtherError,
+    SignatureScheme,
+};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -40,7 +45,7 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
 
 #[derive(Debug)]
 pub(crate) enum HandshakeError {
-    /// Our own certificate or key is unusable.
+    /// The name or the configuration is unusable.
     Setup(String),
     /// The handshake failed.
     Broken(io::Error),
@@ -52,7 +57,7 @@ fn config(
 ) -> Result<ClientConfig, HandshakeError> {
     let setup = |e: &dyn std::fmt::Display| HandshakeError::Setup(e.to_string());
     let verifier = RecordingVerifier {
-        inner: tls.trust.server_verifier().map_err(|e| setup(&e))?,
+        trust: tls.trust.clone(),
         certificate: Arc::clone(certificate),
     };
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -62,11 +67,10 @@ fn config(
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match &tls.identity {
-        Some(identity) => builder
-            .with_client_auth_cert(identity.chain.clone(), identity.key.clone_key())
-            .map_err(|e| {
-                HandshakeError::Setup(format!("`{}` is refused: {e}", identity.path.display()))
-            })?,
+        Some(identity) => {
+            let key = CertifiedKey::new(identity.chain.clone(), Arc::new(identity.key.clone()));
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
+        }
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
@@ -75,10 +79,10 @@ fn config(
     Ok(config)
 }
 
-/// Verifies as rustls does, and keeps the certificate.
+/// Verifies as etcd's own clients do, and keeps the certificate.
 #[derive(Debug)]
 struct RecordingVerifier {
-    inner: Arc<WebPkiServerVerifier>,
+    trust: Trust,
     certificate: ServerCertificate,
 }
 
@@ -88,13 +92,17 @@ impl ServerCertVerifier for RecordingVerifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         self.certificate
             .get_or_init(|| end_entity.clone().into_owned());
-        self.inner
-            .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+        let chain = [std::slice::from_ref(end_entity), intermediates].concat();
+        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+        match self.trust.verify_server(&chain, &server_name.to_str(), now) {
+            Ok(()) => Ok(ServerCertVerified::assertion()),
+            Err(fault) => Err(CertificateError::Other(OtherError(Arc::new(fault))).into()),
+        }
     }
 
     fn verify_tls12_signature(
@@ -103,7 +111,7 @@ impl ServerCertVerifier for RecordingVerifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls12_signature(message, cert, dss)
+        check_signature(cert, false, message, dss)
     }
 
     fn verify_tls13_signature(
@@ -112,12 +120,31 @@ impl ServerCertVerifier for RecordingVerifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.inner.verify_tls13_signature(message, cert, dss)
+        check_signature(cert, true, message, dss)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.inner.supported_verify_schemes()
+        SIGNATURE_SCHEMES.to_vec()
     }
+}
+
+fn check_signature(
+    certificate: &[u8],
+    is_tls13: bool,
+    message: &[u8],
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, rustls::Error> {
+    if signed_handshake(
+        certificate,
+        is_tls13,
+        signed.scheme,
+        message,
+        signed.signature(),
+    ) {
+        return Ok(HandshakeSignatureValid::assertion());
+    }
+    let why = "the server didn't prove that it has the key".to_owned();
+    Err(CertificateError::Other(OtherError(Arc::new(CertificateFault::Refused(why)))).into())
 }
 
 pub(crate) fn certificate_info(certificate: &ServerCertificate) -> Option<CertificateInfo> {
@@ -145,11 +172,9 @@ pub(crate) fn explain_handshake_error(
         Some(rustls::Error::AlertReceived(alert)) => {
             explain_rejection(Some(*alert), tls, endpoint, now)
         }
-        Some(refusal @ rustls::Error::InvalidCertificate(_)) => {
-            let leaf = certificate.get().map_or(&[][..], |der| der.as_ref());
-            let fault = tls.trust.fault(refusal, leaf, "serverAuth");
-            let cause = match fault {
-                CertificateFault::Expired { .. } => SilentCause::CertificateExpired,
+        Some(rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(fault)))) => {
+            let cause = match fault.downcast_ref::<CertificateFault>() {
+                Some(fault) if fault.is_expired() => SilentCause::CertificateExpired,
                 _ => SilentCause::CertificateUntrusted,
             };
             ConnectError::new(cause, format!("the certificate of {endpoint} {fault}"))
@@ -209,9 +234,10 @@ pub(crate) fn explain_rejection(
     let alert_text = alert.map_or_else(String::new, |alert| format!(" ({alert:?})"));
     match tls.trust.verify_client(&identity.chain, now) {
         Err(fault) => ConnectError::new(
-            match fault {
-                CertificateFault::Expired { .. } => SilentCause::CertificateExpired,
-                _ => SilentCause::CertificateRefused,
+            if fault.is_expired() {
+                SilentCause::CertificateExpired
+            } else {
+                SilentCause::CertificateRefused
             },
             format!("{endpoint} rejects `{path}`, which {fault}"),
         ),

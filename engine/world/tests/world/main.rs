@@ -1,6 +1,7 @@
 //! Tests with real shells, sshd and etcd on this machine. `lab_world.rs` has those that need a host.
 
 mod data_dirs;
+mod etcd_certificate_kinds;
 mod etcd_certificates;
 mod etcd_cluster_change;
 mod etcd_login;
