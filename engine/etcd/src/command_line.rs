@@ -55,3 +55,40 @@ pub(crate) fn flags<'a>(words: &[&'a str]) -> Vec<CommandFlag<'a>> {
 pub(crate) fn starts_etcd(program: &str) -> bool {
     program.rsplit('/').next() == Some("etcd")
 }
+
+/// Programs that start another one with its arguments as they are.
+const WRAPPERS: [&str; 8] = [
+    "exec", "env", "nice", "ionice", "chrt", "taskset", "numactl", "nohup",
+];
+
+fn program_name(word: &str) -> &str {
+    word.rsplit('/').next().unwrap_or(word)
+}
+
+/// The name and the value of a word such as `GOMAXPROCS=4`.
+pub(crate) fn assignment(word: &str) -> Option<(&str, &str)> {
+    let is_name = |name: &str| {
+        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+    };
+    word.split_once('=').filter(|(name, _)| is_name(name))
+}
+
+/// The word of a command that is the program `etcd`, perhaps behind assignments and wrappers.
+pub(crate) fn etcd_position(words: &[impl AsRef<str>]) -> Option<usize> {
+    let first = words
+        .iter()
+        .position(|w| assignment(w.as_ref()).is_none())?;
+    let is_wrapped = WRAPPERS.contains(&program_name(words[first].as_ref()));
+    let last = if is_wrapped { words.len() - 1 } else { first };
+    (first..=last)
+        .find(|at| starts_etcd(words[*at].as_ref()) && assignment(words[*at].as_ref()).is_none())
+}
+
+/// The word of a command that is the script of a shell, as in `/bin/sh -ec SCRIPT`.
+pub(crate) fn script_position(words: &[impl AsRef<str>]) -> Option<usize> {
+    let program = program_name(words.first()?.as_ref());
+    let options = words.iter().skip(1).map(AsRef::as_ref);
+    let mut options = options.take_while(|word| word.starts_with('-'));
+    let at = options.position(|word| !word.starts_with("--") && word.contains('c'))?;
+    matches!(program, "sh" | "bash" | "dash").then_some(at + 2)
+}

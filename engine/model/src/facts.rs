@@ -49,6 +49,12 @@ pub struct HostFacts {
     pub has_systemd: bool,
     /// The addresses that a program can listen on; empty if that is unknown, or any address.
     pub addresses: Vec<IpAddr>,
+    /// As 252; known only if services were requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub systemd_version: Option<u32>,
+    /// The first line of `stat --version`; known only if services were requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coreutils: Option<String>,
     /// etcd's binaries found, first match first.
     pub tools: Vec<Tool>,
     /// By unit.

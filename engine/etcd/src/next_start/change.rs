@@ -258,12 +258,29 @@ mod tests {
     }
 
     #[test]
-    fn refuses_flags_inside_a_script() {
-        let unit = "[Service]\nExecStart=/bin/sh -c 'exec etcd --name a'\n";
-        let files = [("/u/etcd.service", unit), ENVIRONMENT];
-        let (next, texts) = installed(&files, "/bin/sh -c exec etcd --name a");
-        assert!(next.set("name", "b", &texts).is_err());
-        assert!(next.set("metrics", "basic", &texts).is_ok());
+    fn changes_plain_flags_inside_a_script() {
+        let script = "mkdir -p /var/lib/etcd && exec etcd --name a --wal-dir=$$W 2>&1";
+        let unit = format!("[Service]\nEnvironment=W=/w\nExecStart=/bin/sh -c '{script}'\n");
+        let (next, texts) = installed(
+            &[("/u/etcd.service", &unit)],
+            &format!("/bin/sh -c {script}"),
+        );
+        let set = |flag, value| next.set(flag, value, &texts).map(|file| file.text);
+        assert_eq!(set("name", "b").unwrap(), unit.replace("name a", "name b"));
+        assert_eq!(
+            set("metrics", "basic").unwrap(),
+            unit.replace(" 2>", " --metrics=basic 2>")
+        );
+        assert_eq!(
+            next.remove("name", &texts).unwrap()[0].text,
+            unit.replace(" --name a", "")
+        );
+        assert!(set("wal-dir", "/x").is_err());
+        for value in [
+            "a b", "a;b", "$b", "*", "a'b", "a\"b\"", "{a,b}", "a\\b", ">b", "",
+        ] {
+            assert!(set("name", value).is_err(), "{value}");
+        }
     }
 
     #[test]

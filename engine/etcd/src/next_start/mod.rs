@@ -1,11 +1,14 @@
 //! How etcd will start next time.
 
 mod change;
+mod shell_script;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use self::shell_script::EtcdCall;
+use crate::command_line::{assignment, script_position};
 use crate::environment_file::variables;
 use crate::{Setting, Settings, SettingsError, SettingsFile, StaticPod, variable_of};
 
@@ -54,7 +57,7 @@ impl NextStart {
         let text_of = |path: &str| files.get(path).map_or("", String::as_str);
         let unit = format!("{unit}.service");
         let mut environment: BTreeMap<String, Setting> = BTreeMap::new();
-        for word in values("Environment").flat_map(|line| shlex::split(line).unwrap_or_default()) {
+        for word in values("Environment").flat_map(assignments) {
             if let Some((name, value)) = word.split_once('=') {
                 let setting = Setting {
                     value: value.to_owned(),
@@ -81,19 +84,19 @@ impl NextStart {
             }
             read_files.push(path.to_owned());
         }
-        let command = values("ExecStart").find_map(|line| {
-            let (_, words) = line.split_once("argv[]=")?;
-            Some(expand(words.split(" ; ").next()?, &environment))
-        });
-        // k3s, for example, runs etcd in its own process, and its flags have other meanings.
-        let Some(words) = command.filter(|words| words.iter().any(|word| is_etcd(word))) else {
+        let place = values("FragmentPath").next().unwrap_or(&unit);
+        let Some(arguments) = etcd_arguments(values("ExecStart"), &mut environment, &unit).map_err(|why| SettingsError {
+            place: place.to_owned(),
+            reason: format!(
+                "runbook can't tell how {unit} will start etcd, because {why}: write each setting once, as a flag, with `Environment=`, or in an `EnvironmentFile=`"
+            ),
+        })? else {
             return Ok(None);
         };
         if let Some(path) = missing_file {
             check_exists(&path, &unit, files)?;
         }
-        // The first word is the program.
-        let words = words.iter().skip(1).map(String::as_str);
+        let words = arguments.iter().map(String::as_str);
         let mut from_environment = Settings::default();
         for (name, variable) in &environment {
             let pair = [(name.as_str(), variable.value.as_str())];
@@ -196,6 +199,65 @@ fn check_conflicts(
     }
 }
 
+/// The words of `Environment=`. Older versions of systemd print values with spaces without quotes.
+fn assignments(line: &str) -> Vec<String> {
+    let unquoted = || line.split_whitespace().map(str::to_owned).collect();
+    let mut all: Vec<String> = Vec::new();
+    for word in shlex::split(line).unwrap_or_else(unquoted) {
+        match all.last_mut() {
+            Some(last) if assignment(&word).is_none() => *last += &format!(" {word}"),
+            _ => all.push(word),
+        }
+    }
+    all
+}
+
+/// The arguments that etcd gets from the values of `ExecStart`; none if they don't start etcd. Adds
+/// the variables that the command sets for it.
+fn etcd_arguments<'a>(
+    mut commands: impl Iterator<Item = &'a str>,
+    environment: &mut BTreeMap<String, Setting>,
+    unit: &str,
+) -> Result<Option<Vec<String>>, String> {
+    let Some((_, line)) = commands.find_map(|line| line.split_once("argv[]=")) else {
+        return Ok(None);
+    };
+    // A script may contain the separator of systemd's fields.
+    let end = line.rfind(" ; ignore_errors=").or_else(|| line.find(" ; "));
+    let line = &line[..end.unwrap_or(line.len())];
+    let words = expand(line, environment);
+    let call = match script_position(&words) {
+        // systemd prints the words without quotes, so the script is the rest of the line.
+        Some(at) => {
+            let script = line.splitn(at + 1, ' ').nth(at).unwrap_or_default();
+            let values = environment
+                .iter()
+                .map(|(name, var)| (name.clone(), var.value.clone()));
+            EtcdCall::of_script(&script.replace("$$", "$"), values.collect())?
+        }
+        None => EtcdCall::of_command(&words),
+    };
+    let Some(call) = call else {
+        // A wrapper script or a container engine passes the flags on. k3s runs etcd in its own
+        // process, and its flags have other meanings.
+        let starts_etcd = words.iter().any(|word| is_etcd(word));
+        return Ok(starts_etcd.then(|| words[1..].to_vec()));
+    };
+    for (name, value) in call.variables {
+        let source = unit.to_owned();
+        let is_own = name.starts_with("ETCD_");
+        if let Some(other) = environment.insert(name.clone(), Setting { value, source })
+            && is_own
+        {
+            return Err(format!(
+                "its command overrides `{name}` of {}",
+                other.source
+            ));
+        }
+    }
+    Ok(Some(call.arguments))
+}
+
 /// Whether a word of a command line names the program, perhaps within a shell command.
 fn is_etcd(word: &str) -> bool {
     let word = word.trim_matches(['"', '\'']);
@@ -255,6 +317,43 @@ mod tests {
             None
         );
         assert!(start("/bin/sh -c 'exec /opt/etcd/etcd --data-dir=/srv'").is_some());
+    }
+
+    #[test]
+    fn reads_etcd_behind_a_shell_or_a_wrapper() {
+        for command in [
+            "/bin/bash -c GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${NAME}\"",
+            "/bin/sh -ec cd / ; exec etcd --name $$NAME",
+            "/usr/bin/ionice -c2 -n0 /usr/bin/etcd --name=${NAME}",
+            "/usr/bin/env ETCD_NAME=a etcd",
+        ] {
+            let next = next_start(&format!("Environment=NAME=a\n{}", exec_start(command)), &[]);
+            let found: Vec<_> = next
+                .settings
+                .iter()
+                .map(|(flag, s)| (flag, s.value.as_str()))
+                .collect();
+            assert_eq!(found, [("name", "a")], "{command}");
+        }
+        let unit = format!(
+            "FragmentPath=/u/etcd.service\n{}",
+            exec_start("/bin/sh -c etcd --name=$(hostname)")
+        );
+        let error = NextStart::from_unit("etcd", &unit, &BTreeMap::new()).unwrap_err();
+        assert_eq!(error.place, "/u/etcd.service");
+    }
+
+    #[test]
+    fn reads_values_with_spaces_as_systemd_219_prints_them() {
+        let properties = format!(
+            "Environment=ARGS=--name a --wal-dir=/w ETCD_DATA_DIR=/d\n{}",
+            exec_start("/bin/etcd $ARGS")
+        );
+        let settings = next_start(&properties, &[]).settings;
+        assert_eq!(
+            ["name", "wal-dir", "data-dir"].map(|flag| settings.value(flag)),
+            ["a", "/w", "/d"]
+        );
     }
 
     #[test]

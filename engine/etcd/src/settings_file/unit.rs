@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::written::{Addition, Kind, Problem, Quotes, Slot, Style, Written, whole_lines};
-use crate::command_line::{ValueIn, flags, starts_etcd};
+use crate::command_line::{ValueIn, etcd_position, flags, script_position, starts_etcd};
 use crate::settings::flag_of;
 
 /// How a word is written.
@@ -235,6 +235,11 @@ fn lines(text: &str) -> Vec<Line<'_>> {
         let name_end = start + name.len() + 1;
         let name = name.trim();
         let (words, end) = words(text, name_end, name == "ExecStart");
+        let words = if name == "ExecStart" {
+            etcd_words(text, words)
+        } else {
+            words
+        };
         at = at.max(end);
         found.push(Line {
             name,
@@ -243,6 +248,66 @@ fn lines(text: &str) -> Vec<Line<'_>> {
         });
     }
     found
+}
+
+/// The part of a command that calls etcd, if a wrapper or a simple script does that. Otherwise the
+/// whole command.
+fn etcd_words(text: &str, mut words: Vec<Word>) -> Vec<Word> {
+    let texts: Vec<_> = words.iter().map(|word| word.text.as_str()).collect();
+    if let Some(at) = etcd_position(&texts) {
+        return words.split_off(at);
+    }
+    let script = script_position(&texts).and_then(|at| words.get(at));
+    script
+        .and_then(|script| script_words(text, script))
+        .unwrap_or(words)
+}
+
+/// The words with which a shell's script calls etcd. None unless each of them is simple enough that
+/// it can be replaced or removed without changing the others.
+fn script_words(text: &str, script: &Word) -> Option<Vec<Word>> {
+    if Quotes::of(&text[script.at.clone()]) == Quotes::None {
+        return None;
+    }
+    let start = script.at.start + 1;
+    let inner = text.get(start..script.at.end - 1)?;
+    let mut pieces = Vec::new();
+    let mut at = start;
+    for piece in inner.split(|c: char| c.is_ascii_whitespace()) {
+        if !piece.is_empty() && piece != "\\" {
+            pieces.push(at..at + piece.len());
+        }
+        at += piece.len() + 1;
+    }
+    let ends_command = |at: &Range<usize>| text[at.clone()].ends_with([';', '&', '|']);
+    let call = pieces.split_inclusive(ends_command).find_map(|command| {
+        let texts: Vec<_> = command.iter().map(|at| &text[at.clone()]).collect();
+        Some(&command[etcd_position(&texts)?..])
+    })?;
+    let is_argument = |at: &&Range<usize>| {
+        !text[(*at).clone()]
+            .trim_start_matches(['1', '2'])
+            .starts_with(['>', ';', '&', '|'])
+    };
+    let words = call.iter().take_while(is_argument);
+    words.map(|at| script_word(text, at.clone())).collect()
+}
+
+fn script_word(text: &str, at: Range<usize>) -> Option<Word> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@+[]".contains(c);
+    let written = &text[at.clone()];
+    let is_balanced = ['"', '\'']
+        .iter()
+        .all(|q| written.matches(*q).count().is_multiple_of(2));
+    let is_simple = written
+        .replace("${", "")
+        .chars()
+        .all(|c| is_plain(c) || "$}%\"'\\".contains(c));
+    (is_balanced && is_simple).then(|| Word {
+        at,
+        text: written.replace(['"', '\'', '\\'], ""),
+        has_reference: !written.chars().all(is_plain),
+    })
 }
 
 /// Splits what follows a `=` into words. Returns the end of the line, too.

@@ -8,6 +8,7 @@ mod data;
 mod hosts;
 mod installation;
 mod membership;
+mod old_hosts;
 mod quorum;
 mod silence;
 mod sizing;

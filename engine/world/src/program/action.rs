@@ -10,7 +10,7 @@ use super::names::{BadValue, check_name, normalize_path, path_component, sysctl_
 use super::rehearse::rehearse;
 use crate::quote::{script_with, words};
 
-pub(super) const FILES: &str = include_str!("sh/files.sh");
+pub(super) const FILES: &str = concat!(include_str!("sh/files.sh"), include_str!("sh/labels.sh"));
 const SYSTEM: &str = include_str!("sh/system.sh");
 const PACKAGE: &str = concat!(
     include_str!("sh/package_lists.sh"),

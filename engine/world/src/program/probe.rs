@@ -221,6 +221,9 @@ fn compile_services(calls: &mut String, queries: &[ServiceQuery]) -> Result<(), 
         .iter()
         .map(|unit| unit_name(unit))
         .collect();
+    if !queries.is_empty() {
+        calls.push_str("versions\n");
+    }
     call(calls, "units", &units)?;
     let names: Vec<String> = systemd_units(queries)
         .into_iter()

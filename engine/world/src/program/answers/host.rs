@@ -21,6 +21,17 @@ impl ProbeAnswers<'_> {
         self.facts.kernel = next();
     }
 
+    /// Reads what `stat --version` or `systemctl --version` printed.
+    pub(super) fn read_version(&mut self, frame: &Frame) {
+        let text = frame.text();
+        let line = text.lines().next().unwrap_or_default();
+        if frame.tag() == "coreutils" {
+            self.facts.coreutils = Some(crate::text::escape_line(line.as_bytes()));
+        } else {
+            self.facts.systemd_version = line.split(' ').nth(1).and_then(|n| n.parse().ok());
+        }
+    }
+
     pub(super) fn read_tool(&mut self, text: &str, known_tools: &KnownTools) {
         let mut lines = text.splitn(5, '\n');
         let mut next = || lines.next().unwrap_or_default();

@@ -88,6 +88,7 @@ impl<'a> ProbeAnswers<'a> {
         match frame.tag() {
             "clock" => self.host_ms = clock_ms(frame),
             "base" => self.read_base(&frame.text()),
+            "coreutils" | "systemd" => self.read_version(frame),
             "os" => self.facts.os = parse_os(&frame.text()),
             "tool" => self.read_tool(&frame.text(), known_tools),
             "stats" => self.read_stats(&frame.payload),

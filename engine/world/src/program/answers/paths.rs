@@ -54,11 +54,20 @@ impl ProbeAnswers<'_> {
     }
 
     pub(super) fn read_hashes(&mut self, payload: &[u8]) {
-        for line in payload.split(|b| *b == 0) {
-            let text = String::from_utf8_lossy(line);
-            // `HEX`, a space, a space or `*`, and the name.
+        for line in String::from_utf8_lossy(payload).split('\n') {
+            // `HEX`, a space, a space or `*`, and the name. A backslash in front means that the
+            // name has escapes. `--zero` would avoid those, but only since coreutils 8.30.
+            let text = line.strip_prefix('\\').unwrap_or(line);
             if let (Some(hex), Some(name)) = (text.get(..64), text.get(66..)) {
-                self.hashes.insert(name.to_owned(), hex.to_owned());
+                let parts = name
+                    .split("\\\\")
+                    .map(|part| part.replace("\\n", "\n").replace("\\r", "\r"));
+                let name = if text == line {
+                    name.to_owned()
+                } else {
+                    parts.collect::<Vec<_>>().join("\\")
+                };
+                self.hashes.insert(name, hex.to_owned());
             }
         }
     }

@@ -98,6 +98,7 @@ archive() {
   else
     # Keep an empty directory: etcd's user may not be able to create another one there.
     if is_bare "$1"; then return 0; fi
+    note_label "$1"
     rename "$1" "$2"
     must sync -- "${1%/*}/" "${2%/*}/"
   fi
@@ -177,7 +178,7 @@ place_wal() {
   protected "$2"
   unused "$REAL"
   make_dir_above "$2"
-  [ -d "$REAL" ] || must mkdir -m 700 -- "$REAL"
+  [ -d "$REAL" ] || { must mkdir -m 700 -- "$REAL" && label_dir "$REAL"; }
   if ! is_bare "$REAL"; then
     # An interrupted restore of this run may have left a part of the log.
     [ "$(cat -- "$REAL/.runbook-restored" 2>/dev/null)" = "$4" ] || fail "\`$2\` is not empty: archive it first"
@@ -199,7 +200,10 @@ restore() {
   place=$REAL receipt=$data_dir.runbook.json
   if [ -d "$data_dir" ] && in_place "$data_dir"; then inside=1 fresh=$place/.runbook-new; else inside= fresh=$data_dir.runbook-new; fi
   if [ -d "$data_dir" ] && ! is_bare "$place"; then
-    if [ -f "$receipt" ] && [ "$(cat -- "$receipt")" = "$origin" ] && [ -s "$place/member/snap/db" ] && [ ! -e "$fresh" ]; then return 0; fi
+    if [ -f "$receipt" ] && [ "$(cat -- "$receipt")" = "$origin" ] && [ -s "$place/member/snap/db" ] && [ ! -e "$fresh" ]; then
+      [ -n "$inside" ] || label_dir "$data_dir"
+      return 0
+    fi
     fail "\`$data_dir\` is not empty: archive it first"
   fi
   unused "$place"
@@ -227,8 +231,9 @@ restore() {
     move_content "$fresh" "$place"
     rm -rf -- "$fresh"
   else
-    [ ! -d "$data_dir" ] || must rmdir -- "$data_dir"
+    [ ! -d "$data_dir" ] || { note_label "$data_dir" && must rmdir -- "$data_dir"; }
     rename "$fresh" "$data_dir"
+    label_dir "$data_dir"
   fi
   must sync -- "${data_dir%/*}/" "$data_dir"
   changed

@@ -112,6 +112,7 @@ make_dir() {
   [ -d "$1" ] && return
   case $1 in */*) make_dir_above "$1" ;; esac
   must mkdir -- "$1"
+  label_dir "$1"
   printf '%s\n' "$(readlink -f -- "$1")" >>"$S/runs/$RUN/made"
   changed
 }
@@ -285,6 +286,7 @@ prepare_file() {
   case $4 in 644) umask 022 ;; 640) umask 027 ;; *) umask 077 ;; esac
   printf '%s' "$7" >"$ASIDE" || fail "\`$ASIDE\` cannot be written"
   fresh_access "$ASIDE" "$4" "$5" "$6"
+  label_like "$1" "$ASIDE"
   [ "$8" = edited ] || wrote "$2" "$1"
   printf '%s new\n' "$I" >>"$D/files"
 }

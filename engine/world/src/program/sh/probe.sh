@@ -61,7 +61,7 @@ hashes() {
     if [ -f "$path" ] && [ ! -L "$path" ] && [ -r "$path" ]; then set -- "$@" "$path"; fi
   done
   frame hashes
-  [ $# = 0 ] || sha256sum -z -- "$@"
+  [ $# = 0 ] || sha256sum -- "$@"
 }
 
 # contents LIMIT INDEX PATH INDEX PATH...: prints up to LIMIT bytes of each file, one after another.
@@ -241,9 +241,10 @@ measured() {
 }
 
 listeners() {
-  if command -v ss >/dev/null; then
+  # Old versions of ss can't leave out the header.
+  if sockets=$(ss -ltnp 2>/dev/null); then
     frame ss
-    ss -Hltnp
+    printf '%s\n' "$sockets"
   else
     frame proc-net
     grep -h ' 0A ' /proc/net/tcp /proc/net/tcp6
@@ -254,12 +255,13 @@ units() {
   [ "$systemd" = 1 ] || return 0
   shown=$(systemctl show -p LoadState -p ActiveState -p MainPID -p NRestarts -p FragmentPath -p DropInPaths \
     -p NeedDaemonReload -p CanReload -p User -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
+  case $shown in *EnvironmentFile*) shown=$(printf '%s\n' "$shown" | one_file_per_line) ;; esac
   frame units
   printf '%s\n' "$shown"
   # is-enabled reads the files. systemd's own state may be from before its last reload.
   frame at-boot
   for unit; do printf '%s\n' "$(systemctl is-enabled -- "$unit" 2>/dev/null)"; done
-  case $shown in *'/etcd ;'*) settings_files; removed_files ;; esac
+  case $shown in *'argv[]='*etcd*) settings_files; removed_files ;; esac
   case $shown in *NeedDaemonReload=yes*) unloaded_files "$@" ;; esac
   addresses
 }
@@ -301,6 +303,33 @@ addresses() {
   frame addresses
   sed -n -e '/|-- /{s/.*-- //;h;}' -e '\,/32 host LOCAL,{g;p;}' /proc/net/fib_trie
   [ ! -r /proc/net/if_inet6 ] || while read -r address _; do printf '%s\n' "$address"; done </proc/net/if_inet6
+}
+
+# Copies the output of `systemctl show`, with a line `EnvironmentFiles=` for each file that a pattern
+# matches, in systemd's order. Before version 238, the lines start with `EnvironmentFile=`.
+one_file_per_line() {
+  while IFS= read -r line; do
+    case $line in
+      EnvironmentFile=/*' (ignore_errors='* | EnvironmentFiles=/*' (ignore_errors='*) ;;
+      *) printf '%s\n' "$line" && continue ;;
+    esac
+    pattern=${line#*=} optional=${line##*=} IFS=
+    pattern=${pattern% (ignore_errors=*}
+    for file in $pattern; do
+      # An optional pattern without a match names no file that could be created.
+      case $optional$file in yes*[*?[]*) [ -e "$file" ] || continue ;; esac
+      printf 'EnvironmentFiles=%s (ignore_errors=%s\n' "$file" "$optional"
+    done
+  done
+}
+
+# versions: of the programs whose age decides whether a host can be changed.
+versions() {
+  frame coreutils
+  stat --version 2>/dev/null
+  [ "$systemd" = 1 ] || return 0
+  frame systemd
+  systemctl --version
 }
 
 # Prints the unit files and programs that systemd knows, but that no longer exist.
@@ -363,7 +392,7 @@ settings_files() {
   {
     printf '%s\n' "$shown" | sed -n -e 's/^FragmentPath=//p' -e 's/^DropInPaths=//p' | tr ' ' '\n'
     printf '%s\n' "$shown" | sed -n -e 's/^EnvironmentFiles=\(.*\) (ignore_errors=[a-z]*)$/\1/p' \
-      -e 's/^ExecStart=.*[ -]-config-file[= ]\([^ ]*\).*/\1/p' -e 's/^Environment=.*ETCD_CONFIG_FILE=\([^ "]*\).*/\1/p'
+      -e 's/^ExecStart=.*[ -]-config-file[= ]["'\'']\{0,1\}\([^ ;"'\'']*\).*/\1/p' -e 's/^Environment=.*ETCD_CONFIG_FILE=\([^ "]*\).*/\1/p'
   } | while IFS= read -r file; do
     [ -f "$file" ] || continue
     if [ ! -r "$file" ]; then

@@ -49,6 +49,7 @@ part_of() {
 # put PART DEST MODE OWNER GROUP: moves a complete file to its final name.
 put() {
   access "$1" "$3" "$4" "$5"
+  label_like "$2" "$1"
   keep "$2"
   [ -e "$MADE" ] || MADE=$1
   must sync -- "$1" "$MADE"
