@@ -12,7 +12,7 @@
 //! | anything else, or nothing | the connection's own cause: the member's state is unknown |
 
 use crate::cluster::{MemberProbe, SilentCause};
-use crate::facts::{EtcdProcess, HostFacts, Listener, ProbeRequest};
+use crate::facts::{EtcdProcess, HostFacts, Launcher, Listener, ProbeRequest};
 use crate::guard::running_probe;
 use crate::host::{HostName, MemberSpec};
 use crate::installation::differences::address_difference;
@@ -86,6 +86,7 @@ fn explain(
     let listener = facts.ports.get(&spec.client_port).and_then(Option::as_ref);
     if let Some(how) = facts.log.crash_loop()
         && (was_reached || listener.is_none())
+        && !runs_outside_unit(spec, facts, listener, view)
     {
         let why = format!("etcd exits each time it starts ({how})");
         return Some((SilentCause::Down, why));
@@ -140,6 +141,32 @@ fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> 
         // A program on both ports may be the proxy of a container.
         _ => None,
     }
+}
+
+/// Whether the member may be an etcd that its unit didn't start. The unit of a package often fails at
+/// each start just because a pod or a container already has the ports.
+fn runs_outside_unit(
+    spec: &MemberSpec,
+    facts: &HostFacts,
+    listener: Option<&Listener>,
+    view: &View,
+) -> bool {
+    let service = facts.services.get(&spec.unit);
+    let Some(unit) = service.filter(|service| service.static_pod.is_none()) else {
+        return true;
+    };
+    let is_other =
+        |p: &&EtcdProcess| p.pid != unit.pid && p.launcher != Launcher::Unit(spec.unit.clone());
+    let own = own_process(spec, facts, view);
+    let may_be_member = |p: &EtcdProcess| {
+        own == Some(p) || p.data_dir.is_none() || listener.is_some_and(|found| found.pid == p.pid)
+    };
+    facts
+        .etcd_processes
+        .iter()
+        .filter(is_other)
+        .any(may_be_member)
+        || listener.is_some_and(is_other_program)
 }
 
 fn is_other_program(listener: &Listener) -> bool {

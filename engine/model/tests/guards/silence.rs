@@ -121,6 +121,15 @@ fn a_crash_loop_is_down_while_a_process_exists() {
 }
 
 #[test]
+fn a_unit_that_fails_next_to_the_member_says_nothing_about_it() {
+    let view = silent(SilentCause::Refused, |view, n| {
+        crash_twice(view, n);
+        facts(view, n).services.get_mut("etcd").unwrap().pid = 0;
+    });
+    assert_eq!(view.has_quorum(), None);
+}
+
+#[test]
 fn a_member_that_waits_for_a_leader_runs_without_quorum() {
     let view = silent(SilentCause::Timeout, |view, n| {
         facts(view, n).log.leaderless = vec![100];
