@@ -493,6 +493,8 @@ pub fn sudo_error(host: &HostName, errors: &str) -> Option<HostError> {
         "a terminal is required",
         "no password was provided",
         "no askpass program",
+        // sudo-rs
+        "interactive authentication is required",
     ];
     let last = errors.lines().rev().find(|l| l.contains("sudo"))?;
     if password_needed.iter().any(|text| errors.contains(text)) {
@@ -507,6 +509,9 @@ pub fn sudo_error(host: &HostName, errors: &str) -> Option<HostError> {
         "No such file",
         "incorrect password",
         "a password",
+        // sudo-rs
+        "I'm afraid I can't do that",
+        "incorrect authentication attempt",
     ];
     refused
         .iter()
