@@ -297,6 +297,46 @@ fn upgrades_that_would_do_damage_are_refused() {
 }
 
 #[test]
+fn the_check_for_v2_data_gets_the_log_and_a_tool_that_has_it() {
+    let variables = "etcd_install=archive\netcd_archive=archives\n";
+    let cluster = LocalCluster::prepare(3, variables);
+    let mut inventory = fs::read_to_string(cluster.sandbox.path().join("3.inv")).unwrap();
+    for n in 1..=3 {
+        inventory = inventory.replace(
+            &format!("etcd{n} "),
+            &format!("etcd{n} etcd_wal_dir=e{n}/fast/wal "),
+        );
+    }
+    cluster.sandbox.write("3.inv", inventory.as_bytes());
+    let archives = cluster.sandbox.path().join("archives");
+    fill(&archives, &["3.5.36"]);
+    cluster.succeeds(&["exec", "deploy", "-i", "3.inv", "--yes"]);
+    fill(&archives, &["3.5.36", "3.6.17"]);
+    let up = [
+        "exec",
+        "upgrade",
+        "-i",
+        "3.inv",
+        "--yes",
+        "-e",
+        "version=3.6.17",
+    ];
+
+    let (tool, kept) = (
+        cluster.sandbox.path().join("e1/bin/etcdutl"),
+        archives.join("kept"),
+    );
+    fs::rename(&tool, &kept).unwrap();
+    let newer = archive("3.6.17").with_file_name("bin/etcdutl");
+    std::os::unix::fs::symlink(newer, &tool).unwrap();
+    cluster.assert_refuses(10, &up, &["is version 3.6.17", "3.5.32"]);
+    fs::rename(&kept, &tool).unwrap();
+
+    cluster.succeeds(&up);
+    assert_eq!(running_versions(&cluster), ["3.6.17"; 3]);
+}
+
+#[test]
 fn downgrades_through_two_minor_versions_lose_no_write() {
     let cluster = LocalCluster::prepare(3, FROM_DIRECTORY);
     let archives = cluster.sandbox.path().join("archives");

@@ -18,6 +18,7 @@ mod command_line;
 pub mod environment_file;
 mod flag_class;
 pub mod flags;
+mod image_tool;
 mod next_start;
 pub mod releases;
 mod settings;
@@ -27,6 +28,7 @@ pub mod version;
 
 pub use client_certificates::{CertificateFiles, client_certificates};
 pub use flag_class::{BOOTSTRAP_FLAGS, FlagClass};
+pub use image_tool::IMAGE_TOOL;
 pub use next_start::{CONFIG_FILE, NextStart};
 pub use settings::{Setting, Settings, flag_of, variable_of};
 pub use settings_file::{

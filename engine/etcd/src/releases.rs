@@ -117,6 +117,13 @@ pub fn newest(version: Version) -> Version {
     newest.map_or(version, |newest| version.max(*newest))
 }
 
+/// The newest minor version that is known here. Nothing is known about the faults, settings and
+/// data of later ones.
+pub const fn newest_known_series() -> (u32, u32) {
+    let newest = NEWEST[NEWEST.len() - 1];
+    (newest.major, newest.minor)
+}
+
 /// Since when a minor version has had no support, and the version to use instead.
 pub fn end_of_support(version: Version) -> Option<(&'static str, Version)> {
     let (_, since) = UNSUPPORTED

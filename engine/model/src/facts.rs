@@ -1,5 +1,6 @@
 //! What a read-only probe of a host reports, in one round trip.
 
+mod binaries;
 mod host_error;
 mod log;
 mod probe_request;
@@ -16,6 +17,7 @@ use crate::action::Access;
 use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
+pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS};
 pub use host_error::HostError;
 pub use log::{LogFacts, StartEnd, UnitStart};
 pub use probe_request::{Endpoint, FileQuery, ProbeRequest, ServiceQuery, V2Query};
@@ -57,6 +59,7 @@ pub struct HostFacts {
     pub coreutils: Option<String>,
     /// etcd's binaries found, first match first.
     pub tools: Vec<Tool>,
+    pub binaries: BinaryFacts,
     /// By unit.
     pub services: BTreeMap<String, ServiceFacts>,
     /// By path.
@@ -114,6 +117,21 @@ pub struct HostFacts {
 }
 
 impl HostFacts {
+    /// The `etcd`, `etcdctl` or `etcdutl` that was found first.
+    pub fn tool(&self, name: &str) -> Option<&Tool> {
+        self.tools.iter().find(|tool| tool.name == name)
+    }
+
+    /// Whether the host has one of etcd's tools, by name or path, or one of the [`HELPERS`].
+    pub fn has_program(&self, program: &str) -> bool {
+        let is_helper = HELPERS.contains(&program) && !self.binaries.missing.contains(program);
+        is_helper
+            || self
+                .tools
+                .iter()
+                .any(|t| t.name == program || t.path == program)
+    }
+
     /// The image of a static pod that runs etcd.
     pub fn pod_image(&self, name: &str) -> Option<&str> {
         let next_start = self.services.get(name)?.next_start.as_ref()?;

@@ -339,6 +339,7 @@ impl MemberSpec {
     pub(crate) fn set_found(&mut self, variable: &str, value: String) {
         match variable {
             "etcd_address" => self.address = value,
+            "etcd_bin_dir" => self.bin_dir = Some(value),
             "etcd_client_port" => self.client_port = value.parse().unwrap_or(self.client_port),
             "etcd_config" => self.config = value,
             "etcd_data_dir" => self.data_dir = value,
@@ -362,6 +363,7 @@ impl MemberSpec {
     pub fn found_value(&self, variable: &str) -> String {
         match variable {
             "etcd_address" => self.address.clone(),
+            "etcd_bin_dir" => self.bin_dir.clone().unwrap_or_default(),
             "etcd_client_port" => self.client_port.to_string(),
             "etcd_config" => self.config.clone(),
             "etcd_data_dir" => self.data_dir.clone(),

@@ -1,7 +1,7 @@
 //! What templates and expressions see of a member, and where its binaries and addresses are.
 
 use runbook_etcd::image_version;
-use runbook_model::facts::HostFacts;
+use runbook_model::facts::{HostFacts, PATH_DIRS};
 use runbook_model::host::{Install, MemberSpec, Scheme};
 use serde_json::{Map, Value as Json, json};
 
@@ -99,14 +99,21 @@ pub(crate) fn owner<'a>(spec: &'a MemberSpec, facts: Option<&'a HostFacts>) -> &
 }
 
 /// The path of a binary: in `etcd_bin_dir`, otherwise as found on the host, otherwise where
-/// packages install it.
+/// packages install it. Only etcd itself has to be in `etcd_bin_dir`.
 pub(crate) fn binary(spec: &MemberSpec, facts: Option<&HostFacts>, name: &str) -> String {
-    if let Some(dir) = &spec.bin_dir {
-        return format!("{dir}/{name}");
+    let found = facts.and_then(|facts| facts.tool(name));
+    match (&spec.bin_dir, found) {
+        (Some(dir), _) if name == "etcd" => format!("{dir}/{name}"),
+        (_, Some(tool)) => tool.path.clone(),
+        (dir, None) => format!("{}/{name}", dir.as_deref().unwrap_or(PACKAGE_BIN_DIR)),
     }
-    facts
-        .and_then(|f| f.tools.iter().find(|t| t.name == name))
-        .map_or_else(|| format!("{PACKAGE_BIN_DIR}/{name}"), |t| t.path.clone())
+}
+
+/// Where a directory comes in the search for a member's binaries.
+pub(crate) fn search_rank(spec: &MemberSpec, dir: &str) -> usize {
+    let mut dirs = spec.bin_dir.as_deref().into_iter().chain(PATH_DIRS);
+    dirs.position(|searched| searched == dir)
+        .unwrap_or(usize::MAX)
 }
 
 /// Where `install etcd` puts the binaries of a release archive.

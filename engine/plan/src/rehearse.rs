@@ -18,7 +18,7 @@ use runbook_model::plan::{
 use runbook_model::view::{SnapshotFacts, View};
 use runbook_snapshot::ids;
 
-use crate::verbs::{DEFAULT_QUOTA_BYTES, changes};
+use crate::verbs::{DEFAULT_QUOTA_BYTES, changes, programs};
 use crate::{guards, member, walk};
 
 /// The copy's peer URL. Nothing listens there: a single member has no peers.
@@ -103,7 +103,7 @@ pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
         cluster: rehearsal_cluster(&plan.cluster),
         locks: BTreeMap::new(),
         converged: None,
-        requires: builder.requires(),
+        requires: builder.requires(&steps),
         items: steps
             .into_iter()
             .map(|step| PlanItem::Step(Box::new(step)))
@@ -203,19 +203,26 @@ impl RehearsalBuilder<'_> {
         needed && !guard.negated
     }
 
-    fn requires(&self) -> Vec<PlannedGuard> {
+    fn requires(&self, steps: &[PlanStep]) -> Vec<PlannedGuard> {
         let mut kept = self.guards(&self.plan.requires);
         let tools = Guard::ToolsPresent {
             members: self.members(),
             tools: vec!["etcd".to_owned(), "etcdctl".to_owned()],
         };
+        let work = steps.iter().flat_map(|step| &step.work);
+        let missing = work.filter_map(|work| {
+            let (spec, facts) = (
+                self.plan.members.get(&work.host)?,
+                self.view.facts(&work.host)?,
+            );
+            let actions = work.actions.iter().map(|planned| &planned.action);
+            Some(programs::missing(actions, spec, facts))
+        });
         let none = BTreeMap::new();
-        kept.push(guards::implied_guard(
-            tools,
-            self.view,
-            Place::default(),
-            &none,
-        ));
+        let implied = std::iter::once(tools).chain(missing.flatten());
+        kept.extend(
+            implied.map(|guard| guards::implied_guard(guard, self.view, Place::default(), &none)),
+        );
         kept
     }
 

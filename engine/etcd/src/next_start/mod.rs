@@ -32,6 +32,9 @@ pub struct NextStart {
     /// The pod's image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// The etcd that the unit starts, as the unit names it, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<String>,
 }
 
 impl NextStart {
@@ -85,7 +88,7 @@ impl NextStart {
             read_files.push(path.to_owned());
         }
         let place = values("FragmentPath").next().unwrap_or(&unit);
-        let Some(arguments) = etcd_arguments(values("ExecStart"), &mut environment, &unit).map_err(|why| SettingsError {
+        let Some(call) = etcd_call(values("ExecStart"), &mut environment, &unit).map_err(|why| SettingsError {
             place: place.to_owned(),
             reason: format!(
                 "runbook can't tell how {unit} will start etcd, because {why}: write each setting once, as a flag, with `Environment=`, or in an `EnvironmentFile=`"
@@ -96,7 +99,7 @@ impl NextStart {
         if let Some(path) = missing_file {
             check_exists(&path, &unit, files)?;
         }
-        let words = arguments.iter().map(String::as_str);
+        let words = call.arguments.iter().map(String::as_str);
         let mut from_environment = Settings::default();
         for (name, variable) in &environment {
             let pair = [(name.as_str(), variable.value.as_str())];
@@ -116,6 +119,7 @@ impl NextStart {
                 .map(str::to_owned)
                 .collect(),
             image: None,
+            program: call.program,
         };
         next.find_lines(&unit, files);
         if let Some(path) = next.settings.get(CONFIG_FILE).map(str::to_owned) {
@@ -140,6 +144,7 @@ impl NextStart {
             files: Vec::new(),
             launch_files: vec![manifest.path.clone()],
             image: Some(pod.image.clone()),
+            program: None,
         };
         if let Some(path) = next.settings.get(CONFIG_FILE).map(str::to_owned) {
             next.read_config_file(&path, pod.host_path(&path), files)?;
@@ -212,13 +217,13 @@ fn assignments(line: &str) -> Vec<String> {
     all
 }
 
-/// The arguments that etcd gets from the values of `ExecStart`; none if they don't start etcd. Adds
-/// the variables that the command sets for it.
-fn etcd_arguments<'a>(
+/// How the values of `ExecStart` call etcd; none if they don't start it. Adds the variables that the
+/// command sets for it.
+fn etcd_call<'a>(
     mut commands: impl Iterator<Item = &'a str>,
     environment: &mut BTreeMap<String, Setting>,
     unit: &str,
-) -> Result<Option<Vec<String>>, String> {
+) -> Result<Option<EtcdCall>, String> {
     let Some((_, line)) = commands.find_map(|line| line.split_once("argv[]=")) else {
         return Ok(None);
     };
@@ -241,9 +246,12 @@ fn etcd_arguments<'a>(
         // A wrapper script or a container engine passes the flags on. k3s runs etcd in its own
         // process, and its flags have other meanings.
         let starts_etcd = words.iter().any(|word| is_etcd(word));
-        return Ok(starts_etcd.then(|| words[1..].to_vec()));
+        return Ok(starts_etcd.then(|| EtcdCall {
+            arguments: words[1..].to_vec(),
+            ..EtcdCall::default()
+        }));
     };
-    for (name, value) in call.variables {
+    for (name, value) in call.variables.clone() {
         let source = unit.to_owned();
         let is_own = name.starts_with("ETCD_");
         if let Some(other) = environment.insert(name.clone(), Setting { value, source })
@@ -255,7 +263,7 @@ fn etcd_arguments<'a>(
             ));
         }
     }
-    Ok(Some(call.arguments))
+    Ok(Some(call))
 }
 
 /// Whether a word of a command line names the program, perhaps within a shell command.
@@ -354,6 +362,26 @@ mod tests {
             ["name", "wal-dir", "data-dir"].map(|flag| settings.value(flag)),
             ["a", "/w", "/d"]
         );
+    }
+
+    #[test]
+    fn finds_the_program_that_a_unit_starts() {
+        for (command, program) in [
+            (
+                "/opt/bin/etcd --data-dir /var/lib/etcd",
+                Some("/opt/bin/etcd"),
+            ),
+            ("/usr/bin/nice -n 1 /usr/bin/etcd", Some("/usr/bin/etcd")),
+            (
+                "/bin/sh -c cd /var/lib/etcd ; exec /usr/bin/etcd",
+                Some("/usr/bin/etcd"),
+            ),
+            ("/bin/sh -c $(cat /etc/release)/etcd", None),
+            ("/opt/start.sh --data-dir /var/lib/etcd", None),
+        ] {
+            let next = next_start(&exec_start(command), &[]);
+            assert_eq!(next.program.as_deref(), program, "{command}");
+        }
     }
 
     #[test]

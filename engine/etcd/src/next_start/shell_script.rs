@@ -22,6 +22,8 @@ const UNKNOWN: char = '\0';
 /// How a command or a script calls etcd.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct EtcdCall {
+    /// None if it is known only when the script runs.
+    pub(super) program: Option<String>,
     pub(super) arguments: Vec<String>,
     /// Variables that it adds to etcd's environment.
     pub(super) variables: BTreeMap<String, String>,
@@ -33,6 +35,7 @@ impl EtcdCall {
         let (before, call) = words.split_at(etcd_position(words)?);
         let variables = before.iter().filter_map(|word| assignment(word));
         Some(Self {
+            program: Some(call[0].clone()).filter(|path| !path.contains(UNKNOWN)),
             arguments: call[1..].to_vec(),
             variables: variables
                 .map(|(k, v)| (k.to_owned(), v.to_owned()))

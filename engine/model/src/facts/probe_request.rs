@@ -26,6 +26,9 @@ pub struct ProbeRequest {
     pub tools: bool,
     /// Where to look for them besides PATH.
     pub bin_dirs: Vec<String>,
+    /// Whether to ask etcdutl for its version, too.
+    #[serde(default)]
+    pub etcdutl_version: bool,
     /// Users to check for.
     pub users: Vec<String>,
     /// Certificate files to report as PEM (public material only).
@@ -117,6 +120,7 @@ impl ProbeRequest {
         add(&mut self.services, &other.services);
         self.tools |= other.tools;
         add(&mut self.bin_dirs, &other.bin_dirs);
+        self.etcdutl_version |= other.etcdutl_version;
         add(&mut self.users, &other.users);
         add(&mut self.certificates, &other.certificates);
         add(&mut self.data_dirs, &other.data_dirs);

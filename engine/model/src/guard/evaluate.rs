@@ -9,7 +9,7 @@ use super::{
     access, certificates, disk, etcd_servers, hints, installation, members, membership, network,
     restored, sizing, snapshot_content, snapshot_owner, version_change, versions,
 };
-use crate::facts::{HostFacts, ServiceFacts, Tool};
+use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool};
 use crate::host::{HostName, MemberSpec};
 use crate::units::bytes;
 use crate::view::View;
@@ -59,11 +59,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
             installation::matches(members, installs, view)
         }
         Guard::RestoredFrom { members, path } => restored::restored_from(members, path, view),
-        Guard::ToolsPresent { members, tools } => {
-            check_each(members, view, "with the tools", |spec, facts| {
-                tools_present(tools, spec, facts)
-            })
-        }
+        Guard::ToolsPresent { members, tools } => tools_present(members, tools, view),
         Guard::AnyServing { members } => members::any_serving(members, view),
         Guard::RevisionAtLeast { members, revision } => {
             members::revision_at_least(members, *revision, view)
@@ -372,17 +368,26 @@ fn ports_free(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
     CheckResult::Passed
 }
 
-fn tools_present(tools: &[String], spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
-    let missing: Vec<_> = tools
-        .iter()
-        .filter(|tool| !facts.tools.iter().any(|found| &&found.name == tool))
-        .map(|tool| format!("`{tool}`"))
-        .collect();
-    if missing.is_empty() {
-        CheckResult::Passed
-    } else {
-        CheckResult::Failed(format!("`{}` lacks {}", spec.host, missing.join(", ")))
+fn tools_present(members: &[HostName], tools: &[String], view: &View) -> Verdict {
+    let verdict = check_each(members, view, "with the tools", |spec, facts| {
+        let missing = tools.iter().filter(|tool| !facts.has_program(tool));
+        let missing: Vec<_> = missing.map(|tool| format!("`{tool}`")).collect();
+        match missing.is_empty() {
+            true => CheckResult::Passed,
+            false => CheckResult::Failed(format!("`{}` lacks {}", spec.host, missing.join(", "))),
+        }
+    });
+    let Verdict::Violated { observed, .. } = verdict else {
+        return verdict;
+    };
+    if tools.iter().all(|tool| tool.contains("etcd")) {
+        let help = "install it there, or set `etcd_bin_dir` to the directory that has it";
+        return violated_help(observed, help);
     }
+    violated_help(
+        observed,
+        format!("install it in one of {}", PATH_DIRS.join(", ")),
+    )
 }
 
 fn clocks_agree(hosts: &[HostName], view: &View) -> Verdict {

@@ -80,6 +80,7 @@ fn changeable(members: &[HostName], path: &[String], view: &View, way: Direction
     };
     let obstacle = change
         .other_way(*last)
+        .or_else(|| change.unknown_version())
         .or_else(|| change.unsupported_step())
         .or_else(|| change.unfinished_change())
         .or_else(|| change.lost_settings())
@@ -143,6 +144,27 @@ impl VersionChange<'_> {
                 format!("use `{runbook}.etcdrb` with `-e version={last}`"),
             )
         })
+    }
+
+    /// A step to or from a minor version that is newer than this runbook. It may need a minimum
+    /// version first, drop settings or convert data, and none of that could be checked.
+    fn unknown_version(&self) -> Option<Verdict> {
+        let known @ (major, minor) = releases::newest_known_series();
+        let mut steps = self
+            .steps()
+            .filter(|(from, to)| from.series() != to.series());
+        let unknown =
+            steps.find_map(|(from, to)| Some(from.max(to)).filter(|v| v.series() > known))?;
+        Some(violated_help(
+            format!(
+                "etcd {unknown} is newer than {major}.{minor}, the newest version that this runbook knows: \
+                 it can't tell which settings and data that version accepts"
+            ),
+            format!(
+                "use a release of runbook that knows etcd {}.{}",
+                unknown.major, unknown.minor
+            ),
+        ))
     }
 
     /// Why etcd doesn't support one of the steps.

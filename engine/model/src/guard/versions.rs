@@ -152,7 +152,11 @@ pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
     if !unknowns.is_empty() {
         return unknown(list(&unknowns));
     }
-    let versions: Vec<_> = versions.iter().map(Version::to_string).collect();
+    let describe = |version: &Version| match version.series() > releases::newest_known_series() {
+        true => format!("{version} (newer than this runbook, which doesn't know its faults)"),
+        false => version.to_string(),
+    };
+    let versions: Vec<_> = versions.iter().map(describe).collect();
     holds(format!("etcd {}", versions.join(", ")))
 }
 

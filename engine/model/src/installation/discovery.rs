@@ -9,7 +9,7 @@ use super::urls::{former_addresses, use_peer_urls};
 use super::{Installation, Runtime};
 use crate::cluster::Member;
 use crate::endpoint_url::EndpointUrl;
-use crate::facts::{FileKind, HostFacts};
+use crate::facts::{FileKind, HostFacts, PATH_DIRS};
 use crate::guard::listed_member;
 use crate::host::{HostName, MemberSpec};
 use crate::view::View;
@@ -203,7 +203,7 @@ fn use_variables(found: &mut MemberSpec, installation: &Installation<'_>) {
     }
 }
 
-/// Finds the files with the member's settings and certificates.
+/// Finds the files with the member's settings and certificates, and its binaries.
 fn use_files(found: &mut MemberSpec, installation: &Installation<'_>) {
     let facts = installation.facts;
     let next = facts.services.get(&found.unit);
@@ -217,6 +217,27 @@ fn use_files(found: &mut MemberSpec, installation: &Installation<'_>) {
             found.pki_files.insert(name.to_owned(), path.to_owned());
         }
     }
+    if let Some(dir) = unit_bin_dir(&installation.with_spec(found)) {
+        let source = format!("{}.service", found.unit);
+        found.set_found("etcd_bin_dir", dir);
+        found.origins.insert("etcd_bin_dir", source);
+    }
+}
+
+/// The directory of the etcd that the unit starts, if the probe found no etcd or another one.
+fn unit_bin_dir(installation: &Installation<'_>) -> Option<String> {
+    let Installation { spec, facts, .. } = installation;
+    let program = installation
+        .unit_program()
+        .filter(|_| spec.bin_dir.is_none())?;
+    let dir = program.strip_suffix("/etcd")?;
+    let binaries = &facts.binaries;
+    let is_removed = PATH_DIRS.contains(&dir) && !binaries.etcd_files.contains_key(program);
+    // runbook's own unit is written again for the etcd that was found.
+    let is_found = facts.tool("etcd").is_some_and(|etcd| {
+        installation.settings.is_ours() || binaries.resolve(&etcd.path) == binaries.resolve(program)
+    });
+    (!is_removed && !is_found).then(|| dir.to_owned())
 }
 
 /// The files that decide how etcd starts, unless runbook wrote all of them.

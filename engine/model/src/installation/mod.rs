@@ -148,6 +148,14 @@ impl<'a> Installation<'a> {
         }
     }
 
+    /// The absolute path of the etcd that the member's unit starts.
+    pub fn unit_program(&self) -> Option<&'a str> {
+        let next = self
+            .next_start()
+            .filter(|_| self.runtime == Runtime::Unit)?;
+        next.program.as_deref().filter(|path| path.starts_with('/'))
+    }
+
     /// The settings that etcd runs with, if it runs and they can be read.
     pub fn running_settings(&self) -> Option<&'a Settings> {
         let settings = &self.process?.settings;

@@ -44,6 +44,24 @@ fn assert_refused(verdict: &Verdict, parts: &[&str]) {
 }
 
 #[test]
+fn minor_versions_that_are_not_known_are_refused() {
+    for (from, to, named) in [
+        ("3.7.4", "3.8.0", "3.8.0"),
+        ("3.7.4", "3.9.1", "3.9.1"),
+        ("3.6.17", "3.7.4 4.0.0", "4.0.0"),
+    ] {
+        let parts = [named, "newer than 3.7", "a release of runbook"];
+        assert_refused(&upgrade(&running(from), to), &parts);
+    }
+    let down = Guard::Downgradable {
+        members: (1..=3).map(host).collect(),
+        versions: vec!["3.7.4".to_owned()],
+    };
+    assert_refused(&evaluate(&down, &running("3.8.0")), &["newer than 3.7"]);
+    assert!(upgrade(&running("3.8.0"), "3.8.1").holds());
+}
+
+#[test]
 fn upgrades_go_one_minor_version_at_a_time_from_a_recent_patch() {
     for (from, to) in [
         ("3.4.23", "3.5.36"),
@@ -90,13 +108,13 @@ fn downgrades_go_down_one_minor_version_at_a_time() {
     refused("3.6.17", "3.7.4", &["newer", "use `upgrade.etcdrb`"]);
     refused("3.5.36", "3.4.23", &["can't read", "restore a backup"]);
     // An interrupted downgrade continues, another one must be canceled.
-    let mut view = running("3.7.4");
+    let mut view = running("3.6.17");
     for status in statuses(&mut view) {
-        status.storage_version = Some("3.6.0".to_owned());
-        status.downgrade_to = Some("3.6.0".to_owned());
+        status.storage_version = Some("3.5.0".to_owned());
+        status.downgrade_to = Some("3.5.0".to_owned());
     }
-    assert!(downgrade(&view, "3.6.17").holds());
-    assert_refused(&upgrade(&view, "3.8.0"), &["downgrade to 3.6.0 is enabled"]);
+    assert!(downgrade(&view, "3.5.36").holds());
+    assert_refused(&upgrade(&view, "3.7.4"), &["downgrade to 3.5.0 is enabled"]);
 }
 
 #[test]

@@ -92,6 +92,8 @@ struct PlanBuilder<'a> {
     hazards: Vec<Hazard>,
     /// Whether a program from the runbook may have changed anything: its effect is unknown.
     is_opaque: bool,
+    /// Whether that program is a `shell` of the runbook, and not part of another verb.
+    has_own_program: bool,
     /// Unreachable hosts that steps work on.
     unreachable: BTreeSet<HostName>,
     /// Unreachable hosts that a step can't skip.
@@ -128,6 +130,7 @@ impl<'a> PlanBuilder<'a> {
             certain_refusals: Vec::new(),
             hazards: Vec::new(),
             is_opaque: false,
+            has_own_program: false,
             unreachable: BTreeSet::new(),
             required_hosts: BTreeSet::new(),
             warnings,

@@ -349,6 +349,7 @@ impl<'a> PlanBuilder<'a> {
         for action in &actions {
             let is_shell = matches!(action.action, Action::Shell { .. });
             self.is_opaque |= is_shell && !changes_nothing(&action.change);
+            self.has_own_program |= call.verb == Verb::Shell && !changes_nothing(&action.change);
             self.prediction.apply(turn.host, &action.action);
         }
         Ok(PlannedCall {
@@ -415,7 +416,14 @@ impl<'a> PlanBuilder<'a> {
             timeout_ms: self.timeout_ms(step),
             script: script.as_ref(),
         };
-        (verbs::definition(call.verb).work)(&context).map_err(|p| p.at(call.span))
+        let work = (verbs::definition(call.verb).work)(&context);
+        let mut work = work.map_err(|p| p.at(call.span))?;
+        // A program of the runbook may have installed anything.
+        if !self.has_own_program {
+            work.requires
+                .extend(verbs::programs::require(&context, &work));
+        }
+        Ok(work)
     }
 }
 

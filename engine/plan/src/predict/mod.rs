@@ -17,7 +17,7 @@ use runbook_model::version::Version;
 use runbook_model::view::View;
 use runbook_snapshot::ids;
 
-use crate::{member, select};
+use crate::{member, paths, select};
 
 /// Stands for the process id of something that isn't started yet.
 const UNKNOWN_PID: u32 = 0;
@@ -127,7 +127,7 @@ impl Prediction {
         }
     }
 
-    /// Adds etcd's binaries in a directory. Those that the member uses come first.
+    /// Adds etcd's binaries in a directory. They come in the order in which a probe finds them.
     fn add_tools(&mut self, host: &HostName, dir: &str, version: Option<&str>) {
         let spec = self.view.specs.get(host);
         let Some(Ok(facts)) = self.view.hosts.get_mut(host) else {
@@ -141,7 +141,6 @@ impl Prediction {
                 }
                 continue;
             }
-            let is_used = spec.is_some_and(|s| member::binary(s, None, name) == path);
             let tool = Tool {
                 name: name.to_owned(),
                 path,
@@ -149,8 +148,12 @@ impl Prediction {
                 restore_bump: false,
                 can_restore: false,
             };
-            let position = if is_used { 0 } else { facts.tools.len() };
-            facts.tools.insert(position, tool);
+            let rank = |dir: &str| spec.map(|spec| member::search_rank(spec, dir));
+            let is_later = |other: &Tool| rank(paths::parent(&other.path)) > rank(dir);
+            let position = facts.tools.iter().position(is_later);
+            facts
+                .tools
+                .insert(position.unwrap_or(facts.tools.len()), tool);
         }
     }
 

@@ -1,19 +1,24 @@
 //! `install etcd`, `user`.
 
 use runbook_model::action::Action;
-use runbook_model::facts::ProbeRequest;
+use runbook_model::facts::{ProbeRequest, Tool};
 use runbook_model::guard::Guard;
 use runbook_model::host::{Install, MemberSpec};
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 
 use super::file::{PlannedUpload, disk_path, remove_uploaded, upload_file};
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, runtime, unchanged};
+use super::{
+    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, refuse, runtime, unchanged,
+};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::{archives, host_files, member, paths};
 
 /// The distribution's packages.
 pub(super) const PACKAGES: [&str; 2] = [member::SERVER_PACKAGE, "etcd-client"];
+
+/// Where the binaries of packages are.
+const PACKAGE_DIRS: [&str; 2] = [member::PACKAGE_BIN_DIR, "/bin"];
 
 /// The binaries in a release archive.
 const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
@@ -70,6 +75,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         Install::Package { version } => version.clone(),
         Install::Archive { .. } => spec.install.version().map(|version| version.to_string()),
     };
+    check_destination(context, spec)?;
     let other = match (&wanted, &from_inventory) {
         (Some(wanted), Some(named)) if !is_same_release(wanted, named) => Some((wanted, named)),
         _ => None,
@@ -92,6 +98,64 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         )];
     }
     Ok(work)
+}
+
+/// Refuses to install another version where the member wouldn't start it: all members would restart
+/// for nothing.
+fn check_destination(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
+    let Some(wanted) = context.call.text("version")? else {
+        return Ok(());
+    };
+    let (facts, host) = (context.facts, &spec.host);
+    let is_archive = matches!(spec.install, Install::Archive { .. });
+    let dir = match is_archive {
+        true => member::archive_bin_dir(spec),
+        false => member::PACKAGE_BIN_DIR.to_owned(),
+    };
+    let (dest, installation) = (format!("{dir}/etcd"), context.installation(spec));
+    let program = if installation.settings.is_ours() {
+        // The run starts the etcd that comes first in the search.
+        let current = member::binary(spec, Some(facts), "etcd");
+        let rank = |dir| member::search_rank(spec, dir);
+        Some(current.clone()).filter(|_| rank(paths::parent(&current)) < rank(&dir))
+    } else {
+        installation.unit_program().map(str::to_owned)
+    };
+    let Some(program) = program else {
+        return Ok(());
+    };
+    let has_wanted = |tool: &Tool| tool.path == program && is_same_release(&tool.version, &wanted);
+    // Only the inventory can allow an archive to replace the files of a package.
+    let is_packaged = is_archive && PACKAGE_DIRS.contains(&paths::parent(&program));
+    let is_allowed = !is_packaged || !spec.found.contains("etcd_bin_dir");
+    if facts.tools.iter().any(has_wanted)
+        || (is_allowed && facts.binaries.leads_to(&program, &dest))
+    {
+        return Ok(());
+    }
+    let started = format!("the member on `{host}` starts {program}");
+    let own_dir = paths::parent(&program);
+    if is_packaged {
+        return refuse(
+            format!("{started}, which an archive of etcd {wanted} wouldn't replace"),
+            format!(
+                "to replace it, set `etcd_bin_dir={own_dir}`; if it is from a package, hold that package, as with `apt-mark hold {}`, \
+                 or its next update brings the old version back",
+                PACKAGES.join(" ")
+            ),
+        );
+    }
+    let (source, fix) = match is_archive {
+        true => ("the archive", format!("set `etcd_bin_dir={own_dir}`")),
+        false => (
+            "the package",
+            format!("set `etcd_install=archive`, `etcd_archive` and `etcd_bin_dir={own_dir}`"),
+        ),
+    };
+    refuse(
+        format!("{started}, but {source} puts etcd {wanted} into {dir}"),
+        fix,
+    )
 }
 
 /// An etcd that is already on the host must have the cluster's minor version.

@@ -9,6 +9,7 @@ mod install;
 mod line;
 mod member;
 mod package;
+pub(crate) mod programs;
 mod reboot;
 mod restored_start;
 mod runtime;

@@ -3,26 +3,35 @@
 use runbook_model::action::Action;
 use runbook_model::change::ClusterChange;
 use runbook_model::facts::ProbeRequest;
+use runbook_model::host::MemberSpec;
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 
 use super::cluster::{draft, status};
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, unchanged};
+use super::runtime::{self, LaterTool};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::PlanResult;
-use crate::{member, paths};
+use crate::member;
 
 /// The first version that doesn't start with v2 data.
 const WITHOUT_V2: (u32, u32) = (3, 6);
 
-/// Works while the member is running. The tool needs etcd 3.5.32.
-const CHECK_V2: &str = r#""$ETCDUTL" check v2store --data-dir "$DATA_DIR" && exit
-echo "delete the v2 data first: see \"Upgrade and downgrade etcd\" in the documentation"
+/// The first etcdutl that also looks for v2 data in the write-ahead log. That of 3.6 has no check.
+const CHECKS_V2: Version = Version::new(3, 5, 32);
+
+/// Works while the member is running. Other errors say nothing about v2 data.
+const CHECK_V2: &str = r#"said=$("$TOOL" check v2store --data-dir "$DATA_DIR" ${WAL_DIR:+--wal-dir "$WAL_DIR"} 2>&1) && exit
+printf '%s\n' "$said"
+case $said in
+  *"detected custom"*) echo "delete the v2 data first: see \"Upgrade and downgrade etcd\" in the documentation" ;;
+esac
 exit 1"#;
 
 pub(super) fn check_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let spec = call.member()?;
     Ok(ProbeRequest {
         tools: true,
+        etcdutl_version: true,
         bin_dirs: spec.bin_dir.iter().cloned().collect(),
         ..ProbeRequest::default()
     })
@@ -38,16 +47,20 @@ pub(super) fn check(context: &VerbContext<'_>) -> PlanResult<Work> {
             "there is nothing to check before etcd {to}"
         )));
     }
-    let etcd = member::binary(spec, Some(context.facts), "etcd");
-    let tool = format!("{}/etcdutl", paths::parent(&etcd));
+    let (find_tool, mut env) = match v2_checker(context, spec)? {
+        LaterTool::Path(path) => (String::new(), vec![("TOOL".to_owned(), path)]),
+        LaterTool::Found { script, env } => (script, env),
+    };
+    env.push(("DATA_DIR".to_owned(), spec.data_dir.clone()));
+    env.push((
+        "WAL_DIR".to_owned(),
+        spec.wal_dir.clone().unwrap_or_default(),
+    ));
     Ok(vec![ActionDraft {
         summary: format!("check that etcd {to} can start with the member's data"),
         action: Action::Shell {
-            script: CHECK_V2.to_owned(),
-            env: vec![
-                ("ETCDUTL".to_owned(), tool),
-                ("DATA_DIR".to_owned(), spec.data_dir.clone()),
-            ],
+            script: find_tool + CHECK_V2,
+            env,
             creates: None,
             check: None,
             read_only: true,
@@ -56,6 +69,39 @@ pub(super) fn check(context: &VerbContext<'_>) -> PlanResult<Work> {
         undo: Vec::new(),
     }]
     .into())
+}
+
+/// The etcdutl that checks for v2 data: the one that the run has installed by then, or else the
+/// host's.
+fn v2_checker(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<LaterTool> {
+    let host = &spec.host;
+    let before = context.observed.facts(host);
+    let before = before.and_then(|facts| member::installed_version(spec, facts));
+    let installed =
+        member::installed_version(spec, context.facts).filter(|now| Some(now) != before.as_ref());
+    let later = installed
+        .and_then(|version| runtime::later_tool(&context.installation(spec), "etcdutl", &version));
+    if let Some(tool) = later {
+        return Ok(tool);
+    }
+    let needed = format!("the check for v2 data needs etcdutl {CHECKS_V2} or a later 3.5");
+    let Some(tool) = context.facts.tool("etcdutl") else {
+        return refuse(
+            format!("`{host}` has no etcdutl, and {needed}"),
+            "copy it from etcd's release archive to /usr/local/bin on that host",
+        );
+    };
+    let can_check = |version: Version| version >= CHECKS_V2 && version.series() < WITHOUT_V2;
+    match &context.facts.binaries.etcdutl_version {
+        Some(version) if !Version::parse(version).is_some_and(can_check) => refuse(
+            format!(
+                "`{}` on `{host}` is version {version}, but {needed}",
+                tool.path
+            ),
+            "put the etcdutl from a release archive of 3.5 there until the members run 3.6",
+        ),
+        _ => Ok(LaterTool::Path(tool.path.clone())),
+    }
 }
 
 pub(super) fn enable_downgrade(context: &VerbContext<'_>) -> PlanResult<Work> {

@@ -10,6 +10,7 @@ mod literals;
 mod other_tools;
 mod plan_cluster;
 mod procedures;
+mod programs;
 mod restores;
 mod saved_plans;
 mod support;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::facts::{Endpoint, ProbeRequest, ServiceQuery};
+use runbook_etcd::IMAGE_TOOL;
+use runbook_model::facts::{Endpoint, HELPERS, PATH_DIRS, ProbeRequest, ServiceQuery};
 use runbook_model::host::ServiceManager;
 use runbook_model::program::{OUTPUT_LIMIT, TIME_LIMIT_S};
 use runbook_model::systemd::unit_name;
@@ -31,15 +32,6 @@ pub(super) const CONNECT_LIMIT_S: u32 = 2;
 /// Maximum size of the files in one frame, which is below the limit for payloads.
 const CONTENTS_LIMIT: u64 = 6 * 1024 * 1024;
 
-/// Directories to search for etcd's tools, after those in the request.
-const PATH_DIRS: [&str; 6] = [
-    "/usr/local/sbin",
-    "/usr/local/bin",
-    "/usr/sbin",
-    "/usr/bin",
-    "/sbin",
-    "/bin",
-];
 pub(super) const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
 /// Compiles a probe. `known_tools` are tools from an earlier probe, which aren't run again unless
@@ -157,9 +149,15 @@ fn compile_tools(request: &ProbeRequest, known_tools: &KnownTools) -> Result<Str
         .get("etcdutl")
         .is_some_and(|(_, t)| t.can_restore);
     let can_restore = if can_restore { "yes" } else { "''" };
-    Ok(format!(
-        "server_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n"
-    ))
+    let helpers = words(HELPERS)?;
+    let mut calls = format!(
+        "{IMAGE_TOOL}server_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n\
+         missing_programs {helpers}\netcd_files {dirs}\n"
+    );
+    if request.etcdutl_version {
+        calls.push_str(&format!("etcdutl_version {dirs}\n"));
+    }
+    Ok(calls)
 }
 
 /// Reads the manifest, or the unit of the same name if there is no manifest.

@@ -110,6 +110,29 @@ pub(super) fn install(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Pl
     }
 }
 
+/// One of etcd's tools, which an earlier step of the run installs.
+pub(super) enum LaterTool {
+    Path(String),
+    /// A script that sets `TOOL` to its path, and the script's variables.
+    Found {
+        script: String,
+        env: Vec<(String, String)>,
+    },
+}
+
+/// Where a tool will be once this version is installed; none if the host can't run it there.
+pub(super) fn later_tool(
+    installation: &Installation<'_>,
+    name: &str,
+    version: &str,
+) -> Option<LaterTool> {
+    if let Runtime::StaticPod(_) = installation.runtime {
+        return static_pod::later_tool(installation, name, version);
+    }
+    let etcd = member::binary(installation.spec, Some(installation.facts), "etcd");
+    Some(LaterTool::Path(format!("{}/{name}", paths::parent(&etcd))))
+}
+
 /// Why the member needs no user of its own.
 pub(super) fn without_user(installation: &Installation<'_>) -> Option<String> {
     let owner = member::owner(installation.spec, Some(installation.facts));

@@ -4,15 +4,18 @@
 use std::net::IpAddr;
 
 use runbook_etcd::{
-    Format, SettingsError, SettingsFile, StaticPod, image_version, image_with_version,
+    Format, IMAGE_TOOL, SettingsError, SettingsFile, StaticPod, image_version, image_with_version,
 };
 use runbook_model::action::{Action, ServiceState};
+use runbook_model::facts::PATH_DIRS;
 use runbook_model::facts::StaticPodFacts;
 use runbook_model::host::MemberSpec;
+use runbook_model::installation::Installation;
 use runbook_model::installation::Runtime;
 use runbook_model::plan::Change;
 use runbook_model::version::Version;
 
+use super::LaterTool;
 use super::wait_s;
 use crate::error::{PlanResult, quoted};
 use crate::verbs::member::configure::CERTIFICATES;
@@ -88,7 +91,7 @@ pub(super) fn install(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResul
     };
     let manifest = installed.next_start.set_image(&new_image, &installed.texts);
     let manifest = manifest.map_err(|why| settings_error(context, why.to_string()))?;
-    let mut work = Work::from(vec![pull(new_image)]);
+    let mut work = pull(context, new_image);
     work.append(edit(context, spec, vec![manifest])?);
     work.notes.push(
         "kubeadm sets its own image again at the next upgrade, unless its configuration has `etcd.local.imageTag`"
@@ -114,8 +117,37 @@ fn other_image(context: &VerbContext<'_>, image: &str) -> PlanResult<Option<Stri
     })
 }
 
-fn pull(image: String) -> ActionDraft {
-    ActionDraft {
+/// Finds a tool in the image that the pod has by then. Its path is known only once it is pulled.
+pub(super) fn later_tool(
+    installation: &Installation<'_>,
+    name: &str,
+    version: &str,
+) -> Option<LaterTool> {
+    // The probe finds no etcd in the layers of other container engines and snapshotters.
+    let etcd = installation.facts.tool("etcd")?;
+    (!PATH_DIRS.contains(&paths::parent(&etcd.path))).then(|| LaterTool::Found {
+        script: format!(
+            "{IMAGE_TOOL}TOOL=$(image_tool \"$NAME\" \"$VERSION\")\n\
+             [ -n \"$TOOL\" ] || {{ echo \"the image of etcd $VERSION has no $NAME\"; exit 1; }}\n"
+        ),
+        env: vec![
+            ("NAME".to_owned(), name.to_owned()),
+            ("VERSION".to_owned(), version.to_owned()),
+        ],
+    })
+}
+
+/// Pulls an image ahead of time, if the host has a program for that.
+fn pull(context: &VerbContext<'_>, image: String) -> Work {
+    if !["crictl", "ctr"]
+        .iter()
+        .any(|name| context.facts.has_program(name))
+    {
+        return Work::skipped(
+            "the host has neither `crictl` nor `ctr`: the kubelet pulls the image, and the member is down until it has".to_owned(),
+        );
+    }
+    Work::from(vec![ActionDraft {
         summary: format!("pull {image}"),
         action: Action::Shell {
             script: PULL_IMAGE.to_owned(),
@@ -128,7 +160,7 @@ fn pull(image: String) -> ActionDraft {
             why: "the host may already have it".to_owned(),
         },
         undo: Vec::new(),
-    }
+    }])
 }
 
 /// Where this run keeps the manifest of a stopped pod. The kubelet would run any file in its own
@@ -186,7 +218,7 @@ pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -
     let manifest = manifest
         .set_image(&image)
         .map_err(|why| error(why.to_string()))?;
-    let mut work = Work::from(vec![pull(image)]);
+    let mut work = pull(context, image);
     let access = host_files::root_access;
     work.actions.extend(host_files::create_missing_directory(
         context.facts,

@@ -60,6 +60,19 @@ impl ProbeAnswers<'_> {
         self.tools.insert(name.to_owned(), (fingerprint, tool));
     }
 
+    pub(super) fn read_binaries(&mut self, frame: &Frame) {
+        let (binaries, text) = (&mut self.facts.binaries, frame.text());
+        let mut lines = text.lines().map(str::to_owned);
+        match frame.tag() {
+            "missing-programs" => binaries.missing.extend(lines),
+            "etcd-files" => {
+                let pairs = std::iter::from_fn(|| Some((lines.next()?, lines.next()?)));
+                binaries.etcd_files.extend(pairs);
+            }
+            _ => binaries.etcdutl_version = Some(parse_version(&text)),
+        }
+    }
+
     pub(super) fn read_users(&mut self, payload: &[u8]) {
         for user in payload.split(|b| *b == 0).filter(|u| !u.is_empty()) {
             self.facts

@@ -91,6 +91,7 @@ impl<'a> ProbeAnswers<'a> {
             "coreutils" | "systemd" => self.read_version(frame),
             "os" => self.facts.os = parse_os(&frame.text()),
             "tool" => self.read_tool(&frame.text(), known_tools),
+            "missing-programs" | "etcd-files" | "etcdutl-version" => self.read_binaries(frame),
             "stats" => self.read_stats(&frame.payload),
             "targets" => self.read_targets(frame),
             "hashes" => self.read_hashes(&frame.payload),

@@ -427,10 +427,10 @@ find_tool() {
   return 1
 }
 
-# containerd and CRI-O unpack images into directories. The image that was pulled last comes first.
+# A host may have images of several versions, so the tag in the manifest decides.
 find_in_images() {
-  at=$(ls -tc -- /var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots/*/fs/usr/local/bin/"$tool" \
-    /var/lib/containers/storage/overlay/*/diff/usr/local/bin/"$tool" 2>/dev/null | head -n 1)
+  tag=$(sed -n -e '/^ *#/d' -e 's/^.*image"\{0,1\}: *[^ @]*etcd[^ @]*:v\{0,1\}\([0-9]*\.[0-9]*\.[0-9]*\).*/\1/p' -- "$manifest" | head -n 1)
+  at=$(image_tool "$tool" "$tag")
   is_tool
 }
 
@@ -475,6 +475,27 @@ restore_tools() {
     fi
     tell_tool "$can" "$version"
   done
+}
+
+# missing_programs NAME...
+missing_programs() {
+  frame missing-programs
+  for program; do command -v "$program" >/dev/null || printf '%s\n' "$program"; done
+}
+
+# etcd_files DIR...: each etcd in these directories and the file that it leads to, on a line each.
+etcd_files() {
+  frame etcd-files
+  for dir; do
+    [ ! -x "$dir/etcd" ] || printf '%s\n' "$dir/etcd" "$(readlink -f -- "$dir/etcd")"
+  done
+}
+
+# etcdutl_version DIR...
+etcdutl_version() {
+  find_tool etcdutl "$@" || return 0
+  frame etcdutl-version
+  "$at" version 2>/dev/null </dev/null
 }
 
 users() {
