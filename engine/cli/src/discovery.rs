@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_etcd::{CertificateFiles, client_certificates};
-use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 use runbook_report::text::escape;
@@ -73,14 +72,9 @@ async fn ask_for_certificate(
     world: &RealWorld,
 ) -> bool {
     for (host, spec) in members {
-        let probe = view.cluster.members.get(host);
-        let Some(MemberProbe::Silent {
-            cause: SilentCause::NoCertificate,
-            ..
-        }) = probe
-        else {
+        if view.lacks_certificates(host).is_none() {
             continue;
-        };
+        }
         let settings = view.installation(host).and_then(|i| i.current_settings());
         let Some(settings) = settings.filter(|_| spec.client_cert.is_none()) else {
             continue;

@@ -14,7 +14,7 @@
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::{EtcdProcess, HostFacts, Launcher, Listener, ProbeRequest};
 use crate::guard::running_probe;
-use crate::host::{HostName, MemberSpec};
+use crate::host::{HostName, MemberSpec, Scheme};
 use crate::installation::differences::address_difference;
 use crate::installation::{own_process, several_etcds};
 use crate::view::View;
@@ -46,7 +46,33 @@ impl View {
         };
         if let Some((cause, detail)) = explained() {
             let silent = MemberProbe::Silent { cause, detail };
-            self.cluster.members.insert(host.clone(), silent);
+            if let Some(MemberProbe::Silent {
+                cause: SilentCause::NoCertificate,
+                detail,
+            }) = self.cluster.members.insert(host.clone(), silent)
+            {
+                self.unusable_certificates = Some(detail);
+            }
+        }
+    }
+
+    /// Why this machine lacks the certificates to ask a member, now or once the member runs again.
+    pub fn lacks_certificates(&self, host: &HostName) -> Option<String> {
+        let MemberProbe::Silent { cause, detail } = self.cluster.members.get(host)? else {
+            return None;
+        };
+        let demanded = || {
+            let installation = self.installation(host)?;
+            let settings = installation.current_settings()?;
+            let is_demanded = installation.spec.scheme == Scheme::Https
+                && (settings.is_on("client-cert-auth") || settings.is_on("trusted-ca-file"));
+            (is_demanded && self.client_not_after.is_none())
+                .then(|| "this machine has no client certificate".to_owned())
+        };
+        match cause {
+            SilentCause::NoCertificate => Some(detail.clone()),
+            SilentCause::Down => self.unusable_certificates.clone().or_else(demanded),
+            _ => None,
         }
     }
 

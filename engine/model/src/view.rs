@@ -73,6 +73,9 @@ pub struct View {
     /// The common name of that certificate: etcd takes it for the name of a user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_name: Option<String>,
+    /// Why this machine has no usable certificates for a member that is down anyway.
+    #[serde(skip)]
+    pub unusable_certificates: Option<String>,
     /// Files on the control host that the run will have created by then; only in predictions.
     #[serde(skip)]
     pub created_files: BTreeSet<String>,

@@ -62,11 +62,6 @@ pub async fn observe<W: Observe>(
         specs: specs.clone(),
         cluster: ClusterView::default(),
         now: world.now_ms().div_euclid(1000),
-        client_not_after: needs
-            .members
-            .values()
-            .filter_map(|spec| world.client_not_after(spec))
-            .min(),
         ..View::default()
     };
     while let Some(result) = tasks.join_next().await {
@@ -89,6 +84,10 @@ pub async fn observe<W: Observe>(
         }
     }
     // Only now: asking a member may have fetched the certificate from its host.
+    let members = needs.members.values();
+    view.client_not_after = members
+        .filter_map(|spec| world.client_not_after(spec))
+        .min();
     view.client_name = needs
         .members
         .values()

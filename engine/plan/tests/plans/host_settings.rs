@@ -87,7 +87,7 @@ fn set(facts: &mut HostFacts, flag: &str, value: Option<&str>) {
 fn stop(view: &mut View) {
     for (host, probe) in &mut view.cluster.members {
         *probe = MemberProbe::Silent {
-            cause: SilentCause::Refused,
+            cause: SilentCause::Down,
             detail: "connection refused".to_owned(),
         };
         let facts = view.hosts.get_mut(host).unwrap().as_mut().unwrap();
@@ -186,6 +186,7 @@ impl Run {
             }
             facts.files.get_mut(&spec.unit_file()).unwrap().ours = spec.settings_files.is_empty();
         }
+        view.client_not_after = Some(view::NOW + 1);
         change(&mut view);
         view
     }
@@ -503,6 +504,31 @@ fn a_restore_needs_no_data_on_any_host() {
         let restores = |action: &Action| matches!(action, Action::RestoreDataDir { data_dir, .. } if data_dir == dir);
         assert!(actions(&plan, "etcd2").any(restores), "{dir}");
     }
+}
+
+#[test]
+fn a_restore_that_could_not_be_checked_is_refused() {
+    let run = Run::new("restore", kubespray);
+    let refusal = |change: fn(&mut View)| {
+        let planned = run.plan(|view| {
+            stop(view);
+            change(view);
+        });
+        planned.unwrap_err()
+    };
+    let why = refusal(|view| view.client_not_after = None);
+    assert!(
+        why.contains("this machine has no client certificate"),
+        "{why}"
+    );
+    let why = refusal(|view| {
+        let ends = &mut facts(view, "etcd2").certificate_ends;
+        ends.insert(
+            "/etc/ssl/etcd/ssl/member-node2.pem".to_owned(),
+            view::NOW - 1,
+        );
+    });
+    assert!(why.contains("`etcd2`") && why.contains("expired"), "{why}");
 }
 
 #[test]
