@@ -507,6 +507,17 @@ fn a_restore_needs_no_data_on_any_host() {
 }
 
 #[test]
+fn an_undo_does_not_wait_for_a_pod_that_was_crashing() {
+    let plan = Run::new("restore", kubeadm).plan(stop).unwrap();
+    let step = plan.steps().find(|step| step.title == "Stop etcd").unwrap();
+    let undo = &step.work[0].actions[0].undo;
+    assert!(
+        matches!(undo[..], [Action::StaticPod { wait_s: 0, .. }]),
+        "{undo:?}"
+    );
+}
+
+#[test]
 fn a_restore_that_could_not_be_checked_is_refused() {
     let run = Run::new("restore", kubespray);
     let refusal = |change: fn(&mut View)| {

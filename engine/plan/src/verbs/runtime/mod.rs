@@ -8,7 +8,8 @@ mod process;
 mod static_pod;
 mod unit;
 
-use runbook_model::action::ServiceState;
+use runbook_model::action::{Action, ServiceState};
+use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::{ProbeRequest, ServiceQuery};
 use runbook_model::host::{MemberSpec, ServiceManager};
 use runbook_model::installation::{Installation, Runtime};
@@ -56,7 +57,7 @@ pub(super) fn change_state(
 ) -> PlanResult<ActionDraft> {
     let installation = service.member.map(|member| context.installation(member));
     let other = || Runtime::of_service(context.facts, &service.name);
-    match installation.map_or_else(other, |found| found.runtime) {
+    let mut draft = match installation.map_or_else(other, |found| found.runtime) {
         Runtime::StaticPod(pod) => Ok(static_pod::change_state(context, &service.name, pod, state)),
         Runtime::Process => {
             let process = installation.as_ref().map(process::spec);
@@ -64,6 +65,27 @@ pub(super) fn change_state(
         }
         Runtime::Unit | Runtime::Container(_) | Runtime::Embedded(_) => {
             unit::change_state(context, service, state, None)
+        }
+    }?;
+    if service.member.is_some() {
+        skip_leader_wait(context, &mut draft.undo);
+    }
+    Ok(draft)
+}
+
+/// An undo doesn't wait for a member that had no leader before: a start alone won't bring one, and
+/// it may have been crashing.
+fn skip_leader_wait(context: &VerbContext<'_>, undo: &mut [Action]) {
+    let found = context.view.cluster.members.get(context.call.host);
+    if matches!(found, Some(MemberProbe::Serving(status)) if status.leader != 0) {
+        return;
+    }
+    for action in undo {
+        match action {
+            Action::Service { state: ServiceState::Running | ServiceState::Restarted, wait_s, .. }
+            // A pod's restart has to wait for its stop.
+            | Action::StaticPod { state: ServiceState::Running, wait_s, .. } => *wait_s = 0,
+            _ => {}
         }
     }
 }

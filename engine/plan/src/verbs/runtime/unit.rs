@@ -1,7 +1,6 @@
 //! Services that systemd runs.
 
 use runbook_model::action::{Action, ProcessSpec, ServiceState};
-use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::ServiceFacts;
 use runbook_model::host::ServiceManager;
 use runbook_model::plan::Change;
@@ -50,7 +49,6 @@ pub(super) fn change_state(
         (Change::None { .. }, _) | (_, None) => Vec::new(),
         (_, Some(before)) => previous_state(before, state, enabled)
             .map(|(state, enabled)| to(state, enabled))
-            .map(|back| without_leader_wait(context, unit, back))
             .into_iter()
             .collect(),
     };
@@ -117,23 +115,6 @@ fn service_change(
     } else {
         unchanged(current)
     }
-}
-
-/// An undo doesn't wait for a leader if the member had none before: a start alone won't bring one.
-fn without_leader_wait(context: &VerbContext<'_>, unit: &Service<'_>, mut back: Action) -> Action {
-    let found = context.view.cluster.members.get(context.call.host);
-    let had_leader = matches!(found, Some(MemberProbe::Serving(status)) if status.leader != 0);
-    if let Action::Service {
-        state: ServiceState::Running | ServiceState::Restarted,
-        wait_s,
-        ..
-    } = &mut back
-        && unit.member.is_some()
-        && !had_leader
-    {
-        *wait_s = 0;
-    }
-    back
 }
 
 /// The previous state of the service, and whether it started at boot if that changes.

@@ -14,7 +14,7 @@ pod_restarted() {
 pod_stopped() {
   kept=$3/${2##*/}
   pod_port "$1" "$2" "$kept"
-  visible= state_dir=
+  visible= state_dir= moved=
   ! pod_runs "$1" || visible=1
   for found in /var/lib/kubelet/pods/*/containers/"$1"; do
     [ ! -e "$found" ] || state_dir=${found%/containers/*}
@@ -26,6 +26,7 @@ pod_stopped() {
     # A rename on one file system: the manifest is always complete in one of the two places.
     must mv -T -- "$2" "$kept"
     must sync -- "$3" "${2%/*}" "${3%/*}"
+    moved=1
   fi
   # With WAIT 0, only wait until it accepts no more connections. It may need 30 s more to end.
   if [ "$4" = 0 ]; then
@@ -36,11 +37,21 @@ pod_stopped() {
     done
     return 0
   fi
-  looks=$(($4 * 5))
-  # If the process isn't visible from here (as with runtimes that use virtual machines), check the
-  # port instead.
-  while pod_runs "$1" || { [ -z "$visible" ] && pod_listens; }; do
-    [ "$looks" -gt 0 ] || fail "\`$1\` is still running $4 s after its manifest was moved away: is the kubelet running?"
+  looks=$(($4 * 5)) quiet=0
+  # If the pod wasn't running, the kubelet may be starting it just now, as it does again and again
+  # with one that crashes. Such a pod has to stay away for 5 s.
+  [ -n "$visible" ] || [ -z "$moved" ] || quiet=25
+  still=$quiet
+  while :; do
+    # If the process isn't visible from here (as with runtimes that use virtual machines), check the
+    # port instead.
+    if pod_runs "$1" || { [ -z "$visible" ] && pod_listens; }; then
+      [ "$looks" -gt 0 ] || fail "\`$1\` is still running $4 s after its manifest was moved away: is the kubelet running?"
+      still=$quiet
+    else
+      [ "$still" -gt 0 ] || break
+      still=$((still - 1))
+    fi
     looks=$((looks - 1))
     sleep 0.2
   done
@@ -70,6 +81,8 @@ pod_running() {
   fi
   # Remove the directory, unless it still contains another pod's manifest.
   rmdir -- "${kept%/*}" 2>/dev/null
+  # With WAIT 0, don't wait: the pod may have been crashing before it was stopped.
+  [ "$4" != 0 ] || return 0
   pod_port "$1" "$2"
   looks=$(($4 * 5))
   until pod_is_up "$1"; do
