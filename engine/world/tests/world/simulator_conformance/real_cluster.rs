@@ -1,6 +1,7 @@
 //! Runs operations on real members.
 
 use std::future::Future;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -269,24 +270,16 @@ impl RealCluster {
         let path = self.snapshot().display().to_string();
         let initial = format!("{}={}", spec.name, spec.peer_url());
         let (dir, url) = (spec.data_dir.clone(), spec.peer_url());
-        self.cluster.etcdctl(
-            i,
-            &[
-                "snapshot",
-                "restore",
-                &path,
-                "--name",
-                &spec.name,
-                "--data-dir",
-                &dir,
-                "--initial-cluster",
-                &initial,
-                "--initial-cluster-token",
-                token,
-                "--initial-advertise-peer-urls",
-                &url,
-            ],
-        );
+        // 3.4 has no etcdutl, and since 3.6, etcdctl can't restore.
+        let tools = ["etcdutl", "etcdctl"].map(|name| self.cluster.bin.join(name));
+        let out = Command::new(tools.iter().find(|tool| tool.exists()).unwrap())
+            .args(["snapshot", "restore", &path, "--name", &spec.name])
+            .args(["--data-dir", &dir, "--initial-cluster", &initial])
+            .args(["--initial-cluster-token", token])
+            .args(["--initial-advertise-peer-urls", &url])
+            .output()
+            .unwrap();
+        assert!(out.status.success(), "{out:?}");
         OperationResult::Done
     }
 
