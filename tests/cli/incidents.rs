@@ -59,14 +59,11 @@ fn expire_all(cluster: &LocalCluster) {
 pub fn start(cluster: &LocalCluster, n: usize) {
     let root = cluster.sandbox.path();
     let script = format!(
-        "set -a; . e{n}/etcd.conf; set +a; setsid \"$0\" >>e{n}/etcd.log 2>&1 </dev/null & \
+        "set -a; . e{n}/etcd.conf; set +a; setsid etcd >>e{n}/etcd.log 2>&1 </dev/null & \
          echo \"$! $(cut -d' ' -f22 /proc/$!/stat)\" >e{n}/etcd.pid"
     );
     let mut shell = Command::new("sh");
-    let shell = shell
-        .args(["-c", &script])
-        .arg(cluster.bin.join("etcd"))
-        .current_dir(root);
+    let shell = shell.args(["-c", &script]).current_dir(root);
     assert!(shell.status().unwrap().success());
 }
 

@@ -2,11 +2,9 @@
 
 use std::fmt::Write as _;
 use std::fs;
-use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use crate::etcd::{bin_dir, first_version};
 use crate::ports::free_port;
 use crate::support::{CommandOutput, Sandbox, remove_receipts};
 
@@ -15,8 +13,6 @@ pub struct LocalCluster {
     pub sandbox: Sandbox,
     /// Client and peer port of each member.
     pub ports: Vec<(u16, u16)>,
-    /// The directory with etcd and its tools.
-    pub bin: PathBuf,
 }
 
 impl LocalCluster {
@@ -30,16 +26,11 @@ impl LocalCluster {
 
     /// The same, with more variables for all members. Deploys nothing.
     pub fn prepare(max: usize, variables: &str) -> Self {
-        let bin = bin_dir(&first_version());
-        let sandbox = Sandbox::new().with_programs(&bin);
+        let sandbox = Sandbox::new();
         let ports = (0..max)
             .map(|_| (free_port("127.0.0.1"), free_port("127.0.0.1")))
             .collect();
-        let cluster = Self {
-            sandbox,
-            ports,
-            bin,
-        };
+        let cluster = Self { sandbox, ports };
         for count in 1..=max {
             let hosts: Vec<_> = (1..=count).collect();
             cluster.write_inventory(&format!("{count}.inv"), &hosts, variables);
@@ -120,7 +111,7 @@ impl LocalCluster {
 
     fn etcdctl_command(&self, words: &[&str]) -> Command {
         let pki = self.sandbox.path().join("pki");
-        let mut command = Command::new(self.bin.join("etcdctl"));
+        let mut command = Command::new("etcdctl");
         command
             .env("ETCDCTL_API", "3")
             .arg(format!("--endpoints=https://127.0.0.1:{}", self.ports[0].0))

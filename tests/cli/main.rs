@@ -13,8 +13,6 @@ mod dry_run;
 mod editors;
 #[path = "../support/environment.rs"]
 mod environment;
-#[path = "../support/etcd.rs"]
-mod etcd;
 mod failure_steps;
 mod help;
 mod host_values;
@@ -24,6 +22,8 @@ mod incidents;
 mod local_cluster;
 mod monitor;
 mod opaque_programs;
+#[path = "../support/ports.rs"]
+mod ports;
 mod preflight;
 mod protected_backups;
 mod read_only;
@@ -44,5 +44,3 @@ mod support;
 mod test_command;
 mod verbose;
 mod versions;
-
-use etcd::ports;

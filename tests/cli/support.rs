@@ -199,11 +199,7 @@ pub fn install_fake_sudo(sandbox: &Sandbox) -> String {
 }
 
 /// A temporary directory with an inventory of three local members, `local.inv`.
-pub struct Sandbox {
-    dir: TempDir,
-    /// The PATH of `runbook`.
-    search_path: String,
-}
+pub struct Sandbox(TempDir);
 
 pub const INVENTORY: &str = "\
 [etcd]
@@ -220,22 +216,13 @@ pki_dir=pki
 
 impl Sandbox {
     pub fn new() -> Self {
-        let sandbox = Self {
-            dir: tempfile::tempdir().unwrap(),
-            search_path: PATH.to_owned(),
-        };
+        let sandbox = Self(tempfile::tempdir().unwrap());
         sandbox.write("local.inv", INVENTORY.as_bytes());
         sandbox
     }
 
-    /// Lets `runbook` find the programs in this directory before those of the machine.
-    pub fn with_programs(mut self, dir: &Path) -> Self {
-        self.search_path = format!("{}:{}", dir.display(), self.search_path);
-        self
-    }
-
     pub fn path(&self) -> &Path {
-        self.dir.path()
+        self.0.path()
     }
 
     /// A name for a runbook or cluster that no other test uses.
@@ -269,7 +256,7 @@ impl Sandbox {
         command
             .args(args)
             .current_dir(self.path().join(dir))
-            .env("PATH", &self.search_path)
+            .env("PATH", PATH)
             .env("HOME", self.path())
             .env("TMPDIR", self.path())
             .env("RUNBOOK_STATE_DIR", self.path().join("state"))

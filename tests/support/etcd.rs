@@ -19,7 +19,7 @@ use runbook_model::host::{HostName, Install, MemberSpec, Scheme, ServiceManager}
 use runbook_pki::PkiSpec;
 
 #[path = "ports.rs"]
-pub mod ports;
+mod ports;
 pub use ports::free_port;
 
 /// Long enough for a busy machine, short enough for a test that hangs.
@@ -29,11 +29,6 @@ pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub fn versions() -> Vec<String> {
     let named = std::env::var("RUNBOOK_TEST_ETCD").unwrap_or_else(|_| "3.5.36 3.7.4".to_owned());
     named.split_whitespace().map(str::to_owned).collect()
-}
-
-/// The version for tests that use only one: the first of [`versions`].
-pub fn first_version() -> String {
-    versions().swap_remove(0)
 }
 
 /// The directory with `etcd` and `etcdctl` of a version that `tests/lab/etcd-versions` knows.
