@@ -54,7 +54,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             (vec![FILES, SERVICE], body)
         }
         Action::ArchiveDataDir { .. } | Action::ReinstateDataDir { .. } => {
-            (vec![DATA_DIR], compile_data_dir_action(action)?)
+            (vec![FILES, DATA_DIR], compile_data_dir_action(action)?)
         }
         Action::TrialRestore { .. } | Action::RestoreDataDir { .. } => {
             (vec![FILES, DATA_DIR], compile_restore(action)?)
