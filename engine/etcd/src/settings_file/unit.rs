@@ -305,7 +305,7 @@ fn script_word(text: &str, at: Range<usize>) -> Option<Word> {
         .all(|c| is_plain(c) || "$}%\"'\\".contains(c));
     (is_balanced && is_simple).then(|| Word {
         at,
-        text: written.replace(['"', '\'', '\\'], ""),
+        text: written.to_owned(),
         has_reference: !written.chars().all(is_plain),
     })
 }
