@@ -446,6 +446,9 @@ pub(crate) fn implied_guard(
         Guard::InstallationMatches { members, .. } => {
             format!("installation-matches({})", join_names(members))
         }
+        Guard::CertificatesUsable { members } => {
+            format!("certificates-usable({})", join_names(members))
+        }
         Guard::SafeToRestart { members } => format!("safe-to-restart({})", join_names(members)),
         Guard::AccessGranted { members } => format!("access-granted({})", join_names(members)),
         Guard::SnapshotHashed { path } => format!("snapshot-hashed({path})"),

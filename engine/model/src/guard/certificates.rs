@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Verdict;
-use super::check::{CheckResult, combine, holds, list, why_unknown};
+use super::check::{CheckResult, combine, holds, list, violated_help, why_unknown};
 use super::members::{healthy, serving, silent};
 use super::membership;
 use crate::cluster::MemberStatus;
@@ -52,6 +52,29 @@ pub fn certificates<'a>(
         not_after,
     }));
     found
+}
+
+/// Members that are down show neither of these problems until they have started.
+pub(super) fn usable(members: &[HostName], view: &View) -> Verdict {
+    if let Some(why) = members
+        .iter()
+        .find_map(|host| view.lacks_certificates(host))
+    {
+        return violated_help(
+            format!("the members couldn't be checked after their start: {why}"),
+            "set `pki_dir` to the directory with ca.crt, client.crt and client.key, or `etcd_client_cert` and `etcd_client_key` to files on the hosts; \
+             on a terminal, runbook offers the files that it finds there",
+        );
+    }
+    let mut expired = certificates(members, view);
+    expired.retain(|certificate| certificate.not_after <= view.now);
+    match expired.is_empty() {
+        true => holds("no certificate has expired"),
+        false => violated_help(
+            list(&expiry(&expired, view.now)),
+            "renew the certificates first: with the tool that issued them, or with `rotate-certs.etcdrb`",
+        ),
+    }
 }
 
 /// Which certificates have expired or will, and when: grouped by day, the earliest first.

@@ -66,6 +66,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         }
         Guard::CertsValid { members, within_s } => certificates::valid(members, *within_s, view),
         Guard::CertsRenewable { members } => certificates::renewable(members, view),
+        Guard::CertificatesUsable { members } => certificates::usable(members, view),
         Guard::CertificatesServed { members } => certificates::served(members, view),
         Guard::MembershipSettled { joining, .. } => membership::settled(joining, view),
         Guard::RemovalSafe { leaving, .. } => membership::removal_safe(leaving, view),

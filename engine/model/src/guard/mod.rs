@@ -178,6 +178,8 @@ pub enum Guard {
     },
     /// The cluster is healthy, or known to be unhealthy only because certificates expired.
     CertsRenewable { members: Vec<HostName> },
+    /// No certificate has expired, and this machine has the ones that the members will ask for.
+    CertificatesUsable { members: Vec<HostName> },
     /// Every member serves its certificate from the control host.
     CertificatesServed { members: Vec<HostName> },
     /// Every listed member is a healthy voter that is up to date; no alarm, no leftover learner.

@@ -79,7 +79,9 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
             };
             and_members(of_hosts_with(members, specs, probe), members)
         }
-        Guard::CertsValid { members, .. } | Guard::CertsRenewable { members } => {
+        Guard::CertsValid { members, .. }
+        | Guard::CertsRenewable { members }
+        | Guard::CertificatesUsable { members } => {
             and_members(of_hosts_with(members, specs, certificates_probe), members)
         }
         Guard::Succeeds { programs } => super::programs::needs(programs),

@@ -65,7 +65,7 @@ pub(super) fn settings(view: &View, items: &[PlanItem], refused: &[Hazard]) -> V
     out.extend(unknown.into_iter().map(|(setting, hosts)| {
         let hosts = targets::join_names(&hosts);
         format!(
-            "runbook doesn't know the setting {setting} of {hosts}, and didn't check what it does"
+            "the setting {setting} of {hosts} is unknown: it is kept, but its effect wasn't checked"
         )
     }));
     out

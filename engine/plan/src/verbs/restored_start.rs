@@ -7,12 +7,12 @@ use runbook_etcd::Settings;
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::change::ClusterChange;
 use runbook_model::facts::DataDirOrigin;
-use runbook_model::guard::{Guard, certificates, expiry};
+use runbook_model::guard::Guard;
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_model::installation::next_settings;
 use runbook_model::snapshot::RestoredSnapshot;
 
-use super::{ActionDraft, VerbContext, Work, changes, cluster, refuse};
+use super::{ActionDraft, VerbContext, Work, changes, cluster};
 use crate::error::PlanResult;
 
 /// The quota of a member that sets none.
@@ -24,9 +24,6 @@ pub(super) fn service(context: &VerbContext<'_>) -> PlanResult<Work> {
     let Some(own) = context.call.member.filter(|spec| starts(&work, spec)) else {
         return Ok(work);
     };
-    if origin(context, own).is_some() {
-        check_certificates(context, own)?;
-    }
     let members = context.call.run.members.iter();
     let restored: Vec<_> = members.filter(|m| origin(context, m).is_some()).collect();
     let is_down = |spec: &&&MemberSpec| cluster::status(context, &spec.host).is_none();
@@ -43,39 +40,6 @@ pub(super) fn service(context: &VerbContext<'_>) -> PlanResult<Work> {
             .extend(context.failing(guards(context, &restored, snapshot)));
     }
     Ok(work)
-}
-
-/// Refuses a restore that would fail after its point of no return, because the members couldn't talk
-/// to each other or to this machine.
-fn check_certificates(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
-    let (observed, host) = (context.observed, &spec.host);
-    // An earlier step may have issued new ones.
-    if context
-        .view
-        .created_files
-        .iter()
-        .any(|path| path.ends_with(".crt"))
-    {
-        return Ok(());
-    }
-    if let Some(why) = observed.lacks_certificates(host) {
-        return refuse(
-            format!("`{host}` couldn't be checked after the restore: {why}"),
-            "set `pki_dir` to the directory with ca.crt, client.crt and client.key, or `etcd_client_cert` and `etcd_client_key` to files on the hosts; on a terminal, runbook offers those that it finds there",
-        );
-    }
-    let mut expired = certificates([host], observed);
-    expired.retain(|certificate| certificate.not_after <= context.call.run.now);
-    match expired.is_empty() {
-        true => Ok(()),
-        false => refuse(
-            format!(
-                "the restored cluster wouldn't work: {}",
-                expiry(&expired, context.call.run.now).join("; ")
-            ),
-            "renew the certificates first: with the tool that issued them, or with `rotate-certs.etcdrb`",
-        ),
-    }
 }
 
 fn starts(work: &Work, spec: &MemberSpec) -> bool {
@@ -136,6 +100,12 @@ fn guards(
             quotas: quotas.collect(),
         },
     ];
+    // An earlier step may have issued new ones.
+    let mut created = context.view.created_files.iter();
+    if !created.any(|path| path.ends_with(".crt")) {
+        let members = restored.iter().map(|spec| spec.host.clone()).collect();
+        guards.push(Guard::CertificatesUsable { members });
+    }
     // A member that lets this machine take a snapshot already has a user for it.
     if let RestoredSnapshot::File { path } = snapshot {
         guards.push(Guard::SnapshotGrantsAccess {

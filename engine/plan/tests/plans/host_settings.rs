@@ -371,7 +371,7 @@ fn unknown_settings_are_named_in_the_plan() {
     let unknown: Vec<_> = plan
         .warnings
         .iter()
-        .filter(|w| w.contains("doesn't know"))
+        .filter(|w| w.contains("is unknown"))
         .collect();
     assert!(
         matches!(unknown[..], [one] if one.contains("`of-a-newer-etcd` (/etc/etcd.env:")),

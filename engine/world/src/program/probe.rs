@@ -109,16 +109,7 @@ pub fn probe(
         calls.push_str("held_lock\n");
     }
     calls.push_str(&compile_connects(&request.endpoints)?);
-    if !request.programs.is_empty() {
-        calls.push_str(OWN_PROGRAM);
-    }
-    for (at, program) in request.programs.iter().enumerate() {
-        let (bytes, text) = (
-            OUTPUT_LIMIT + 1,
-            script_with(&program.env, &program.script)?,
-        );
-        calls.push_str(&format!("own_program {at} {TIME_LIMIT_S} {bytes} {text}\n"));
-    }
+    compile_own_programs(&mut calls, request)?;
     calls.push_str("frame end\n");
     Ok(wrap_program(&format!(
         "{PRELUDE}{PROBE}{}{calls}",
@@ -210,6 +201,20 @@ fn compile_contents(calls: &mut String, request: &ProbeRequest) -> Result<(), Nu
         for files in files.chunks(2 * files_per_frame) {
             calls.push_str(&format!("contents {limit} {}\n", words(files)?));
         }
+    }
+    Ok(())
+}
+
+fn compile_own_programs(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {
+    if !request.programs.is_empty() {
+        calls.push_str(OWN_PROGRAM);
+    }
+    for (at, program) in request.programs.iter().enumerate() {
+        let (bytes, text) = (
+            OUTPUT_LIMIT + 1,
+            script_with(&program.env, &program.script)?,
+        );
+        calls.push_str(&format!("own_program {at} {TIME_LIMIT_S} {bytes} {text}\n"));
     }
     Ok(())
 }
