@@ -112,7 +112,8 @@ class Lab:
         started = time.monotonic()
         r = self.inside(RUNBOOK, *words, *inv, stdin=subprocess.DEVNULL)
         r.took = time.monotonic() - started
-        r.all = r.stdout + r.stderr
+        # Errors are wrapped, also after a hyphen or a slash. Where depends on the length of the lab's paths.
+        r.all = re.sub(r"(?<=\w[-/])\n +│ |(?<=\w-)\n {8}(?=\w)", "", r.stdout + r.stderr)
         return r
 
     def member(self, n):
