@@ -10,7 +10,7 @@ mod hosts;
 mod time_limit;
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use hosts::{Lab, done, failed, lock_facts, order};
 use runbook_model::action::{Access, Action, Outcome, ServiceState};
