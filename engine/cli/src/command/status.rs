@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use runbook_backups::BackupKeys;
 use runbook_inventory::Inventory;
 use runbook_model::facts::ProbeRequest;
-use runbook_model::guard::{MEMBER_TIMEOUT_MS, member_probe};
+use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::units::age;
 use runbook_model::view::{Needs, View};
@@ -193,6 +193,7 @@ fn status_needs(specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         let files = spec.certificate_files().into_iter();
         ProbeRequest {
             certificates: files.map(|(_, path)| path).collect(),
+            files: installation_probe(spec).files,
             ..member_probe(spec)
         }
     };

@@ -140,7 +140,14 @@ impl<'a> PlanBuilder<'a> {
 
     /// Records what would go wrong in a host's work. `facts` are those before the work.
     fn record_hazards(&mut self, host: &HostName, facts: HostFacts, actions: &[PlannedAction]) {
+        let installation = self.observed.installation(host);
+        let observed = installation
+            .map(|found| found.hazards())
+            .unwrap_or_default();
         for hazard in hazards_of_work(&self.prediction.view, host, facts, actions) {
+            // The operator needs the line as it is now, not after the run has rewritten the file.
+            let now = observed.iter().find(|now| now.help == hazard.help);
+            let hazard = now.cloned().unwrap_or(hazard);
             if !self.hazards.contains(&hazard) {
                 self.hazards.push(hazard);
             }

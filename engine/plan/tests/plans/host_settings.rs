@@ -335,6 +335,13 @@ fn force_new_cluster_is_named_with_its_line() {
         );
         run.plan(force("False")).unwrap();
     }
+    // A restore rewrites our own file before it starts the member.
+    let why = Run::new("restore", own).plan(|view| {
+        force("true")(view);
+        stop(view);
+    });
+    let why = why.unwrap_err();
+    assert!(why.contains("/etc/etcd/etcd.conf:9 sets"), "{why}");
     // This run doesn't restart the member, but a reboot would.
     let plan = Run::new("scale-up", kubespray).plan(force("true")).unwrap();
     assert!(plan.warnings.concat().contains("sets `force-new-cluster`"));
