@@ -126,7 +126,15 @@ fn clears_the_alarm_of_a_full_snapshot_once_the_quota_is_large_enough() {
     cluster.succeeds(&exec("deploy", "1.inv", &[]));
     cluster.succeeds(&exec("scale-up", "2.inv", &[]));
     let large = "v".repeat(100_000);
-    assert!((0..100).any(|n| !plain_etcdctl(&cluster, &["put", &format!("key{n}"), &large])));
+    // A write may also fail because of an election, long before the database is full.
+    let is_full = |n| {
+        let put = Command::new("etcdctl")
+            .arg(format!("--endpoints=127.0.0.1:{}", cluster.ports[0].0))
+            .args(["put", &format!("key{n}"), &large])
+            .output();
+        String::from_utf8_lossy(&put.unwrap().stderr).contains("database space exceeded")
+    };
+    assert!((0..100).any(is_full));
     cluster.succeeds(&exec("backup", "2.inv", &[]));
     cluster.kill(2);
     wait_for_no_quorum(&cluster, "2.inv");
