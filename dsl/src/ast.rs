@@ -61,11 +61,12 @@ pub struct Procedure {
     pub block: Block<Item>,
 }
 
-/// `NAME: TYPE` of a procedure.
+/// `NAME: TYPE = DEFAULT` of a procedure.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProcedureParameter {
     pub name: Node<String>,
     pub ty: Node<TypeRef>,
+    pub default: Option<Node<Expr>>,
 }
 
 /// A comment, without the line break.

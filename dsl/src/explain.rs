@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::ansible::{self, HABITS};
 use crate::catalogue::{
     Argument, ArgumentType, FUNCTIONS, Function, FunctionEntry, GUARDS, GuardEntry, KEYWORDS,
-    KeywordEntry, Place, TYPES, TypeEntry, VERBS, VerbEffect, VerbEntry,
+    KeywordEntry, Place, TYPES, TypeEntry, VERBS, Verb, VerbEffect, VerbEntry,
 };
 use crate::check::{BUILTIN_NAMES, SNAPSHOT_FIELDS, builtin_fields, signature, usage};
 use crate::codes::{CODES, CodeEntry, Severity};
@@ -15,9 +15,10 @@ const LISTS: [&str; 6] = ["verbs", "guards", "functions", "types", "codes", "ans
 /// Explains any word of the language, a diagnostic code, or a word of Ansible.
 /// `verbs`, `guards`, `functions`, `types` and `codes` list them. None if the word is unknown.
 pub fn explain(word: &str) -> Option<String> {
-    let word = word.trim().trim_matches('`');
+    // The first release had `authority` in the codes that have `ca` now.
+    let word = &*word.trim().trim_matches('`').replace("authority_", "ca_");
     let mut out: Vec<String> = Vec::new();
-    out.extend(VERBS.iter().filter(|e| e.name == word).map(explain_verb));
+    out.extend(Verb::parse(word).map(Verb::entry).map(explain_verb));
     out.extend(GUARDS.iter().filter(|e| e.name == word).map(explain_guard));
     out.extend(
         FUNCTIONS

@@ -256,3 +256,43 @@ fn saved_plans_of_shipped_runbooks_include_their_library() {
         output.stderr
     );
 }
+
+#[test]
+fn arguments_with_defaults_can_be_left_out() {
+    let fixture = ImportFixture::new();
+    let sandbox = &fixture.sandbox;
+    // `line` is also the name of a verb.
+    let library = LIBRARY.replace("text: string", "text: enum(plain, hosts) = hosts");
+    let library = library.replace("note(", "line(");
+    sandbox.write("lib/own.etcdrb", library.as_bytes());
+    let runbook = RUNBOOK.replace(
+        "note(hosts, \"first\")",
+        "line(hosts)\n  line(hosts, plain)",
+    );
+    sandbox.write("own.etcdrb", runbook.as_bytes());
+    let plan = sandbox
+        .runbook(&["plan", "own.etcdrb", "-i", "web.inv"])
+        .stdout;
+    assert!(
+        plan.contains("Write hosts") && plan.contains("Write plain"),
+        "{plan}"
+    );
+    sandbox
+        .runbook(&["fmt", "lib/own.etcdrb"])
+        .assert_stderr(0, &[]);
+    let formatted = fs::read_to_string(sandbox.path().join("lib/own.etcdrb")).unwrap();
+    assert!(
+        formatted.contains("enum(plain, hosts) = hosts)"),
+        "{formatted}"
+    );
+
+    for (parameters, message) in [
+        ("text: int = \"x\"", "expected"),
+        ("text: int = 1, more: int", "follows a parameter with one"),
+    ] {
+        let library = LIBRARY.replace("text: string", parameters);
+        sandbox.write("lib/own.etcdrb", library.as_bytes());
+        let checked = sandbox.runbook(&["check", "lib/own.etcdrb"]);
+        checked.assert_stderr(10, &[message]);
+    }
+}

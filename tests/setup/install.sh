@@ -205,7 +205,7 @@ need_test() {
 need_azure() { command -v npm >/dev/null || install_packages npm; }
 
 need_lab() {
-  install_packages systemd-container mmdebstrap debian-archive-keyring iproute2 nftables util-linux procps curl \
+  install_packages systemd-container mmdebstrap debian-archive-keyring iproute2 nftables util-linux procps curl jq \
     openssh-client openssh-server
   need_pip
 }

@@ -369,8 +369,8 @@ pub static KEYWORDS: &[KeywordEntry] = &[
     KeywordEntry {
         name: "procedure",
         places: &[Place::File],
-        form: "procedure NAME(PARAMETER: TYPE, ...) [\"what it does\"] { ... }",
-        doc: "Names a group of runbook lines so that they can be reused. Call it with `NAME(ARGUMENT, ...)` on a line of a runbook, an outage or another procedure. Parameters have the same types as `param`, except `secret`, plus `target` for hosts (`target?` if it can be empty). A procedure sees only its own parameters and the names of the language, not those of the runbook that calls it. Guards above its first step are checked before the run begins. Calls are inlined: `runbook check` applies the same safety rules as if the lines were written in the runbook.",
+        form: "procedure NAME(PARAMETER: TYPE [= DEFAULT], ...) [\"what it does\"] { ... }",
+        doc: "Names a group of runbook lines so that they can be reused. Call it with `NAME(ARGUMENT, ...)` on a line of a runbook, an outage or another procedure. Parameters have the same types as `param`, except `secret`, plus `target` for hosts (`target?` if it can be empty). A call can leave out the last arguments if they have defaults. A procedure sees only its own parameters and the names of the language, not those of the runbook that calls it. Guards above its first step are checked before the run begins. Calls are inlined: `runbook check` applies the same safety rules as if the lines were written in the runbook.",
         example: "procedure prove(members: target, patience: duration) \"The members agree.\" {\n  ensure same-hash(members) within patience\n}",
     },
     KeywordEntry {

@@ -160,6 +160,17 @@ impl<'a> Checker<'a> {
                 arguments.push((parameter.name.value.clone(), value));
             }
         }
+        let omitted = wanted.get(call.arguments.len()..).unwrap_or_default();
+        for parameter in omitted {
+            let default = parameter.default.clone().map(|mut default| {
+                // A word of an `enum`. It must not be taken for one of the caller's names.
+                if let Expr::Name(word) = &default.value {
+                    default.value = Expr::Text(vec![TextPart::Literal(word.clone())]);
+                }
+                default
+            });
+            arguments.extend(default.map(|value| (parameter.name.value.clone(), value)));
+        }
         let usage = procedure_usage(signature);
         if let Some(extra) = call.arguments.get(wanted.len()) {
             let noun = if wanted.len() == 1 {
@@ -177,7 +188,7 @@ impl<'a> Checker<'a> {
                 .help(format!("write `{usage}`")),
             );
         }
-        if let Some(missing) = wanted.get(call.arguments.len()) {
+        if let Some(missing) = omitted.iter().find(|p| p.default.is_none()) {
             let name = &missing.name.value;
             self.report(
                 Diagnostic::new(
@@ -190,7 +201,7 @@ impl<'a> Checker<'a> {
                 .help(format!("write `{usage}`")),
             );
         }
-        (arguments.len() == wanted.len() && call.arguments.len() == wanted.len())
+        (arguments.len() == wanted.len() && call.arguments.len() <= wanted.len())
             .then_some(arguments)
     }
 

@@ -8,10 +8,11 @@ use super::program::cycle_path;
 use super::scope::{Scope, SymbolKind};
 use super::substitution::Bindings;
 use crate::ast::{self, Block, ProcedureParameter};
-use crate::catalogue::{FUNCTIONS, GUARDS, Type, VERBS};
+use crate::catalogue::Type;
 use crate::checked::{GuardUse, Item};
 use crate::codes::{Code, Severity};
 use crate::diagnostic::Diagnostic;
+use crate::expr::Expr;
 use crate::parse::ITEM_WORDS;
 use crate::span::{Node, Span};
 
@@ -34,6 +35,8 @@ pub(super) struct TypedParameter {
     pub ty: Option<Type>,
     /// Declared as `target?`.
     pub may_be_empty: bool,
+    /// The constant for calls that leave the argument out.
+    pub default: Option<Node<Expr>>,
 }
 
 impl<'a> Checker<'a> {
@@ -79,20 +82,12 @@ impl<'a> Checker<'a> {
     /// Checks the name and the description.
     fn check_procedure_header(&mut self, procedure: &ast::Procedure) {
         let name = procedure.name.value.as_str();
-        let what = if VERBS.iter().any(|v| v.name == name) {
-            Some("a verb")
-        } else if GUARDS.iter().any(|g| g.name == name) {
-            Some("a guard")
-        } else if FUNCTIONS.iter().any(|f| f.name == name) {
-            Some("a function")
-        } else {
-            ITEM_WORDS.contains(&name).then_some("a reserved word")
-        };
-        if let Some(what) = what {
+        // It may have the name of a verb, guard or function: later releases add more of those.
+        if ITEM_WORDS.contains(&name) {
             self.report(
                 Diagnostic::new(
                     Code::ShadowedName,
-                    format!("`{name}` is {what}"),
+                    format!("`{name}` is a reserved word"),
                     procedure.name.span,
                 )
                 .label("taken")
@@ -133,7 +128,11 @@ impl<'a> Checker<'a> {
         let outer = self.enter_file(file, Scope::default());
         let mut parameters = Vec::new();
         for parameter in &procedure.parameters {
-            let ProcedureParameter { name, ty: type_ref } = &parameter.value;
+            let ProcedureParameter {
+                name,
+                ty: type_ref,
+                default,
+            } = &parameter.value;
             let hosts =
                 type_ref.value.name.value == "target" && type_ref.value.arguments.is_empty();
             let ty = if hosts {
@@ -143,7 +142,12 @@ impl<'a> Checker<'a> {
             };
             let may_be_empty = hosts && type_ref.value.optional;
             self.declare(name, symbol_kind(ty.as_ref()), ty.clone(), may_be_empty);
+            if let (Some(ty), Some(default)) = (&ty, default) {
+                self.check_constant(ty, default);
+            }
+            self.check_default_order(parameters.last(), &parameter.value);
             parameters.push(TypedParameter {
+                default: default.clone(),
                 name: name.clone(),
                 ty,
                 may_be_empty,
@@ -151,6 +155,25 @@ impl<'a> Checker<'a> {
         }
         self.leave_file(outer);
         parameters
+    }
+
+    /// Arguments are given by position, so only the last ones can be left out.
+    fn check_default_order(&mut self, before: Option<&TypedParameter>, next: &ProcedureParameter) {
+        if let (Some(default), None) = (before.and_then(|p| p.default.as_ref()), &next.default) {
+            self.report(
+                Diagnostic::new(
+                    Code::Misplaced,
+                    format!(
+                        "`{}` has no default, but follows a parameter with one",
+                        next.name.value
+                    ),
+                    next.name.span,
+                )
+                .label("no default")
+                .with_label(default.span, "a default")
+                .help("move the parameters with defaults to the end"),
+            );
+        }
     }
 
     /// The type of a parameter that isn't a target.

@@ -104,14 +104,20 @@ impl Checker<'_> {
             return;
         }
         let shown = self.source_text(number.span);
-        self.report(
-            Diagnostic::new(
-                Code::UnsupportedEdition,
+        let (message, help) = match number.value {
+            Expr::Int(2..) => (
+                format!("edition {shown} is written for a newer runbook"),
+                "upgrade runbook on this machine: this version supports only `edition 1`",
+            ),
+            _ => (
                 format!("edition {shown} isn't supported"),
-                number.span,
-            )
-            .label("unknown edition")
-            .help("this version of runbook supports only `edition 1`"),
+                "this version of runbook supports only `edition 1`",
+            ),
+        };
+        self.report(
+            Diagnostic::new(Code::UnsupportedEdition, message, number.span)
+                .label("unknown edition")
+                .help(help),
         );
     }
 

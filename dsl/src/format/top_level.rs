@@ -2,7 +2,7 @@
 
 use super::expr::type_ref;
 use super::printer::{FormatLine, Printer};
-use crate::ast::{Procedure, TopLevelItem};
+use crate::ast::{Procedure, ProcedureParameter, TopLevelItem};
 use crate::span::Span;
 
 impl FormatLine for TopLevelItem {
@@ -45,11 +45,13 @@ impl FormatLine for TopLevelItem {
 }
 
 fn write_procedure(printer: &mut Printer<'_>, procedure: &Procedure) {
-    let parameters: Vec<String> = procedure
-        .parameters
-        .iter()
-        .map(|p| format!("{}: {}", p.value.name.value, type_ref(&p.value.ty.value)))
-        .collect();
+    let parameter = |ProcedureParameter { name, ty, default }: &ProcedureParameter| {
+        let default = default.as_ref().map(|v| format!(" = {}", printer.expr(v)));
+        let default = default.unwrap_or_default();
+        format!("{}: {}{default}", name.value, type_ref(&ty.value))
+    };
+    let parameters = procedure.parameters.iter();
+    let parameters: Vec<String> = parameters.map(|p| parameter(&p.value)).collect();
     let head = format!(
         "procedure {}({})",
         procedure.name.value,

@@ -502,7 +502,7 @@ impl ParseLine for Call {
     }
 }
 
-fn last(pair: Pair<'_, Rule>) -> Option<Pair<'_, Rule>> {
+pub(super) fn last(pair: Pair<'_, Rule>) -> Option<Pair<'_, Rule>> {
     pair.into_inner().last()
 }
 

@@ -2,7 +2,7 @@
 
 use pest::iterators::{Pair, Pairs};
 
-use super::builder::{AstBuilder, is_keyword};
+use super::builder::{AstBuilder, is_keyword, last};
 use super::{Rule, syntax_errors};
 use crate::ast::{Item, Procedure, ProcedureParameter, Runbook, TestLine, TopLevelItem};
 use crate::codes::Code;
@@ -105,7 +105,8 @@ impl AstBuilder {
         let mut parts = pair.into_inner().filter(|p| !is_keyword(p.as_rule()));
         let name = self.name(&parts.next()?);
         let ty = self.type_ref(parts.next()?);
-        Some(Node::new(ProcedureParameter { name, ty }, span))
+        let default = parts.next().and_then(last).map(|value| self.expr(value));
+        Some(Node::new(ProcedureParameter { name, ty, default }, span))
     }
 
     fn reject_second_runbook(&mut self, before: &[Node<TopLevelItem>], line: &TopLevelItem) {

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use runbook_model::backup_name::is_id;
+use runbook_model::format::Newer;
 use runbook_snapshot::{Allow, parse_sha256, verify};
 use runbook_text::file::{dir_of, sync_dir_of};
 use tempfile::NamedTempFile;
@@ -55,6 +56,22 @@ pub struct Backup {
 pub struct Unusable {
     pub id: String,
     pub why: String,
+    /// A later release wrote it, so it may be sound.
+    pub is_newer: bool,
+}
+
+impl Unusable {
+    pub(crate) fn new(id: &str, why: String) -> Self {
+        let (id, is_newer) = (id.to_owned(), false);
+        Self { id, why, is_newer }
+    }
+
+    pub(crate) fn newer(id: &str, newer: &Newer) -> Self {
+        Self {
+            is_newer: true,
+            ..Self::new(id, format!("it was {newer}"))
+        }
+    }
 }
 
 impl Backup {
@@ -74,17 +91,23 @@ impl Backup {
         let Some(text) = text.map_err(|error| unreadable("its manifest", error))? else {
             return Ok(None);
         };
+        let verify_signature = |taken_at| {
+            let Some(signers) = signers else {
+                return Ok(None);
+            };
+            let signature = store.read(&format!("{id}/{SIGNATURE}"));
+            let signature = signature.map_err(|error| unreadable("its signature", error))?;
+            let signer = signers.verify(&text, signature.as_deref(), taken_at);
+            signer.map(Some).map_err(unusable)
+        };
+        if let Err(newer) = Manifest::check_format(&text) {
+            // Or anyone who can write to the store could keep `latest` from being restored.
+            verify_signature(None)?;
+            return Err(BackupError::Unusable(Unusable::newer(id, &newer)));
+        }
         let manifest: Manifest = serde_json::from_slice(&text)
             .map_err(|error| unusable(format!("its manifest is damaged: {error}")))?;
-        let signer = match signers {
-            Some(signers) => {
-                let signature = store.read(&format!("{id}/{SIGNATURE}"));
-                let signature = signature.map_err(|error| unreadable("its signature", error))?;
-                let signer = signers.verify(&text, signature.as_deref(), manifest.taken_at());
-                Some(signer.map_err(unusable)?)
-            }
-            None => None,
-        };
+        let signer = verify_signature(manifest.taken_at())?;
         if manifest.id() != id {
             return Err(unusable(format!("it was renamed from `{}`", manifest.id())));
         }

@@ -118,12 +118,11 @@ impl Backups {
             let all = [listing.backups.as_slice(), &listing.others].concat();
             listing.chain = Chain::read(&self.store, &all, signers.as_ref())?;
         }
-        listing
-            .unusable
-            .extend(listing.chain.missing().map(|link| Unusable {
-                id: link.id.clone(),
-                why: "it's missing, and there is no signed record that it was pruned".to_owned(),
-            }));
+        let why = "it's missing, and there is no signed record that it was pruned";
+        let missing = listing.chain.missing();
+        let missing = missing.map(|link| Unusable::new(&link.id, why.to_owned()));
+        listing.unusable.extend(missing);
+        listing.unusable.extend(listing.chain.newer.clone());
         listing.unusable.sort_by(|a, b| b.id.cmp(&a.id));
         // A damaged backup keeps its own reason.
         listing.unusable.dedup_by(|a, b| a.id == b.id);
@@ -209,7 +208,8 @@ impl Backups {
             Wanted::Id(wanted) => id == wanted,
         };
         let unusable = listing.unusable.into_iter();
-        let mut skipped: Vec<Unusable> = unusable.filter(|backup| fits(&backup.id)).collect();
+        let unusable = unusable.filter(|backup| is_id(&backup.id) && fits(&backup.id));
+        let mut skipped: Vec<Unusable> = unusable.collect();
         for backup in listing.backups.into_iter().filter(|b| fits(&b.id)) {
             let by_name = matches!(wanted, Wanted::Id(_));
             let is_from_future = backup.manifest.taken_at().is_none_or(|time| time > now);
@@ -222,6 +222,7 @@ impl Backups {
             match usable {
                 Ok(()) => {
                     skipped.retain(|other| other.id > backup.id);
+                    refuse_newer(&skipped).map_err(BackupError::Unusable)?;
                     let mut others = listing.others.into_iter();
                     let newer = others.find(|other| fits(&other.id) && other.id > backup.id);
                     let newer_of_other = newer.map(|other| other.manifest);
@@ -235,6 +236,7 @@ impl Backups {
                 Err(error) => return Err(error),
             }
         }
+        refuse_newer(&skipped).map_err(BackupError::Unusable)?;
         let (which, store) = (wanted.to_string(), self.store.place().to_owned());
         if skipped.is_empty() {
             return Err(BackupError::NotFound { which, store });
@@ -356,7 +358,13 @@ impl Backups {
         now: Timestamp,
         is_dry: bool,
     ) -> Result<Pruned, BackupError> {
-        let Listing { backups, chain, .. } = self.list()?;
+        let Listing {
+            backups,
+            unusable,
+            chain,
+            ..
+        } = self.list()?;
+        refuse_newer(&unusable).map_err(BackupError::NewerInStore)?;
         self.cluster.check_one_owner(&self.store, &backups)?;
         if backups.is_empty() {
             return Ok(Pruned::default());
@@ -442,4 +450,11 @@ impl Backups {
         }
         Ok(())
     }
+}
+
+/// A backup of a later release isn't passed over like a damaged one: restoring an older one instead
+/// would lose data for no reason.
+fn refuse_newer(unusable: &[Unusable]) -> Result<(), Unusable> {
+    let newer = unusable.iter().find(|backup| backup.is_newer);
+    newer.cloned().map_or(Ok(()), Err)
 }

@@ -12,8 +12,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::backup::{Backup, MANIFEST, SIGNATURE};
+use crate::backup::{Backup, MANIFEST, SIGNATURE, Unusable};
 use crate::error::BackupError;
+use crate::manifest::Manifest;
 use crate::signature::Signers;
 use crate::store::Store;
 
@@ -40,6 +41,9 @@ impl ManifestLink {
 /// like a manifest.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct PruneRecord {
+    /// The second release didn't write it.
+    #[serde(default)]
+    format: u32,
     at: Timestamp,
     kept: BTreeSet<ManifestLink>,
     removed: BTreeSet<ManifestLink>,
@@ -65,6 +69,8 @@ impl PruneRecord {
         let (Some(text), signature) = (read(MANIFEST)?, read(SIGNATURE)?) else {
             return Ok(None);
         };
+        Manifest::check_format(&text)
+            .map_err(|newer| BackupError::Unusable(Unusable::newer(id, &newer)))?;
         let is_trusted = |record: &Self| {
             signers.is_none_or(|s| {
                 s.verify(&text, signature.as_deref(), Some(record.at))
@@ -84,6 +90,8 @@ pub(crate) struct Chain {
     removed: BTreeSet<ManifestLink>,
     /// Directories of the records. There are several after machines have pruned at once.
     pub(crate) records: Vec<String>,
+    /// Records of a later release.
+    pub(crate) newer: Vec<Unusable>,
 }
 
 impl Chain {
@@ -99,13 +107,17 @@ impl Chain {
             named_by_manifests: named.cloned().collect(),
             ..Self::default()
         };
-        for id in store.prefixes()? {
-            if id.starts_with(RECORD_PREFIX)
-                && let Some(record) = PruneRecord::read(store, &id, signers)?
-            {
-                chain.kept.extend(record.kept);
-                chain.removed.extend(record.removed);
-                chain.records.push(id);
+        let ids = store.prefixes()?.into_iter();
+        for id in ids.filter(|id| id.starts_with(RECORD_PREFIX)) {
+            match PruneRecord::read(store, &id, signers) {
+                Ok(Some(record)) => {
+                    chain.kept.extend(record.kept);
+                    chain.removed.extend(record.removed);
+                    chain.records.push(id);
+                }
+                Ok(None) => {}
+                Err(BackupError::Unusable(newer)) => chain.newer.push(newer),
+                Err(error) => return Err(error),
             }
         }
         Ok(chain)
@@ -135,6 +147,7 @@ impl Chain {
         let is_removed = |link: &ManifestLink| going.contains(link) || self.removed.contains(link);
         let (removed, kept) = known.cloned().partition(is_removed);
         PruneRecord {
+            format: Manifest::format(),
             at: Timestamp::now(),
             kept,
             removed,

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use runbook_model::format::Newer;
+
 use crate::backup::Unusable;
 
 #[derive(Debug, thiserror::Error)]
@@ -75,6 +77,8 @@ pub enum BackupError {
         other: String,
         wanted: String,
     },
+    #[error("backups aren't pruned because of `{}`: {}", .0.id, .0.why)]
+    NewerInStore(Unusable),
     #[error("the newest backup, `{id}`, is from the future")]
     FromFuture { id: String },
 }
@@ -89,10 +93,7 @@ impl BackupError {
     }
 
     pub(crate) fn unusable(id: &str, why: String) -> Self {
-        Self::Unusable(Unusable {
-            id: id.to_owned(),
-            why,
-        })
+        Self::Unusable(Unusable::new(id, why))
     }
 
     /// Whether another object already has the name.
@@ -146,6 +147,7 @@ impl BackupError {
             Self::NoStore(_) => {
                 "create the directory or mount its file system, or change `backup_store` in the inventory"
             }
+            Self::Unusable(Unusable { is_newer: true, .. }) | Self::NewerInStore(_) => Newer::HELP,
             Self::Unusable(_) => {
                 "`runbook backups` lists the others; `-e snapshot=FILE` restores any snapshot file"
             }

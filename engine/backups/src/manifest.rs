@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
+use runbook_model::format::{Format, Newer};
 use serde::{Deserialize, Serialize};
 
 use crate::backup::{Backup, name_of};
@@ -11,9 +12,6 @@ use crate::chain::ManifestLink;
 use crate::keys::BackupKeys;
 use crate::run_backup::RunBackup;
 use crate::store::is_url;
-
-/// Version of the format. Increase it when the meaning of a field changes.
-const FORMAT: u32 = 1;
 
 /// Where a snapshot came from and what it contains, as JSON: `manifest.json` in a store, `FILE.json`
 /// next to any other file.
@@ -97,7 +95,14 @@ impl StoredFile {
 
 impl Manifest {
     pub const fn format() -> u32 {
-        FORMAT
+        Format::MANIFEST.newest
+    }
+
+    /// Reads only the format of a manifest or a record of pruned backups, because everything else
+    /// may have changed.
+    pub(crate) fn check_format(text: &[u8]) -> Result<(), Newer> {
+        let json: serde_json::Value = serde_json::from_slice(text).unwrap_or_default();
+        Format::MANIFEST.check(json["format"].as_u64().unwrap_or(1))
     }
 
     /// The path of a single file's manifest: `.json` is added to its name.
@@ -110,6 +115,7 @@ impl Manifest {
     /// Loads the manifest next to a single file, if there is a valid one.
     pub fn load(snapshot: &Path) -> Option<Self> {
         let text = std::fs::read(Self::path(snapshot)).ok()?;
+        Self::check_format(&text).ok()?;
         serde_json::from_slice(&text).ok()
     }
 

@@ -79,12 +79,9 @@ impl Cluster {
             }
             !is_related
         });
-        let unusable = |backup: Backup| Unusable {
-            why: format!(
-                "it's of another cluster, on {}",
-                backup.manifest.hosts.join(", ")
-            ),
-            id: backup.id,
+        let unusable = |backup: Backup| {
+            let hosts = backup.manifest.hosts.join(", ");
+            Unusable::new(&backup.id, format!("it's of another cluster, on {hosts}"))
         };
         unrelated.map(unusable).collect()
     }

@@ -1,6 +1,7 @@
 //! Errors shown to the operator, each with its exit code.
 
 use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, MietteDiagnostic, Report};
+use runbook_model::format::Newer;
 use runbook_report::style::Style;
 use runbook_run::JournalError;
 
@@ -64,6 +65,7 @@ impl Failure {
                 exit::BAD_INPUT,
                 "nothing was changed; check the hosts with `runbook status`",
             ),
+            JournalError::Newer { .. } => (exit::BAD_INPUT, Newer::HELP),
             JournalError::Write { .. } => return Self::unwritable_state(error),
         };
         Self::with_message(code, error, help.to_owned())

@@ -40,6 +40,9 @@ pub const RUNBOOKS: &[EmbeddedFile] = embed![
     "upgrade.etcdrb",
 ];
 
+/// Names from earlier releases, and today's. They keep working.
+const FORMER_NAMES: &[(&str, &str)] = &[("rotate-authority.etcdrb", "rotate-ca.etcdrb")];
+
 /// Files that runbooks import, by path.
 pub const LIBRARY: &[EmbeddedFile] = embed![
     "lib/members.etcdrb",
@@ -127,6 +130,8 @@ pub fn find(name: &str, search: &[PathBuf]) -> Result<SourceFile, LookupError> {
 }
 
 fn embedded(file: &str) -> Option<SourceFile> {
+    let renamed = FORMER_NAMES.iter().find(|(former, _)| *former == file);
+    let file = renamed.map_or(file, |(_, now)| now);
     let mut all = RUNBOOKS.iter().chain(LIBRARY);
     let shipped = all.find(|s| s.name == file)?;
     Some(SourceFile {

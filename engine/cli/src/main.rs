@@ -36,6 +36,7 @@ mod runbooks;
 mod runner;
 mod stored_runs;
 mod terminal;
+mod version;
 
 use std::process::ExitCode;
 

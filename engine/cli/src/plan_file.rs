@@ -9,6 +9,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use jiff::Timestamp;
+use runbook_model::format::Newer;
 use runbook_plan::{Drift, DriftLocation, PlanFile, PlanFileError, is_plan_file, read_plan_file};
 use runbook_report::style::Style;
 use runbook_report::text::{escape, wrap};
@@ -60,10 +61,7 @@ fn unreadable(file: &str, error: &PlanFileError) -> Failure {
             exit::BAD_INPUT,
             "save a plan with `runbook plan ... -o FILE`; a runbook doesn't start with `{`",
         ),
-        PlanFileError::Version { .. } => (
-            exit::BAD_INPUT,
-            "make a new plan with this version, or run this one with the version that made it",
-        ),
+        PlanFileError::Newer(_) => (exit::BAD_INPUT, Newer::HELP),
         PlanFileError::Edited { .. } => (
             exit::STALE,
             "saved plans can't be edited: make a new one and have it approved",

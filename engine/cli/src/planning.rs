@@ -99,7 +99,7 @@ impl Inputs {
             limit: self.limit.as_deref(),
             overrides: &self.overrides,
             run: &self.run,
-            tool: env!("CARGO_PKG_VERSION"),
+            tool: crate::version::TOOL,
             files: &*self.files,
             now: jiff::Timestamp::now().as_second(),
         }

@@ -181,6 +181,9 @@ pub enum Action {
     RemoveCreated {
         /// Absolute path.
         path: String,
+        /// False only in plans of the first release, which removed new files this way.
+        #[serde(default = "yes")]
+        directory: bool,
     },
     /// Restores a file to its state before this step: the host kept a copy, or noted that there was
     /// none. Undo only.
@@ -227,6 +230,7 @@ pub enum Action {
         makes: Vec<String>,
     },
     /// Replaces the CA on the control host, one state after the other.
+    #[serde(alias = "rotate-authority")]
     RotateCa {
         /// Directory on the control host.
         dir: String,
@@ -548,7 +552,7 @@ pub struct CertificateNames {
     pub sans: Vec<String>,
 }
 
-/// The default, for requests from before the two fields existed.
+/// The default of fields that some releases don't write.
 fn yes() -> bool {
     true
 }

@@ -66,7 +66,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         Action::Package { name, change } => change_package(host, name, change),
         Action::Reboot { .. } => reboot(host),
         Action::RemoveUpload { path } | Action::RemoveFile { path } => remove_file(host, path),
-        Action::RemoveCreated { path } => {
+        Action::RemoveCreated { path, .. } => {
             host.dirs.insert(path.clone(), DirFacts::default());
         }
         Action::InstallPackages { packages } => install_etcd(host, packages),

@@ -10,7 +10,8 @@
 //! 3. [`guard`]: conditions on a view. [`evaluate()`] returns a [`Verdict`].
 //! 4. [`plan`]: the steps of a run, each a list of [`action`]s; [`saved_plan`] is the file format.
 //!    [`effects`] says what an action does to its host.
-//! 5. [`event`]: what happens in a run, and its exit code.
+//! 5. [`event`]: what happens in a run, and its exit code. [`format`] has the versions of what is
+//!    stored.
 //!
 //! The rest is arithmetic and text: [`quorum`], [`sizing`], [`units`], [`version`], [`shell`].
 //!
@@ -30,6 +31,7 @@ pub mod effects;
 pub mod endpoint_url;
 pub mod event;
 pub mod facts;
+pub mod format;
 pub mod guard;
 pub mod host;
 pub mod installation;

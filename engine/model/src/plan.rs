@@ -11,16 +11,13 @@ use crate::host::{HostName, MemberSpec};
 use crate::program::Program;
 use crate::quorum::Quorum;
 
-/// Format of [`Plan`] and of the journal.
-pub const PLAN_VERSION: u32 = 1;
-
 /// A run, decided before it starts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
-    /// [`PLAN_VERSION`].
+    /// The oldest version of the format that can express this plan.
     pub version: u32,
-    /// This tool's version.
+    /// This tool's version, and after a `+` its commit.
     pub tool: String,
     /// Run id, also used in paths and tokens. Derived from the inputs in dry runs, new for a real
     /// run.
@@ -115,6 +112,23 @@ impl Plan {
         self.steps().chain(&self.failure_steps)
     }
 
+    /// The actions of all steps, without their undo.
+    pub fn actions(&self) -> impl Iterator<Item = &PlannedAction> {
+        let work = self.all_steps().flat_map(|step| &step.work);
+        work.flat_map(|work| &work.actions)
+    }
+
+    /// All guards, wherever they are checked.
+    pub fn guards(&self) -> impl Iterator<Item = &PlannedGuard> {
+        let of_steps = self.all_steps();
+        let of_steps = of_steps.flat_map(|step| step.requires.iter().chain(&step.ensures));
+        let between_steps = self.items.iter().filter_map(|item| match item {
+            PlanItem::Ensure(guard) => Some(guard.as_ref()),
+            _ => None,
+        });
+        self.requires.iter().chain(of_steps).chain(between_steps)
+    }
+
     pub fn is_failure_step(&self, number: usize) -> bool {
         self.failure_steps.iter().any(|step| step.number == number)
     }
@@ -127,8 +141,7 @@ impl Plan {
 
     /// Whether the run does nothing but save snapshots.
     pub fn is_backup(&self) -> bool {
-        let work = self.all_steps().flat_map(|s| &s.work);
-        let mut actions = work.flat_map(|w| &w.actions);
+        let mut actions = self.actions();
         self.has_changes() && actions.all(|a| matches!(a.action, Action::SaveSnapshot { .. }))
     }
 

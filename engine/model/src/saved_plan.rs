@@ -13,9 +13,6 @@ use serde_json::Value as Json;
 use crate::host::HostName;
 use crate::plan::Plan;
 
-/// Format of a plan file.
-pub const SAVED_PLAN_VERSION: u32 = 1;
-
 /// The value of the `kind` field, the first in a plan file.
 pub const SAVED_PLAN_KIND: &str = "runbook plan";
 

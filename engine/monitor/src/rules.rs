@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::alert::{ALERTS, Alert};
+use crate::alert::{ALERTS, Alert, FORMER_NAMES};
 use crate::escaping::{escape_template, promql_string};
 use crate::target::Cluster;
 
@@ -33,6 +33,9 @@ struct AlertLabels {
     /// Set if the expression drops this label.
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster: Option<String>,
+    /// Today's name, in the rule for a former one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    alias_of: Option<&'static str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -46,16 +49,28 @@ struct Annotations {
 
 /// One group per cluster.
 pub(crate) fn rules_file(clusters: &[Cluster], inventory_flags: &str) -> RulesFile {
-    let group = |cluster: &Cluster| RuleGroup {
-        name: cluster.job(),
-        rules: ALERTS
-            .iter()
-            .map(|alert| alert_rule(alert, cluster, inventory_flags))
-            .collect(),
+    let group = |cluster: &Cluster| {
+        let rule = |alert| alert_rule(alert, cluster, inventory_flags);
+        let aliases = FORMER_NAMES.iter().flat_map(|(former, now)| {
+            let alerts = ALERTS.iter().filter(move |alert| alert.name == *now);
+            alerts.map(move |alert| as_alias(rule(alert), former))
+        });
+        RuleGroup {
+            name: cluster.job(),
+            rules: ALERTS.iter().map(rule).chain(aliases).collect(),
+        }
     };
     RulesFile {
         groups: clusters.iter().map(group).collect(),
     }
+}
+
+/// Without a severity that pages, so that a route by severity matches only one of the two.
+fn as_alias(mut rule: AlertRule, former: &'static str) -> AlertRule {
+    rule.labels.severity = "none";
+    rule.labels.alias_of = Some(rule.alert);
+    rule.alert = former;
+    rule
 }
 
 fn alert_rule(alert: &Alert, cluster: &Cluster, inventory_flags: &str) -> AlertRule {
@@ -69,6 +84,7 @@ fn alert_rule(alert: &Alert, cluster: &Cluster, inventory_flags: &str) -> AlertR
                 .expr
                 .starts_with("absent")
                 .then(|| escape_template(&cluster.name)),
+            alias_of: None,
         },
         annotations: Annotations {
             summary: alert.summary,

@@ -3,6 +3,7 @@
 //! Facts and plans are both converted to [`Resources`]. So the same comparison serves `exec FILE`
 //! and `plan diff`, and no part of a plan is left out because it lacks a rule.
 
+mod other_version;
 mod plan_resources;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use runbook_model::saved_plan::{
     Facts, PlanRequest, Properties, Resources, RunConnections, SavedPlan,
 };
 
+pub use self::other_version::detect_drift_across_versions;
 use self::plan_resources::{EFFECT, flatten, plan_resources};
 use crate::facts::connection_properties;
 
@@ -84,7 +86,7 @@ fn shorten_digest(value: &str) -> String {
 pub fn detect_drift(before: (&Facts, &Plan), now: (&Facts, &Plan)) -> Vec<Drift> {
     let mut out = diff_sources(&before.1.sources, &now.1.sources);
     out.extend(diff_facts(before.0, now.0));
-    let plans = diff_plan_resources(before.1, now.1);
+    let plans = diff_locations(&plan_resources(before.1), &plan_resources(now.1));
     // The leader changes by itself; it is reported only to explain other differences.
     if !plans.is_empty() && before.0.leader != now.0.leader {
         let name = |host: &Option<HostName>| host.as_ref().map(ToString::to_string);
@@ -272,8 +274,10 @@ fn diff_hosts(
     out
 }
 
-fn diff_plan_resources(before: &Plan, now: &Plan) -> Vec<Drift> {
-    let (before, now) = (plan_resources(before), plan_resources(now));
+fn diff_locations(
+    before: &BTreeMap<DriftLocation, Resources>,
+    now: &BTreeMap<DriftLocation, Resources>,
+) -> Vec<Drift> {
     let none = Resources::new();
     let locations: BTreeSet<&DriftLocation> = before.keys().chain(now.keys()).collect();
     locations

@@ -18,6 +18,9 @@ use runbook_model::view::{SnapshotFacts, View};
 
 use crate::select;
 
+/// Who holds a free port.
+const NO_PROCESS: &str = "no process";
+
 /// The facts that a plan depends on: the observed state, and how hosts were reached.
 pub fn collect_facts(
     view: &View,
@@ -54,6 +57,25 @@ pub fn collect_facts(
             .unwrap_or_default(),
         hosts,
         leader: select::leader(&names, view),
+    }
+}
+
+/// Gives the facts in a saved plan of the first release the words that they have now.
+pub(crate) fn rename_earlier_facts(facts: &mut Facts) {
+    const NAMES: [(&str, &str); 2] = [
+        ("sha256 of what it means", "resolved sha256"),
+        ("knows a leader", "has a leader"),
+    ];
+    let all = facts.hosts.values_mut().chain([&mut facts.control]);
+    for properties in all.flat_map(Resources::values_mut) {
+        for (earlier, now) in NAMES {
+            if let Some(value) = properties.remove(earlier) {
+                properties.insert(now.to_owned(), value);
+            }
+        }
+        if let Some(holder) = properties.get_mut("held by").filter(|h| *h == "nobody") {
+            NO_PROCESS.clone_into(holder);
+        }
     }
 }
 
@@ -211,7 +233,7 @@ fn host_resources(found: &HostFacts, is_changed: bool) -> Resources {
     }
     for (port, listener) in &found.ports {
         let holder = listener.as_ref().map(|l| l.command.clone());
-        let holder = holder.unwrap_or_else(|| "no process".to_owned());
+        let holder = holder.unwrap_or_else(|| NO_PROCESS.to_owned());
         put(
             "port",
             &port.to_string(),

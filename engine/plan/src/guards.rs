@@ -271,7 +271,7 @@ impl GuardArguments<'_> {
             GuardName::NoKnownFaults => Guard::NoKnownFaults { members },
             GuardName::Upgradable => Guard::Upgradable {
                 members,
-                versions: self.texts("versions"),
+                path: self.texts("versions").into(),
             },
             GuardName::Downgradable => Guard::Downgradable {
                 members,

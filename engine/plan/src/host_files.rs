@@ -210,6 +210,7 @@ pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) ->
             },
             vec![Action::RemoveCreated {
                 path: path.to_owned(),
+                directory: true,
             }],
         ),
         Some(found) => match access_change(found.mode, &found.owner, &found.group, &access) {

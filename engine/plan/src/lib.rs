@@ -53,8 +53,8 @@ mod walk;
 
 pub use build::{evaluate_guards, plan};
 pub use drift::{
-    Drift, DriftLocation, detect_drift, diff_connections, diff_facts, diff_inventory, diff_plans,
-    diff_resources, diff_sources, source_text_diff,
+    Drift, DriftLocation, detect_drift, detect_drift_across_versions, diff_connections, diff_facts,
+    diff_inventory, diff_plans, diff_resources, diff_sources, source_text_diff,
 };
 pub use error::{HostSelection, PlanError, PlanErrorKind};
 pub use facts::{collect_facts, connection_properties, control_facts, upload_digests};

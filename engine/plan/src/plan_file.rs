@@ -4,9 +4,12 @@
 //! reformatted, but not edited.
 
 use runbook_model::facts::sha256;
-use runbook_model::saved_plan::{SAVED_PLAN_KIND, SAVED_PLAN_VERSION, SavedPlan};
+use runbook_model::format::{Format, Newer, Unreadable, read_whole};
+use runbook_model::saved_plan::{SAVED_PLAN_KIND, SavedPlan};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+
+use crate::facts::rename_earlier_facts;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -32,9 +35,8 @@ pub enum PlanFileError {
     /// It isn't the JSON of a plan file, or was truncated.
     #[error("it isn't a plan file: {detail}")]
     Form { detail: String },
-    /// A format that this version doesn't read.
-    #[error("its plan format is {found}, but this version reads format {SAVED_PLAN_VERSION}")]
-    Version { found: u32 },
+    #[error("{0}")]
+    Newer(#[from] Newer),
     /// The content doesn't match its digest.
     #[error(
         "it was edited or damaged after it was saved: its content hashes to {found}, not {said}"
@@ -52,12 +54,6 @@ pub fn is_plan_file(text: &[u8]) -> bool {
     text.trim_ascii_start().starts_with(b"{")
 }
 
-/// The plan in a [`Document`].
-#[derive(Deserialize)]
-struct Content {
-    content: SavedPlan,
-}
-
 /// Returns the text of a plan file, and its digest. The same content gives the same bytes.
 ///
 /// # Errors
@@ -67,7 +63,7 @@ pub fn write_plan_file(saved: &SavedPlan) -> Result<(String, String), serde_json
     let digest = digest(&content);
     let document = Document {
         what: SAVED_PLAN_KIND.to_owned(),
-        version: SAVED_PLAN_VERSION,
+        version: Format::SAVED_PLAN.newest,
         sha256: digest.clone(),
         content,
     };
@@ -89,11 +85,12 @@ pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
         });
     }
     // Checked first, because another version may have other fields.
-    let version = json.get("version").and_then(Json::as_u64).unwrap_or(0);
-    let version = u32::try_from(version).unwrap_or(u32::MAX);
-    if version != SAVED_PLAN_VERSION {
-        return Err(PlanFileError::Version { found: version });
-    }
+    let Some(version @ 1..) = json["version"].as_u64() else {
+        return Err(PlanFileError::Form {
+            detail: "it has no version".to_owned(),
+        });
+    };
+    Format::SAVED_PLAN.check(version)?;
     let document: Document = serde_json::from_value(json).map_err(form_error)?;
     let found = digest(&document.content);
     if found != document.sha256 {
@@ -102,11 +99,15 @@ pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
             found,
         });
     }
-    // From the text again, so that errors have a line. The journal is read from text, too: a second
-    // kind of deserializer for plans would make the binary larger.
-    let Content { content } = serde_json::from_str(text).map_err(form_error)?;
+    Format::PLAN.check(document.content["plan"]["version"].as_u64().unwrap_or(1))?;
+    let mut saved: SavedPlan =
+        read_whole(&document.content.to_string()).map_err(|error| match error {
+            Unreadable::Newer(newer) => newer.into(),
+            Unreadable::Invalid(error) => form_error(error),
+        })?;
+    rename_earlier_facts(&mut saved.facts);
     Ok(PlanFile {
-        saved: content,
+        saved,
         digest: found,
     })
 }

@@ -160,7 +160,7 @@ impl RehearsalBuilder<'_> {
             Action::Directory { path, .. }
             | Action::Upload { dest: path, .. }
             | Action::RemoveUpload { path }
-            | Action::RemoveCreated { path }
+            | Action::RemoveCreated { path, .. }
             | Action::TrialRestore { scratch: path, .. } => self.is_own_path(path),
             _ => false,
         })

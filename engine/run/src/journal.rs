@@ -4,6 +4,9 @@
 //! A line is the record's JSON with a last field `chain`: the first 16 hex digits of SHA-256 over
 //! the previous chain and the record's JSON. A last line without a newline was cut off by a crash.
 //! It is dropped: whatever it announced never started.
+//!
+//! The first line also has the field `format`. Checksums are the same in all formats, so that any
+//! release can tell a newer journal from a damaged one.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Write};
@@ -11,6 +14,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use runbook_model::event::{Event, Record};
+use runbook_model::format::{Format, Newer, Unreadable, read_whole};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
 /// Start of the hash chain.
@@ -41,6 +47,9 @@ pub enum JournalError {
         /// What is wrong with it.
         what: &'static str,
     },
+    /// A later release wrote it.
+    #[error("run `{run}` has a journal {newer}")]
+    Newer { run: String, newer: Newer },
     /// It is the journal of another run.
     #[error("the journal `{path}` belongs to run `{found}`")]
     Foreign { path: PathBuf, found: String },
@@ -79,6 +88,17 @@ pub const fn needs_sync(event: &Event) -> bool {
             | Event::RollbackStarted { .. }
             | Event::RunEnded { .. }
     )
+}
+
+/// A [`Record`] as it is stored, without its checksum.
+#[derive(Serialize, Deserialize)]
+struct Line<E> {
+    /// In the first line. The first two releases didn't write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    format: Option<u32>,
+    seq: u64,
+    at_ms: i64,
+    event: E,
 }
 
 /// A journal on disk, open for appending.
@@ -173,12 +193,13 @@ impl Ledger for Journal {
         let mut text = String::new();
         let (mut seq, mut chain) = (self.seq, self.chain.clone());
         for event in events.iter().filter(|e| e.is_durable()) {
-            let record = Record {
+            let line = Line {
+                format: (seq == 0).then_some(Format::JOURNAL.newest),
                 seq,
                 at_ms,
-                event: event.clone(),
+                event,
             };
-            let json = serde_json::to_string(&record).map_err(|e| write_error(e.into()))?;
+            let json = serde_json::to_string(&line).map_err(|e| write_error(e.into()))?;
             chain = chain_hash(&chain, &json);
             // INVARIANT: a record is a JSON object, so it ends with `}`.
             text.push_str(json.strip_suffix('}').unwrap_or(&json));
@@ -253,8 +274,13 @@ fn decode(path: &Path, text: &[u8]) -> Result<ValidPrefix, JournalError> {
         if chain_hash(&valid.chain, &json) != chain {
             return Err(corrupt("does not match its checksum"));
         }
-        let record: Record =
-            serde_json::from_str(&json).map_err(|_| corrupt("has an unknown format"))?;
+        let record = parse_record(&json, index == 0).map_err(|error| match error {
+            Unreadable::Newer(newer) => JournalError::Newer {
+                run: run_id(path).unwrap_or_default(),
+                newer,
+            },
+            Unreadable::Invalid(_) => corrupt("has an unknown format"),
+        })?;
         if record.seq != index as u64 {
             return Err(corrupt("is out of order"));
         }
@@ -271,6 +297,23 @@ fn decode(path: &Path, text: &[u8]) -> Result<ValidPrefix, JournalError> {
         valid.records.push(record);
     }
     Ok(valid)
+}
+
+fn parse_record(json: &str, is_first: bool) -> Result<Record, Unreadable> {
+    if is_first {
+        check_versions(json).map_err(Unreadable::Newer)?;
+    }
+    let Line {
+        seq, at_ms, event, ..
+    } = read_whole(json)?;
+    Ok(Record { seq, at_ms, event })
+}
+
+/// Reads only the versions in the first line, because everything else may have changed.
+fn check_versions(json: &str) -> Result<(), Newer> {
+    let line: Json = serde_json::from_str(json).unwrap_or_default();
+    Format::JOURNAL.check(line["format"].as_u64().unwrap_or(1))?;
+    Format::PLAN.check(line["event"]["plan"]["version"].as_u64().unwrap_or(1))
 }
 
 /// A line's record as it was hashed, and its `chain`.

@@ -124,7 +124,7 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
         Action::Sysctl { name, value } => Ok(system::set_sysctl(host, name, value)),
         Action::Package { name, change } => Ok(system::change_package(host, order, name, change)),
         Action::RemoveUpload { path } => Ok(host.files.remove(path).is_some()),
-        Action::RemoveCreated { path } => remove_dir(host, path),
+        Action::RemoveCreated { path, .. } => remove_dir(host, path),
         Action::PutBack { path } => Ok(restore_backup(host, order, path)),
         Action::InstallPackages { packages } => Ok(install_packages(host, packages)),
         Action::InstallArchive {

@@ -242,13 +242,24 @@ fn refuses_a_plan_that_was_not_approved() {
 }
 
 #[test]
-fn refuses_expired_plans_and_other_versions() {
+fn runs_another_versions_plan_only_if_the_changes_are_the_same() {
+    let of_other_version = || {
+        let fixture = PlanFixture::new().saved();
+        fixture.edit_plan(|saved| "0.0.1".clone_into(&mut saved.plan.tool));
+        fixture
+    };
+    let same = ["made by runbook 0.0.1", "makes the same changes"];
+    of_other_version().exec(&[]).assert_stderr(0, &same);
+    let fixture = of_other_version();
+    fixture.sandbox.write("h1.txt", b"edited since");
+    fixture.assert_stale(&["made by runbook 0.0.1"]);
+}
+
+#[test]
+fn refuses_expired_plans() {
     let fixture = PlanFixture::new().saved();
     fixture.edit_plan(|saved| saved.expires_s = saved.made_s);
     fixture.assert_stale(&["expired at", "make a new one"]);
-    let fixture = PlanFixture::new().saved();
-    fixture.edit_plan(|saved| "0.0.1".clone_into(&mut saved.plan.tool));
-    fixture.assert_stale(&["made by runbook 0.0.1"]);
     let fixture = PlanFixture::new();
     fixture
         .save("a.plan", &["--valid-for", "soon"])

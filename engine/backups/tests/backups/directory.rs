@@ -399,3 +399,30 @@ fn tells_backups_from_paths() {
         assert!(Wanted::parse(text).is_err(), "{text}");
     }
 }
+
+#[test]
+fn backups_of_a_newer_release_are_neither_passed_over_nor_removed() {
+    let store = TestStore::new();
+    let old = store.add("2026-12-16T10:00:00Z", 5);
+    store.add("2026-12-16T11:00:00Z", 6);
+    let new = store.add("2026-12-17T10:00:00Z", 7);
+    let manifest = store.dir.path().join(&new).join("manifest.json");
+    fs::write(manifest, r#"{"format": 2, "revision": "of another type"}"#).unwrap();
+    let before = store.files();
+
+    let choose = |wanted| store.backups.choose(&wanted, now());
+    let rules: KeepRules = "daily 1d".parse().unwrap();
+    for error in [
+        choose(Wanted::Latest).unwrap_err(),
+        choose(Wanted::Id(new)).unwrap_err(),
+        store.backups.prune(&rules, now(), false).unwrap_err(),
+    ] {
+        assert!(
+            error.to_string().contains("written by a newer runbook"),
+            "{error}"
+        );
+        assert!(error.help().contains("upgrade runbook"));
+    }
+    assert_eq!(store.files(), before);
+    assert_eq!(choose(Wanted::Id(old.clone())).unwrap().backup.id, old);
+}

@@ -156,7 +156,7 @@ fn list(args: &BackupsArgs, environment: &Environment) -> CommandResult {
         print(&table(&listing.backups))?;
         print(&last_proof(backups.store().place(), &proven))?;
     }
-    for Unusable { id, why } in &listing.unusable {
+    for Unusable { id, why, .. } in &listing.unusable {
         print(&format!("{id} can't be restored: {}\n", escape(why)))?;
     }
     for Backup { id, manifest, .. } in &listing.others {
@@ -269,7 +269,7 @@ fn get(args: &GetArgs) -> CommandResult {
     let Chosen {
         backup, skipped, ..
     } = choose(&backups, &args.backup)?;
-    for Unusable { id, why } in &skipped {
+    for Unusable { id, why, .. } in &skipped {
         eprintln!("{id} is skipped: {}", escape(why));
     }
     backup.save_as(&args.out, backups.keys())?;
@@ -299,8 +299,9 @@ fn verify(args: &VerifyArgs, environment: &Environment) -> CommandResult {
             Err(error) => return Err(error.into()),
         }
     }
-    for Unusable { id, why } in &damaged {
-        let verdict = environment.stdout.bad("DAMAGED");
+    for Unusable { id, why, is_newer } in &damaged {
+        let verdict = if *is_newer { "NOT VERIFIED" } else { "DAMAGED" };
+        let verdict = environment.stdout.bad(verdict);
         print(&format!("{id}: {verdict}: {}\n", escape(why)))?;
     }
     Ok(if damaged.is_empty() {

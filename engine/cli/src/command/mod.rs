@@ -70,7 +70,7 @@ Exit codes: 0 ok, 2 failed, 3 refused, 4 unreachable, 5 rolled back, 6 unknown,
 
 /// Deploy, restore and maintain etcd clusters with runbooks.
 #[derive(Debug, Parser)]
-#[command(name = "runbook", version, about = "Deploy, restore and maintain etcd clusters with runbooks", override_help = OVERVIEW, disable_help_subcommand = true, disable_help_flag = true)]
+#[command(name = "runbook", version = crate::version::SHOWN, about = "Deploy, restore and maintain etcd clusters with runbooks", override_help = OVERVIEW, disable_help_subcommand = true, disable_help_flag = true)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,

@@ -10,7 +10,7 @@ use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
 use crate::output::{print, print_json};
-use crate::stored_runs::{find_run, no_plan, runs_dir, unreadable};
+use crate::stored_runs::{find_run, no_plan, runs_dir};
 
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
@@ -37,7 +37,7 @@ pub enum ShowFormat {
 pub fn run(args: &ShowArgs, environment: &Environment) -> CommandResult {
     let runs = runs_dir(environment);
     let run = find_run(&args.run, &runs)?;
-    let records = runs.read(&run).map_err(unreadable)?;
+    let records = runs.read(&run).map_err(|e| Failure::journal(&e))?;
     let page = || {
         let review = review_run(&records).ok_or_else(no_plan)?;
         let command = format!("runbook show {run} --format json");

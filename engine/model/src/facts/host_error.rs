@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::LockFacts;
+use crate::format::Newer;
 use crate::host::HostName;
 
 /// Why a host couldn't be probed.
@@ -51,6 +52,9 @@ pub enum HostError {
     /// No answer in time.
     #[error("`{host}` didn't answer within {limit_s} s")]
     Timeout { host: HostName, limit_s: u64 },
+    /// A later release keeps its locks and receipts there.
+    #[error("the records of runs on `{host}` were {detail}")]
+    NewerRecords { host: HostName, detail: String },
     /// This run doesn't hold the cluster's lock on the host: another run does, or no one.
     #[error("this run doesn't hold the cluster's lock on `{host}`: {}", held_by(.lock.as_ref()))]
     Fenced {
@@ -87,6 +91,7 @@ impl HostError {
             HostError::Sudo { .. } => {
                 "check that sudo is installed there and that this user can use it"
             }
+            HostError::NewerRecords { .. } => Newer::HELP,
             _ => "try `ssh -vvv` with the same settings for details",
         }
     }

@@ -81,8 +81,8 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::VersionRuns { members, version } => versions::all_run(members, version, view),
         Guard::SameVersion { members } => versions::same(members, view),
         Guard::NoKnownFaults { members } => versions::no_known_faults(members, view),
-        Guard::Upgradable { members, versions } => {
-            version_change::upgradable(members, versions, view)
+        Guard::Upgradable { members, path } => {
+            version_change::upgradable(members, &path.versions, view)
         }
         Guard::Downgradable { members, versions } => {
             version_change::downgradable(members, versions, view)
@@ -136,7 +136,13 @@ fn reachable(hosts: &[HostName], view: &View) -> Verdict {
             None => CheckResult::unknown(why_unknown(host, view)),
         })
         .collect();
-    combine(results, "hosts answer")
+    let mut errors = hosts
+        .iter()
+        .filter_map(|host| view.hosts.get(host)?.as_ref().err());
+    match (combine(results, "hosts answer"), errors.next()) {
+        (Verdict::Violated { observed, .. }, Some(error)) => violated_help(observed, error.help()),
+        (verdict, _) => verdict,
+    }
 }
 
 fn snapshot_verified(path: &str, sha256: Option<&str>, view: &View) -> Verdict {

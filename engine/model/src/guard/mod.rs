@@ -233,8 +233,8 @@ pub enum Guard {
     /// step, and isn't known to damage data.
     Upgradable {
         members: Vec<HostName>,
-        /// Such as `3.5.16`.
-        versions: Vec<String>,
+        #[serde(flatten)]
+        path: UpgradePath,
     },
     /// The same, down.
     Downgradable {
@@ -288,6 +288,39 @@ pub enum Guard {
         apis: Vec<HostName>,
         members: Vec<HostName>,
     },
+}
+
+/// The versions of an upgrade.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(from = "StoredUpgradePath")]
+#[cfg_attr(feature = "schema", schemars(!from))]
+pub struct UpgradePath {
+    /// In order, such as `3.5.16`.
+    pub versions: Vec<String>,
+    /// The last one.
+    version: String,
+}
+
+impl From<Vec<String>> for UpgradePath {
+    fn from(versions: Vec<String>) -> Self {
+        let version = versions.last().cloned().unwrap_or_default();
+        Self { versions, version }
+    }
+}
+
+/// Each of the first two releases wrote only one of the fields.
+#[derive(Deserialize)]
+struct StoredUpgradePath {
+    versions: Option<Vec<String>>,
+    version: Option<String>,
+}
+
+impl From<StoredUpgradePath> for UpgradePath {
+    fn from(stored: StoredUpgradePath) -> Self {
+        let only = || Vec::from_iter(stored.version);
+        stored.versions.unwrap_or_else(only).into()
+    }
 }
 
 /// A file that a run replaces.

@@ -30,8 +30,9 @@ fn running(version: &str) -> View {
 
 fn upgrade(view: &View, version: &str) -> Verdict {
     let members = (1..=3).map(host).collect();
-    let versions = version.split_whitespace().map(str::to_owned).collect();
-    evaluate(&Guard::Upgradable { members, versions }, view)
+    let versions: Vec<_> = version.split_whitespace().map(str::to_owned).collect();
+    let path = versions.into();
+    evaluate(&Guard::Upgradable { members, path }, view)
 }
 
 /// The verdict's text and help, which must mention everything in `parts`.

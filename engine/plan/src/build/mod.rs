@@ -12,12 +12,12 @@ use runbook_dsl::checked::{GuardUse, Item, OnFailure};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::Node;
 use runbook_model::action::Action;
+use runbook_model::format::plan_version;
 use runbook_model::guard::{CHECKED_LATER, Guard, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::installation::Hazard;
 use runbook_model::plan::{
-    self, Change, PLAN_VERSION, Place, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard,
-    Source,
+    self, Change, Place, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard, Source,
 };
 use runbook_model::view::View;
 
@@ -181,8 +181,8 @@ impl<'a> PlanBuilder<'a> {
         ));
         warnings.extend(warnings::unreachable(&self.unreachable));
         warnings.append(&mut self.warnings);
-        Ok(Plan {
-            version: PLAN_VERSION,
+        let plan = Plan {
+            version: 0,
             tool: request.tool.to_owned(),
             run: request.run.to_owned(),
             runbook: request.checked.name().to_owned(),
@@ -208,6 +208,10 @@ impl<'a> PlanBuilder<'a> {
             },
             load_ms: load_ms(self.observed),
             warnings,
+        };
+        Ok(Plan {
+            version: plan_version(&plan),
+            ..plan
         })
     }
 

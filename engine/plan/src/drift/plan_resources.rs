@@ -168,7 +168,7 @@ pub(super) fn flatten(value: &impl serde::Serialize) -> Properties {
     prefixed("", value)
 }
 
-fn prefixed(prefix: &str, value: &impl serde::Serialize) -> Properties {
+pub(super) fn prefixed(prefix: &str, value: &impl serde::Serialize) -> Properties {
     let mut out = Properties::new();
     flatten_into(
         prefix,

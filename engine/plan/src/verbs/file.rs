@@ -487,6 +487,7 @@ pub(super) fn remove_uploaded(
             summary: format!("remove directory {dir}"),
             action: Action::RemoveCreated {
                 path: dir.to_owned(),
+                directory: true,
             },
             change: removed(dir_exists),
             undo: Vec::new(),

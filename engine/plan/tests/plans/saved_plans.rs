@@ -12,11 +12,12 @@ use runbook_model::cluster::{Alarm, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::facts::{DataDirOrigin, FileFacts, FileKind, HostFacts};
 use runbook_model::host::{Connection, HostName};
 use runbook_model::plan::{Parameter, Plan};
+use runbook_model::plan::{PlanItem, PlanStep};
 use runbook_model::saved_plan::{Facts, PlanRequest, SavedPlan};
 use runbook_model::view::{Needs, View};
 use runbook_plan::{
-    FileDigest, PlanFileError, Request, collect_facts, detect_drift, diff_plans, read_plan_file,
-    saved_arguments, write_plan_file,
+    FileDigest, PlanFileError, Request, collect_facts, detect_drift, detect_drift_across_versions,
+    diff_plans, read_plan_file, saved_arguments, write_plan_file,
 };
 use serde_json::{Value as Json, json};
 
@@ -471,8 +472,38 @@ fn refuses_unknown_fields_and_versions() {
     assert_invalid(&|json| json["more"] = json!(1));
     assert!(matches!(
         read_changed(&|json| json["version"] = json!(2)),
-        Err(PlanFileError::Version { found: 2 })
+        Err(PlanFileError::Newer(_))
     ));
+}
+
+#[test]
+fn across_versions_only_changes_and_guards_count() {
+    let (facts, plan) = Planner::new(shipped("deploy"), &[]).plan("r1", configured);
+    let drift = |change: &dyn Fn(&mut Plan)| {
+        let mut saved = plan.clone();
+        change(&mut saved);
+        detect_drift_across_versions((&facts, &saved), (&facts, &plan)).len()
+    };
+    let each_step = |plan: &mut Plan, change: fn(&mut PlanStep)| {
+        for item in &mut plan.items {
+            if let PlanItem::Step(step) = item {
+                change(step);
+            }
+        }
+    };
+    let reworded = |step: &mut PlanStep| {
+        step.title.push('!');
+        step.number += 1;
+        step.requires.clear();
+        for planned in step.work.iter_mut().flat_map(|work| &mut work.actions) {
+            planned.summary.push('!');
+            planned.undo.clear();
+        }
+    };
+    assert_eq!(drift(&|plan| each_step(plan, reworded)), 0);
+    assert!(drift(&|plan| each_step(plan, |step| drop(step.work.pop()))) > 0);
+    assert!(drift(&|plan| each_step(plan, |step| step.leader_last ^= true)) > 0);
+    assert_eq!(drift(&|plan| plan.requires[0].negated ^= true), 1);
 }
 
 #[test]

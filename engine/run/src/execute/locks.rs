@@ -37,9 +37,9 @@ impl<W: World> Executor<W> {
         }
     }
 
-    /// Takes the lock on all hosts of the plan or on none; in that case, returns who holds it.
+    /// Takes the lock on all hosts of the plan or on none; in that case, returns how the run ends.
     /// Unreachable hosts are skipped: they are locked before anything is sent to them.
-    pub(super) async fn take_locks(&mut self) -> Result<Option<String>, RunError> {
+    pub(super) async fn take_locks(&mut self) -> Result<Option<RunEnd>, RunError> {
         let mut hosts = lock_hosts(&self.plan);
         // One host decides between two runs that start at the same time; the others follow at once.
         let mut answers = BTreeMap::new();
@@ -51,7 +51,7 @@ impl<W: World> Executor<W> {
             if acquired && let Some(holder) = self.same_plan_elsewhere(&first).await {
                 // Don't release anything: the lock has the same run id, so it is the other
                 // process's.
-                return Ok(Some(holder));
+                return Ok(Some(RunEnd::Locked { holder }));
             }
             if decided {
                 break;
@@ -60,8 +60,8 @@ impl<W: World> Executor<W> {
         if answers.values().all(|a| !matches!(a, Ok(Err(_)))) {
             answers.extend(self.lock_all(hosts).await);
         }
-        let (taken, holder) = partition_answers(&answers);
-        if let Some(holder) = holder {
+        let (taken, refusal) = partition_answers(&answers);
+        if refusal.is_some() {
             // Keep the locks from an earlier session of this run: its work is half done.
             let held_before = &self.state.locked;
             let mine: Vec<_> = taken
@@ -69,7 +69,7 @@ impl<W: World> Executor<W> {
                 .filter(|h| !held_before.contains(h))
                 .collect();
             release_locks(&self.world, &self.plan, mine).await;
-            return Ok(Some(describe_holder(&holder)));
+            return Ok(refusal);
         }
         self.record(vec![Event::Locked { hosts: taken }])?;
         Ok(None)
@@ -212,18 +212,23 @@ pub(super) async fn release_locks<W: World>(
     hosts
 }
 
-/// The hosts that were locked, and who holds the lock on another one.
-fn partition_answers(
-    answers: &BTreeMap<HostName, LockAnswer>,
-) -> (Vec<HostName>, Option<LockFacts>) {
+/// The hosts that were locked, and how the run ends if another one refused.
+fn partition_answers(answers: &BTreeMap<HostName, LockAnswer>) -> (Vec<HostName>, Option<RunEnd>) {
     let mut taken = Vec::new();
-    let mut holder = None;
+    let mut refusal = None;
     for (host, answer) in answers {
         match answer {
             Ok(Ok(())) => taken.push(host.clone()),
-            Ok(Err(other)) => holder = holder.or_else(|| Some(other.clone())),
+            Ok(Err(other)) => {
+                let holder = describe_holder(other);
+                refusal.get_or_insert(RunEnd::Locked { holder });
+            }
+            Err(error @ HostError::NewerRecords { .. }) => {
+                let reason = format!("{error}; upgrade runbook on this machine");
+                refusal.get_or_insert(RunEnd::Refused { reason });
+            }
             Err(_) => {}
         }
     }
-    (taken, holder)
+    (taken, refusal)
 }

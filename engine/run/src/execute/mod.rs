@@ -283,13 +283,13 @@ impl<W: World> Executor<W> {
             Err(LocalLockError::Held(holder)) => (Vec::new(), Some(describe_holder(&holder))),
             Err(error) => return Err(RunError::LocalLock(error)),
         };
-        let holder = match holder {
-            Some(holder) => Some(holder),
+        let refusal = match holder {
+            Some(holder) => Some(RunEnd::Locked { holder }),
             None if self.needs_no_locks(undo.as_deref()) => None,
             None => self.take_locks().await?,
         };
-        let end = match holder {
-            Some(holder) => RunEnd::Locked { holder },
+        let end = match refusal {
+            Some(end) => end,
             None => self.proceed(undo).await?,
         };
         self.run_failure_steps(&end).await?;

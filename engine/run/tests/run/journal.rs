@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use runbook_model::event::{Event, RunEnd};
-use runbook_model::facts::LockFacts;
+use runbook_model::facts::{LockFacts, sha256};
 use runbook_model::host::HostName;
 use runbook_run::{JournalError, Ledger, LocalLockError, RunsDir};
 
@@ -214,4 +214,76 @@ fn lists_runs_in_the_order_of_their_start() {
     }
     let order = ["r1", "20260102T000000Z-b", "20260101T000000Z-a"];
     assert_eq!(runs.list().unwrap(), order);
+}
+
+/// Journals on operators' machines have these names.
+const STORED_EVENTS: &str = r#"{"event":"locked","hosts":["a"]}
+{"event":"guard-checked","step":1,"host":"a","text":"g()","verdict":{"verdict":"violated","observed":"x","help":"y"},"overridden":"z"}
+{"event":"step-started","step":1}
+{"event":"work-intended","step":1,"host":"a","attempt":1,"undo":true}
+{"event":"work-ended","step":1,"host":"a","attempt":1,"undo":true,"outcomes":[{"outcome":"done","changed":true},{"outcome":"failed","status":1,"reason":"x","output":"y"},{"outcome":"unknown","reason":"x"},{"outcome":"not-started"}],"took_ms":1}
+{"event":"host-skipped","step":1,"host":"a","reason":"x"}
+{"event":"quorum-seen","quorum":{"voters":3,"healthy":1,"unknown":1}}
+{"event":"confirmed","prompt":"x"}
+{"event":"irreversible-passed"}
+{"event":"stop-requested"}
+{"event":"rollback-started","reason":"x"}
+{"event":"unlocked","hosts":["a"]}
+{"event":"run-ended","end":{"end":"done","changed":true}}
+{"event":"run-ended","end":{"end":"rolled-back","reason":"x","except":["y"]}}
+{"event":"run-ended","end":{"end":"locked","holder":"x"}}
+{"event":"run-ended","end":{"end":"interrupted"}}"#;
+
+/// Reads a journal with these records, and valid checksums.
+fn read_records(records: &[String]) -> Result<Vec<Event>, JournalError> {
+    let (_dir, runs) = sample_run();
+    let (mut chain, mut text) = ("runbook-journal-1".to_owned(), String::new());
+    for (seq, fields) in records.iter().enumerate() {
+        let open = format!(r#"{{"seq":{seq},"at_ms":1,{fields}"#);
+        chain = sha256(format!("{chain}{open}}}").as_bytes())[..16].to_owned();
+        text += &format!("{open},\"chain\":\"{chain}\"}}\n");
+    }
+    let path = runs.path("r1").unwrap();
+    // An incomplete last line is only cut off in a journal that is understood.
+    fs::write(&path, format!("{text}{{")).unwrap();
+    let opened = runs.open("r1");
+    assert_eq!(fs::read_to_string(path).unwrap() == text, opened.is_ok());
+    Ok(opened?.1.into_iter().map(|record| record.event).collect())
+}
+
+#[test]
+fn events_keep_their_stored_names() {
+    let step_ends =
+        "unchanged changed skipped refused failed unreachable unknown not-ensured interrupted";
+    let step_ends = step_ends.split(' ');
+    let step_ends =
+        step_ends.map(|end| format!(r#"{{"event":"step-ended","step":1,"end":"{end}"}}"#));
+    let run_ends = "refused failed unreachable unknown lock-lost stuck".split(' ');
+    let run_ends = run_ends
+        .map(|end| format!(r#"{{"event":"run-ended","end":{{"end":"{end}","reason":"x"}}}}"#));
+    let events = STORED_EVENTS.lines().map(str::to_owned);
+    for stored in events.chain(step_ends).chain(run_ends) {
+        let read = read_records(&[format!(r#""event":{stored}"#)]).unwrap();
+        assert_eq!(serde_json::to_string(&read[0]).unwrap(), stored);
+    }
+}
+
+#[test]
+fn refuses_what_a_newer_release_wrote() {
+    for (record, reason) in [
+        (r#""format":2,"event":7"#, "its format is 2"),
+        (
+            r#""event":{"plan":{"version":3}}"#,
+            "its plan's format is 3",
+        ),
+        (r#""event":{"event":"later"}"#, "doesn't know `later`"),
+        (
+            r#""event":{"event":"step-started","step":1,"later":true}"#,
+            "doesn't know `later`",
+        ),
+    ] {
+        let error = read_records(&[record.to_owned()]).unwrap_err().to_string();
+        assert!(error.contains("written by a newer runbook"), "{error}");
+        assert!(error.contains(reason), "{error}");
+    }
 }

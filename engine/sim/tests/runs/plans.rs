@@ -8,8 +8,8 @@ use runbook_model::event::{Event, Record};
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
 use runbook_model::plan::{
-    Change, HostWork, OnFailure, OnUnreachable, PLAN_VERSION, Place, Plan, PlanItem, PlanStep,
-    PlannedAction, PlannedGuard, Strategy,
+    Change, HostWork, OnFailure, OnUnreachable, Place, Plan, PlanItem, PlanStep, PlannedAction,
+    PlannedGuard, Strategy,
 };
 use runbook_model::quorum::Quorum;
 use runbook_run::{
@@ -106,7 +106,7 @@ pub fn guard(text: &str, guard: Guard, within_ms: Option<u64>) -> PlannedGuard {
 
 pub fn plan(specs: &BTreeMap<HostName, MemberSpec>, items: Vec<PlanItem>) -> Plan {
     Plan {
-        version: PLAN_VERSION,
+        version: 1,
         tool: "0.1.0".to_owned(),
         run: RUN.to_owned(),
         runbook: "test".to_owned(),

@@ -215,7 +215,10 @@ pub(super) fn compile_file_action(action: &Action) -> Result<String, BadValue> {
         }
         Action::RemoveFile { path: file } => call("remove_file", [normalize_path(file)?]),
         Action::RemoveUpload { path: file } => call("remove_upload", [normalize_path(file)?]),
-        Action::RemoveCreated { path: made } => call("remove_created", [normalize_path(made)?]),
+        Action::RemoveCreated { path, directory } => match directory {
+            true => call("remove_created", [normalize_path(path)?]),
+            false => call("remove_created_file", [normalize_path(path)?]),
+        },
         Action::PutBack { path: file } => call("put_back", [normalize_path(file)?]),
         // INVARIANT: `compile` calls this with these only.
         _ => unreachable!("not a file"),

@@ -32,6 +32,8 @@ pub use probe::probe;
 #[cfg(test)]
 mod tests;
 
+use runbook_model::format::Format;
+
 use crate::quote::{NulByte, word};
 
 const PRELUDE: &str = include_str!("sh/prelude.sh");
@@ -56,12 +58,13 @@ impl ProgramContext<'_> {
     /// The variables that every program starts with.
     fn assignments(&self) -> Result<String, NulByte> {
         Ok(format!(
-            "N={}\nSTATE_ROOT={}\nCLUSTER={}\nHOST={}\nRUN={}\n",
+            "N={}\nSTATE_ROOT={}\nCLUSTER={}\nHOST={}\nRUN={}\nFORMAT={}\n",
             self.nonce,
             word(self.state_root.unwrap_or(""))?,
             word(&path_component(self.cluster))?,
             word(&path_component(self.host))?,
             word(&path_component(self.run))?,
+            Format::HOST_RECORDS.newest,
         ))
     }
 }
@@ -72,8 +75,8 @@ fn wrap_program(body: &str) -> String {
     format!("main() {{\n{body}\n}}\nmain\n")
 }
 
-/// A program that takes the cluster's lock. Answers `locked`, `fenced` with the existing lock, or
-/// `error`.
+/// A program that takes the cluster's lock. Answers `locked`, `fenced` with the existing lock,
+/// `newer` with the format of the host's records, or `error`.
 pub fn take_lock(context: &ProgramContext<'_>, json: &str) -> Result<String, NulByte> {
     let body = format!(
         "{PRELUDE}{LOCK}{}state\ntake_lock {}\nframe end",

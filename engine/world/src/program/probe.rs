@@ -61,6 +61,7 @@ pub fn probe(
     compile_contents(&mut calls, request)?;
     if !request.files.is_empty() {
         calls.push_str("written\n");
+        call(&mut calls, "unlisted", &files)?;
     }
     call_indexed(&mut calls, "names", &request.dirs)?;
     call_indexed(&mut calls, "certificate", &request.certificates)?;

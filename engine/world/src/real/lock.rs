@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use runbook_model::facts::{HostError, LockFacts};
+use runbook_model::format::Format;
 use runbook_model::host::HostName;
 use tokio::time::timeout;
 
@@ -90,7 +91,7 @@ impl RealWorld {
             match answer {
                 Some(answer) => {
                     link.release(channel);
-                    Ok(answer)
+                    unless_newer(host, answer)
                 }
                 None => Err(connection_error(host, &mut channel, &noise).await),
             }
@@ -108,5 +109,16 @@ impl RealWorld {
                 limit_s,
             }),
         }
+    }
+}
+
+fn unless_newer(host: &HostName, answer: Frame) -> Result<Frame, HostError> {
+    let format = answer.number(0).filter(|_| answer.tag() == "newer");
+    match Format::HOST_RECORDS.check(format.unwrap_or(1) as u64) {
+        Ok(()) => Ok(answer),
+        Err(newer) => Err(HostError::NewerRecords {
+            host: host.clone(),
+            detail: newer.to_string(),
+        }),
     }
 }

@@ -9,10 +9,11 @@ use runbook_model::saved_plan::SavedPlan;
 use runbook_model::view::View;
 use runbook_plan::{
     Drift, DriftLocation, Files as _, Observer, PlanFile, PlannedCluster, PlanningError,
-    PreparedRequest, collect_facts, control_facts, detect_drift, diff_facts, diff_inventory,
-    diff_resources, diff_sources, plan_cluster, source_file, source_text_diff, supply_secrets,
-    upload_digests,
+    PreparedRequest, collect_facts, control_facts, detect_drift, detect_drift_across_versions,
+    diff_facts, diff_inventory, diff_resources, diff_sources, plan_cluster, source_file,
+    source_text_diff, supply_secrets, upload_digests,
 };
+use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 
 use super::single_use::check_unused;
@@ -32,6 +33,7 @@ use crate::reconnect::apply_saved_login;
 use crate::runbooks::parameters;
 use crate::runner;
 use crate::stored_runs::runs_dir;
+use crate::version;
 
 pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> CommandResult {
     check_file(args, file, environment)?;
@@ -89,13 +91,6 @@ fn check_file(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Re
             "the plan expired at {}; it was made at {}",
             timestamp(saved.expires_s),
             timestamp(saved.made_s)
-        ));
-    }
-    let tool = env!("CARGO_PKG_VERSION");
-    if saved.plan.tool != tool {
-        return stale(format!(
-            "the plan was made by runbook {}, but this is {tool}, which may plan it differently",
-            saved.plan.tool
         ));
     }
     Ok(())
@@ -172,16 +167,27 @@ struct DriftCheck<'a> {
 }
 
 impl DriftCheck<'_> {
+    fn is_of_other_version(&self) -> bool {
+        self.saved.plan.tool != version::TOOL
+    }
+
+    /// The sources that must be the same. Another version has other shipped runbooks: only the
+    /// changes that they lead to are compared.
+    fn compared(&self, sources: &[Source]) -> Vec<Source> {
+        let may_differ = |s: &Source| self.is_of_other_version() && s.name.starts_with(EMBEDDED);
+        sources.iter().filter(|s| !may_differ(s)).cloned().collect()
+    }
+
     /// Refuses if a runbook or template has changed. Texts are compared without parsing: an edited
     /// one may be invalid.
     fn check_sources(&self) -> Result<(), Failure> {
-        let before = &self.saved.plan.sources;
+        let before = &self.compared(&self.saved.plan.sources);
         let now: Vec<Source> = before.iter().filter_map(|s| current(&s.name)).collect();
         let found = diff_sources(before, &now);
         if found.is_empty() {
             return Ok(());
         }
-        let texts = runbook_report::text::escape(&source_text_diff(before, &now));
+        let texts = escape(&source_text_diff(before, &now));
         eprint!("{texts}");
         self.refuse(found)
     }
@@ -192,7 +198,8 @@ impl DriftCheck<'_> {
         // A new template may now take precedence over the one that was used.
         let sources = inputs.checked.sources().iter();
         let sources: Vec<Source> = sources.map(|s| source_file(&s.name, &s.text)).collect();
-        self.refuse(diff_sources(&saved.plan.sources, &sources))?;
+        let before = self.compared(&saved.plan.sources);
+        self.refuse(diff_sources(&before, &self.compared(&sources)))?;
         let mut hosts = SavedHosts {
             real: RealHosts::new(&args.connection, inputs, self.environment),
             inputs,
@@ -215,7 +222,20 @@ impl DriftCheck<'_> {
                 return Err(self.cannot_plan(Failure::all(exit::STALE, errors)));
             }
         };
-        self.refuse(detect_drift((&saved.facts, &saved.plan), (&seen, &now)))?;
+        let before = (&saved.facts, &saved.plan);
+        if self.is_of_other_version() {
+            self.refuse(detect_drift_across_versions(before, (&seen, &now)))?;
+            eprintln!(
+                "The plan was made by runbook {}. This version makes the same changes, with its own checks and undo.",
+                escape(&saved.plan.tool)
+            );
+            return Ok(PlannedRun {
+                plan: now,
+                view,
+                access,
+            });
+        }
+        self.refuse(detect_drift(before, (&seen, &now)))?;
         let mut plan = saved.plan.clone();
         supply_secrets(&mut plan, 0, &inputs.arguments, &inputs.inventory)
             .map_err(|error| Failure::new(exit::STALE, error))?;
@@ -290,9 +310,17 @@ impl DriftCheck<'_> {
             1 => "one difference".to_owned(),
             n => format!("{n} differences"),
         };
+        let versions = match self.is_of_other_version() {
+            true => format!(
+                ". It was made by runbook {}, and this is version {}, which may plan differently",
+                escape(&self.saved.plan.tool),
+                version::TOOL
+            ),
+            false => String::new(),
+        };
         Err(Failure::with_message(
             exit::STALE,
-            format!("the plan is stale: {count}; nothing was changed"),
+            format!("the plan is stale: {count}; nothing was changed{versions}"),
             format!(
                 "make a new one: {}",
                 plan_again(&self.saved.asked, self.file)

@@ -86,7 +86,7 @@ impl SimulationInputs {
             limit: args.inventory.limit.as_deref(),
             overrides: &self.overrides,
             run: RUN,
-            tool: env!("CARGO_PKG_VERSION"),
+            tool: crate::version::TOOL,
             files: &self.files,
             now: jiff::Timestamp::now().as_second(),
         }

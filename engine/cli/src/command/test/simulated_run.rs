@@ -158,7 +158,7 @@ impl TestArguments {
             limit: None,
             overrides: &self.overrides,
             run: RUN,
-            tool: env!("CARGO_PKG_VERSION"),
+            tool: crate::version::TOOL,
             files,
             // Simulated time, so that a test gives the same result on any day.
             now: 1_767_225_600,

@@ -87,7 +87,7 @@ fn changed_item(action: &Action) -> Option<&str> {
         | Action::Line { path, .. }
         | Action::RemoveFile { path }
         | Action::RemoveUpload { path }
-        | Action::RemoveCreated { path }
+        | Action::RemoveCreated { path, .. }
         | Action::PutBack { path } => Some(path),
         Action::Upload { dest, .. } => Some(dest),
         Action::Sysctl { name, .. } => Some(name),

@@ -8,8 +8,8 @@ use runbook_model::event::RunEnd;
 use runbook_model::facts::LockFacts;
 use runbook_model::host::ServiceManager;
 use runbook_model::plan::{
-    Change, HostWork, OnFailure, OnUnreachable, PLAN_VERSION, Place, Plan, PlanItem, PlanStep,
-    PlannedAction, Strategy,
+    Change, HostWork, OnFailure, OnUnreachable, Place, Plan, PlanItem, PlanStep, PlannedAction,
+    Strategy,
 };
 use runbook_model::quorum::Quorum;
 
@@ -43,7 +43,7 @@ fn start() -> Start {
         name: "a healthy cluster".to_owned(),
         model: Model::formed(&specs, &store),
         plan: Arc::new(Plan {
-            version: PLAN_VERSION,
+            version: 1,
             tool: String::new(),
             run: "r1".to_owned(),
             runbook: "idle".to_owned(),

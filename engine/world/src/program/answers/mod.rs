@@ -43,6 +43,8 @@ pub struct ProbeAnswers<'a> {
     targets: BTreeMap<String, String>,
     /// Path and SHA-256 of the files that runbook wrote.
     written: BTreeSet<(String, String)>,
+    /// Paths of the files that the first release wrote.
+    unlisted: BTreeSet<String>,
     contents: BTreeMap<usize, Vec<u8>>,
     /// Paths to which runbook has written secrets.
     secret_files: Vec<String>,
@@ -67,6 +69,7 @@ impl<'a> ProbeAnswers<'a> {
             hashes: BTreeMap::new(),
             targets: BTreeMap::new(),
             written: BTreeSet::new(),
+            unlisted: BTreeSet::new(),
             contents: BTreeMap::new(),
             secret_files: Vec::new(),
             program_output: Vec::new(),
@@ -96,6 +99,7 @@ impl<'a> ProbeAnswers<'a> {
             "targets" => self.read_targets(frame),
             "hashes" => self.read_hashes(&frame.payload),
             "written" => self.read_written(&frame.text()),
+            "unlisted" => self.unlisted = frame.text().lines().map(str::to_owned).collect(),
             "contents" => self.read_contents(frame),
             "secret-files" => self
                 .secret_files

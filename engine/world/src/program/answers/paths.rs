@@ -184,7 +184,8 @@ impl ProbeAnswers<'_> {
                 .is_some_and(|text| text.starts_with(SIGNATURE));
             let secret = self.secret_files.contains(&path)
                 || self.request.secret_files.contains(&query.path);
-            let is_recorded = hash.clone().is_some_and(is_recorded);
+            let is_recorded =
+                hash.clone().is_some_and(is_recorded) || self.unlisted.contains(&path);
             let facts = FileFacts {
                 ours: has_signature || is_recorded,
                 edited: has_signature && !is_recorded,

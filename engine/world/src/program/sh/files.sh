@@ -132,6 +132,16 @@ remove_created() {
   changed
 }
 
+# remove_created_file FILE: removes a file if this run created it. The first release listed those in
+# `made-files`; if its run was resumed, they are in the step's own list.
+remove_created_file() {
+  [ -f "$1" ] || return 0
+  kept_as "$1"
+  is_made "$1" || grep -qsxF -- "$1" "$S/runs/$RUN/made-files" || return 0
+  must rm -f -- "$1"
+  changed
+}
+
 # wrote SHA256 FILE: records a file that runbook wrote, so that it can tell its own files from
 # others.
 wrote() { printf '%s %s\n' "$1" "$2" >>"${S%/*/*}/written" || fail "\`${S%/*/*}/written\` cannot be written"; }

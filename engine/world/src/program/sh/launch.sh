@@ -62,11 +62,16 @@ await() {
   done
 }
 
-# Keeps the receipts of the last 20 runs.
+# Keeps the receipts of the last 20 runs, and those that alone show which files runbook wrote.
 prune() {
   set -- "$S/runs"/*
   [ $# -gt 20 ] || return 0
   ls -1t "$S/runs" | tail -n +21 | while IFS= read -r old; do
-    case $old in */* | .* | '' | "$RUN") ;; *) rm -rf -- "$S/runs/$old" ;; esac
+    case $old in */* | .* | '' | "$RUN") continue ;; esac
+    old=$S/runs/$old
+    if may_be_unlisted "$old"; then
+      [ ! -e "$old/made-files" ] && ! grep -qs ' new$' "$old"/*/files || continue
+    fi
+    rm -rf -- "$old"
   done
 }

@@ -22,6 +22,10 @@ state() {
   S=$BOOKS/$CLUSTER/$HOST
 }
 
+# may_be_unlisted RUN-DIRECTORY: whether the run may have written files that aren't listed in
+# `written`. Only the first release has `made-files`, and later ones create `kept` before any file.
+may_be_unlisted() { [ -e "$1/made-files" ] || [ ! -d "$1/kept" ]; }
+
 # Sets START to the time when a process started, in ticks since boot, or to nothing if there is no
 # such process. Process id and start time together identify a process for good.
 start_of() {

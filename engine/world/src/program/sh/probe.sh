@@ -621,6 +621,24 @@ written() {
   tail -c 1048576 -- "$BOOKS/written"
 }
 
+# unlisted PATH...: the files among these that the first release wrote. It kept no list, but a file
+# that is unchanged since then has a time between the start and the end of one of its receipts.
+unlisted() {
+  frame unlisted
+  for run in "$BOOKS"/*/*/runs/*; do
+    may_be_unlisted "$run" || continue
+    for receipt in "$run"/*; do
+      # Files with their content in the plan, or uploads.
+      first=$receipt/started last=$receipt/files
+      [ -e "$last" ] || first=$receipt/nonce last=$receipt/live
+      [ -e "$first" ] || continue
+      for path; do
+        [ ! -f "$path" ] || [ "$path" -ot "$first" ] || [ "$path" -nt "$last" ] || printf '%s\n' "$path"
+      done
+    done
+  done
+}
+
 held_lock() {
   state
   if [ -f "$S/lock" ] && [ -r "$S/lock" ]; then

@@ -44,8 +44,14 @@ async fn files_and_directories_are_idempotent() {
             Action::PutBack {
                 path: format!("{dir}/f"),
             },
-            Action::RemoveCreated { path: dir.clone() },
-            Action::RemoveCreated { path: lab.root() },
+            Action::RemoveCreated {
+                path: dir.clone(),
+                directory: true,
+            },
+            Action::RemoveCreated {
+                path: lab.root(),
+                directory: true,
+            },
         ],
     );
     undo.undo = true;
@@ -275,6 +281,7 @@ async fn removes_an_uploaded_file_and_its_directory() {
             },
             Action::RemoveCreated {
                 path: lab.path("up"),
+                directory: true,
             },
         ]
     };

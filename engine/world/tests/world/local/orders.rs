@@ -246,3 +246,29 @@ async fn reuses_a_shell_and_replaces_a_dead_one() {
         .await
         .unwrap();
 }
+
+#[tokio::test]
+async fn records_of_a_newer_release_stay_as_they_are() {
+    let lab = Lab::local();
+    let (first, second) = (lock_facts("r1"), lock_facts("r2"));
+    lab.world
+        .lock(&lab.host, "c", &first)
+        .await
+        .unwrap()
+        .unwrap();
+    let records = lab.world.settings().host_state_root.clone().unwrap();
+    let format = format!("{records}/.format");
+    assert_eq!(std::fs::read_to_string(&format).unwrap(), "1\n");
+    std::fs::write(&format, "2\n").unwrap();
+    let before = walk(&records);
+    for error in [
+        lab.world.lock(&lab.host, "d", &second).await.unwrap_err(),
+        lab.world.unlock(&lab.host, "c", "r1").await.unwrap_err(),
+    ] {
+        assert!(
+            error.to_string().contains("written by a newer runbook"),
+            "{error}"
+        );
+    }
+    assert_eq!(walk(&records), before);
+}

@@ -1,0 +1,166 @@
+//! The versions of everything that runbook stores, and what happens if one is newer.
+//!
+//! A release reads all earlier formats. It refuses what a later release wrote, and never changes or
+//! removes it.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value as Json;
+
+use crate::action::Action;
+use crate::change::ClusterChange;
+use crate::guard::Guard;
+use crate::plan::Plan;
+
+/// A stored format, and the newest version of it that this release knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Format {
+    /// As in "its format is 2".
+    subject: &'static str,
+    pub newest: u32,
+}
+
+impl Format {
+    /// A plan, also in a journal or a plan file. [`plan_version`] says which version it gets.
+    pub const PLAN: Self = Self {
+        subject: "its plan's format",
+        newest: 2,
+    };
+    /// The document around a saved plan.
+    pub const SAVED_PLAN: Self = Self::of_file(1);
+    pub const JOURNAL: Self = Self::of_file(1);
+    /// A backup's manifest, and the record of pruned backups.
+    pub const MANIFEST: Self = Self::of_file(1);
+    /// Locks, receipts and the other files that runs leave on a host.
+    pub const HOST_RECORDS: Self = Self {
+        subject: "their format",
+        newest: 1,
+    };
+
+    const fn of_file(newest: u32) -> Self {
+        let subject = "its format";
+        Self { subject, newest }
+    }
+
+    /// # Errors
+    /// If the version is newer than this release.
+    pub fn check(self, found: u64) -> Result<(), Newer> {
+        match found > u64::from(self.newest) {
+            true => Err(Newer(format!(
+                "{} is {found}, and this one reads up to {}",
+                self.subject, self.newest
+            ))),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Something that a later release wrote, and how that shows.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("written by a newer runbook: {0}")]
+pub struct Newer(String);
+
+impl Newer {
+    pub const HELP: &'static str =
+        "upgrade runbook on this machine; `runbook -V` shows its version. Nothing was changed";
+}
+
+/// Why a document with a valid checksum can't be read.
+#[derive(Debug)]
+pub enum Unreadable {
+    Newer(Newer),
+    Invalid(serde_json::Error),
+}
+
+/// Reads a document whose checksum was verified. A name that this release doesn't know would change
+/// what a run does if it were ignored, so it counts as newer.
+///
+/// # Errors
+/// If any part of the document isn't understood.
+pub fn read_whole<T: Serialize + DeserializeOwned>(text: &str) -> Result<T, Unreadable> {
+    let unknown = |name: &str| {
+        let name = name.escape_debug();
+        Unreadable::Newer(Newer(format!("this one doesn't know `{name}`")))
+    };
+    let read: T = serde_json::from_str(text).map_err(|error| {
+        let message = error.to_string();
+        let starts = ["unknown variant `", "unknown field `"];
+        let rest = starts.iter().find_map(|start| message.strip_prefix(start));
+        match rest.and_then(|rest| rest.split_once('`')) {
+            Some((name, _)) => unknown(name),
+            None => Unreadable::Invalid(error),
+        }
+    })?;
+    let understood = serde_json::to_string(&read).map_err(Unreadable::Invalid)?;
+    if understood == text {
+        return Ok(read);
+    }
+    let parse = |text| serde_json::from_str::<Json>(text).map_err(Unreadable::Invalid);
+    match dropped_field(&parse(text)?, &parse(&understood)?) {
+        Some(name) => Err(unknown(name)),
+        None => Ok(read),
+    }
+}
+
+/// A field of `stored` that `understood` lacks. Fields without a value aren't always written.
+fn dropped_field<'a>(stored: &'a Json, understood: &Json) -> Option<&'a str> {
+    match stored {
+        Json::Object(fields) => {
+            fields
+                .iter()
+                .find_map(|(name, value)| match understood.get(name) {
+                    Some(understood) => dropped_field(value, understood),
+                    None => (!is_empty(value)).then_some(name.as_str()),
+                })
+        }
+        Json::Array(items) => {
+            let mut pairs = items.iter().zip(understood.as_array()?);
+            pairs.find_map(|(stored, understood)| dropped_field(stored, understood))
+        }
+        _ => None,
+    }
+}
+
+fn is_empty(value: &Json) -> bool {
+    match value {
+        Json::Null | Json::Bool(false) => true,
+        Json::Array(items) => items.is_empty(),
+        Json::Object(fields) => fields.is_empty(),
+        _ => false,
+    }
+}
+
+/// The oldest version that can express a plan. So a colleague with an earlier release can still
+/// resume a run that uses nothing new.
+pub fn plan_version(plan: &Plan) -> u32 {
+    let mut members = plan.members.values();
+    let needs_2 = members.any(|m| m.peer_address.is_some() || !m.more_peer_urls.is_empty())
+        || plan.guards().any(|planned| is_guard_of_2(&planned.guard))
+        || plan
+            .actions()
+            .any(|planned| is_action_of_2(&planned.action));
+    if needs_2 { 2 } else { 1 }
+}
+
+const fn is_guard_of_2(guard: &Guard) -> bool {
+    matches!(
+        guard,
+        Guard::CertificatesUsable { .. }
+            | Guard::OneCluster { .. }
+            | Guard::SafeToRestart { .. }
+            | Guard::SnapshotGrantsAccess { .. }
+            | Guard::SnapshotOwned { .. }
+            | Guard::SnapshotUncorrupted { .. }
+            | Guard::SnapshotWithinQuota { .. }
+    )
+}
+
+const fn is_action_of_2(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::ChangeCluster {
+            change: ClusterChange::DisarmRestored { .. },
+            ..
+        }
+    )
+}

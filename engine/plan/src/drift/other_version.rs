@@ -1,0 +1,92 @@
+//! Compares a saved plan with the plan of another version of runbook.
+//!
+//! Versions differ in their words, in what they read, in their undo and in the checks that they
+//! add. What a reviewer approved must be the same: the changes, their order, and the guards.
+
+use std::collections::BTreeMap;
+
+use runbook_model::plan::{Change, Plan, PlanItem, PlannedGuard};
+use runbook_model::saved_plan::{Facts, Properties, Resources};
+
+use super::plan_resources::{flatten, prefixed};
+use super::{Drift, DriftLocation, diff_facts, diff_locations};
+
+/// Like [`super::detect_drift`], without the sources. If there is no difference, the new plan can
+/// run instead of the saved one.
+pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan)) -> Vec<Drift> {
+    let mut out = diff_facts(
+        &without_unread(before.0, now.0),
+        &without_unread(now.0, before.0),
+    );
+    out.extend(diff_locations(&changes(before.1), &changes(now.1)));
+    let is_kept = |saved: &&PlannedGuard| {
+        now.1.guards().any(|guard| {
+            (&guard.guard, guard.negated) == (&saved.guard, saved.negated) && guard.is_binding()
+        })
+    };
+    let binding = before.1.guards().filter(|guard| guard.is_binding());
+    out.extend(binding.filter(|guard| !is_kept(guard)).map(|guard| Drift {
+        location: DriftLocation::Plan,
+        resource: format!("guard {}", guard.text),
+        property: String::new(),
+        before: Some("checked".to_owned()),
+        now: None,
+    }));
+    out.sort();
+    out.dedup();
+    out
+}
+
+/// Removes what the other version didn't read on a host.
+fn without_unread(facts: &Facts, other: &Facts) -> Facts {
+    let mut facts = facts.clone();
+    for (host, resources) in &mut facts.hosts {
+        if let Some(other) = other.hosts.get(host) {
+            resources.retain(|name, _| other.contains_key(name));
+        }
+    }
+    facts
+}
+
+/// The actions that do something. Steps without any don't count, so adding one moves no other.
+fn changes(plan: &Plan) -> BTreeMap<DriftLocation, Resources> {
+    let mut all: BTreeMap<DriftLocation, Resources> = BTreeMap::new();
+    let mut add = |location, name: String, properties: Properties| {
+        all.entry(location).or_default().insert(name, properties);
+    };
+    let on_failure = prefixed("on failure", &plan.on_failure);
+    add(DriftLocation::Plan, "as a whole".to_owned(), on_failure);
+    let (mut number, mut irreversible) = (1, 0);
+    let failure_steps = plan.failure_steps.iter().cloned();
+    let failure_steps: Vec<_> = failure_steps.map(|s| PlanItem::Step(s.into())).collect();
+    for item in plan.items.iter().chain(&failure_steps) {
+        irreversible += usize::from(matches!(item, PlanItem::Irreversible { .. }));
+        let PlanItem::Step(step) = item else {
+            continue;
+        };
+        let mut is_counted = false;
+        for work in step.work.iter().filter(|_| step.skipped.is_none()) {
+            let actions = work.actions.iter();
+            let actions = actions.filter(|planned| !matches!(planned.change, Change::None { .. }));
+            for (index, planned) in actions.enumerate() {
+                let name = format!("change {number}.{}", index + 1);
+                let location = DriftLocation::Host(work.host.clone());
+                add(location, name, flatten(&planned.action));
+                is_counted = true;
+            }
+        }
+        if is_counted {
+            let mut properties = prefixed("strategy", &step.strategy);
+            properties.extend(prefixed("leader last", &step.leader_last));
+            properties.extend(prefixed("on unreachable", &step.on_unreachable));
+            properties.extend(prefixed("earlier points of no return", &irreversible));
+            properties.extend(prefixed(
+                "after a failure",
+                &plan.is_failure_step(step.number),
+            ));
+            add(DriftLocation::Plan, format!("change {number}"), properties);
+            number += 1;
+        }
+    }
+    all
+}
