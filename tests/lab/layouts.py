@@ -11,7 +11,7 @@ from scenario import Lab, deployed, only
 
 
 class Layout(Lab):
-    """Three members that another tool installed."""
+    """Members that another tool installed."""
 
     version = "3.5.16"
     # The versions for `upgrade`, and for a `downgrade` after it.
@@ -19,8 +19,8 @@ class Layout(Lab):
     user = "etcd"
     pki_dir = "/etc/etcd/pki"
 
-    def __init__(self, name, *options):
-        super().__init__(name, 3, self.version, options=options)
+    def __init__(self, name, *options, count=3, version=None):
+        super().__init__(name, count, version or self.version, options=options)
 
     @property
     def settings_files(self):
@@ -36,7 +36,7 @@ class Layout(Lab):
         return self.urls(int(host[4:]), 2379)
 
     def cluster(self):
-        return ",".join(f"{self.member(n)}={self.urls(n, 2380)}" for n in (1, 2, 3))
+        return ",".join(f"{self.member(n)}={self.urls(n, 2380)}" for n in range(1, len(self.hosts) + 1))
 
     def build(self):
         """Installs certificates, files and units, and starts the members."""

@@ -132,14 +132,14 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         Function::Best,
         "best",
         false,
-        "the most up-to-date serving member; the leader only if there is no other voter",
+        "the most up-to-date serving member; the leader only if there is no other voter. In a run that saves a snapshot, never one whose data differs from the majority's",
         "step \"Save the snapshot\" on best(members) { ... }",
     ),
     of_target(
         Function::Furthest,
         "furthest",
         false,
-        "the serving member with the latest revision, leader or not",
+        "the member with the newest data, leader or not. One that doesn't answer counts if the runbook requires `furthest-ahead`, which reads its disk",
         "target survivor = furthest(members)",
     ),
     of_target(

@@ -61,6 +61,12 @@ pub enum GuardName {
     RemovalSafe,
     /// `all-unlisted(joining)`
     AllUnlisted,
+    /// `data-present(members)`
+    DataPresent,
+    /// `data-readable(members)`
+    DataReadable,
+    /// `below-quota(members)`
+    BelowQuota,
     /// `furthest-ahead(members, chosen)`
     FurthestAhead,
     /// `inventory-matches(members)`
@@ -420,10 +426,31 @@ pub static GUARDS: &[GuardEntry] = &[
         "require all-unlisted(joining)",
     ),
     entry(
+        GuardName::DataPresent,
+        "data-present",
+        MEMBERS,
+        "every member's data directory holds a member",
+        "require data-present(members)",
+    ),
+    entry(
+        GuardName::DataReadable,
+        "data-readable",
+        MEMBERS,
+        "every member answers, or the cluster has no quorum and the member has a sound database on its disk. The database is copied to this machine to check that",
+        "require data-readable(members)",
+    ),
+    entry(
+        GuardName::BelowQuota,
+        "below-quota",
+        MEMBERS,
+        "every member's database leaves a tenth of its quota free",
+        "ensure below-quota(members)",
+    ),
+    entry(
         GuardName::FurthestAhead,
         "furthest-ahead",
         AHEAD,
-        "no member that answers has a later revision than the chosen one. Writes that only an unreachable member has are still lost",
+        "no member has newer data than the chosen one: without quorum, their disks are read, too. Writes that only an unreachable member has are still lost",
         "require furthest-ahead(members, chosen)",
     ),
     entry(

@@ -419,7 +419,15 @@ pub static VERBS: &[VerbEntry] = &[
     VerbEntry {
         verb: Verb::SaveSnapshot,
         name: "save-snapshot",
-        arguments: &[labeled("to", "dest", PATH, "file to write on this machine")],
+        arguments: &[
+            labeled("to", "dest", PATH, "file to write on this machine"),
+            optional(labeled(
+                "from",
+                "from",
+                ArgumentType::Word(&["disk"]),
+                "if the member doesn't answer, or has writes only in its log, take the data from its disk. etcd applies the log to a temporary copy in the data directory",
+            )),
+        ],
         effects: &[VerbEffect::WritesControlHost],
         undo: None,
         doc: "saves a snapshot of the step's only member to this machine, verifies it, and writes a manifest next to it",
@@ -518,12 +526,12 @@ pub static VERBS: &[VerbEntry] = &[
         name: "disarm",
         arguments: &[positional(
             "alarm",
-            ArgumentType::Word(&["nospace"]),
-            "the alarm to clear; CORRUPT is never cleared",
+            ArgumentType::Word(&["nospace", "corrupt"]),
+            "the alarm to clear",
         )],
         effects: &[VerbEffect::ClearsAlarm],
         undo: None,
-        doc: "clears the NOSPACE alarm of the host's member",
+        doc: "clears the NOSPACE alarms of the host's member and of former members, or all CORRUPT alarms. CORRUPT is only cleared if the members have the same hash",
         example: "disarm nospace",
     },
     VerbEntry {

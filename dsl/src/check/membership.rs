@@ -94,7 +94,7 @@ impl<'a> Visitor<'a> for MembershipCheck<'a> {
             if has(VerbEffect::DropsHistory) {
                 self.check_compact(call);
             }
-            if has(VerbEffect::ClearsAlarm) {
+            if has(VerbEffect::ClearsAlarm) && is_word(call, "alarm", "nospace") {
                 self.check_disarm(step, call);
             }
             if call.verb == Verb::Service && is_member_service(call) {

@@ -50,6 +50,20 @@ pub struct Listing {
     chain: Chain,
 }
 
+impl Listing {
+    /// The earlier backup with the highest revision, if this one's is lower. Revisions only fall if a
+    /// cluster has lost its data, or was restored on purpose.
+    pub fn fell_from(&self, manifest: &Manifest) -> Option<&Backup> {
+        let earlier = self.backups.iter().rev().filter(|other| {
+            let other = &other.manifest;
+            other.position() < manifest.position()
+                && other.revision > manifest.revision
+                && (!manifest.was_restored || other.cluster_id == manifest.cluster_id)
+        });
+        earlier.max_by_key(|other| other.manifest.revision)
+    }
+}
+
 /// The backup that a run restores.
 #[derive(Clone, Debug)]
 pub struct Chosen {
@@ -58,6 +72,22 @@ pub struct Chosen {
     pub skipped: Vec<Unusable>,
     /// The newest backup of another cluster, if it would have been chosen instead.
     pub newer_of_other: Option<Manifest>,
+    /// See [`Listing::fell_from`].
+    pub fell_from: Option<Manifest>,
+}
+
+impl Chosen {
+    /// Why it shouldn't be restored unless the operator names it.
+    pub fn suspicion(&self) -> Option<String> {
+        let (earlier, own) = (self.fell_from.as_ref()?, &self.backup.manifest);
+        Some(format!(
+            "`{}` is at revision {}, but the earlier `{}` is at {}: the cluster may have lost its data in between",
+            self.backup.id,
+            own.revision,
+            earlier.id(),
+            earlier.revision
+        ))
+    }
 }
 
 /// What [`Backups::prune`] does.
@@ -207,10 +237,10 @@ impl Backups {
             }
             Wanted::Id(wanted) => id == wanted,
         };
-        let unusable = listing.unusable.into_iter();
+        let unusable = listing.unusable.iter().cloned();
         let unusable = unusable.filter(|backup| is_id(&backup.id) && fits(&backup.id));
         let mut skipped: Vec<Unusable> = unusable.collect();
-        for backup in listing.backups.into_iter().filter(|b| fits(&b.id)) {
+        for backup in listing.backups.iter().filter(|b| fits(&b.id)) {
             let by_name = matches!(wanted, Wanted::Id(_));
             let is_from_future = backup.manifest.taken_at().is_none_or(|time| time > now);
             let usable = if is_from_future && !by_name {
@@ -223,11 +253,13 @@ impl Backups {
                 Ok(()) => {
                     skipped.retain(|other| other.id > backup.id);
                     refuse_newer(&skipped).map_err(BackupError::Unusable)?;
-                    let mut others = listing.others.into_iter();
+                    let mut others = listing.others.iter();
                     let newer = others.find(|other| fits(&other.id) && other.id > backup.id);
-                    let newer_of_other = newer.map(|other| other.manifest);
+                    let newer_of_other = newer.map(|other| other.manifest.clone());
+                    let fell_from = listing.fell_from(&backup.manifest);
                     return Ok(Chosen {
-                        backup,
+                        fell_from: fell_from.map(|earlier| earlier.manifest.clone()),
+                        backup: backup.clone(),
                         skipped,
                         newer_of_other,
                     });

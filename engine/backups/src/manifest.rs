@@ -58,6 +58,9 @@ pub struct Manifest {
     /// Whether the cluster had keys in its v2 store, which the snapshot lacks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub had_v2_keys: bool,
+    /// Whether a restore made this cluster. Its revision may then be below that of earlier backups.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_restored: bool,
     /// Whether the content matches the member's HashKV at that revision; none if they couldn't be
     /// compared.
     pub proven_by_member: Option<bool>,

@@ -7,8 +7,9 @@ use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use runbook_backups::Backups;
+use runbook_backups::{Backups, Listing};
 use runbook_inventory::BackupSettings;
+use runbook_model::snapshot::KnownBackup;
 use runbook_monitor::BackupStatus;
 use runbook_text::file::{dir_of, replace};
 use sha2::{Digest as _, Sha256};
@@ -20,35 +21,69 @@ const LISTING_LIMIT: Duration = Duration::from_secs(5);
 /// A backup that is further in the future would hide that no new ones are taken.
 const CLOCK_TOLERANCE_S: i64 = 3600;
 
+/// Also returns the backup that a restore should use, of those that were taken before `until`.
 pub fn read(
     backups: Backups,
     settings: &BackupSettings,
+    until: Timestamp,
+    is_patient: bool,
     environment: &Environment,
-) -> BackupStatus {
+) -> (BackupStatus, Option<KnownBackup>) {
     let store = backups.store().place().to_owned();
-    let newest_at = newest(backups).filter(|at| *at > 0 || settings.store.is_some());
+    let listing = list(
+        backups,
+        if is_patient {
+            Duration::MAX
+        } else {
+            LISTING_LIMIT
+        },
+    );
+    let newest_at = listing.as_ref().map(newest);
+    let newest_at = newest_at.filter(|at| *at > 0 || settings.store.is_some());
     let failure = fs::read_to_string(failure_file(&store, environment));
     let failed_at = failure.ok().and_then(|text| text.parse().ok());
     let proven = proven_restores(environment);
     let proof = last_in_store(&proven, &store).map(|(_, proof)| proof);
-    BackupStatus {
+    let status = BackupStatus {
         newest_at,
         failed_at: failed_at.filter(|at| Some(*at) >= newest_at),
         proven_at: proof.map(|proof| proof.at),
         restore_ms: proof.and_then(|proof| proof.estimate_ms),
-    }
+    };
+    (
+        status,
+        listing.and_then(|listing| to_restore(&listing, until)),
+    )
 }
 
-/// 0 if there is no backup; none if the store can't be read.
-fn newest(backups: Backups) -> Option<i64> {
+/// None if the store can't be read.
+fn list(backups: Backups, limit: Duration) -> Option<Listing> {
     let (sender, receiver) = sync_channel(1);
     // `status` must not wait for a server that is down.
     std::thread::spawn(move || drop(sender.send(backups.list())));
-    let listing = receiver.recv_timeout(LISTING_LIMIT).ok()?.ok()?;
+    receiver.recv_timeout(limit).ok()?.ok()
+}
+
+/// 0 if there is no backup.
+fn newest(listing: &Listing) -> i64 {
     let limit = Timestamp::now().as_second() + CLOCK_TOLERANCE_S;
     let times = listing.backups.iter().filter_map(|b| b.manifest.taken_at());
     let times = times.map(Timestamp::as_second).filter(|at| *at <= limit);
-    Some(times.max().unwrap_or(0))
+    times.max().unwrap_or(0)
+}
+
+fn to_restore(listing: &Listing, until: Timestamp) -> Option<KnownBackup> {
+    // Manifests have whole seconds. A backup from after the members answered is ahead of them.
+    let is_earlier = |at: Timestamp| at.as_second() < until.as_second();
+    let mut backups = listing.backups.iter();
+    let latest = backups.find(|backup| backup.manifest.taken_at().is_some_and(is_earlier))?;
+    let earlier = listing.fell_from(&latest.manifest);
+    let backup = earlier.unwrap_or(latest);
+    Some(KnownBackup {
+        id: backup.id.clone(),
+        revision: backup.manifest.revision,
+        is_latest: earlier.is_none(),
+    })
 }
 
 /// Journals don't show all failures: a run has none if it's refused, or can't reach the store.

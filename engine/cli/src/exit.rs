@@ -3,6 +3,8 @@
 pub const OK: u8 = 0;
 /// A bug in runbook.
 pub const INTERNAL: u8 = 1;
+/// A run failed, and its changes are still there.
+pub const FAILED: u8 = 2;
 /// A test of a runbook failed.
 pub const TEST_FAILED: u8 = 2;
 pub const REFUSED: u8 = 3;

@@ -27,6 +27,7 @@ pub const RUNBOOKS: &[EmbeddedFile] = embed![
     "maintain.etcdrb",
     "member-update.etcdrb",
     "preflight.etcdrb",
+    "recover-corrupt.etcdrb",
     "recover-majority.etcdrb",
     "recover-nospace.etcdrb",
     "replace.etcdrb",
@@ -37,6 +38,7 @@ pub const RUNBOOKS: &[EmbeddedFile] = embed![
     "scale-down.etcdrb",
     "scale-up.etcdrb",
     "set-quota.etcdrb",
+    "start.etcdrb",
     "upgrade.etcdrb",
 ];
 

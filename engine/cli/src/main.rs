@@ -8,9 +8,11 @@
 //!   and `local_files` about files; `plan_file` reads saved plans.
 //! - `runner` connects to the hosts and runs a plan; `progress` shows it, `operator` asks
 //!   questions.
+//! - `examination` finds out what is wrong with a cluster, and `advice` plans what would help.
 //! - `stored_runs` and `reconnect` find an earlier run, and the hosts it was started on.
 //! - `failure` and `exit` are the errors and exit codes that users see.
 
+mod advice;
 mod args;
 mod backup_status;
 mod backups;
@@ -18,6 +20,7 @@ mod command;
 mod command_line;
 mod discovery;
 mod environment;
+mod examination;
 mod exit;
 mod failure;
 mod inventories;

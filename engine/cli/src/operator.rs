@@ -1,9 +1,10 @@
 //! Questions to the operator.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use runbook_model::plan::PlanStep;
 use runbook_report::run::step_question;
@@ -90,7 +91,15 @@ pub fn ask_secret(
             help.to_owned(),
         ));
     }
-    Ok(SecretString::from(read_hidden(prompt)?))
+    // `status` and `repair` connect again for each plan.
+    static ANSWERS: Mutex<BTreeMap<String, SecretString>> = Mutex::new(BTreeMap::new());
+    let mut answers = ANSWERS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(answer) = answers.get(prompt) {
+        return Ok(answer.clone());
+    }
+    let answer = SecretString::from(read_hidden(prompt)?);
+    answers.insert(prompt.to_owned(), answer.clone());
+    Ok(answer)
 }
 
 /// Asks for the passphrase of a private key; none without a terminal.

@@ -364,6 +364,10 @@ pub enum Action {
         member: HostName,
         /// Path on the control host; `.part` until complete.
         dest: String,
+        /// Set if the data is taken from the member's disk: the absolute path of the etcd that applies
+        /// the log to a temporary copy there.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        from_disk_with: Option<String>,
     },
     /// Changes the cluster through etcd's own API.
     ChangeCluster {

@@ -64,6 +64,8 @@ pub enum ClusterChange {
     },
     /// Clears a member's NOSPACE alarm; never CORRUPT.
     DisarmNospace { member: HostName },
+    /// Clears all CORRUPT alarms, if the members that answer have the same hash and are a quorum.
+    DisarmCorrupt,
     /// Clears the alarms that a restored cluster got from its snapshot, as soon as it has a leader.
     DisarmRestored {
         /// The member to ask.

@@ -12,7 +12,10 @@ use crate::version::Version;
 pub struct MemberQuery {
     /// Ask for HashKV at this revision (0: the newest); none: don't ask.
     pub hash_at: Option<i64>,
-    /// Milliseconds before a member counts as silent.
+    /// Don't ask a member with a larger database than this many bytes for its hash.
+    #[serde(default)]
+    pub hash_up_to: Option<u64>,
+    /// Milliseconds before a member counts as silent. Hashing a large database may take longer.
     pub timeout_ms: u64,
 }
 
@@ -159,6 +162,10 @@ impl MemberStatus {
         Version::parse(self.storage_version.as_ref().unwrap_or(&self.version)).map(Version::series)
     }
 
+    pub fn has_alarm(&self, kind: &str) -> bool {
+        self.alarms.iter().any(|alarm| alarm.kind == kind)
+    }
+
     /// The NOSPACE alarms to clear through this member: its own, and those of former members, which
     /// a restore may have brought back.
     pub fn nospace_alarms(&self) -> Vec<&Alarm> {
@@ -220,6 +227,30 @@ impl ClusterView {
         })
     }
 
+    /// A member's status, if it answered.
+    pub fn status(&self, host: &HostName) -> Option<&MemberStatus> {
+        match self.members.get(host)? {
+            MemberProbe::Serving(status) => Some(status),
+            MemberProbe::Silent { .. } => None,
+        }
+    }
+
+    /// The most advanced answer, by term and then index. If the members belong to different
+    /// clusters, it is of the one with the most members that answer.
+    pub fn most_advanced(&self, fits: impl Fn(&MemberStatus) -> bool) -> Option<&MemberStatus> {
+        let statuses = || self.serving().map(|(_, status)| status);
+        let size = |id| statuses().filter(|s| s.cluster_id == id).count();
+        let is_split = self.is_split();
+        statuses().filter(|s| fits(s)).max_by_key(|s| {
+            let size = is_split.then(|| size(s.cluster_id));
+            (size, s.raft_term, s.raft_index)
+        })
+    }
+
+    pub fn main_cluster_id(&self) -> Option<u64> {
+        Some(self.most_advanced(|_| true)?.cluster_id)
+    }
+
     /// A member that reports a leader. It disproves that quorum is lost, except for the second or
     /// two that it needs to notice the loss.
     pub fn led_member(&self) -> Option<&HostName> {
@@ -227,12 +258,11 @@ impl ClusterView {
         serving.find(|(_, s)| s.leader != 0).map(|(host, _)| host)
     }
 
-    /// The member list of the most advanced answer (highest term, then index).
+    /// The member list of the most advanced answer.
     pub fn membership(&self) -> Option<&[Member]> {
-        self.serving()
-            .filter(|(_, s)| s.members.is_some())
-            .max_by_key(|(_, s)| (s.raft_term, s.raft_index))
-            .and_then(|(_, s)| s.members.as_deref())
+        self.most_advanced(|s| s.members.is_some())?
+            .members
+            .as_deref()
     }
 
     /// Whether the members that answered belong to different clusters: then quorum can't be

@@ -145,7 +145,10 @@ pub fn plan_version(plan: &Plan) -> u32 {
 const fn is_guard_of_2(guard: &Guard) -> bool {
     matches!(
         guard,
-        Guard::CertificatesUsable { .. }
+        Guard::BelowQuota { .. }
+            | Guard::CertificatesUsable { .. }
+            | Guard::DataPresent { .. }
+            | Guard::DataReadable { .. }
             | Guard::OneCluster { .. }
             | Guard::SafeToRestart { .. }
             | Guard::SnapshotGrantsAccess { .. }
@@ -159,7 +162,10 @@ const fn is_action_of_2(action: &Action) -> bool {
     matches!(
         action,
         Action::ChangeCluster {
-            change: ClusterChange::DisarmRestored { .. },
+            change: ClusterChange::DisarmRestored { .. } | ClusterChange::DisarmCorrupt,
+            ..
+        } | Action::SaveSnapshot {
+            from_disk_with: Some(_),
             ..
         }
     )

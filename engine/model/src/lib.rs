@@ -7,7 +7,8 @@
 //! 2. [`view`]: what has to be observed ([`Needs`]), and the result ([`View`]). It consists of
 //!    [`facts`] about hosts and the answers of the members ([`cluster`]). [`installation`] says
 //!    how etcd is installed on a host.
-//! 3. [`guard`]: conditions on a view. [`evaluate()`] returns a [`Verdict`].
+//! 3. [`guard`]: conditions on a view. [`evaluate()`] returns a [`Verdict`]. [`diagnosis`] says
+//!    what is wrong with a cluster, and what would help.
 //! 4. [`plan`]: the steps of a run, each a list of [`action`]s; [`saved_plan`] is the file format.
 //!    [`effects`] says what an action does to its host.
 //! 5. [`event`]: what happens in a run, and its exit code. [`format`] has the versions of what is
@@ -24,9 +25,11 @@
 //! [`Verdict`]: guard::Verdict
 
 pub mod action;
+pub mod agreement;
 pub mod backup_name;
 pub mod change;
 pub mod cluster;
+pub mod diagnosis;
 pub mod effects;
 pub mod endpoint_url;
 pub mod event;
@@ -46,6 +49,7 @@ pub mod shell;
 mod silence;
 pub mod sizing;
 pub mod snapshot;
+pub mod stored;
 pub mod systemd;
 pub mod units;
 pub mod view;

@@ -19,6 +19,33 @@ use crate::installation::differences::address_difference;
 use crate::installation::{own_process, several_etcds};
 use crate::view::View;
 
+const WAITS_FOR_LEADER: &str = "etcd is running, and its log says that it waits for a leader";
+
+impl MemberSpec {
+    /// What to ask the host while the member takes long to answer.
+    pub fn leaderless_probe(&self) -> ProbeRequest {
+        ProbeRequest {
+            ports: vec![self.client_port],
+            log_of: Some(self.unit.clone()),
+            ..ProbeRequest::default()
+        }
+    }
+
+    /// A member that started without quorum accepts connections, and answers nothing. If its host
+    /// shows that, there is no need to wait any longer.
+    pub fn if_leaderless(&self, facts: &HostFacts) -> Option<MemberProbe> {
+        let listener = facts.ports.get(&self.client_port)?.as_ref()?;
+        facts
+            .log
+            .leaderless
+            .contains(&listener.pid)
+            .then(|| MemberProbe::Silent {
+                cause: SilentCause::NoLeader,
+                detail: WAITS_FOR_LEADER.to_owned(),
+            })
+    }
+}
+
 impl View {
     /// What to ask the host of a member that didn't answer. None if the view already shows that the
     /// member is down, or if its host has nothing to add.
@@ -127,8 +154,7 @@ fn explain(
     }
     // Wrong certificates or a wrong scheme are still to be fixed once it has a leader.
     if facts.log.leaderless.contains(&process.pid) && (is_closed || cause == SilentCause::Timeout) {
-        let why = "etcd is running, and its log says that it waits for a leader";
-        return Some((SilentCause::NoLeader, why.to_owned()));
+        return Some((SilentCause::NoLeader, WAITS_FOR_LEADER.to_owned()));
     }
     let (pid, port) = (process.pid, spec.client_port);
     let seen = match listener {

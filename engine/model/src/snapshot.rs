@@ -71,6 +71,15 @@ impl SnapshotFacts {
     }
 }
 
+/// A backup in the cluster's store, according to its manifest.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KnownBackup {
+    pub id: String,
+    pub revision: i64,
+    /// False if there are later ones, with a lower revision.
+    pub is_latest: bool,
+}
+
 /// Who can log in to a cluster that is restored from a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotUsers {
@@ -133,16 +142,16 @@ pub enum RestoredSnapshot {
 }
 
 impl RestoredSnapshot {
-    /// Its size in bytes and its alarms; none if the file wasn't read or the member doesn't answer.
-    pub fn size_and_alarms<'a>(&self, view: &'a View) -> Option<(u64, &'a [Alarm])> {
+    /// Its size in bytes and its alarms; none if the file or the member's data wasn't read.
+    pub fn size_and_alarms(&self, view: &View) -> Option<(u64, Vec<Alarm>)> {
         match self {
             Self::File { path } => {
                 let found = view.snapshots.get(path)?;
-                Some((found.size, &found.alarms))
+                Some((found.size, found.alarms.clone()))
             }
             Self::Member { host } => {
-                let (_, status) = view.cluster.serving().find(|(own, _)| *own == host)?;
-                Some((u64::try_from(status.db_size).ok()?, &status.alarms))
+                let database = view.usable_data(host)?.database;
+                Some((database.size, database.alarms))
             }
         }
     }

@@ -8,7 +8,9 @@ use crate::cluster::{ClusterView, MemberQuery};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::host::{HostName, MemberSpec};
 use crate::program::Program;
+use crate::snapshot::KnownBackup;
 pub use crate::snapshot::SnapshotFacts;
+use crate::stored::{DiskReading, StoredData};
 
 /// What must be observed to build a [`View`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +23,9 @@ pub struct Needs {
     pub query: MemberQuery,
     /// Snapshot files on the control host, with the SHA-256 expected of each, if any.
     pub snapshots: BTreeMap<String, Option<String>>,
+    /// See [`View::disks_to_read`].
+    #[serde(skip)]
+    pub disks: DiskReading,
 }
 
 impl Needs {
@@ -43,6 +48,7 @@ impl Needs {
         self.members.extend(other.members);
         self.query.hash_at = self.query.hash_at.or(other.query.hash_at);
         self.query.timeout_ms = self.query.timeout_ms.max(other.query.timeout_ms);
+        self.disks = self.disks.max(other.disks);
         for (path, sha256) in other.snapshots {
             let known = self.snapshots.entry(path).or_default();
             *known = known.take().or(sha256);
@@ -62,6 +68,12 @@ pub struct View {
     pub is_partial: bool,
     /// What each member reports.
     pub cluster: ClusterView,
+    /// What members have on their disks, or why that couldn't be read.
+    #[serde(skip)]
+    pub stored: BTreeMap<HostName, Result<StoredData, String>>,
+    /// The backup that a restore should use, if the store was read.
+    #[serde(skip)]
+    pub backup: Option<KnownBackup>,
     /// Snapshot files on the control host, by path as in the runbook.
     pub snapshots: BTreeMap<String, SnapshotFacts>,
     /// Seconds since the epoch on the control host.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use runbook_model::cluster::{MemberProbe, MemberStatus};
+use runbook_model::diagnosis::diagnose;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::quorum::quorum;
 use runbook_model::view::View;
@@ -33,10 +34,12 @@ pub enum Metric {
     BackupFailed,
     BackupProven,
     RestoreEstimate,
+    Findings,
+    Finding,
 }
 
 impl Metric {
-    pub const ALL: [Metric; 15] = [
+    pub const ALL: [Metric; 17] = [
         Metric::StatusTimestamp,
         Metric::MemberUp,
         Metric::Voters,
@@ -52,6 +55,8 @@ impl Metric {
         Metric::BackupFailed,
         Metric::BackupProven,
         Metric::RestoreEstimate,
+        Metric::Findings,
+        Metric::Finding,
     ];
 
     pub const fn name(self) -> &'static str {
@@ -113,6 +118,11 @@ impl Metric {
             Metric::RestoreEstimate => (
                 "runbook_etcd_restore_estimate_seconds",
                 "How long the rehearsed steps of a restore take, rounded up.",
+            ),
+            Metric::Findings => ("runbook_etcd_findings", "How many things are wrong."),
+            Metric::Finding => (
+                "runbook_etcd_finding",
+                "1 for each thing that is wrong, by cause; the member is empty if it is the whole cluster.",
             ),
         }
     }
@@ -243,6 +253,17 @@ impl<'a> ClusterExporter<'a> {
         self.add(Metric::Quorum, &[], to_i128(quorum(seen.voters)));
         if let Some(holds) = view.has_quorum() {
             self.add(Metric::HasQuorum, &[], i128::from(holds));
+        }
+        let findings = diagnose(&view);
+        self.add(Metric::Findings, &[], to_i128(findings.len()));
+        for finding in findings {
+            let spec = finding.host.and_then(|host| view.specs.get(&host));
+            let member = ("member", spec.map_or("", |spec| spec.name.as_str()));
+            self.add(
+                Metric::Finding,
+                &[member, ("cause", finding.cause.name())],
+                1,
+            );
         }
         if let Some(expiry) = client_certificate.and_then(|pem| Some(inspect(pem).ok()?.not_after))
         {

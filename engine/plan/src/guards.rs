@@ -296,6 +296,9 @@ impl GuardArguments<'_> {
             GuardName::AllUnlisted => Guard::AllUnlisted {
                 joining: self.hosts("joining")?,
             },
+            GuardName::DataPresent => Guard::DataPresent { members },
+            GuardName::DataReadable => Guard::DataReadable { members },
+            GuardName::BelowQuota => Guard::BelowQuota { members },
             GuardName::FurthestAhead => Guard::FurthestAhead {
                 members,
                 chosen: self.hosts("chosen")?,

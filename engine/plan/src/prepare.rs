@@ -419,6 +419,8 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
         }
     }
     for dest in walk::saved_snapshots(&prepared.runbook) {
+        // `best` chooses a member that agrees with the majority.
+        all.query.hash_at = Some(0);
         if let Ok(Some(path)) = eval(&scope, dest).map(|value| value.text()) {
             // A file that the run itself creates can't be read yet, unless an earlier run created
             // it.

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use runbook_model::cluster::{MemberProbe, MemberStatus};
+use runbook_model::cluster::MemberStatus;
 use runbook_model::facts::EtcdServersError;
 use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
@@ -100,10 +100,7 @@ fn has_api_server(host: &HostName, view: &View) -> bool {
 }
 
 fn status<'a>(host: &HostName, view: &'a View) -> Option<&'a MemberStatus> {
-    match view.cluster.members.get(host) {
-        Some(MemberProbe::Serving(status)) => Some(status),
-        _ => None,
-    }
+    view.cluster.status(host)
 }
 
 /// The host whose member reports that it is the leader; the highest term wins.
@@ -116,8 +113,8 @@ pub(crate) fn leader(hosts: &[HostName], view: &View) -> Option<HostName> {
         .map(|(h, _)| h.clone())
 }
 
-/// The serving member that is furthest ahead, preferably a follower; if equal, the first in
-/// inventory order.
+/// The serving member that is furthest ahead, preferably a follower that has the majority's data; if
+/// equal, the first in inventory order.
 fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
     let leader_host = leader(hosts, view);
     hosts
@@ -126,6 +123,7 @@ fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
         .filter_map(|(at, h)| status(h, view).map(|s| (at, h, s)))
         .max_by_key(|(at, h, s)| {
             (
+                !view.cluster.is_in_minority(h),
                 Some(*h) != leader_host.as_ref() && !s.is_learner,
                 !s.is_learner,
                 s.raft_term,
@@ -136,15 +134,10 @@ fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
         .map(|(_, h, _)| h.clone())
 }
 
-/// The serving member with the latest revision, leader or not; if equal, the first in inventory
-/// order.
+/// The member with the newest data, leader or not; if equal, the first in inventory order.
 fn furthest(hosts: &[HostName], view: &View) -> Option<HostName> {
-    hosts
-        .iter()
-        .enumerate()
-        .filter_map(|(at, h)| status(h, view).map(|s| (at, h, s)))
-        .max_by_key(|(at, _, s)| (s.revision, s.raft_applied_index, Reverse(*at)))
-        .map(|(_, h, _)| h.clone())
+    let ranked = view.newest_data(hosts);
+    ranked.first().map(|(_, data)| data.host.clone())
 }
 
 #[cfg(test)]

@@ -1,33 +1,29 @@
 //! The health of a cluster: a table for people, and JSON with etcdctl's names for programs.
 
+mod advice;
 mod certificates;
 mod versions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use runbook_model::cluster::{MemberProbe, MemberStatus, SilentCause};
-use runbook_model::facts::HostError;
-use runbook_model::guard::{hints, listed_member};
-use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::installation::Hazard;
+use runbook_model::diagnosis::Finding;
+use runbook_model::host::HostName;
 use runbook_model::quorum::{MAX_VOTERS, Quorum, quorum};
 use runbook_model::units::bytes;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
+pub use self::advice::{Advice, AdvisedRun, NotChosen, findings_text};
 use crate::plan::host_list;
 use crate::style::Style;
-use crate::text::{escape, pad};
+use crate::text::{escape, pad, wrap};
 
 /// etcd's default quota, bytes.
 const DEFAULT_QUOTA: u64 = 2 << 30;
-/// What to do about members that are down, if the others have no quorum.
-const QUORUM_LOST: &str = "start the members that are down; if too many can't be saved, \
-     `recover-majority.etcdrb` rebuilds the cluster from a surviving member, and `restore.etcdrb` \
-     from a snapshot";
 
-/// A table of members, followed by explanations.
-pub fn table(view: &View, style: Style) -> String {
+/// A table of members, followed by the quorum, the findings and other notes.
+pub fn table(view: &View, findings: &[Finding], style: Style) -> String {
     let newest_index = newest_applied_index(view);
     let rows: Vec<Vec<String>> = view
         .cluster
@@ -47,13 +43,14 @@ pub fn table(view: &View, style: Style) -> String {
         hidden.push(column);
         out = draw_table(&rows, &hidden);
     }
-    for line in explanations(view) {
-        out += &match line {
-            StatusLine::Good(text) => format!("{}\n", style.good(text)),
-            StatusLine::Note(text) => format!("{text}\n"),
-            StatusLine::Bad(text) => format!("{}\n", style.bad(text)),
-        };
-    }
+    out += &quorum_text(view, style);
+    out += &findings_text(findings, style);
+    let notes = [
+        certificates::explanations(view),
+        reported_errors(view),
+        versions::explanations(view),
+    ];
+    out.extend(notes.into_iter().flatten().map(|line| line.text(style)));
     out
 }
 
@@ -165,8 +162,20 @@ enum StatusLine {
     Bad(String),
 }
 
-fn explanations(view: &View) -> Vec<StatusLine> {
-    let mut lines = vec![if view.cluster.is_split() {
+impl StatusLine {
+    fn text(&self, style: Style) -> String {
+        let wrapped = |text: &str| wrap(text, style.width, "  ");
+        match self {
+            Self::Good(text) => format!("{}\n", style.good(wrapped(text))),
+            Self::Note(text) => format!("{}\n", wrapped(text)),
+            Self::Bad(text) => format!("{}\n", style.bad(wrapped(text))),
+        }
+    }
+}
+
+/// One line that says whether the cluster has quorum.
+pub fn quorum_text(view: &View, style: Style) -> String {
+    let line = if view.cluster.is_split() {
         StatusLine::Bad(format!(
             "members belong to DIFFERENT clusters: {}; quorum can't be determined",
             escape(&view.cluster.hosts_by_cluster())
@@ -183,140 +192,20 @@ fn explanations(view: &View) -> Vec<StatusLine> {
         )
     } else {
         quorum_line(view.quorum())
-    }];
-    let mut helps = Vec::new();
-    for (host, probe) in &view.cluster.members {
-        if let MemberProbe::Silent { cause, detail } = probe {
-            if view.cluster.membership().is_some() && listed_member(host, view).is_none() {
-                lines.push(StatusLine::Note(format!(
-                    "{}: not a member of this cluster; `scale-up.etcdrb` adds it",
-                    escape(host.as_str())
-                )));
-                continue;
-            }
-            let service = service_state(host, view);
-            let service = service
-                .map(|state| format!("; {state}"))
-                .unwrap_or_default();
-            lines.push(StatusLine::Bad(format!(
-                "{host}: {}{}",
-                escape(detail),
-                escape(&service)
-            )));
-            if let Some(error) = login_error(host, *cause, view) {
-                lines.push(StatusLine::Bad(escape(&error.to_string())));
-                helps.push(error.help().to_owned());
-            }
-            helps.extend(match cause {
-                // No member can be replaced without quorum.
-                SilentCause::Down | SilentCause::NoLeader
-                    if view.quorum().is_lost() && !view.lacks_voters() =>
-                {
-                    Some(QUORUM_LOST.to_owned())
-                }
-                SilentCause::Down => Some(hints::member_down(host)),
-                cause => cause.help().map(str::to_owned),
-            });
-        }
-    }
-    let mut unique = BTreeSet::new();
-    helps.retain(|help| unique.insert(help.clone()));
-    lines.extend(
-        helps
-            .iter()
-            .map(|help| StatusLine::Note(format!("  {help}"))),
-    );
-    lines.extend(certificates::explanations(view));
-    lines.extend(reported_problems(view));
-    lines.extend(versions::explanations(view));
-    lines.extend(hazards(view));
-    lines.extend(moved_members(view));
-    lines.extend(unknown_members(view));
-    lines
+    };
+    line.text(style)
 }
 
-/// What would do harm when a member starts next time.
-fn hazards(view: &View) -> Vec<StatusLine> {
-    let installations = view.specs.keys().filter_map(|host| view.installation(host));
-    let hazards = installations.flat_map(|installation| installation.hazards());
-    let lines = hazards.flat_map(|Hazard { host, what, help }| {
-        [
-            StatusLine::Bad(escape(&format!("{host}: {what}"))),
-            StatusLine::Note(escape(&format!("  {help}"))),
-        ]
-    });
-    lines.collect()
-}
-
-/// Why there was no login to a silent member's host. If the host doesn't answer at all, the member
-/// says so itself.
-fn login_error<'a>(host: &HostName, cause: SilentCause, view: &'a View) -> Option<&'a HostError> {
-    use SilentCause::{HostUnreachable, Timeout};
-    let error = view.hosts.get(host)?.as_ref().err();
-    error.filter(|_| !matches!(cause, HostUnreachable | Timeout))
-}
-
-/// What the host says about a silent member's service.
-fn service_state(host: &HostName, view: &View) -> Option<String> {
-    let facts = view.facts(host)?;
-    let service = facts.services.get(&view.specs.get(host)?.unit)?;
-    if service.exists {
-        let has_etcd = facts.tools.iter().any(|tool| tool.name == "etcd");
-        let problem = match &service.problem {
-            Some(why) => format!("; {why}"),
-            None if !has_etcd => "; there is no program `etcd`".to_owned(),
-            None => String::new(),
-        };
-        return Some(format!("service is {}{problem}", service.active));
-    }
-    Some(match view.member_process(host) {
-        Some(process) => format!("etcd runs {}", process.launcher),
-        None => "service is not installed".to_owned(),
-    })
-}
-
-/// Alarms and errors that members report, each once, and learners.
-fn reported_problems(view: &View) -> Vec<StatusLine> {
+/// Errors that members report of themselves, each once. Alarms and a missing leader are findings.
+fn reported_errors(view: &View) -> Vec<StatusLine> {
     let mut lines = Vec::new();
-    let mut alarms = BTreeSet::new();
     let mut errors: BTreeMap<&str, Vec<&HostName>> = BTreeMap::new();
     for (host, status) in view.cluster.serving() {
-        alarms.extend(status.alarms.iter().map(|a| (a.kind.as_str(), a.member_id)));
-        // Alarms are reported separately.
         let is_alarm = |e: &str| status.alarms.iter().any(|a| e.contains(&a.kind));
-        for error in status.errors.iter().filter(|e| !is_alarm(e)) {
+        let is_finding = |e: &str| is_alarm(e) || e.contains("no leader");
+        for error in status.errors.iter().filter(|e| !is_finding(e)) {
             errors.entry(error).or_default().push(host);
         }
-        if let Some(why) = &status.denied {
-            let host = escape(host.as_str());
-            lines.push(StatusLine::Bad(format!("{host}: {}", escape(why))));
-            let help = SilentCause::Denied.help();
-            lines.extend(help.map(|help| StatusLine::Note(format!("  {help}"))));
-        }
-        if status.is_learner {
-            lines.push(StatusLine::Note(format!(
-                "{}: learner, can't vote yet",
-                escape(host.as_str())
-            )));
-        }
-    }
-    for (kind, id) in alarms {
-        let name = view.cluster.serving().find(|(_, s)| s.member_id == id);
-        let name = name.map_or_else(
-            || format!("member {id:x}"),
-            |(host, _)| escape(host.as_str()),
-        );
-        let meaning = match kind {
-            "NOSPACE" => "; writes fail until space is freed and the alarm is cleared",
-            "CORRUPT" => {
-                "; its data differs from the other members': don't clear the alarm, replace the member"
-            }
-            _ => "",
-        };
-        lines.push(StatusLine::Bad(format!(
-            "alarm {} on {name}{meaning}",
-            escape(kind)
-        )));
     }
     for (error, names) in errors {
         lines.push(StatusLine::Bad(format!(
@@ -368,50 +257,9 @@ fn quorum_line(current: Quorum) -> StatusLine {
     }
 }
 
-/// Members whose address in the cluster differs from the inventory.
-fn moved_members(view: &View) -> Vec<StatusLine> {
-    let note = |spec: &MemberSpec| {
-        let listed = listed_member(&spec.host, view)?;
-        let url = spec.peer_url();
-        (!listed.peer_urls.contains(&url)).then(|| {
-            let urls = escape(&listed.peer_urls.join(","));
-            format!(
-                "the cluster reaches `{}` at {urls}, the inventory says {url}; member-update.etcdrb fixes that",
-                spec.name
-            )
-        })
-    };
-    let specs = view.specs.values();
-    specs.filter_map(note).map(StatusLine::Note).collect()
-}
-
-/// Members that aren't in the inventory.
-fn unknown_members(view: &View) -> Vec<StatusLine> {
-    let known: BTreeSet<&str> = view.specs.values().map(|s| s.name.as_str()).collect();
-    view.cluster
-        .membership()
-        .unwrap_or_default()
-        .iter()
-        .filter(|m| !known.contains(m.name.as_str()))
-        .map(|m| {
-            let name = if m.name.is_empty() {
-                "(never started)"
-            } else {
-                m.name.as_str()
-            };
-            StatusLine::Bad(format!(
-                "member {:x} {} is not in the inventory: {}",
-                m.id,
-                escape(name),
-                hints::FOREIGN_MEMBER
-            ))
-        })
-        .collect()
-}
-
 /// IDs are shown both as numbers, as in etcdctl, and as hex strings, which JSON parsers don't
 /// round.
-pub fn to_json(view: &View) -> Value {
+pub fn to_json(view: &View, findings: &[Finding]) -> Value {
     let current = view.quorum();
     let holds = view.has_quorum();
     let newest_index = newest_applied_index(view);
@@ -443,5 +291,6 @@ pub fn to_json(view: &View) -> Value {
                     "holds": holds, "can_lose": current.can_lose() },
         "members": members,
         "membership": view.cluster.membership(),
+        "findings": findings,
     })
 }

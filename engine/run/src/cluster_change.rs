@@ -176,6 +176,8 @@ pub enum ChangeError {
         /// Why, as reported by it or the leader.
         why: String,
     },
+    #[error("the CORRUPT alarm stays: {why}")]
+    StillCorrupt { why: String },
     /// No other voter can become the leader.
     #[error("no other voting member can become the leader")]
     NoSuccessor,
@@ -294,6 +296,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
             ClusterChange::Compact { keep } => self.compact(*keep).await,
             ClusterChange::Defragment { member, above } => self.defragment(member, *above).await,
             ClusterChange::DisarmNospace { member } => self.disarm_nospace(member).await,
+            ClusterChange::DisarmCorrupt => self.disarm_corrupt().await,
             ClusterChange::DisarmRestored { member, ids } => {
                 self.disarm_restored(member, ids).await
             }
@@ -315,6 +318,7 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
     async fn status(&self, host: &HostName) -> Result<Result<MemberStatus, String>, ChangeError> {
         let query = MemberQuery {
             hash_at: None,
+            hash_up_to: None,
             timeout_ms: STATUS_LIMIT_MS,
         };
         let status = match self.api.status(host, query).await {

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use runbook_model::cluster::{ClusterView, MemberProbe};
+use runbook_model::cluster::{ClusterView, MemberProbe, MemberQuery};
+use runbook_model::diagnosis::evidence_requests;
 use runbook_model::facts::{HostError, HostFacts};
 use runbook_model::guard::Guard;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::PlannedGuard;
+use runbook_model::stored::{DiskReading, StoredData};
 use runbook_model::view::{Needs, SnapshotFacts, View};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -95,7 +97,76 @@ pub async fn observe<W: Observe>(
     explain_silences(world, &mut view, &semaphore).await;
     // Boxed, because it holds a query of a member, which is a large future.
     Box::pin(await_election_timeout(world, needs, &mut view)).await;
+    align_hashes(world, needs.query, &mut view).await;
+    // With quorum, no run takes data from a disk.
+    if !view.quorum().holds() {
+        view.stored = read_disks(world, &view, needs.disks).await;
+    }
     view
+}
+
+/// Asks again if clients wrote between the members' answers.
+async fn align_hashes<W: Observe>(world: &Arc<W>, query: MemberQuery, view: &mut View) {
+    let Some(revision) = view.cluster.common_revision() else {
+        return;
+    };
+    let query = MemberQuery {
+        hash_at: Some(revision),
+        ..query
+    };
+    let mut tasks = JoinSet::new();
+    for (host, status) in view.cluster.serving() {
+        let is_ahead = status.hash.is_some_and(|hash| hash.revision > revision);
+        if let Some(spec) = view.specs.get(host).filter(|_| is_ahead).cloned() {
+            let world = world.clone();
+            tasks.spawn(async move { (world.member(&spec, query).await, spec.host) });
+        }
+    }
+    for (probe, host) in tasks.join_all().await {
+        if let (MemberProbe::Serving(again), Some(MemberProbe::Serving(status))) =
+            (probe, view.cluster.members.get_mut(&host))
+        {
+            status.hash = again.hash.or(status.hash);
+        }
+    }
+}
+
+async fn read_disks<W: Observe>(
+    world: &Arc<W>,
+    view: &View,
+    reading: DiskReading,
+) -> BTreeMap<HostName, Result<StoredData, String>> {
+    let mut tasks = JoinSet::new();
+    for host in view.disks_to_read(reading) {
+        let (world, spec) = (world.clone(), view.specs[host].clone());
+        let with_database = view.cluster.status(host).is_none();
+        tasks.spawn(async move {
+            let stored = world.stored_data(&spec, with_database).await?;
+            Some((spec.host, stored))
+        });
+    }
+    tasks.join_all().await.into_iter().flatten().collect()
+}
+
+/// Adds to a view what a diagnosis needs: logs, the paths between members, and data on disks. Unless
+/// `is_deep`, it asks nothing of a healthy cluster, and leaves out large databases.
+pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_deep: bool) {
+    let mut tasks = JoinSet::new();
+    for (host, request) in evidence_requests(view, is_deep) {
+        let world = world.clone();
+        tasks.spawn(async move { (world.probe(&host, &request).await, host) });
+    }
+    // With quorum, a large database isn't worth copying: the log says why a member doesn't start.
+    let reading = match is_deep && !view.quorum().holds() {
+        true => DiskReading::All,
+        false => DiskReading::Quick,
+    };
+    view.stored = read_disks(world, view, reading).await;
+    for (answer, host) in tasks.join_all().await {
+        if let (Ok(answer), Some(Ok(facts))) = (answer, view.hosts.get_mut(&host)) {
+            (facts.log, facts.endpoints) = (answer.log, answer.endpoints);
+        }
+    }
 }
 
 /// Asks the hosts of members that didn't answer why that is.

@@ -11,7 +11,7 @@ use runbook_model::plan::{Change, Plan, PlanItem};
 use runbook_model::quorum::Quorum;
 use runbook_model::saved_plan::RunConnections;
 
-use crate::last_words::last_words;
+use runbook_model::diagnosis::last_words;
 
 /// The state of a run, according to its events.
 #[derive(Clone, Debug, Default, PartialEq)]

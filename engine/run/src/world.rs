@@ -10,6 +10,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -23,7 +24,7 @@ pub trait Observe: Send + Sync + 'static {
     ) -> impl Future<Output = Result<HostFacts, HostError>> + Send;
 
     /// Status, member list, alarms (and HashKV if requested) of one member, from that member alone.
-    /// Never takes longer than the query's timeout.
+    /// Only hashing takes longer than the query's timeout.
     fn member(
         &self,
         spec: &MemberSpec,
@@ -39,6 +40,16 @@ pub trait Observe: Send + Sync + 'static {
     /// The common name of that certificate, if there is one.
     fn client_name(&self, _: &MemberSpec) -> Option<String> {
         None
+    }
+
+    /// Reads a member's log from its disk, and also its database if `with_database`. None if this
+    /// world has no disks.
+    fn stored_data(
+        &self,
+        _spec: &MemberSpec,
+        _with_database: bool,
+    ) -> impl Future<Output = Option<Result<StoredData, String>>> + Send {
+        async { None }
     }
 
     /// Verifies a snapshot file on the control host.

@@ -6,6 +6,7 @@ use runbook_model::cluster::Member;
 use runbook_model::host::HostName;
 use runbook_model::quorum::quorum;
 
+use crate::disk::DataDamage;
 use crate::membership::EtcdError;
 use crate::model::{Model, RunningEtcd};
 pub use crate::store::Store;
@@ -25,6 +26,7 @@ pub struct MemberData {
     pub alarms: BTreeSet<u64>,
     /// Size of the database file in bytes. Only defragmentation makes it smaller.
     pub db_size: u64,
+    pub damage: Option<DataDamage>,
 }
 
 /// Bytes in use in the database of a new member.

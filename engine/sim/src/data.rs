@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use crate::actions::{ActionResult, text_file};
 use crate::cluster::MemberData;
+use crate::disk::DataDamage;
 use crate::model::{ControlFile, DataDir, Model, SimHost};
 use crate::store::Store;
 
@@ -208,10 +209,20 @@ pub(crate) fn parse_initial_cluster(
         .collect()
 }
 
-pub(crate) fn save_snapshot(model: &mut Model, member: &HostName, dest: &str) -> ActionResult {
-    let data = model
-        .running_member(member)
-        .ok_or_else(|| format!("no member serves on `{member}`"))?;
+pub(crate) fn save_snapshot(
+    model: &mut Model,
+    member: &HostName,
+    dest: &str,
+    may_read_disk: bool,
+) -> ActionResult {
+    let on_disk = || {
+        let services = model.hosts.get(member)?.services.values();
+        let mut dirs = services.filter_map(|service| Some(&service.etcd.as_ref()?.data_dir));
+        let data = model.member_on_disk(member, dirs.next()?)?;
+        (may_read_disk && data.damage != Some(DataDamage::Database)).then_some(data)
+    };
+    let data = model.running_member(member).or_else(on_disk);
+    let data = data.ok_or_else(|| format!("no member serves on `{member}`"))?;
     let mut store = data.store.clone();
     store.saved_alarms.clone_from(&data.alarms);
     model.control.insert(dest.to_owned(), snapshot_file(store));

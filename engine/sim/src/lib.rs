@@ -19,6 +19,7 @@ pub mod campaign;
 mod cluster;
 mod cluster_change;
 mod data;
+mod disk;
 mod faults;
 mod journal;
 mod last_probe;
@@ -42,6 +43,7 @@ mod versions;
 mod world;
 
 pub use cluster::{MemberData, Store};
+pub use disk::DataDamage;
 pub use faults::{Fault, OrderRef, Trigger};
 pub use journal::MemoryJournal;
 pub use membership::EtcdError;

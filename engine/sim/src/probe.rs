@@ -83,6 +83,9 @@ impl Model {
         if request.log_of.is_some() && self.running_member(name).is_some() && !self.is_ready(name) {
             facts.log.leaderless = facts.etcd_processes.iter().map(|p| p.pid).collect();
         }
+        if let Some(query) = &request.evidence {
+            self.add_evidence(name, query, &mut facts.log);
+        }
         facts.lock = request
             .cluster
             .as_ref()

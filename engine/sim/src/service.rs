@@ -258,6 +258,9 @@ fn start_etcd(
         .and_then(|d| d.member.as_ref());
     match known {
         Some(member) => {
+            if let Some(damage) = member.damage {
+                return Err(damage.message().to_owned());
+            }
             model.check_not_removed(name, member)?;
             model.check_version(member.cluster_id, &etcd.version)?;
         }

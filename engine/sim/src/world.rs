@@ -9,6 +9,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{Observe, Order, Progress, Receipt, World};
 use tokio::sync::mpsc::UnboundedSender;
@@ -409,6 +410,18 @@ impl Observe for SimWorld {
         };
         self.fire(&Trigger::MembersQueried(count));
         probe
+    }
+
+    async fn stored_data(
+        &self,
+        spec: &MemberSpec,
+        with_database: bool,
+    ) -> Option<Result<StoredData, String>> {
+        let arrived = self
+            .cross_network(&spec.host)
+            .await
+            .map_err(|error| error.to_string());
+        Some(arrived.map(|()| self.with(|model| model.stored_data(spec, with_database))))
     }
 
     async fn snapshot(&self, path: &str, _sha256: Option<&str>) -> SnapshotFacts {

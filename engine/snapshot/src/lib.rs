@@ -5,6 +5,7 @@
 //!   [`Damage`].
 //! - [`hash_kv()`] computes the hash that a member with the same content reports.
 //! - [`census()`] shows which keys take up the space.
+//! - [`WalReader`] reads the write-ahead log that belongs to a member's database.
 //! - [`ids`] computes the ids that a restored cluster will have.
 //!
 //! A snapshot is a bbolt database followed by its SHA-256. Each module builds on the ones before:
@@ -43,6 +44,7 @@ mod small_buckets;
 mod source;
 mod tree;
 mod verify;
+mod wal;
 
 // Unit tests and integration tests share these helpers.
 #[cfg(test)]
@@ -66,3 +68,4 @@ pub use report::{Database, SnapshotReport, SnapshotVerdict, to_json};
 pub use small_buckets::{Auth, Downgrade, MAX_LISTED, RaftMeta, StoredAlarm, StoredMember, User};
 pub use source::ReadAt;
 pub use verify::{Allow, InvalidSha256, VerifiedSnapshot, VerifyError, parse_sha256, verify};
+pub use wal::{Wal, WalReader};

@@ -510,6 +510,7 @@ async fn reaches_a_member_through_ssh() {
                 &spec,
                 MemberQuery {
                     hash_at: None,
+                    hash_up_to: None,
                     timeout_ms: 5000,
                 },
             )

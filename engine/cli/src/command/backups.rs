@@ -156,6 +156,14 @@ fn list(args: &BackupsArgs, environment: &Environment) -> CommandResult {
         print(&table(&listing.backups))?;
         print(&last_proof(backups.store().place(), &proven))?;
     }
+    if let Some(latest) = listing.backups.first()
+        && let Some(earlier) = listing.fell_from(&latest.manifest)
+    {
+        print(&format!(
+            "{} is suspect: its revision is below that of {}\n",
+            latest.id, earlier.id
+        ))?;
+    }
     for Unusable { id, why, .. } in &listing.unusable {
         print(&format!("{id} can't be restored: {}\n", escape(why)))?;
     }
@@ -261,7 +269,11 @@ fn choose(backups: &Backups, text: &str) -> Result<Chosen, Failure> {
             ));
         }
     };
-    Ok(backups.choose(&wanted, Timestamp::now())?)
+    let chosen = backups.choose(&wanted, Timestamp::now())?;
+    if let Some(why) = chosen.suspicion() {
+        eprintln!("warning: {}", escape(&why));
+    }
+    Ok(chosen)
 }
 
 fn get(args: &GetArgs) -> CommandResult {

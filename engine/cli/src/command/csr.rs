@@ -8,9 +8,9 @@ use runbook_pki::PkiSpec;
 use runbook_plan::certificate_requests;
 
 use super::CommandResult;
-use super::status::{StatusArgs, StatusFormat, observe_cluster};
 use crate::args::{ConnectionArgs, InventoryArgs};
 use crate::environment::Environment;
+use crate::examination::{ExaminedCluster, observe_cluster};
 use crate::exit;
 use crate::failure::Failure;
 use crate::output::print;
@@ -39,13 +39,12 @@ pub struct CsrArgs {
 }
 
 pub fn run(args: &CsrArgs, environment: &Environment) -> CommandResult {
-    let status = StatusArgs {
+    let cluster = ExaminedCluster {
         inventory: args.inventory.clone(),
         connection: args.connection.clone(),
         group: args.group.clone(),
-        format: StatusFormat::Table,
     };
-    let view = runner::block_on(observe_cluster(&status, environment))?;
+    let view = runner::block_on(observe_cluster(&cluster, environment))?;
     let members: Vec<MemberSpec> = view.specs.values().cloned().collect();
     let Some(first) = members.first() else {
         return Err(Failure::input(

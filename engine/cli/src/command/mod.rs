@@ -18,6 +18,7 @@ mod monitor;
 mod new;
 mod plan;
 mod rehearse;
+mod repair;
 mod resume;
 mod rollback;
 mod runs;
@@ -45,8 +46,7 @@ pub type CommandResult = Result<u8, Failure>;
 const OVERVIEW: &str = "\
 Every day:
   runbook status -i prod.inv                                    cluster health
-  runbook exec restore.etcdrb -i prod.inv -C                    show the plan
-  runbook exec restore.etcdrb -i prod.inv                       run it
+  runbook exec restore.etcdrb -i prod.inv [-C]                  run it, or plan
 
 Usage: runbook COMMAND ...   COMMAND --help: options and examples   -V: version
 
@@ -64,6 +64,7 @@ Usage: runbook COMMAND ...   COMMAND --help: options and examples   -V: version
   adopt      describe a cluster          backups      list and verify backups
   schedule   run commands regularly      csr          request certificates
   man        print man pages             lsp          serve an editor
+  repair     repair what status finds
 Exit codes: 0 ok, 2 failed, 3 refused, 4 unreachable, 5 rolled back, 6 unknown,
 7 locked, 8 stale plan, 9 stuck, 10 bad input, 64 usage, 130 interrupted
 ";
@@ -93,6 +94,8 @@ pub enum Command {
         after_help = "Examples:\n  runbook status -i prod.inv\n  runbook status -i prod.inv -w json\n  runbook status -i prod.inv --format prometheus > etcd.prom"
     )]
     Status(status::StatusArgs),
+    /// Find out what is wrong with a cluster, and run what repairs it
+    Repair(repair::RepairArgs),
     /// Write the inventory of an existing cluster
     Adopt(adopt::AdoptArgs),
     /// Resume an interrupted run
@@ -190,6 +193,7 @@ pub fn run(command: &Command, environment: &Environment) -> CommandResult {
         Command::Rehearse(args) => rehearse::run(args, environment),
         Command::Adopt(args) => adopt::run(args, environment),
         Command::Status(args) => status::run(args, environment),
+        Command::Repair(args) => repair::run(args, environment),
         Command::Resume(args) => resume::run(args, environment),
         Command::Rollback(args) => rollback::run(args, environment),
         Command::Runs(args) => runs::run(args, environment),

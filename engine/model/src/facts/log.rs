@@ -14,6 +14,12 @@ pub struct LogFacts {
     pub starts: Vec<UnitStart>,
     /// The etcd processes that logged within the last seconds that they have no leader.
     pub leaderless: Vec<u32>,
+    /// The last lines that have one of [`crate::diagnosis::log_patterns`], oldest first.
+    pub notable: Vec<String>,
+    /// The very last lines.
+    pub tail: Vec<String>,
+    /// A file in the data directory that doesn't belong to the member's user, with its owner.
+    pub foreign_file: Option<String>,
 }
 
 /// One start of a unit.

@@ -21,6 +21,9 @@ pub struct ProbeRequest {
     /// A member's unit: fills [`super::HostFacts::log`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_of: Option<String>,
+    /// Fills the rest of [`super::HostFacts::log`].
+    #[serde(skip)]
+    pub evidence: Option<EvidenceQuery>,
     /// Whether to look for `etcd`, `etcdctl` and `etcdutl`: each unknown binary is run to see its
     /// version, which takes a while.
     pub tools: bool,
@@ -142,6 +145,9 @@ impl ProbeRequest {
         if self.measured_by.is_none() {
             self.measured_by.clone_from(&other.measured_by);
         }
+        if self.evidence.is_none() {
+            self.evidence.clone_from(&other.evidence);
+        }
         if self.log_of.is_none() {
             self.log_of.clone_from(&other.log_of);
         }
@@ -186,6 +192,15 @@ impl V2Query {
             wal_dir: spec.wal_dir.clone().unwrap_or_else(default),
         }
     }
+}
+
+/// Where to look for the reason why a member doesn't run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EvidenceQuery {
+    pub service: ServiceQuery,
+    pub data_dir: String,
+    /// Who has to own the data.
+    pub user: String,
 }
 
 /// One file to look at.

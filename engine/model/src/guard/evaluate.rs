@@ -6,8 +6,8 @@ use super::check::{
 };
 use super::{Guard, Verdict};
 use super::{
-    access, certificates, disk, etcd_servers, hints, installation, members, membership, network,
-    restored, sizing, snapshot_content, snapshot_owner, version_change, versions,
+    access, certificates, data, disk, etcd_servers, hints, installation, members, membership,
+    network, restored, sizing, snapshot_content, snapshot_owner, version_change, versions,
 };
 use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool};
 use crate::host::{HostName, MemberSpec};
@@ -15,7 +15,7 @@ use crate::units::bytes;
 use crate::view::View;
 
 /// Clocks may differ by this much, milliseconds.
-const CLOCK_LIMIT_MS: i64 = 1_000;
+pub(crate) const CLOCK_LIMIT_MS: i64 = 1_000;
 
 /// Evaluates a guard on a view.
 // One arm per guard.
@@ -23,7 +23,9 @@ const CLOCK_LIMIT_MS: i64 = 1_000;
 pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
     match guard {
         Guard::Reachable { hosts } => reachable(hosts, view),
-        Guard::QuorumSafe { members, stopping } => members::quorum_safe(members, stopping, view),
+        Guard::QuorumSafe { members, stopping } => {
+            members::quorum_safe(members, stopping, &view.without_strays(stopping))
+        }
         Guard::QuorumLost { members } => members::quorum_lost(members, view),
         Guard::SnapshotVerified { path, sha256 } => {
             snapshot_verified(path, sha256.as_deref(), view)
@@ -68,10 +70,17 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::CertsRenewable { members } => certificates::renewable(members, view),
         Guard::CertificatesUsable { members } => certificates::usable(members, view),
         Guard::CertificatesServed { members } => certificates::served(members, view),
-        Guard::MembershipSettled { joining, .. } => membership::settled(joining, view),
-        Guard::RemovalSafe { leaving, .. } => membership::removal_safe(leaving, view),
+        Guard::MembershipSettled { joining, .. } => {
+            membership::settled(joining, &view.without_strays(joining))
+        }
+        Guard::RemovalSafe { leaving, .. } => {
+            membership::removal_safe(leaving, &view.without_strays(leaving))
+        }
         Guard::AllUnlisted { joining } => membership::all_unlisted(joining, view),
-        Guard::FurthestAhead { members, chosen } => members::furthest_ahead(members, chosen, view),
+        Guard::FurthestAhead { members, chosen } => data::furthest_ahead(members, chosen, view),
+        Guard::DataPresent { members } => check_each(members, view, "have data", data::present),
+        Guard::DataReadable { members } => data::readable(members, view),
+        Guard::BelowQuota { members } => data::below_quota(members, view),
         Guard::InventoryMatches { members } => membership::inventory_matches(members, view),
         Guard::Succeeds { programs } => super::programs::succeed(programs, view),
         Guard::Chosen { value: true } => holds("chosen"),

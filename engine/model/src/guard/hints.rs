@@ -1,42 +1,22 @@
 //! What to do about a violated guard or a member that doesn't answer, as far as several places say
-//! the same.
+//! the same. Which runbook repairs a cluster depends on much more than one guard sees, so that is
+//! left to `runbook status`, which plans it first.
 
 use crate::cluster::SilentCause;
-use crate::host::{HostName, MemberSpec};
+use crate::host::MemberSpec;
 
 /// For a member that isn't in the inventory.
-pub const FOREIGN_MEMBER: &str = "if it runs on a host in the inventory, set `etcd_name` there to its name; otherwise add its host to the group, \
-    then remove it with `scale-down.etcdrb` if you don't need it";
+pub const FOREIGN_MEMBER: &str = "if it runs on a host in the inventory, set `etcd_name` there to its name; otherwise add its host to the group";
 pub(super) const LAGGING: &str = "wait until it has caught up: `runbook status` shows the lag";
 pub(super) const MISSING_MEMBERS: &str =
-    "add them with `scale-up.etcdrb`, or remove them from the inventory group";
+    "`runbook status` shows how to add them; or remove them from the inventory group";
 pub(super) const ALREADY_MEMBER: &str = "choose a host that isn't a member yet";
 pub(super) const CLUSTER_EXISTS: &str =
-    "the cluster already exists: add hosts to it with `scale-up.etcdrb`";
-pub(super) const NO_LEADER: &str = "`runbook status` shows which members are missing: bring them back; if they are gone for good, \
-    `recover-majority.etcdrb` rebuilds the cluster from a surviving member";
+    "the cluster already exists: `runbook status` shows how to add hosts to it";
 pub(super) const SINGLE_MEMBER: &str =
-    "a single member can't stop without an outage: add members with `scale-up.etcdrb`";
-pub(super) const MEMBERS_DOWN: &str =
-    "`runbook status` shows which members are missing: bring them back first";
-pub(super) const QUORUM_LOST: &str = "bring the other members back first; if they are gone for good, `recover-majority.etcdrb` rebuilds the \
-    cluster from a surviving member, `restore.etcdrb` from a snapshot";
-
-/// For a member that was added but never promoted or started.
-pub(super) fn unfinished_member(host: Option<&MemberSpec>) -> String {
-    let host = host.map_or("HOST", |spec| spec.host.as_str());
-    format!(
-        "use `runbook resume` or `runbook rollback` on the run that added it, or remove it: `scale-down.etcdrb` with `-e member={host}`"
-    )
-}
-
-/// For a member that is down.
-pub fn member_down(host: &HostName) -> String {
-    format!(
-        "start it again; if its data is gone for good, replace it with `replace.etcdrb` or remove it with `scale-down.etcdrb`, using `-e \
-         member={host}`"
-    )
-}
+    "a single member can't stop without an outage: add more members first";
+/// For members that are down, have no leader, or were never promoted.
+pub(super) const REPAIR: &str = "`runbook status` shows the cause, and how to repair it";
 
 impl SilentCause {
     /// How to get an answer from the member, if there is one clear fix.
@@ -66,7 +46,7 @@ impl SilentCause {
                 "log in as an etcd user with the role `root`: set `etcd_username` and `etcd_password_file` in the inventory, or \
                  ETCDCTL_USER and ETCDCTL_PASSWORD; or use a client certificate whose common name is such a user"
             }
-            SilentCause::NoLeader => NO_LEADER,
+            SilentCause::NoLeader => REPAIR,
             SilentCause::NoRoute => {
                 "let this machine reach `etcd_address` on `etcd_client_port`, allow port forwarding in the host's sshd, or install bash there"
             }
@@ -84,11 +64,10 @@ impl SilentCause {
 pub(super) fn alarm(kind: &str) -> &'static str {
     match kind {
         "NOSPACE" => {
-            "`recover-nospace.etcdrb` frees space and clears it; if you clear it without freeing space, the next write raises it again"
+            "`runbook status` shows how to free space; if you only clear the alarm, the next write raises it again"
         }
         "CORRUPT" => {
-            "don't clear it by hand: a member's data differs from the others'; `runbook status` shows which one, and `replace.etcdrb` \
-             rebuilds it from the others"
+            "don't clear it by hand: `runbook status` shows whose data differs, and how to repair it"
         }
         _ => "`runbook status` shows the member: find the cause before you clear the alarm",
     }

@@ -14,10 +14,7 @@ use crate::view::View;
 
 /// The member's status, if it answered.
 pub(super) fn serving<'a>(host: &HostName, view: &'a View) -> Option<&'a MemberStatus> {
-    match view.cluster.members.get(host) {
-        Some(MemberProbe::Serving(status)) => Some(status),
-        _ => None,
-    }
+    view.cluster.status(host)
 }
 
 /// Why a member didn't answer. It counts as down only if its host shows that.
@@ -55,7 +52,7 @@ fn incomplete(what: &str, status: &MemberStatus) -> CheckResult {
 }
 
 /// An alarm, and which member raised it.
-pub(super) fn alarm_text(alarm: &Alarm, view: &View) -> String {
+pub(crate) fn alarm_text(alarm: &Alarm, view: &View) -> String {
     let mut serving = view.cluster.serving();
     let own = serving.find(|(_, status)| status.member_id == alarm.member_id);
     let listed = || {
@@ -65,6 +62,7 @@ pub(super) fn alarm_text(alarm: &Alarm, view: &View) -> String {
     let member = match (own, listed()) {
         (Some((host, _)), _) => format!("`{host}`"),
         (None, Some(member)) => format!("`{}`", member.name),
+        (None, None) if alarm.member_id == 0 => "no member in particular".to_owned(),
         (None, None) => format!("member {:x}", alarm.member_id),
     };
     format!("alarm {} is active on {member}", alarm.kind)
@@ -95,13 +93,13 @@ pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &Vi
         let unknown = voters::unknown(view).join(", ");
         return unknown_help(
             format!("{}: {unknown} couldn't be queried", count(seen)),
-            voters::query_help(view).or(Some(hints::MEMBERS_DOWN)),
+            voters::query_help(view).or(Some(hints::REPAIR)),
         );
     }
     if seen.is_lost() {
         return violated_help(
             format!("quorum is already lost: {}", count(seen)),
-            hints::QUORUM_LOST,
+            hints::REPAIR,
         );
     }
     violated_help(
@@ -113,7 +111,7 @@ pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &Vi
         if seen.voters == 1 {
             hints::SINGLE_MEMBER
         } else {
-            hints::MEMBERS_DOWN
+            hints::REPAIR
         },
     )
 }
@@ -232,10 +230,10 @@ pub(super) fn healthy(members: &[HostName], view: &View) -> Verdict {
 /// How to fix an unhealthy member, if there is one clear fix.
 fn member_help(host: &HostName, view: &View) -> Option<String> {
     let Some(status) = serving(host, view) else {
-        return Some(hints::member_down(host));
+        return Some(hints::REPAIR.to_owned());
     };
     if status.leader == 0 {
-        return Some(hints::NO_LEADER.to_owned());
+        return Some(hints::REPAIR.to_owned());
     }
     if let Some(alarm) = status.alarms.first() {
         return Some(hints::alarm(&alarm.kind).to_owned());
@@ -467,47 +465,6 @@ pub(super) fn any_serving(members: &[HostName], view: &View) -> Verdict {
             members.len(),
             up.join(", ")
         ))
-    }
-}
-
-/// Revisions that only another member has would be lost.
-pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &View) -> Verdict {
-    let Some((host, own)) = chosen
-        .iter()
-        .find_map(|host| Some((host, serving(host, view)?)))
-    else {
-        let results = chosen.iter().map(|host| silent(host, view)).collect();
-        return match combine(results, "members serve") {
-            Verdict::Holds { .. } => violated("no member was chosen"),
-            other => other,
-        };
-    };
-    let newest = members
-        .iter()
-        .filter_map(|host| Some((host, serving(host, view)?)))
-        .max_by_key(|(_, status)| status.revision);
-    match newest {
-        Some((other, status)) if status.revision > own.revision => violated_help(
-            format!(
-                "`{host}` is at revision {}, `{other}` at revision {}: the {} after it would be lost",
-                own.revision,
-                status.revision,
-                revisions(status.revision - own.revision)
-            ),
-            format!("choose `{other}`"),
-        ),
-        _ => holds(format!(
-            "`{host}` is at revision {}, the newest of all that answer",
-            own.revision
-        )),
-    }
-}
-
-/// `revision` or `2 revisions`.
-fn revisions(count: i64) -> String {
-    match count {
-        1 => "revision".to_owned(),
-        count => format!("{count} revisions"),
     }
 }
 

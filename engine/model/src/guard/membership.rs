@@ -7,6 +7,7 @@ use super::check::{CheckResult, combine, holds, list, unknown, unknown_help, vio
 use super::hints;
 use super::members::{alarm_text, serving, silent};
 use super::voters::{self, MemberHealth, health};
+use crate::agreement::Agreement;
 use crate::cluster::{Alarm, Member};
 use crate::host::{HostName, MemberSpec};
 use crate::quorum::Quorum;
@@ -17,7 +18,7 @@ use crate::view::View;
 const LAG: u64 = 5_000;
 
 /// The inventory host of a member: by peer URL, otherwise by name.
-pub(super) fn host_of<'a>(member: &Member, view: &'a View) -> Option<&'a MemberSpec> {
+pub(crate) fn host_of<'a>(member: &Member, view: &'a View) -> Option<&'a MemberSpec> {
     let by_url = view
         .specs
         .values()
@@ -29,7 +30,7 @@ pub(super) fn host_of<'a>(member: &Member, view: &'a View) -> Option<&'a MemberS
 }
 
 /// A member by its name; if it has none yet, by host or id, and peer URLs.
-pub(super) fn member_text(member: &Member, host: Option<&MemberSpec>) -> String {
+pub(crate) fn member_text(member: &Member, host: Option<&MemberSpec>) -> String {
     match (member.name.as_str(), host) {
         ("", Some(spec)) => format!("`{}` ({})", spec.host, list(&member.peer_urls)),
         ("", None) => format!("{:x} ({})", member.id, list(&member.peer_urls)),
@@ -82,7 +83,7 @@ fn unfinished_member(member: &Member, view: &View) -> Option<MemberProblem> {
     };
     Some(MemberProblem {
         what,
-        help: hints::unfinished_member(host),
+        help: hints::REPAIR.to_owned(),
     })
 }
 
@@ -132,8 +133,7 @@ pub(super) fn several_clusters(view: &View) -> Option<Verdict> {
                 "the members belong to different clusters: {}",
                 view.cluster.hosts_by_cluster()
             ),
-            "if they should be separate clusters, give each its own inventory group; if one is left over from an old cluster, stop it, \
-             move its data directory away and add it with `scale-up.etcdrb`",
+            "if they should be separate clusters, give each its own inventory group; otherwise, `runbook status` shows how to repair it",
         )
     })
 }
@@ -147,16 +147,27 @@ pub(super) fn settled(joining: &[HostName], view: &View) -> Verdict {
     if let Some(several) = several_clusters(view) {
         return several;
     }
+    let agreement = view.cluster.agreement(joining);
+    let is_corrupt = view.cluster.serving().any(|(_, s)| s.has_alarm("CORRUPT"));
+    // A leader with bad data blames a sound follower, so the hashes decide who has to leave.
+    if is_corrupt && matches!(agreement, Agreement::Minority(_) | Agreement::NoMajority) {
+        let hashes = view.cluster.hashes_text();
+        let what = format!("the members that stay don't have the same data; {hashes}");
+        return violated_help(what, hints::alarm("CORRUPT"));
+    }
     let newest = view.cluster.serving().map(|(_, s)| s.raft_index).max();
     let others = members
         .iter()
         .filter(|m| host_of(m, view).is_none_or(|s| !joining.contains(&s.host)));
     let leaving = joining.iter().filter_map(|host| listed_member(host, view));
     let leaving: Vec<u64> = leaving.map(|m| m.id).collect();
+    let ends_corruption = !leaving.is_empty() && agreement == Agreement::Same;
+    let goes_away =
+        |alarm: &Alarm| leaves(alarm, &leaving, view) || ends_corruption && alarm.kind == "CORRUPT";
     let mut first_help = None;
     let results = others
         .map(|m| {
-            let (result, help) = check_settled(m, newest.unwrap_or(0), &leaving, view);
+            let (result, help) = check_settled(m, newest.unwrap_or(0), &goes_away, view);
             if matches!(result, CheckResult::Failed(_)) {
                 first_help = first_help.take().or(help);
             }
@@ -182,11 +193,11 @@ pub(super) fn settled(joining: &[HostName], view: &View) -> Verdict {
 }
 
 /// Checks a listed member; also returns what to do if it fails. `newest` is the highest raft index,
-/// `leaving` the ids of the members that may be about to leave.
+/// and `goes_away` says which alarms end when members leave.
 fn check_settled(
     member: &Member,
     newest: u64,
-    leaving: &[u64],
+    goes_away: &impl Fn(&Alarm) -> bool,
     view: &View,
 ) -> (CheckResult, Option<String>) {
     let failed = |what, help: &str| (CheckResult::Failed(what), Some(help.to_owned()));
@@ -199,13 +210,13 @@ fn check_settled(
     }
     let host = &spec.host;
     let Some(status) = serving(host, view) else {
-        return (silent(host, view), Some(hints::member_down(host)));
+        return (silent(host, view), Some(hints::REPAIR.to_owned()));
     };
     if status.leader == 0 {
-        return failed(format!("`{host}` has no leader"), hints::NO_LEADER);
+        return failed(format!("`{host}` has no leader"), hints::REPAIR);
     }
     let mut alarms = status.alarms.iter();
-    if let Some(alarm) = alarms.find(|alarm| !leaves(alarm, leaving, view)) {
+    if let Some(alarm) = alarms.find(|alarm| !goes_away(alarm)) {
         return failed(alarm_text(alarm, view), hints::alarm(&alarm.kind));
     }
     let behind = newest.saturating_sub(status.raft_applied_index);
@@ -237,7 +248,7 @@ pub(super) fn removal_safe(leaving: &[HostName], view: &View) -> Verdict {
     if seen.is_lost() {
         return violated_help(
             format!("quorum is already lost: {}", count(seen)),
-            "removing a member needs quorum; if the others are gone for good, `recover-majority.etcdrb` rebuilds the cluster",
+            hints::REPAIR,
         );
     }
     // Each removal needs quorum at that moment.

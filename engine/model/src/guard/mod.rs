@@ -6,6 +6,7 @@
 mod access;
 mod certificates;
 mod check;
+mod data;
 mod disk;
 mod etcd_servers;
 mod evaluate;
@@ -36,7 +37,12 @@ pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, installation_probe, member_probe,
 pub use prediction::CHECKED_LATER;
 pub use snapshot_owner::{SnapshotOwner, snapshot_owner};
 
-pub(crate) use needs::running_probe;
+pub(crate) use data::quota_use;
+pub(crate) use evaluate::CLOCK_LIMIT_MS;
+pub(crate) use members::alarm_text;
+pub(crate) use membership::{host_of, member_text};
+pub(crate) use needs::{peers, running_probe, service};
+pub(crate) use network::blocked_path;
 
 use crate::host::HostName;
 use crate::program::Program;
@@ -201,7 +207,13 @@ pub enum Guard {
         /// The ones about to be added.
         joining: Vec<HostName>,
     },
-    /// No member that answers has a later revision than the chosen one.
+    /// Every member's data directory holds a member.
+    DataPresent { members: Vec<HostName> },
+    /// Every member answers, or has a sound database on its disk.
+    DataReadable { members: Vec<HostName> },
+    /// Every member's database leaves a tenth of its quota free.
+    BelowQuota { members: Vec<HostName> },
+    /// No member has newer data than the chosen one, in its answer or on its disk.
     FurthestAhead {
         /// All members.
         members: Vec<HostName>,

@@ -7,6 +7,7 @@ use crate::cluster::MemberQuery;
 use crate::facts::{Endpoint, FileQuery, ProbeRequest, ServiceQuery};
 use crate::host::{HostName, MemberSpec, ServiceManager};
 use crate::snapshot::RestoredSnapshot;
+use crate::stored::DiskReading;
 use crate::view::Needs;
 
 /// Milliseconds before a member counts as not answering; etcdctl's default.
@@ -85,7 +86,16 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
             and_members(of_hosts_with(members, specs, certificates_probe), members)
         }
         Guard::Succeeds { programs } => super::programs::needs(programs),
-        Guard::DataDirEmpty { members } => of_hosts(members, specs),
+        Guard::DataDirEmpty { members } | Guard::DataPresent { members } => {
+            of_hosts(members, specs)
+        }
+        Guard::FurthestAhead { members, .. } | Guard::DataReadable { members } => Needs {
+            disks: DiskReading::All,
+            ..and_members(of_hosts(members, specs), members)
+        },
+        Guard::BelowQuota { members } => {
+            and_members(of_hosts_with(members, specs, installation_probe), members)
+        }
         Guard::PeersReachable { members } => peer_connections(members, specs),
         Guard::EtcdServersMatch { apis, members } => api_servers(apis, members, specs),
         Guard::QuorumLost { members } => {
@@ -107,7 +117,6 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         | Guard::VersionRuns { members, .. }
         | Guard::DataFits { members, .. }
         | Guard::RemovalSafe { members, .. }
-        | Guard::FurthestAhead { members, .. }
         | Guard::InventoryMatches { members }
         | Guard::CertificatesServed { members }
         | Guard::OneCluster { members }
@@ -144,7 +153,7 @@ fn peer_connections(members: &[HostName], specs: &BTreeMap<HostName, MemberSpec>
 }
 
 /// The other members, each with its address as seen from a member's host.
-pub(super) fn peers<'a>(
+pub(crate) fn peers<'a>(
     spec: &'a MemberSpec,
     members: &'a [HostName],
     specs: &'a BTreeMap<HostName, MemberSpec>,
@@ -180,7 +189,7 @@ fn api_servers(
 /// Everything that a member's host can report about it.
 pub fn member_probe(spec: &MemberSpec) -> ProbeRequest {
     ProbeRequest {
-        disks: vec![spec.data_dir.clone()],
+        disks: spec.data_dirs(),
         ports: vec![spec.client_port, spec.peer_port],
         services: vec![service(spec)],
         tools: true,
@@ -260,7 +269,7 @@ fn hardware_probe(spec: &MemberSpec) -> ProbeRequest {
     }
 }
 
-fn service(spec: &MemberSpec) -> ServiceQuery {
+pub(crate) fn service(spec: &MemberSpec) -> ServiceQuery {
     ServiceQuery {
         unit: spec.unit.clone(),
         manager: spec.manager,
@@ -308,6 +317,7 @@ fn of_members(
             .collect(),
         query: MemberQuery {
             hash_at,
+            hash_up_to: None,
             timeout_ms: MEMBER_TIMEOUT_MS,
         },
         ..Needs::default()

@@ -57,6 +57,20 @@ pub(super) fn peers_reachable(members: &[HostName], view: &View) -> Verdict {
     }
 }
 
+/// Why a host can't connect to a member's peer port, if that was tried and is so.
+pub(crate) fn blocked_path(
+    from: &HostName,
+    to: &HostName,
+    endpoint: &Endpoint,
+    view: &View,
+) -> Option<String> {
+    let connect = view.facts(from)?.endpoints.get(&endpoint.to_string());
+    match check_path(from, to, endpoint, connect) {
+        CheckResult::Failed(why) => Some(why),
+        CheckResult::Passed | CheckResult::Unknown { .. } => None,
+    }
+}
+
 fn check_path(
     from: &HostName,
     to: &HostName,

@@ -1,5 +1,6 @@
 //! Which voters are healthy. For those that can't be queried, that may be unknown.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::membership::{host_of, member_text};
@@ -30,6 +31,23 @@ impl View {
             healthy,
             unknown: unknown(self).len().min(voters - healthy),
         }
+    }
+
+    /// Counts the members among `leaving` as down if they run another cluster than a majority that
+    /// has quorum. The cluster already does without them.
+    pub(super) fn without_strays(&self, leaving: &[HostName]) -> Cow<'_, Self> {
+        let mut view = Cow::Borrowed(self);
+        let main = self.cluster.main_cluster_id();
+        let is_stray = |host: &&HostName| {
+            let status = self.cluster.status(host);
+            status.is_some_and(|status| Some(status.cluster_id) != main) && self.quorum().holds()
+        };
+        for host in leaving.iter().filter(is_stray) {
+            let (cause, detail) = (SilentCause::Down, "it runs another cluster".to_owned());
+            let members = &mut view.to_mut().cluster.members;
+            members.insert(host.clone(), MemberProbe::Silent { cause, detail });
+        }
+        view
     }
 
     /// Whether neither the inventory nor a member says how many voters there are.

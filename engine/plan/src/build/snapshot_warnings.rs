@@ -1,5 +1,6 @@
 //! Warnings about snapshots: whose data they hold, and what they lack.
 
+use runbook_model::agreement::Agreement;
 use runbook_model::guard::{SnapshotOwner, listed_member, snapshot_owner};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::next_settings;
@@ -102,6 +103,7 @@ pub(super) fn of_run(prepared: &PreparedRequest<'_>, view: &View) -> Vec<String>
         }
     } else if walk::saved_snapshots(checked).next().is_some() {
         out.extend(unlisted_data(&prepared.members, view));
+        out.extend(different_data(view));
     } else {
         return out;
     }
@@ -129,6 +131,21 @@ fn source_warnings(found: &SnapshotFacts, view: &View) -> Vec<String> {
         );
     }
     out
+}
+
+fn different_data(view: &View) -> Option<String> {
+    let what = match view.cluster.agreement(&[]) {
+        Agreement::Same | Agreement::Unknown => return None,
+        Agreement::Minority(hosts) => {
+            let hosts: Vec<_> = hosts.into_iter().cloned().collect();
+            let hosts = crate::targets::join_names(&hosts);
+            format!("the data of {hosts} differs from the majority's")
+        }
+        Agreement::NoMajority => {
+            "the members' data differs and no majority agrees, so the snapshot may have the wrong data".to_owned()
+        }
+    };
+    Some(format!("{what}; {}", view.cluster.hashes_text()))
 }
 
 /// A host of the group may belong to a second cluster that doesn't answer.

@@ -43,6 +43,9 @@ impl Prediction {
             }
             ClusterChange::Defragment { member, above } => self.defragment(member, *above),
             ClusterChange::DisarmNospace { member } => self.disarm_nospace(member),
+            ClusterChange::DisarmCorrupt => {
+                self.update_all_statuses(|s| s.alarms.retain(|alarm| alarm.kind != "CORRUPT"));
+            }
             // Restored members are predicted without alarms.
             ClusterChange::DisarmRestored { .. } => {}
             ClusterChange::EnableDowngrade { version } => self.update_all_statuses(|s| {

@@ -3,7 +3,7 @@
 
 use runbook_model::action::Action;
 use runbook_model::change::ClusterChange;
-use runbook_model::cluster::{Member, MemberProbe, MemberStatus};
+use runbook_model::cluster::{Member, MemberStatus};
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{Guard, listed_member};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
@@ -37,11 +37,8 @@ pub(super) fn draft(
 }
 
 fn action(context: &VerbContext<'_>, change: ClusterChange, excluded: &[HostName]) -> Action {
-    let cluster = &context.view.cluster;
-    let cluster_id = cluster
-        .serving()
-        .max_by_key(|(_, s)| (s.raft_term, s.raft_index))
-        .map(|(_, s)| format!("{:x}", s.cluster_id));
+    let cluster_id = context.view.cluster.main_cluster_id();
+    let cluster_id = cluster_id.map(|id| format!("{id:x}"));
     let others = |m: &&MemberSpec| !excluded.contains(&m.host);
     let serves = |m: &MemberSpec| status(context, &m.host).is_some_and(|s| !s.is_learner);
     // Members that answer now come first. Which ones will answer then is unknown.
@@ -61,10 +58,7 @@ fn action(context: &VerbContext<'_>, change: ClusterChange, excluded: &[HostName
 }
 
 pub(super) fn status<'a>(context: &VerbContext<'a>, host: &HostName) -> Option<&'a MemberStatus> {
-    match context.view.cluster.members.get(host) {
-        Some(MemberProbe::Serving(status)) => Some(status),
-        _ => None,
-    }
+    context.view.cluster.status(host)
 }
 
 fn unknown(why: &str) -> Change {
@@ -384,6 +378,9 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
 
 pub(super) fn disarm(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
+    if context.call.text("alarm")?.as_deref() == Some("corrupt") {
+        return Ok(disarm_corrupt(context));
+    }
     let planned = match status(context, &spec.host) {
         None => unknown("the member doesn't report its alarms"),
         Some(s) if !s.nospace_alarms().is_empty() => changes("NOSPACE -> no alarm"),
@@ -393,6 +390,27 @@ pub(super) fn disarm(context: &VerbContext<'_>) -> PlanResult<Work> {
     let member = spec.host.clone();
     let change = ClusterChange::DisarmNospace { member };
     Ok(vec![draft(context, change, &[], planned, summary)].into())
+}
+
+fn disarm_corrupt(context: &VerbContext<'_>) -> Work {
+    if !context
+        .view
+        .cluster
+        .serving()
+        .any(|(_, s)| s.has_alarm("CORRUPT"))
+    {
+        return Work::default();
+    }
+    let summary = "clear the CORRUPT alarm, if the members have the same hash".to_owned();
+    let planned = changes("CORRUPT -> no alarm");
+    vec![draft(
+        context,
+        ClusterChange::DisarmCorrupt,
+        &[],
+        planned,
+        summary,
+    )]
+    .into()
 }
 
 /// The value of `--initial-cluster` for a joining member. It must match the member list at that

@@ -64,7 +64,7 @@ fn origin<'a>(context: &VerbContext<'a>, spec: &MemberSpec) -> Option<&'a DataDi
         .filter(|origin| origin.run == context.call.run.id)
 }
 
-/// None if the snapshot is invalid, or its member doesn't answer: other guards refuse that.
+/// None if the snapshot is invalid, or its member has no usable data: other guards refuse that.
 fn restored_snapshot(
     context: &VerbContext<'_>,
     own: &MemberSpec,
@@ -72,8 +72,9 @@ fn restored_snapshot(
 ) -> Option<RestoredSnapshot> {
     // The plan has no digest of a snapshot that the run takes itself.
     if origin.snapshot_sha256.is_empty() {
-        let serving = context.observed.cluster.serving();
-        let (host, _) = serving.max_by_key(|(host, _)| **host == own.host)?;
+        let serving = context.observed.cluster.serving().map(|(host, _)| host);
+        let mut hosts = std::iter::once(&own.host).chain(serving);
+        let host = hosts.find(|host| context.observed.usable_data(host).is_some())?;
         return Some(RestoredSnapshot::Member { host: host.clone() });
     }
     let mut files = context.observed.snapshots.iter();

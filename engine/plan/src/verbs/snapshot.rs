@@ -6,6 +6,7 @@ use runbook_model::action::Action;
 use runbook_model::backup_name::{PendingBackup, is_url};
 use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
+use runbook_model::stored::UsableData;
 use runbook_model::units;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes};
@@ -34,16 +35,18 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     if call.run.files.exists(&dest) {
         return Err(PlanErrorKind::WouldOverwrite { path: dest }.into());
     }
-    let size = context
-        .view
-        .cluster
-        .serving()
-        .find(|(host, _)| *host == call.host)
-        .and_then(|(_, status)| u64::try_from(status.db_size).ok())
-        .map_or_else(
-            || "snapshot".to_owned(),
-            |n| format!("about {}", units::bytes(n)),
-        );
+    let data = context.view.usable_data(call.host);
+    let size = data.as_ref().map(|data| units::bytes(data.database.size));
+    let size = size.map_or_else(|| "snapshot".to_owned(), |size| format!("about {size}"));
+    let is_complete = data
+        .as_ref()
+        .is_some_and(|data| data.is_serving && data.pending == 0);
+    let from_disk = call.text("from")?.is_some() && !is_complete;
+    let etcd = context.facts.tool("etcd").filter(|_| from_disk);
+    let source = match etcd {
+        Some(_) => format!("the disk of {}", spec.name),
+        None => spec.name.clone(),
+    };
     let (place, change) = match PendingBackup::parse(Path::new(&dest)) {
         Some(of_run) => (
             format!("as a new backup in {}", of_run.store.display()),
@@ -61,15 +64,27 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         ),
     };
     let mut work = Work::from(vec![ActionDraft {
-        summary: format!("save a snapshot of {} {place} on this machine", spec.name),
+        summary: format!("save a snapshot of {source} {place} on this machine"),
         change: changes(change),
         action: Action::SaveSnapshot {
             member: call.host.clone(),
             dest,
+            from_disk_with: etcd.map(|tool| tool.path.clone()),
         },
         undo: Vec::new(),
     }]);
     let members = context.member_hosts();
     work.requires = context.failing([Guard::OneCluster { members }]);
+    if from_disk {
+        let (members, tools) = (vec![spec.host.clone()], vec!["etcd".to_owned()]);
+        work.requires
+            .extend(context.failing([Guard::ToolsPresent { members, tools }]));
+    }
+    if let Some(damage) = data.as_ref().and_then(UsableData::log_damage) {
+        work.notes.push(format!(
+            "the log of {} is damaged, so its last writes may be lost: {damage}",
+            spec.name
+        ));
+    }
     Ok(work)
 }

@@ -24,16 +24,15 @@ pub(super) fn cell(host: &HostName, view: &View) -> String {
     }
 }
 
-/// Certificates that expired or soon will, and the runbook that renews them.
+/// Certificates that will soon expire, and the runbook that renews them. Those that have expired are
+/// a finding.
 pub(super) fn explanations(view: &View) -> Vec<StatusLine> {
     let mut due = certificates(view.cluster.members.keys(), view);
-    due.retain(|c| c.not_after <= view.now + SOON_S);
-    // Certificates expire with their CA, and an expired CA can't issue new ones.
-    let cas = due.iter().filter(|c| c.kind == "CA").map(|c| c.not_after);
-    let help = match cas.min() {
-        None => "renew with rotate-certs.etcdrb",
-        Some(end) if end > view.now => "renew with rotate-ca.etcdrb",
-        Some(_) => "`runbook exec rotate-certs.etcdrb` shows what to do about an expired CA",
+    due.retain(|c| c.not_after > view.now && c.not_after <= view.now + SOON_S);
+    // Certificates expire with their CA.
+    let help = match due.iter().any(|c| c.kind == "CA") {
+        true => "renew with rotate-ca.etcdrb",
+        false => "renew with rotate-certs.etcdrb",
     };
     let texts = expiry(&due, view.now).into_iter();
     texts

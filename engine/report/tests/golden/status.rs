@@ -2,9 +2,10 @@ use std::collections::BTreeMap;
 
 use insta::assert_snapshot;
 use runbook_model::cluster::{Alarm, ClusterView, Member, MemberProbe, MemberStatus, SilentCause};
+use runbook_model::diagnosis::diagnose;
 use runbook_model::host::HostName;
 use runbook_model::view::View;
-use runbook_report::status::{table, to_json};
+use runbook_report::status;
 use runbook_report::style::Style;
 
 use crate::support::{host, plan};
@@ -15,6 +16,14 @@ const IDS: [u64; 3] = [
     0x18c7_27d4_c9f2_742b,
     0x3538_15ad_a22f_1138,
 ];
+
+fn table(view: &View, style: Style) -> String {
+    status::table(view, &diagnose(view), style)
+}
+
+fn to_json(view: &View) -> serde_json::Value {
+    status::to_json(view, &diagnose(view))
+}
 
 fn serving(n: usize) -> MemberStatus {
     MemberStatus {

@@ -2,6 +2,7 @@
 
 use runbook_model::cluster::{Alarm, MemberStatus};
 use runbook_model::host::HostName;
+use runbook_model::quorum::quorum;
 use runbook_model::version::Version;
 use tokio::time::sleep;
 
@@ -132,6 +133,33 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
     pub(super) async fn disarm_nospace(&self, host: &HostName) -> Result<bool, ChangeError> {
         let status = self.require_status(host).await?;
         self.disarm(host, &status.nospace_alarms()).await
+    }
+
+    pub(super) async fn disarm_corrupt(&self) -> Result<bool, ChangeError> {
+        let voter = self.find_voter().await?;
+        let alarms = voter.status.alarms.iter();
+        let alarms: Vec<_> = alarms.filter(|alarm| alarm.kind == "CORRUPT").collect();
+        if alarms.is_empty() {
+            return Ok(false);
+        }
+        // A member with this alarm always reports its hash, and accepts no writes.
+        let mut hashes = Vec::new();
+        for host in self.target.through {
+            if let Ok(Ok(status)) = self.status(host).await
+                && voter.members.iter().any(|m| m.id == status.member_id)
+            {
+                hashes.extend(status.hash);
+            }
+        }
+        let voters = voter.members.iter().filter(|m| !m.is_learner).count();
+        let why = if hashes.len() < quorum(voters) {
+            format!("only {} of {voters} members report a hash", hashes.len())
+        } else if hashes.windows(2).any(|pair| pair[0] != pair[1]) {
+            "the members' data still differs".to_owned()
+        } else {
+            return self.disarm(voter.host, &alarms).await;
+        };
+        Err(ChangeError::StillCorrupt { why })
     }
 
     /// The member was only just started, so this waits until it has a leader.

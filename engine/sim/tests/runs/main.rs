@@ -10,6 +10,7 @@ mod campaign;
 mod crash;
 mod faults;
 mod final_quorum;
+mod incidents;
 mod locks;
 mod maintenance;
 mod members;

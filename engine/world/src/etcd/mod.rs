@@ -38,6 +38,7 @@ pub use members::Members;
 pub use probe::member_probe;
 pub use route::{Forward, NoForward, Routes};
 pub use snapshot::{
-    Destination, SaveError, SavedSnapshot, SourceCluster, TransferProgress, save_snapshot,
+    Destination, SaveError, SavedSnapshot, SourceCluster, TransferProgress, save_from_disk,
+    save_snapshot,
 };
 pub use write_probe::{WriteProbeError, write_probe};

@@ -21,9 +21,11 @@ use super::route::{Forward, Routes};
 const DEFAULT_LIMIT: Duration = Duration::from_secs(5);
 /// A revision that no member has, so that none has to hash anything.
 const NO_REVISION: i64 = i64::MAX;
+/// Bytes of a database, on a slow disk.
+const HASHED_PER_SECOND: u64 = 20 << 20;
 
 /// Reads status, member list, alarms and, if asked, HashKV from one member alone: nothing here goes
-/// through raft. Returns within the query's limit, whatever the member does.
+/// through raft. Returns within the query's limit and the time for hashing, whatever the member does.
 pub async fn member_probe<F: Forward>(
     routes: &Routes<F>,
     spec: &MemberSpec,
@@ -93,8 +95,15 @@ async fn read_member(
         client.member_list().await
     });
     // Without the role `root`, etcd refuses this before it looks at the revision.
-    let revision = query.hash_at.unwrap_or(NO_REVISION);
-    let hash = connection.call("hashkv", time_left(), |mut client| async move {
+    let size = status.db_size.unsigned_abs();
+    let wanted = query
+        .hash_at
+        .filter(|_| query.hash_up_to.is_none_or(|limit| size <= limit));
+    // The hashes show who is corrupt. etcd's alarm may blame a sound member, or none.
+    let wanted = wanted.or(status.has_alarm("CORRUPT").then_some(0));
+    let revision = wanted.unwrap_or(NO_REVISION);
+    let hashing = Duration::from_secs(wanted.map_or(0, |_| size / HASHED_PER_SECOND));
+    let hash = connection.call("hashkv", time_left() + hashing, |mut client| async move {
         client.hash_kv(revision).await
     });
     let (members, hash) = tokio::join!(members, hash);

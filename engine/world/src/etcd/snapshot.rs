@@ -8,9 +8,10 @@ use std::time::Duration;
 use etcd_client::SnapshotStreaming;
 use runbook_backups::{
     Backup, BackupError, BackupKeys, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
+    TemporaryFile,
 };
 use runbook_model::host::MemberSpec;
-use runbook_snapshot::{Allow, Database, VerifiedSnapshot, VerifyError};
+use runbook_snapshot::{Allow, Database, VerifiedSnapshot, VerifyError, Wal};
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWriteExt, BufWriter};
 
@@ -34,6 +35,8 @@ pub struct SourceCluster {
     pub inventory: Option<String>,
     pub machines: Vec<String>,
     pub has_v2_keys: bool,
+    /// The ids of the clusters that restores made on its hosts, in hex.
+    pub restored_ids: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +81,8 @@ pub enum SaveError {
     Store(#[from] BackupError),
     #[error("`{member}` sent no snapshot: {source}")]
     Call { member: String, source: CallError },
+    #[error("the data of `{member}` can't be taken from its disk: {why}")]
+    Disk { member: String, why: String },
     #[error("the snapshot from `{member}` stalled for {} after {done} of {total} bytes", ShortDuration(*idle))]
     Stalled {
         member: String,
@@ -129,6 +134,9 @@ impl SaveError {
             SaveError::Call { .. } => {
                 "try another member: any that answers will do, even a learner"
             }
+            SaveError::Disk { .. } => {
+                "its own files are unchanged; choose another member, or restore a backup"
+            }
             SaveError::Stalled { .. } => {
                 "try another member, or find out why this one or the network is so slow"
             }
@@ -152,11 +160,7 @@ pub async fn save_snapshot<F: Forward>(
     destination: Destination<'_>,
     progress: TransferProgress<'_>,
 ) -> Result<SavedSnapshot, SaveError> {
-    let of_run = RunBackup::parse(destination.path);
-    let backups = match of_run {
-        Some(of_run) => Some(open_store(of_run, spec, destination).await?),
-        None => None,
-    };
+    let backups = open_store(spec, destination).await?;
     if let Some(saved) = reuse_existing(destination).await? {
         return Ok(saved);
     }
@@ -177,10 +181,7 @@ pub async fn save_snapshot<F: Forward>(
         .map_err(call_error)?;
     let part = PartFile::create(destination.path)?;
     let sha256 = receive(&connection, spec, &part, destination.idle, progress).await?;
-    let taken_at = jiff::Timestamp::now()
-        .strftime("%Y-%m-%dT%H:%M:%SZ")
-        .to_string();
-
+    let taken_at = now();
     let snapshot = verify(spec, &part.path(), sha256).await?;
     let database = snapshot.database();
     let expected = status.header().map_or(0, |h| h.revision());
@@ -194,26 +195,100 @@ pub async fn save_snapshot<F: Forward>(
     }
     let proven = compare_with_member(&connection, spec, &part.path(), database).await?;
     let manifest = Manifest {
-        format: Manifest::format(),
-        run: destination.run.to_owned(),
-        cluster: spec.cluster.clone(),
         cluster_id: format!("{:x}", status.header().map_or(0, |h| h.cluster_id())),
-        hosts: destination.source.hosts.clone(),
-        inventory: destination.source.inventory.clone(),
-        machines: destination.source.machines.clone(),
-        had_v2_keys: destination.source.has_v2_keys,
-        member: spec.name.clone(),
         member_id: format!("{:x}", status.header().map_or(0, |h| h.member_id())),
         version: status.version().to_owned(),
         taken_at,
+        proven_by_member: proven,
+        ..Manifest::default()
+    };
+    store(backups, part, snapshot, spec, destination, manifest).await
+}
+
+/// Saves a database from a member's disk as a snapshot like any other. `salvage` gets it, with the
+/// member's log.
+pub async fn save_from_disk(
+    spec: &MemberSpec,
+    destination: Destination<'_>,
+    salvage: impl Future<Output = Result<(TemporaryFile, Wal), String>>,
+) -> Result<SavedSnapshot, SaveError> {
+    let backups = open_store(spec, destination).await?;
+    if let Some(saved) = reuse_existing(destination).await? {
+        return Ok(saved);
+    }
+    let (database, wal) = salvage.await.map_err(|why| SaveError::Disk {
+        member: spec.name.clone(),
+        why,
+    })?;
+    let part = PartFile::create(destination.path)?;
+    let file = part.file().map_err(|source| part.error("write", source))?;
+    let copied = run_blocking(destination.path, move || copy_with_hash(&database, file)).await?;
+    let sha256 = copied.map_err(|source| part.error("write", source))?;
+    let snapshot = verify(spec, &part.path(), sha256).await?;
+    let manifest = Manifest {
+        cluster_id: format!("{:x}", wal.cluster_id),
+        member_id: format!("{:x}", wal.member_id),
+        version: snapshot
+            .database()
+            .cluster_version
+            .clone()
+            .unwrap_or_default(),
+        taken_at: now(),
+        ..Manifest::default()
+    };
+    store(backups, part, snapshot, spec, destination, manifest).await
+}
+
+/// A snapshot is a database followed by its SHA-256. Returns the SHA-256 of both.
+fn copy_with_hash(database: &TemporaryFile, mut to: std::fs::File) -> std::io::Result<[u8; 32]> {
+    use std::io::{BufRead as _, Write as _};
+
+    let mut from = std::io::BufReader::with_capacity(BUFFER_SIZE, database.reopen()?);
+    let mut hash = Sha256::new();
+    while let chunk @ [_, ..] = from.fill_buf()? {
+        hash.update(chunk);
+        to.write_all(chunk)?;
+        let length = chunk.len();
+        from.consume(length);
+    }
+    let trailer = hash.clone().finalize();
+    to.write_all(&trailer)?;
+    to.sync_all()?;
+    Ok(hash.chain_update(trailer).finalize().into())
+}
+
+fn now() -> String {
+    let now = jiff::Timestamp::now();
+    now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+}
+
+/// Gives a verified snapshot its place. `of_member` has the fields that only the member knows.
+async fn store(
+    backups: Option<Backups>,
+    part: PartFile,
+    snapshot: VerifiedSnapshot,
+    spec: &MemberSpec,
+    destination: Destination<'_>,
+    of_member: Manifest,
+) -> Result<SavedSnapshot, SaveError> {
+    let (database, source) = (snapshot.database(), destination.source);
+    let manifest = Manifest {
+        format: Manifest::format(),
+        run: destination.run.to_owned(),
+        cluster: spec.cluster.clone(),
+        hosts: source.hosts.clone(),
+        inventory: source.inventory.clone(),
+        machines: source.machines.clone(),
+        had_v2_keys: source.has_v2_keys,
+        was_restored: source.restored_ids.contains(&of_member.cluster_id),
+        member: spec.name.clone(),
         sha256: snapshot.sha256().to_owned(),
         size: snapshot.report().size,
         revision: database.current_revision(),
         hash: format!("{:x}", database.hash),
         total_keys: database.total_key,
         auth_enabled: database.auth.enabled,
-        proven_by_member: proven,
-        ..Manifest::default()
+        ..of_member
     };
     let manifest = match backups {
         Some(backups) => add_to_store(backups, &part, manifest).await?,
@@ -229,12 +304,15 @@ pub async fn save_snapshot<F: Forward>(
     })
 }
 
-/// Refuses a store that another cluster uses before anything is written to it.
+/// Refuses a store that another cluster uses before anything is written to it. None if the
+/// destination is a file.
 async fn open_store(
-    of_run: RunBackup,
     spec: &MemberSpec,
     destination: Destination<'_>,
-) -> Result<Backups, SaveError> {
+) -> Result<Option<Backups>, SaveError> {
+    let Some(of_run) = RunBackup::parse(destination.path) else {
+        return Ok(None);
+    };
     let cluster = Cluster {
         name: spec.cluster.clone(),
         hosts: destination.source.hosts.clone(),
@@ -243,7 +321,7 @@ async fn open_store(
     let backups = Backups::new(of_run.store, cluster, destination.keys.clone());
     let open = move || {
         backups.prepare()?;
-        Ok(backups)
+        Ok(Some(backups))
     };
     run_blocking(destination.path, open).await?
 }

@@ -10,12 +10,14 @@
 //! | `action`, `rehearse` | the part of a program that carries out an action |
 //! | `probe` | the program that reads a host |
 //! | `answers`, `api_server`, `clock` | turn a probe's frames into facts |
+//! | `disk` | the programs that send a member's data |
 //! | `names` | checks paths and names |
 
 mod action;
 mod answers;
 mod api_server;
 mod clock;
+mod disk;
 mod names;
 mod order;
 mod probe;
@@ -23,7 +25,8 @@ mod rehearse;
 
 pub(crate) use answers::parse_lock;
 pub use answers::{KnownTools, ProbeAnswers};
-pub use names::path_component;
+pub use disk::{replay, send_data};
+pub use names::{BadValue, path_component};
 pub use order::{
     FileUpload, ForwardOrder, OrderPart, PartKey, RebootMode, SMALL_UPLOAD, UploadStep, check,
     detached, parts, reboot, receipt, uploaded_file, uploads,

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use runbook_etcd::IMAGE_TOOL;
-use runbook_model::facts::{Endpoint, HELPERS, PATH_DIRS, ProbeRequest, ServiceQuery};
+use runbook_model::diagnosis::log_patterns;
+use runbook_model::facts::{
+    Endpoint, EvidenceQuery, HELPERS, PATH_DIRS, ProbeRequest, ServiceQuery,
+};
 use runbook_model::host::ServiceManager;
 use runbook_model::program::{OUTPUT_LIMIT, TIME_LIMIT_S};
 use runbook_model::systemd::unit_name;
@@ -106,6 +109,9 @@ pub fn probe(
     if let Some(Ok(unit)) = request.log_of.as_ref().map(|u| check_name("unit", u)) {
         calls.push_str(&format!("logs {}\n", word(&unit_name(unit))?));
     }
+    if let Some(query) = &request.evidence {
+        calls.push_str(&compile_evidence(query)?);
+    }
     if request.cluster.is_some() {
         calls.push_str("held_lock\n");
     }
@@ -116,6 +122,28 @@ pub fn probe(
         "{PRELUDE}{PROBE}{}{calls}",
         context.assignments()?
     )))
+}
+
+fn compile_evidence(query: &EvidenceQuery) -> Result<String, NulByte> {
+    let (Ok(name), Ok(data_dir), Ok(user)) = (
+        check_name("unit", &query.service.unit),
+        normalize_path(&query.data_dir),
+        check_name("user", &query.user),
+    ) else {
+        return Ok(String::new());
+    };
+    let run_dir = query.service.run_dir.as_ref();
+    let log_file = run_dir.map_or_else(String::new, |dir| format!("{dir}/{name}.log"));
+    let patterns = log_patterns().collect::<Vec<_>>().join("\n");
+    let arguments = [
+        name,
+        &unit_name(name),
+        &log_file,
+        &data_dir,
+        user,
+        &patterns,
+    ];
+    Ok(format!("evidence {}\n", words(arguments)?))
 }
 
 fn compile_tools(request: &ProbeRequest, known_tools: &KnownTools) -> Result<String, NulByte> {

@@ -13,7 +13,7 @@ use tokio::time::timeout_at;
 
 use super::apply::OrderExecutor;
 use super::observe::now_ms;
-use crate::etcd::Destination;
+use crate::etcd::{Destination, save_from_disk};
 
 /// How long a snapshot stream may stall.
 const SNAPSHOT_IDLE_LIMIT: Duration = Duration::from_secs(30);
@@ -26,7 +26,11 @@ impl OrderExecutor<'_> {
             action @ (Action::IssueCertificates { .. }
             | Action::RotateCa { .. }
             | Action::ReinstateCertificates { .. }) => update_certificates(action.clone()).await,
-            Action::SaveSnapshot { member, dest } => self.save_snapshot(member, dest).await,
+            Action::SaveSnapshot {
+                member,
+                dest,
+                from_disk_with,
+            } => Box::pin(self.save_snapshot(member, dest, from_disk_with.as_deref())).await,
             Action::ChangeCluster {
                 change,
                 cluster_id,
@@ -64,7 +68,12 @@ impl OrderExecutor<'_> {
     }
 
     /// A snapshot that this run has already saved is reused; an incomplete one is taken again.
-    async fn save_snapshot(&self, member: &HostName, dest: &str) -> Outcome {
+    async fn save_snapshot(
+        &self,
+        member: &HostName,
+        dest: &str,
+        from_disk_with: Option<&str>,
+    ) -> Outcome {
         let world = self.world;
         let Some(spec) = world.specs.get(member) else {
             return failed(format!("`{member}` has no etcd member"));
@@ -80,7 +89,17 @@ impl OrderExecutor<'_> {
         };
         let progress = self.progress.clone();
         let mut report = move |done, total| drop(progress.send(Progress::Transfer(done, total)));
-        let saving = world.members.save_snapshot(spec, destination, &mut report);
+        let saving = async {
+            let Some(etcd) = from_disk_with else {
+                return world
+                    .members
+                    .save_snapshot(spec, destination, &mut report)
+                    .await;
+            };
+            let limit = Duration::from_millis(self.order.timeout_ms);
+            let salvage = world.salvage(spec, etcd, &self.order.run, limit);
+            save_from_disk(spec, destination, salvage).await
+        };
         match timeout_at(self.deadline, saving).await {
             Ok(Ok(saved)) => Outcome::Done {
                 changed: saved.changed,

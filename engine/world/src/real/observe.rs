@@ -8,6 +8,7 @@ use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::program::TIME_LIMIT_S;
+use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::Observe;
 use tokio::time::timeout;
@@ -47,12 +48,27 @@ impl Observe for RealWorld {
     async fn member(&self, spec: &MemberSpec, query: MemberQuery) -> MemberProbe {
         // Every command observes the members before it does anything else with them.
         match self.get_credentials(spec).await {
-            Ok(()) => self.members.probe(spec, query).await,
+            Ok(()) => tokio::select! {
+                probe = self.members.probe(spec, query) => {
+                    self.state.leaderless.lock().await.remove(&spec.host);
+                    probe
+                }
+                Some(probe) = Box::pin(self.await_leaderless(spec)) => probe,
+            },
             Err(error) => MemberProbe::Silent {
                 cause: SilentCause::NoCertificate,
                 detail: error.to_string(),
             },
         }
+    }
+
+    async fn stored_data(
+        &self,
+        spec: &MemberSpec,
+        with_database: bool,
+    ) -> Option<Result<StoredData, String>> {
+        let disk = Box::pin(self.read_disk(spec, with_database)).await;
+        Some(disk.map(|disk| disk.stored))
     }
 
     fn client_not_after(&self, spec: &MemberSpec) -> Option<i64> {
@@ -100,6 +116,25 @@ impl Observe for RealWorld {
 }
 
 impl RealWorld {
+    /// Asks the host of a slow member whether it waits for a leader. Otherwise each look at a cluster
+    /// after a power cut would take the whole timeout.
+    async fn await_leaderless(&self, spec: &MemberSpec) -> Option<MemberProbe> {
+        let was_leaderless = self.state.leaderless.lock().await.contains(&spec.host);
+        let first_ms = if was_leaderless { 200 } else { 1_000 };
+        for pause_ms in [first_ms, 1_000, 1_000] {
+            self.sleep(pause_ms).await;
+            let facts = self
+                .probe(&spec.host, &spec.leaderless_probe())
+                .await
+                .ok()?;
+            if let Some(probe) = spec.if_leaderless(&facts) {
+                self.state.leaderless.lock().await.insert(spec.host.clone());
+                return Some(probe);
+            }
+        }
+        None
+    }
+
     async fn probe_once(
         &self,
         link: &Link,

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use runbook_backups::{BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup};
 use runbook_model::cluster::Alarm;
 use runbook_model::snapshot::{CheckedLogin, SnapshotFacts, SnapshotSource, SnapshotUsers};
-use runbook_snapshot::{Allow, Auth, SnapshotReport, parse_sha256, verify};
+use runbook_snapshot::{Allow, Auth, Database, SnapshotReport, parse_sha256, verify};
 use secrecy::ExposeSecret as _;
 
 use crate::etcd::EtcdUser;
@@ -194,11 +194,7 @@ fn facts(report: &SnapshotReport, refused: Vec<String>, user: Option<&EtcdUser>)
         facts.compacted_end =
             Some(database.compact_revision).filter(|end| *end > database.revision);
         facts.member_ids = database.members.iter().map(|member| member.id).collect();
-        let alarms = database.alarms.iter().map(|alarm| Alarm {
-            member_id: alarm.member_id,
-            kind: alarm.kind.to_owned(),
-        });
-        facts.alarms = alarms.collect();
+        facts.alarms = alarms(database);
         let removed = &database.members_removed;
         let members = database.members.iter();
         facts.removed_members = members
@@ -207,6 +203,14 @@ fn facts(report: &SnapshotReport, refused: Vec<String>, user: Option<&EtcdUser>)
             .collect();
     }
     facts
+}
+
+pub(super) fn alarms(database: &Database) -> Vec<Alarm> {
+    let alarms = database.alarms.iter().map(|alarm| Alarm {
+        member_id: alarm.member_id,
+        kind: alarm.kind.to_owned(),
+    });
+    alarms.collect()
 }
 
 fn users(auth: &Auth, own: Option<&EtcdUser>) -> SnapshotUsers {

@@ -21,6 +21,7 @@ pub(super) struct SeenMembers(Mutex<BTreeMap<HostName, SeenMember>>);
 struct SeenMember {
     machine: String,
     has_v2_keys: bool,
+    restored_id: Option<String>,
 }
 
 impl SeenMembers {
@@ -29,6 +30,9 @@ impl SeenMembers {
         let seen = all.entry(spec.host.clone()).or_default();
         seen.machine = machine_fingerprint(facts, spec);
         seen.has_v2_keys = facts.has_v2_keys.unwrap_or(seen.has_v2_keys);
+        if let Some(dir) = facts.data_dirs.get(&spec.data_dir) {
+            seen.restored_id = dir.origin.as_ref().map(|origin| origin.cluster_id.clone());
+        }
     }
 }
 
@@ -48,6 +52,7 @@ impl RealWorld {
             if let Some(seen) = seen.get(&member.host) {
                 source.machines.push(seen.machine.clone());
                 source.has_v2_keys |= seen.has_v2_keys;
+                source.restored_ids.extend(seen.restored_id.clone());
             }
         }
         source

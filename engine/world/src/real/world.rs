@@ -1,6 +1,6 @@
 //! The connections of a [`RealWorld`], and what it remembers of hosts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -37,6 +37,8 @@ pub(super) struct RealWorldState {
     pub reading_certificate: Mutex<()>,
     pub snapshots: UnpackedSnapshots,
     pub seen_members: SeenMembers,
+    /// The members that last answered nothing because they had no leader.
+    pub leaderless: Mutex<BTreeSet<HostName>>,
     /// The tools as they were when this command started.
     saved_tools: BTreeMap<HostName, KnownTools>,
 }
@@ -98,6 +100,7 @@ impl RealWorld {
             reading_certificate: Mutex::default(),
             snapshots: UnpackedSnapshots::default(),
             seen_members: SeenMembers::default(),
+            leaderless: Mutex::default(),
             saved_tools,
         });
         let forwarder = SshForwarder::new(Arc::clone(&state));

@@ -12,6 +12,7 @@ mod master;
 mod pipe;
 mod ssh_failure;
 
+pub use channel::ChannelOutput;
 pub use channel::{Channel, ChannelInput};
 pub use cipher::preferred_cipher;
 pub use command::BadConnection;

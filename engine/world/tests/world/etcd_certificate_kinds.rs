@@ -92,6 +92,7 @@ async fn ask(script: &str, flags: &[&str]) -> (bool, MemberProbe) {
     let credentials = Credentials::load(&spec, &CredentialFiles::default()).unwrap();
     let query = MemberQuery {
         hash_at: None,
+        hash_up_to: None,
         timeout_ms: 30_000,
     };
     let routes = Routes::new(NoForward);

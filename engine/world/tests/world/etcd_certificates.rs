@@ -50,6 +50,7 @@ async fn probe_error_with(
 ) -> (SilentCause, String) {
     let query = MemberQuery {
         hash_at: None,
+        hash_up_to: None,
         timeout_ms: 5000,
     };
     match member_probe(&Routes::new(NoForward), spec, credentials, query).await {
@@ -302,6 +303,7 @@ async fn works_with_authentication() {
         let routes = Routes::new(NoForward);
         let query = MemberQuery {
             hash_at: Some(0),
+            hash_up_to: None,
             timeout_ms: 5000,
         };
         let MemberProbe::Serving(status) =
@@ -357,6 +359,7 @@ async fn reports_missing_permissions() {
         issue(&client, &authority(&cluster), Client, &[], at);
         let query = MemberQuery {
             hash_at: Some(0),
+            hash_up_to: None,
             timeout_ms: 5000,
         };
         let routes = Routes::new(NoForward);
@@ -411,6 +414,7 @@ async fn etcd_reloads_certificates_but_not_the_ca_file() {
         let sans = [spec.address.as_str(), "localhost", "127.0.0.1"];
         let query = MemberQuery {
             hash_at: None,
+            hash_up_to: None,
             timeout_ms: 5000,
         };
         let read_serials = || async {

@@ -81,6 +81,7 @@ async fn status(spec: &MemberSpec) -> MemberStatus {
     let members = Members::new(NoForward, CredentialFiles::default());
     let query = MemberQuery {
         hash_at: None,
+        hash_up_to: None,
         timeout_ms: 5000,
     };
     match members.probe(spec, query).await {

@@ -64,6 +64,7 @@ fn root() -> Members<NoForward> {
 async fn probe(members: &Members<NoForward>, spec: &MemberSpec) -> MemberProbe {
     let query = MemberQuery {
         hash_at: None,
+        hash_up_to: None,
         timeout_ms: 5000,
     };
     members.probe(spec, query).await

@@ -18,6 +18,7 @@ use tokio::net::TcpListener;
 fn query(timeout_ms: u64) -> MemberQuery {
     MemberQuery {
         hash_at: None,
+        hash_up_to: None,
         timeout_ms,
     }
 }
@@ -70,6 +71,7 @@ async fn reads_healthy_members() {
         for spec in cluster.specs() {
             let query = MemberQuery {
                 hash_at: Some(2),
+                hash_up_to: None,
                 timeout_ms: 5000,
             };
             all.push(serving(probe(&spec, query).await));
@@ -112,6 +114,7 @@ async fn reads_healthy_members() {
         for (revision, hash) in [(99, None), (1, None), (2, kept), (3, newest), (0, newest)] {
             let query = MemberQuery {
                 hash_at: Some(revision),
+                hash_up_to: None,
                 timeout_ms: 5000,
             };
             let found = serving(probe(&cluster.specs()[0], query).await).hash;

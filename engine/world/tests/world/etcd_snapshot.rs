@@ -34,6 +34,7 @@ static NO_SOURCE: SourceCluster = SourceCluster {
     inventory: None,
     machines: Vec::new(),
     has_v2_keys: false,
+    restored_ids: Vec::new(),
 };
 
 fn credentials(spec: &MemberSpec) -> Arc<Credentials> {

@@ -11,9 +11,10 @@ use runbook_text::file::replace;
 use tokio::task::LocalSet;
 
 use super::CommandResult;
-use super::status::{self, StatusArgs, StatusFormat, observe_cluster};
+use super::status::{self, StatusArgs, StatusFormat};
 use crate::args::{ConnectionArgs, InventoryArgs};
 use crate::environment::Environment;
+use crate::examination::{ExaminedCluster, observe_cluster};
 use crate::exit;
 use crate::failure::Failure;
 use crate::output::print;
@@ -50,12 +51,15 @@ pub struct AdoptArgs {
 /// Exits like `runbook status` with the new inventory, or with 3 if an existing one differs.
 pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
     let status_of = |inventory: Vec<String>| StatusArgs {
-        inventory: InventoryArgs {
-            inventory,
-            limit: None,
+        cluster: ExaminedCluster {
+            inventory: InventoryArgs {
+                inventory,
+                limit: None,
+            },
+            connection: args.connection.clone(),
+            group: args.group.clone(),
         },
-        connection: args.connection.clone(),
-        group: args.group.clone(),
+        deep: false,
         format: StatusFormat::Table,
     };
     let own = &args.inventory;
@@ -63,7 +67,7 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         true => status_of(vec![format!("{},", args.addresses.join(","))]),
         false => status_of(own.clone()),
     };
-    let view = runner::block_on(observe_cluster(&known, environment))?;
+    let view = runner::block_on(observe_cluster(&known.cluster, environment))?;
     let obstacle = match view.cluster.membership() {
         None => Some((exit::UNREACHABLE, "no member reports the member list")),
         Some(_) if view.cluster.is_split() => {
@@ -72,7 +76,7 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         Some(_) => None,
     };
     if let Some((code, why)) = obstacle {
-        status::show(&known, &view, environment)?;
+        status::run(&known, environment)?;
         return Err(Failure::with_message(
             code,
             format!("{why}, so there is nothing to write"),

@@ -184,7 +184,7 @@ fn dry_run_footer(
     })
 }
 
-async fn start_run(
+pub(super) async fn start_run(
     args: &ExecArgs,
     planned: PlannedRun,
     saved: Option<&str>,

@@ -96,7 +96,7 @@ fn inventory(hosts: usize) -> Inventory {
     runbook_inventory::load(&[spec], &StdFiles::default()).unwrap()
 }
 
-fn case(members: usize, hosts: usize, damage: fn(&mut Model)) -> ClusterCase {
+pub fn case(members: usize, hosts: usize, damage: fn(&mut Model)) -> ClusterCase {
     let named = inventory(hosts);
     let all = inventory(hosts.max(members));
     let spec = |inventory: &Inventory, host: &HostName| {

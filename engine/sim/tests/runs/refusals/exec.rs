@@ -64,13 +64,13 @@ impl Loader for Playbooks {
     }
 }
 
-fn check_shipped(name: &str) -> CheckedRunbook {
+pub fn check_shipped(name: &str) -> CheckedRunbook {
     let source = read(&format!("{name}.etcdrb")).unwrap();
     runbook_dsl::check(source, &Playbooks).unwrap().0
 }
 
 /// The control host has no files, except for the snapshot in the simulated world.
-struct NoFiles;
+pub struct NoFiles;
 
 impl Files for NoFiles {
     fn digest(&self, _: &str) -> Result<FileDigest, String> {
@@ -139,7 +139,7 @@ pub fn exec_shipped(
     })
 }
 
-async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
+pub async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
     let (_stop, stop) = stop_channel();
     let (events, _receiver) = tokio::sync::mpsc::unbounded_channel();
     let options = RunOptions {

@@ -6,8 +6,8 @@
     reason = "a test that cannot build its case fails"
 )]
 
-mod cluster_states;
-mod exec;
+pub mod cluster_states;
+pub mod exec;
 mod table;
 
 use std::fmt::Write as _;

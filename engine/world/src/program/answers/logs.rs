@@ -25,6 +25,20 @@ impl ProbeAnswers<'_> {
         }
     }
 
+    pub(super) fn read_evidence(&mut self, frame: &Frame) {
+        let text = frame.text();
+        let mut lines = text
+            .lines()
+            .filter(|line| !line.is_empty())
+            .map(str::to_owned);
+        let log = &mut self.facts.log;
+        match frame.tag() {
+            "notable-lines" => log.notable = lines.collect(),
+            "last-lines" => log.tail = lines.collect(),
+            _ => log.foreign_file = lines.next(),
+        }
+    }
+
     pub(super) fn read_election(&mut self, frame: &Frame) {
         let pid = frame.number(1).and_then(|pid| u32::try_from(pid).ok());
         if let (Some(pid), Some(now_ms)) = (pid, clock_ms(frame))

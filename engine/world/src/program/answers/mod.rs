@@ -99,6 +99,7 @@ impl<'a> ProbeAnswers<'a> {
             "targets" => self.read_targets(frame),
             "hashes" => self.read_hashes(&frame.payload),
             "written" => self.read_written(&frame.text()),
+            "notable-lines" | "last-lines" | "foreign-file" => self.read_evidence(frame),
             "unlisted" => self.unlisted = frame.text().lines().map(str::to_owned).collect(),
             "contents" => self.read_contents(frame),
             "secret-files" => self

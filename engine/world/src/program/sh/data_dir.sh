@@ -44,7 +44,7 @@ is_bare() {
 # Fails if a running etcd has a file in the directory open.
 unused() {
   for comm in /proc/[0-9]*/comm; do
-    read -r name <"$comm" 2>/dev/null || continue
+    read -r name 2>/dev/null <"$comm" || continue
     [ "$name" = etcd ] || continue
     for fd in "${comm%/comm}"/fd/*; do
       # The copy of a rehearsal may be within the directory.

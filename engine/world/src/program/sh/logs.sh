@@ -30,3 +30,28 @@ log_of() {
     journalctl --quiet --no-pager --boot --lines=500 --all --output=json _PID="$1"
   fi
 }
+
+# evidence NAME UNIT LOG_FILE DATA_DIR USER PATTERNS: the last lines of a member's log that have one
+# of the patterns, which are on a line each; its very last lines; and a file of another user.
+evidence() {
+  recent=$(
+    if [ -n "$3" ]; then
+      tail -n 3000 -- "$3"
+    elif find_manifest "$1"; then
+      # The newest start may not have got far yet.
+      # shellcheck disable=SC2012 # The kubelet chooses these names.
+      ls -tr -- /var/log/pods/*_"$1"-*/etcd/*.log | tail -n 2 | while IFS= read -r log; do
+        tail -n 3000 -- "$log" | cut -d ' ' -f 4-
+      done
+    else
+      journalctl --quiet --no-pager --lines=3000 --all --output=cat --unit="$2"
+    fi 2>/dev/null | cut -c 1-4000
+  )
+  frame notable-lines
+  printf '%s\n' "$recent" | grep -aF -e "$6" | tail -n 100
+  frame last-lines
+  printf '%s\n' "$recent" | tail -n 12
+  frame foreign-file
+  [ -n "$3" ] || [ "$5" = root ] || find -H "$4" -maxdepth 3 \( -name '.runbook-*' -o -name lost+found \) -prune \
+    -o ! -user "$5" -printf '%p belongs to %u' -quit 2>/dev/null
+}

@@ -6,7 +6,7 @@
 copy_processes() {
   PIDS=
   for comm in /proc/[0-9]*/comm; do
-    read -r name <"$comm" 2>/dev/null || continue
+    read -r name 2>/dev/null <"$comm" || continue
     # etcd, and the programs that start it.
     case $name in etcd | sh | dash | bash | busybox | setsid | timeout | nice | ionice | setpriv | env) ;; *) continue ;; esac
     pid=${comm#/proc/}

@@ -150,7 +150,7 @@ pod_listens() { [ -n "$PORT" ] && grep -q ":$PORT [0-9A-F]*:0000 0A " /proc/net/
 pod_runs() {
   short=$(printf '%.15s' "$1")
   for comm in /proc/[0-9]*/comm; do
-    read -r name <"$comm" 2>/dev/null && [ "$name" = "$short" ] || continue
+    read -r name 2>/dev/null <"$comm" && [ "$name" = "$short" ] || continue
     comm=${comm%/comm}
     [ -z "$DATA" ] || tr '\0' '\n' 2>/dev/null <"$comm/cmdline" | grep -qxF -e "$DATA" || continue
     start_of "${comm#/proc/}" || continue

@@ -62,6 +62,7 @@ impl RealCluster {
     pub fn probes(&mut self, hash_at: Option<i64>) -> Vec<MemberProbe> {
         let query = MemberQuery {
             hash_at,
+            hash_up_to: None,
             timeout_ms: PROBE_LIMIT_MS,
         };
         let specs = self.cluster.specs();

@@ -71,6 +71,7 @@ impl SimulatedCluster {
     pub fn probes(&mut self, hash_at: Option<i64>) -> Vec<MemberProbe> {
         let query = MemberQuery {
             hash_at,
+            hash_up_to: None,
             timeout_ms: 1,
         };
         let probes: Vec<_> = self.runtime.block_on(async {
@@ -217,6 +218,7 @@ impl SimulatedCluster {
 
     fn save(&mut self, i: usize) -> OperationResult {
         let action = Action::SaveSnapshot {
+            from_disk_with: None,
             member: self.host(i),
             dest: SNAPSHOT.to_owned(),
         };

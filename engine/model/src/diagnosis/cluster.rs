@@ -1,0 +1,177 @@
+//! What is wrong with the cluster as a whole, or shows only when members are compared.
+
+use std::collections::BTreeSet;
+
+use super::log::{RECENT_S, recent_elections};
+use super::{Cause, Finding};
+use crate::agreement::Agreement;
+use crate::guard::{
+    alarm_text, certificates, expiry, hints, host_of, listed_member, member_text, quota_use,
+};
+use crate::host::MemberSpec;
+use crate::view::View;
+
+/// A member logs an election at each of its starts, and a rolling restart adds one or two.
+const UNSTABLE_ELECTIONS: usize = 6;
+
+pub(super) fn findings(view: &View) -> Vec<Finding> {
+    let mut all = different_data(view);
+    all.extend(alarm(
+        "CORRUPT",
+        Cause::Corrupt,
+        "all requests fail until it is cleared",
+        view,
+    ));
+    all.extend(alarm(
+        "NOSPACE",
+        Cause::Nospace,
+        "writes fail until space is freed and it is cleared",
+        view,
+    ));
+    all.extend(near_quota(view));
+    all.extend(behind_backup(view));
+    all.extend(expired_certificates(view));
+    all.extend(unstable_leader(view));
+    all.extend(
+        view.specs
+            .values()
+            .filter_map(|spec| other_peer_url(spec, view)),
+    );
+    all.extend(strangers(view));
+    all.extend(lock(view));
+    all
+}
+
+fn different_data(view: &View) -> Vec<Finding> {
+    let finding =
+        |summary| Finding::new(Cause::DataDiffers, summary).shown_by([view.cluster.hashes_text()]);
+    match view.cluster.agreement(&[]) {
+        Agreement::Same | Agreement::Unknown => Vec::new(),
+        Agreement::Minority(hosts) => {
+            let of = |host| finding("its data differs from the majority's").on(host);
+            hosts.into_iter().map(of).collect()
+        }
+        Agreement::NoMajority => vec![
+            finding("the members' data differs, and no majority agrees")
+                .with_task("compare their keys with `etcdctl get --consistency=s`, and decide whose data is right"),
+        ],
+    }
+}
+
+fn alarm(kind: &str, cause: Cause, effect: &str, view: &View) -> Option<Finding> {
+    let alarms = view
+        .cluster
+        .serving()
+        .flat_map(|(_, status)| &status.alarms);
+    let alarms = alarms.filter(|alarm| alarm.kind == kind);
+    let texts: BTreeSet<_> = alarms.map(|alarm| alarm_text(alarm, view)).collect();
+    (!texts.is_empty())
+        .then(|| Finding::new(cause, format!("alarm {kind}: {effect}")).shown_by(texts))
+}
+
+fn near_quota(view: &View) -> Option<Finding> {
+    let hosts = view.cluster.serving().map(|(host, _)| host);
+    let uses = hosts.filter_map(|host| Some(format!("`{host}` uses {}", quota_use(host, view)?)));
+    let uses: Vec<_> = uses.collect();
+    (!uses.is_empty()).then(|| {
+        Finding::new(Cause::NearQuota, "the database is almost as large as its quota")
+            .shown_by(uses)
+            .with_task("if compaction and defragmentation free too little, delete keys or raise `etcd_quota_bytes` in the inventory")
+    })
+}
+
+fn behind_backup(view: &View) -> Option<Finding> {
+    let backup = view.backup.as_ref().filter(|_| view.quorum().holds())?;
+    let revision = view
+        .cluster
+        .serving()
+        .map(|(_, status)| status.revision)
+        .max()?;
+    let id = format!("{:x}", view.cluster.main_cluster_id()?);
+    // An older backup may have been restored on purpose.
+    let was_restored = view
+        .restore_receipts()
+        .iter()
+        .any(|receipt| receipt.cluster_id == id);
+    (revision < backup.revision && !was_restored).then(|| {
+        Finding::new(
+            Cause::BehindBackup,
+            "the cluster is behind its backup: it may have lost its data",
+        )
+        .shown_by([format!(
+            "it is at revision {revision}; the backup {} is at {}",
+            backup.id, backup.revision
+        )])
+        .with_task("if it was created anew on purpose, move the old backups out of its store")
+    })
+}
+
+fn expired_certificates(view: &View) -> Option<Finding> {
+    let mut expired = certificates(view.cluster.members.keys(), view);
+    expired.retain(|certificate| certificate.not_after <= view.now);
+    let texts = expiry(&expired, view.now);
+    (!texts.is_empty()).then(|| Finding::new(Cause::CertificateExpired, texts.join("; ")))
+}
+
+fn unstable_leader(view: &View) -> Option<Finding> {
+    let logs = view
+        .specs
+        .keys()
+        .filter_map(|host| Some(&view.facts(host)?.log));
+    let count = logs.map(|log| recent_elections(log, view.now)).max()?;
+    (count >= UNSTABLE_ELECTIONS).then(|| {
+        Finding::new(Cause::UnstableLeader, "the leader changes often")
+            .shown_by([format!("a member has logged {count} elections in the last {} minutes", RECENT_S / 60)])
+            .with_task("unless members were restarted, look for slow disks, busy processors and lost packets")
+    })
+}
+
+/// A member that runs, at another address than the inventory's.
+fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
+    let listed = listed_member(&spec.host, view).filter(|_| spec.former_addresses.is_empty())?;
+    let (url, urls) = (spec.peer_url(), listed.peer_urls.join(","));
+    let summary = format!("the cluster reaches it at {urls}, the inventory says {url}");
+    (!listed.peer_urls.contains(&url))
+        .then(|| Finding::new(Cause::AddressChanged, summary).on(&spec.host))
+}
+
+fn strangers(view: &View) -> impl Iterator<Item = Finding> {
+    let listed = view.cluster.membership().unwrap_or_default().iter();
+    listed
+        .filter(|member| host_of(member, view).is_none())
+        .map(|member| {
+            let summary = format!(
+                "member {} is not in the inventory",
+                member_text(member, None)
+            );
+            let state = if member.name.is_empty() {
+                "; it never started"
+            } else {
+                ""
+            };
+            Finding::new(Cause::NotInInventory, summary)
+                .shown_by([format!(
+                    "its id is {:x}, its peer URL {}{state}",
+                    member.id,
+                    member.peer_urls.join(",")
+                )])
+                .with_task(format!(
+                    "{}; if its machine is gone for good, `etcdctl member remove {:x}` removes it",
+                    hints::FOREIGN_MEMBER,
+                    member.id
+                ))
+        })
+}
+
+fn lock(view: &View) -> Option<Finding> {
+    let lock = view
+        .specs
+        .keys()
+        .find_map(|host| view.facts(host)?.lock.as_ref())?;
+    let summary = format!(
+        "run {} by {} has held the cluster's lock since {}",
+        lock.run, lock.holder, lock.since
+    );
+    let task = "wait for that run; if it has died, resume it, roll it back or unlock it on the machine that started it";
+    Some(Finding::new(Cause::Locked, summary).with_task(task))
+}

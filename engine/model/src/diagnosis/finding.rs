@@ -1,0 +1,164 @@
+//! One thing that is wrong, and how that shows.
+
+use serde::{Serialize, Serializer};
+
+use crate::host::HostName;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// It is down, and nothing shows that it couldn't start.
+    Stopped,
+    /// It exits at its start, for a reason that runbook doesn't know.
+    Crashes,
+    DamagedLog,
+    DamagedDatabase,
+    /// It lacks entries that it had confirmed, as after a return to an old disk image.
+    OutdatedData,
+    NoData,
+    WrongOwner,
+    /// It can't open a file, although it owns its data.
+    NoPermission,
+    /// Also if the member still runs.
+    DiskFull,
+    /// The disk is read-only, or reports errors.
+    DiskFault,
+    SlowDisk,
+    /// Its host no longer has the address that it listens on, or the cluster has another one for it.
+    AddressChanged,
+    PortTaken,
+    /// etcd refuses its settings, or its unit or program is missing.
+    BadSetting,
+    /// Its next start would do harm.
+    DangerousSetting,
+    /// It has data, but the cluster no longer lists it.
+    Removed,
+    /// Its host is in the inventory, but it hasn't joined.
+    NotAMember,
+    NotInInventory,
+    /// A learner, or a member that never started.
+    UnfinishedJoin,
+    OtherCluster,
+    /// It runs, but too few others do.
+    WaitsForQuorum,
+    /// It has no leader although enough members run.
+    NoLeader,
+    /// It can't connect to another member.
+    CutOff,
+    UnstableLeader,
+    HostUnreachable,
+    /// This machine gets no answer from it, and its host doesn't show why.
+    NoAnswer,
+    ClockSkew,
+    CertificateExpired,
+    DataDiffers,
+    /// The alarm.
+    Corrupt,
+    /// The alarm.
+    Nospace,
+    NearQuota,
+    /// The cluster's revision is below that of a backup.
+    BehindBackup,
+    /// A run holds the cluster's lock.
+    Locked,
+}
+
+impl Cause {
+    /// Its name in JSON and in metrics.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Stopped => "stopped",
+            Self::Crashes => "crashes",
+            Self::DamagedLog => "damaged-log",
+            Self::DamagedDatabase => "damaged-database",
+            Self::OutdatedData => "outdated-data",
+            Self::NoData => "no-data",
+            Self::WrongOwner => "wrong-owner",
+            Self::NoPermission => "no-permission",
+            Self::DiskFull => "disk-full",
+            Self::DiskFault => "disk-fault",
+            Self::SlowDisk => "slow-disk",
+            Self::AddressChanged => "address-changed",
+            Self::PortTaken => "port-taken",
+            Self::BadSetting => "bad-setting",
+            Self::DangerousSetting => "dangerous-setting",
+            Self::Removed => "removed",
+            Self::NotAMember => "not-a-member",
+            Self::NotInInventory => "not-in-inventory",
+            Self::UnfinishedJoin => "unfinished-join",
+            Self::OtherCluster => "other-cluster",
+            Self::WaitsForQuorum => "waits-for-quorum",
+            Self::NoLeader => "no-leader",
+            Self::CutOff => "cut-off",
+            Self::UnstableLeader => "unstable-leader",
+            Self::HostUnreachable => "host-unreachable",
+            Self::NoAnswer => "no-answer",
+            Self::ClockSkew => "clock-skew",
+            Self::CertificateExpired => "certificate-expired",
+            Self::DataDiffers => "data-differs",
+            Self::Corrupt => "corrupt",
+            Self::Nospace => "nospace",
+            Self::NearQuota => "near-quota",
+            Self::BehindBackup => "behind-backup",
+            Self::Locked => "locked",
+        }
+    }
+
+    /// Whether the member can't run again with the data that it has.
+    pub const fn needs_new_data(self) -> bool {
+        matches!(
+            self,
+            Self::DamagedLog
+                | Self::DamagedDatabase
+                | Self::OutdatedData
+                | Self::NoData
+                | Self::Removed
+                | Self::OtherCluster
+                | Self::DataDiffers
+        )
+    }
+}
+
+impl Serialize for Cause {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    pub cause: Cause,
+    /// None if it is about the whole cluster.
+    pub host: Option<HostName>,
+    pub summary: String,
+    /// What was observed.
+    pub evidence: Vec<String>,
+    /// What a person has to do, if no runbook can.
+    pub task: Option<String>,
+}
+
+impl Finding {
+    pub(super) fn new(cause: Cause, summary: impl Into<String>) -> Self {
+        Self {
+            cause,
+            host: None,
+            summary: summary.into(),
+            evidence: Vec::new(),
+            task: None,
+        }
+    }
+
+    pub(super) fn on(mut self, host: &HostName) -> Self {
+        self.host = Some(host.clone());
+        self
+    }
+
+    pub(super) fn shown_by(mut self, evidence: impl IntoIterator<Item = String>) -> Self {
+        self.evidence.extend(evidence);
+        self
+    }
+
+    pub(super) fn with_task(mut self, task: impl Into<String>) -> Self {
+        self.task = Some(task.into());
+        self
+    }
+}

@@ -1,0 +1,412 @@
+//! What is wrong with one member and its host.
+
+use super::log::{RECENT_S, complaint, last_line, recent_slow_syncs};
+use super::{Cause, Finding};
+use crate::cluster::{MemberProbe, SilentCause};
+use crate::facts::HostFacts;
+use crate::guard::{CLOCK_LIMIT_MS, blocked_path, listed_member, peers};
+use crate::host::MemberSpec;
+use crate::quorum::quorum;
+use crate::units::{bytes, duration};
+use crate::view::View;
+
+/// etcd keeps a second log file of 64 MB ready, and stops if it can't create the next one.
+const LEAST_FREE_BYTES: u64 = 128 << 20;
+/// etcd logs each sync that takes over a second. A single one may be chance.
+const SLOW_SYNCS: usize = 3;
+
+pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
+    let member = Member { spec, view };
+    let mut all = Vec::from_iter(member.state());
+    if let Some(facts) = view.facts(&spec.host) {
+        let others = [
+            member.full_disk(facts),
+            member.slow_disk(facts),
+            clock(facts),
+            member.cut_off(),
+        ];
+        for finding in others.into_iter().flatten() {
+            if all.iter().all(|known| known.cause != finding.cause) {
+                all.push(finding);
+            }
+        }
+    }
+    let hazards = view.installation(&spec.host).map(|found| found.hazards());
+    for hazard in hazards.unwrap_or_default() {
+        all.push(Finding::new(Cause::DangerousSetting, hazard.what).with_task(hazard.help));
+    }
+    all.into_iter().map(|found| found.on(&spec.host)).collect()
+}
+
+fn clock(facts: &HostFacts) -> Option<Finding> {
+    let offset = facts.clock_offset_ms;
+    let way = if offset > 0 { "ahead of" } else { "behind" };
+    (offset.abs() > CLOCK_LIMIT_MS).then(|| {
+        let summary = format!(
+            "its clock is {} {way} this machine's",
+            duration(offset.unsigned_abs())
+        );
+        Finding::new(Cause::ClockSkew, summary)
+            .with_task("set the clock that is wrong, and keep it right with NTP")
+    })
+}
+
+struct Member<'a> {
+    spec: &'a MemberSpec,
+    view: &'a View,
+}
+
+impl Member<'_> {
+    /// Why it doesn't serve as a voter of the cluster.
+    fn state(&self) -> Option<Finding> {
+        let probe = self.view.cluster.members.get(&self.spec.host)?;
+        if let Some(finding) = self.membership(probe) {
+            return Some(finding);
+        }
+        let (cause, detail) = match probe {
+            MemberProbe::Serving(status) if status.leader == 0 => return Some(self.leaderless()),
+            MemberProbe::Serving(status) => {
+                let denied = Finding::new(Cause::NoAnswer, status.denied.as_ref()?);
+                return Some(denied.with_task(SilentCause::Denied.help()?));
+            }
+            MemberProbe::Silent { cause, detail } => (*cause, detail),
+        };
+        let facts = self.view.facts(&self.spec.host);
+        let finding = match (cause, facts) {
+            (SilentCause::NoLeader, _) => self.leaderless(),
+            (SilentCause::Down, Some(facts)) => self.down(facts),
+            _ => match self.moved().or_else(|| self.crashing(cause, facts?)) {
+                Some(finding) => finding,
+                None => return Some(self.silent(cause, detail)),
+            },
+        };
+        let answer = [Some(detail.clone()), self.service()].into_iter().flatten();
+        Some(finding.shown_by([answer.collect::<Vec<_>>().join("; ")]))
+    }
+
+    /// Whether it isn't a voter of the cluster at all.
+    fn membership(&self, probe: &MemberProbe) -> Option<Finding> {
+        let (host, cluster) = (&self.spec.host, &self.view.cluster);
+        let main = cluster.main_cluster_id()?;
+        let on_disk = self
+            .view
+            .stored_data(host)
+            .and_then(|data| data.log.as_ref());
+        let own = cluster.status(host).map(|status| status.cluster_id);
+        let own = own.or(on_disk.map(|log| log.cluster_id));
+        if let Some(own) = own.filter(|own| ![0, main].contains(own)) {
+            let finding = Finding::new(Cause::OtherCluster, "its data is of another cluster");
+            return Some(finding.shown_by([format!("its cluster id is {own:x}, not {main:x}")]));
+        }
+        cluster.membership()?;
+        let Some(listed) = listed_member(host, self.view) else {
+            let finding = match self.has_data() {
+                _ if matches!(probe, MemberProbe::Serving(_)) => return None,
+                Some(true) => Finding::new(
+                    Cause::Removed,
+                    "not a member of this cluster, but it has data: it was removed",
+                ),
+                _ => Finding::new(Cause::NotAMember, "not a member of this cluster"),
+            };
+            return Some(finding);
+        };
+        let summary = match (listed.name.as_str(), listed.is_learner) {
+            ("", _) => "it was added to the cluster, but never started",
+            (_, true) => "learner, can't vote yet",
+            (_, false) => return None,
+        };
+        Some(Finding::new(Cause::UnfinishedJoin, summary))
+    }
+
+    fn has_data(&self) -> Option<bool> {
+        let dirs = &self.view.facts(&self.spec.host)?.data_dirs;
+        Some(dirs.get(&self.spec.data_dir)?.has_member)
+    }
+
+    fn leaderless(&self) -> Finding {
+        let (view, host) = (self.view, &self.spec.host);
+        let logged = view.facts(host).and_then(|facts| complaint(&facts.log));
+        // Both sides log a mismatch, so it only shows who is foreign if the others have quorum.
+        if let Some((Cause::OtherCluster, text)) = logged.filter(|_| view.quorum().holds()) {
+            return Finding::new(Cause::OtherCluster, "its data is of another cluster")
+                .shown_by([quote(&text)]);
+        }
+        let probes = view.cluster.members.values();
+        let running = probes.filter(|p| p.has_no_leader() || matches!(p, MemberProbe::Serving(_)));
+        if running.count() >= quorum(view.quorum().voters) {
+            return Finding::new(Cause::NoLeader, "it has no leader, although enough members run")
+                .with_task("if this lasts, check that the members can reach each other's peer ports, and accept each other's certificates");
+        }
+        let summary = match view
+            .usable_data(host)
+            .filter(|data| data.log_damage().is_none())
+        {
+            Some(data) => format!(
+                "intact, at {}; it waits for the other members",
+                data.position()
+            ),
+            None => "it waits for the other members".to_owned(),
+        };
+        Finding::new(Cause::WaitsForQuorum, summary)
+    }
+
+    fn down(&self, facts: &HostFacts) -> Finding {
+        if self.has_data() == Some(false) {
+            return Finding::new(
+                Cause::NoData,
+                format!("down: it has no data in {}", self.spec.data_dir),
+            );
+        }
+        let logged = complaint(&facts.log);
+        let quoted = logged.as_ref().map(|(_, text)| quote(text));
+        let cause = logged.as_ref().map(|(cause, _)| *cause);
+        let finding = self.damage().or_else(|| self.moved());
+        let finding = finding.or_else(|| self.obstacle(facts));
+        let finding = finding.or_else(|| self.of_log(cause?, facts));
+        let finding = finding.unwrap_or_else(|| self.unexplained(facts));
+        finding.shown_by(quoted).shown_by(self.data_left())
+    }
+
+    /// A member that is between two starts, as the kubelet's often are.
+    fn crashing(&self, cause: SilentCause, facts: &HostFacts) -> Option<Finding> {
+        let may_be_starting = matches!(cause, SilentCause::Refused | SilentCause::Timeout);
+        let is_explained = self.damage().is_some()
+            || complaint(&facts.log).is_some_and(|(cause, _)| cause.needs_new_data());
+        (may_be_starting && is_explained).then(|| self.down(facts))
+    }
+
+    /// What its disk shows.
+    fn damage(&self) -> Option<Finding> {
+        let stored = self.view.stored_data(&self.spec.host)?;
+        if let Some(Err(damage)) = &stored.database {
+            return Some(cannot_start(Cause::DamagedDatabase).shown_by([damage.clone()]));
+        }
+        let damage = stored.log.as_ref()?.damage.clone()?;
+        Some(cannot_start(Cause::DamagedLog).shown_by([damage]))
+    }
+
+    fn data_left(&self) -> Option<String> {
+        let host = &self.spec.host;
+        match self.view.stored.get(host)? {
+            Ok(_) => Some(format!(
+                "its database is intact, at {}",
+                self.view.usable_data(host)?.position()
+            )),
+            Err(why) => Some(format!("its data couldn't be read: {why}")),
+        }
+    }
+
+    fn moved(&self) -> Option<Finding> {
+        let former = self.spec.former_addresses.first()?;
+        let summary = format!(
+            "its address has changed: etcd is set up for {former}, which the host no longer has; the inventory says {}",
+            self.spec.address
+        );
+        Some(Finding::new(Cause::AddressChanged, summary))
+    }
+
+    /// What keeps it from starting now, whatever its log says.
+    fn obstacle(&self, facts: &HostFacts) -> Option<Finding> {
+        if let Some(file) = &facts.log.foreign_file {
+            let summary = format!(
+                "down: its data doesn't belong to the user {}",
+                self.spec.user
+            );
+            return Some(Finding::new(Cause::WrongOwner, summary).shown_by([file.clone()]));
+        }
+        let ports = [self.spec.client_port, self.spec.peer_port].into_iter();
+        let mut listeners =
+            ports.filter_map(|port| Some((port, facts.ports.get(&port)?.as_ref()?)));
+        if let Some((port, other)) = listeners
+            .find(|(_, found)| !found.command.is_empty() && !found.command.contains("etcd"))
+        {
+            let summary = format!("can't start: another program has its port {port}");
+            let task = format!(
+                "stop `{}` (process {}), or move it to another port",
+                other.command, other.pid
+            );
+            return Some(Finding::new(Cause::PortTaken, summary).with_task(task));
+        }
+        let service = facts.services.get(&self.spec.unit)?;
+        if let Some(problem) = &service.problem {
+            let finding = Finding::new(Cause::BadSetting, format!("can't start: {problem}"));
+            return Some(finding.with_task("put back what is missing, or correct the unit"));
+        }
+        self.full_disk(facts)
+    }
+
+    /// None if the host shows that this cause is gone, or has never been.
+    fn of_log(&self, cause: Cause, facts: &HostFacts) -> Option<Finding> {
+        let task = match cause {
+            Cause::PortTaken => return None,
+            Cause::DiskFull
+                if facts.disks.contains_key(&self.spec.data_dir) && !is_crash_loop(facts) =>
+            {
+                return None;
+            }
+            Cause::DiskFull => "free space or inodes on the disks of its data and its log",
+            Cause::DiskFault => {
+                "repair or replace the disk, and mount it for writing; `dmesg` shows the kernel's errors"
+            }
+            Cause::NoPermission => "let etcd's user use the file that the log names",
+            Cause::AddressChanged => {
+                "give the host the address that the log names again, or set `etcd_address` to one that it has"
+            }
+            Cause::BadSetting => "correct the setting that the log names",
+            Cause::Crashes => "read its log, and fix what it names",
+            _ => return Some(cannot_start(cause)),
+        };
+        Some(cannot_start(cause).with_task(task))
+    }
+
+    fn unexplained(&self, facts: &HostFacts) -> Finding {
+        if !is_crash_loop(facts) {
+            let unread = facts
+                .log
+                .tail
+                .is_empty()
+                .then(|| "its log is empty, or can't be read".to_owned());
+            return Finding::new(Cause::Stopped, "stopped").shown_by(unread);
+        }
+        let evidence = last_line(&facts.log).map(|line| quote(&line));
+        cannot_start(Cause::Crashes)
+            .shown_by([
+                evidence.unwrap_or_else(|| "its log doesn't say why, or can't be read".to_owned())
+            ])
+            .with_task("read its log, and fix what it names")
+    }
+
+    /// It may well be running.
+    fn silent(&self, cause: SilentCause, detail: &str) -> Finding {
+        let error = self
+            .view
+            .hosts
+            .get(&self.spec.host)
+            .and_then(|answer| answer.as_ref().err());
+        let summary = [Some(detail.to_owned()), self.service()]
+            .into_iter()
+            .flatten();
+        let summary = summary.collect::<Vec<_>>().join("; ");
+        // If the host doesn't answer at all, the member's silence says so itself.
+        let is_gone = cause == SilentCause::HostUnreachable
+            || cause == SilentCause::Timeout && error.is_some();
+        let login_error = error.filter(|_| !is_gone);
+        let tasks = [login_error.map(|error| error.help()), cause.help()]
+            .into_iter()
+            .flatten();
+        let task = tasks.collect::<Vec<_>>().join("; ");
+        Finding {
+            task: (!task.is_empty()).then_some(task),
+            ..Finding::new(
+                if is_gone {
+                    Cause::HostUnreachable
+                } else {
+                    Cause::NoAnswer
+                },
+                summary,
+            )
+            .shown_by(login_error.map(ToString::to_string))
+        }
+    }
+
+    /// What the host says about the member's service.
+    fn service(&self) -> Option<String> {
+        let facts = self.view.facts(&self.spec.host)?;
+        let service = facts.services.get(&self.spec.unit)?;
+        if !service.exists {
+            return Some(match self.view.member_process(&self.spec.host) {
+                Some(process) => format!("etcd runs {}", process.launcher),
+                None => "service is not installed".to_owned(),
+            });
+        }
+        let problem = match &service.problem {
+            Some(why) => format!("; {why}"),
+            None if facts.tool("etcd").is_none() => "; there is no program `etcd`".to_owned(),
+            None if service.restarts > 0 => format!("; restarts: {}", service.restarts),
+            None => String::new(),
+        };
+        Some(format!("service is {}{problem}", service.active))
+    }
+
+    fn full_disk(&self, facts: &HostFacts) -> Option<Finding> {
+        let mut disks = self
+            .spec
+            .data_dirs()
+            .into_iter()
+            .filter_map(|dir| facts.disks.get(&dir));
+        let disk = disks.find(|disk| disk.available < LEAST_FREE_BYTES)?;
+        let summary = format!(
+            "its disk is full: {} are free on {}",
+            bytes(disk.available),
+            disk.mount
+        );
+        let task = format!(
+            "free at least {} on {}, or enlarge it; don't delete anything in the data directory",
+            bytes(LEAST_FREE_BYTES - disk.available),
+            disk.mount
+        );
+        Some(Finding::new(Cause::DiskFull, summary).with_task(task))
+    }
+
+    fn slow_disk(&self, facts: &HostFacts) -> Option<Finding> {
+        let count = recent_slow_syncs(&facts.log, self.view.now);
+        (count >= SLOW_SYNCS).then(|| {
+            Finding::new(Cause::SlowDisk, "its disk is slow")
+                .shown_by([format!(
+                    "{count} writes to its log took over a second in the last {} minutes",
+                    RECENT_S / 60
+                )])
+                .with_task("move other work off that disk, or give etcd a faster one")
+        })
+    }
+
+    fn cut_off(&self) -> Option<Finding> {
+        let hosts: Vec<_> = self.view.specs.keys().cloned().collect();
+        let others = peers(self.spec, &hosts, &self.view.specs);
+        let blocked = others.filter_map(|(to, endpoint)| {
+            Some((
+                endpoint.to_string(),
+                blocked_path(&self.spec.host, to, &endpoint, self.view)?,
+            ))
+        });
+        let (endpoints, evidence): (Vec<_>, Vec<_>) = blocked.unzip();
+        (!endpoints.is_empty()).then(|| {
+            let task = format!(
+                "allow TCP from this host to {} in firewalls and routes",
+                endpoints.join(" and ")
+            );
+            Finding::new(Cause::CutOff, "it can't reach all other members")
+                .shown_by(evidence)
+                .with_task(task)
+        })
+    }
+}
+
+fn is_crash_loop(facts: &HostFacts) -> bool {
+    facts.log.crash_loop().is_some()
+}
+
+fn quote(line: &str) -> String {
+    format!("its log says \"{line}\"")
+}
+
+fn cannot_start(cause: Cause) -> Finding {
+    let why = match cause {
+        Cause::DamagedLog => "its write-ahead log is damaged",
+        Cause::DamagedDatabase => "its database file is damaged",
+        Cause::OutdatedData => {
+            "it lacks writes that it had confirmed, as after a return to an old disk image"
+        }
+        Cause::NoData => "it has lost its data",
+        Cause::DataDiffers => "its data differs from the other members'",
+        Cause::Removed => "it was removed from the cluster",
+        Cause::OtherCluster => "its data is of another cluster",
+        Cause::DiskFull => "its disk is full",
+        Cause::DiskFault => "its disk has failed, or is read-only",
+        Cause::NoPermission => "it has no permission for a file",
+        Cause::AddressChanged => "the host doesn't have the address that it listens on",
+        Cause::BadSetting => "etcd refuses its settings",
+        _ => "the cause is unknown",
+    };
+    Finding::new(cause, format!("can't run: {why}"))
+}

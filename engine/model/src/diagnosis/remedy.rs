@@ -1,0 +1,395 @@
+//! Which shipped runbooks could repair what a diagnosis found, the least harmful first.
+
+use serde::Serialize;
+
+use super::{Cause, Finding};
+use crate::agreement::Agreement;
+use crate::guard::listed_member;
+use crate::host::HostName;
+use crate::plan::{Plan, PlannedGuard};
+use crate::quorum::quorum;
+use crate::view::View;
+
+/// A run that may help. Whether its guards allow it isn't known yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Remedy {
+    /// Such as `replace.etcdrb`.
+    pub runbook: String,
+    /// As for `-e`, such as `member=etcd2`.
+    pub arguments: Vec<String>,
+    /// What it does, and which data it keeps.
+    pub effect: String,
+    /// The overrides that it may be advised with.
+    #[serde(skip)]
+    pub may_override: Vec<Override>,
+}
+
+/// An override's name, and what the operator gives up with it.
+pub type Override = (&'static str, &'static str);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Remedies {
+    pub candidates: Vec<Remedy>,
+    /// Runbooks that an operator might think of, and why they aren't candidates.
+    pub not_chosen: Vec<(String, String)>,
+    /// What a person has to do, beyond the tasks of the findings.
+    pub task: Option<String>,
+}
+
+const ATTESTED_DEAD: Override = (
+    "attested-dead",
+    "you confirm that the members that don't answer are off for good; writes that only they have are lost",
+);
+const OVER_LIVE: Override = ("restore-over-live", "every write since the backup is lost");
+const CLOCK_SKEW: Override = (
+    "clock-skew",
+    "a member whose clock is wrong may refuse certificates",
+);
+const WITHOUT_BUMP: Override = (
+    "without-bump",
+    "Kubernetes' controllers and kubelets have to be restarted afterwards",
+);
+
+impl Remedy {
+    fn new(runbook: &str, effect: impl Into<String>) -> Self {
+        Self {
+            runbook: format!("{runbook}.etcdrb"),
+            arguments: Vec::new(),
+            effect: effect.into(),
+            may_override: Vec::new(),
+        }
+    }
+
+    /// The overrides that its plan needs.
+    ///
+    /// # Errors
+    /// Why it is no advice: a guard refuses the plan, or it would do nothing.
+    pub fn overrides_for(&self, plan: &Plan) -> Result<Vec<Override>, String> {
+        if let Some(reason) = &plan.converged {
+            return Err(format!("it would do nothing: {reason}"));
+        }
+        let mut needed = Vec::new();
+        let guards = plan.requires.iter();
+        for guard in guards.filter(|guard| !guard.warn_only && !guard.verdict.holds()) {
+            let mut known = self.may_override.iter();
+            let found = known.find(|(name, _)| guard.override_name.as_deref() == Some(name));
+            needed.push(*found.ok_or_else(|| refusal(guard))?);
+        }
+        needed.dedup();
+        Ok(needed)
+    }
+
+    /// Adds a parameter, unless there are no hosts.
+    fn with_hosts(mut self, name: &str, hosts: &[&HostName]) -> Self {
+        let hosts: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
+        self.arguments
+            .extend((!hosts.is_empty()).then(|| format!("{name}={}", hosts.join(","))));
+        self
+    }
+}
+
+fn refusal(guard: &PlannedGuard) -> String {
+    let refused = format!("refused by {}: {}", guard.text, guard.verdict.headline());
+    match guard.verdict.help() {
+        // Help that leads back to `runbook status` would be a circle.
+        Some(help) if !help.contains("`runbook status`") => format!("{refused}; {help}"),
+        _ => refused,
+    }
+}
+
+pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
+    let situation = Situation { view, findings };
+    if situation.has(Cause::Locked) {
+        return Remedies::default();
+    }
+    if view.quorum().holds() {
+        return Remedies {
+            candidates: situation.with_quorum(),
+            ..Remedies::default()
+        };
+    }
+    situation.without_quorum()
+}
+
+fn names(hosts: &[&HostName]) -> String {
+    let names: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
+    names.join(", ")
+}
+
+struct Situation<'a> {
+    view: &'a View,
+    findings: &'a [Finding],
+}
+
+impl<'a> Situation<'a> {
+    fn has(&self, cause: Cause) -> bool {
+        self.findings.iter().any(|finding| finding.cause == cause)
+    }
+
+    /// The hosts that have a finding whose cause fits, in the order of their names.
+    fn hosts(&self, fits: impl Fn(Cause) -> bool) -> Vec<&'a HostName> {
+        let is_of = |host: &HostName| {
+            self.findings
+                .iter()
+                .any(|f| f.host.as_ref() == Some(host) && fits(f.cause))
+        };
+        self.view.specs.keys().filter(|host| is_of(host)).collect()
+    }
+
+    /// The members that are down, and that a start may bring back. A complaint in a log may be from
+    /// before a person fixed its cause, unless the service still keeps failing.
+    fn startable(&self) -> Vec<&'a HostName> {
+        use Cause::{
+            BadSetting, Crashes, DangerousSetting, DiskFault, DiskFull, NoPermission, Stopped,
+            WrongOwner,
+        };
+        let has_given_up = |host: &&HostName| {
+            let service = self
+                .view
+                .installation(host)
+                .and_then(|found| found.service());
+            service.is_some_and(|service| !service.is_running() && service.problem.is_none())
+        };
+        let mut hosts = self.hosts(|cause| matches!(cause, Stopped | WrongOwner));
+        let complained =
+            self.hosts(|cause| matches!(cause, BadSetting | Crashes | DiskFault | NoPermission));
+        // One of these that fails again would fail the start of the others, too.
+        if hosts.is_empty() {
+            hosts.extend(complained.into_iter().filter(has_given_up));
+        }
+        let blocked = self.hosts(|cause| matches!(cause, DangerousSetting | DiskFull));
+        hosts.retain(|host| !blocked.contains(host));
+        hosts
+    }
+
+    fn start(&self) -> Option<Remedy> {
+        let hosts = self.startable();
+        let needs_owner = self
+            .hosts(|cause| cause == Cause::WrongOwner)
+            .iter()
+            .any(|host| hosts.contains(host));
+        let first = if needs_owner {
+            "gives the data back to etcd's user, and "
+        } else {
+            ""
+        };
+        let mut remedy = Remedy::new("start", format!("{first}starts {}", names(&hosts)))
+            .with_hosts("only", &hosts);
+        remedy
+            .arguments
+            .extend(needs_owner.then(|| "chown=true".to_owned()));
+        (!hosts.is_empty()).then_some(remedy)
+    }
+
+    fn certificates(&self) -> Option<Remedy> {
+        let has_expired = self.has(Cause::CertificateExpired);
+        has_expired.then(|| Remedy::new("rotate-certs", "renews the certificates"))
+    }
+
+    fn with_quorum(&self) -> Vec<Remedy> {
+        let view = self.view;
+        let mut all = Vec::from_iter(self.start().into_iter().chain(self.certificates()));
+        let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
+        let mut lost = self.hosts(Cause::needs_new_data);
+        // Another cluster that is further ahead may be the one that clients use.
+        let own = view
+            .cluster
+            .most_advanced(|_| true)
+            .map_or(0, |status| status.revision);
+        lost.retain(|host| {
+            let is_foreign = self
+                .hosts(|cause| cause == Cause::OtherCluster)
+                .contains(host);
+            !is_foreign
+                || view
+                    .usable_data(host)
+                    .is_none_or(|data| data.database.revision <= own)
+        });
+        let (down, running): (Vec<_>, Vec<_>) = self
+            .hosts(|cause| cause == Cause::AddressChanged)
+            .into_iter()
+            .partition(|host| view.cluster.status(host).is_none());
+        lost.extend(
+            down.iter()
+                .filter(|host| !view.specs[**host].former_addresses.is_empty()),
+        );
+        if let Some((first, others)) = lost.split_first() {
+            let effect = format!(
+                "rebuilds {first} from the other members, and keeps its old data as a copy"
+            );
+            let also = [others, &unfinished].concat();
+            all.push(
+                Remedy::new("replace", effect)
+                    .with_hosts("member", &[first])
+                    .with_hosts("also", &also),
+            );
+        }
+        if !unfinished.is_empty() {
+            let effect = format!("removes {}, which never got a vote", names(&unfinished));
+            all.push(Remedy::new("scale-down", effect).with_hosts("member", &unfinished));
+        }
+        if self.has(Cause::Corrupt) && view.cluster.agreement(&[]) == Agreement::Same {
+            all.push(Remedy::new(
+                "recover-corrupt",
+                "clears the alarm: all members have the same data",
+            ));
+        }
+        all.extend(self.space());
+        if !running.is_empty() {
+            let effect = format!("moves {} to the inventory's peer URL", names(&running));
+            all.push(Remedy::new("member-update", effect).with_hosts("member", &running));
+        }
+        let mut new = self.hosts(|cause| cause == Cause::NotAMember);
+        new.retain(|host| view.facts(host).is_some());
+        if !new.is_empty() {
+            all.push(
+                Remedy::new("scale-up", format!("adds {}", names(&new))).with_hosts("new", &new),
+            );
+        }
+        if self.has(Cause::BehindBackup) {
+            // Repairs would only spread the wrong data.
+            return Vec::from_iter(self.restore(OVER_LIVE));
+        }
+        all
+    }
+
+    fn space(&self) -> Vec<Remedy> {
+        let view = self.view;
+        let mut all = Vec::new();
+        let is_raised = view.cluster.serving().any(|(host, _)| {
+            let wanted = view.specs.get(host).and_then(|spec| spec.quota_bytes);
+            wanted
+                .zip(view.quota(host))
+                .is_some_and(|(wanted, now)| wanted > now)
+        });
+        if is_raised && self.has(Cause::NearQuota) {
+            all.push(Remedy::new(
+                "set-quota",
+                "gives the members the inventory's larger quota",
+            ));
+        }
+        let has_gaps = view
+            .cluster
+            .serving()
+            .any(|(_, s)| s.db_size_in_use < s.db_size / 4 * 3);
+        if self.has(Cause::Nospace) {
+            all.push(Remedy::new(
+                "recover-nospace",
+                "drops old revisions, frees their space, and clears the alarm",
+            ));
+        } else if self.has(Cause::NearQuota) && has_gaps {
+            all.push(Remedy::new("maintain", "defragments the databases"));
+        }
+        all
+    }
+
+    fn without_quorum(&self) -> Remedies {
+        use Cause::{AddressChanged, HostUnreachable, NotAMember, UnfinishedJoin};
+        let view = self.view;
+        let mut out = Remedies::default();
+        out.candidates.extend(self.certificates());
+        let needed = quorum(view.quorum().voters);
+        let lost = self.hosts(|cause| {
+            cause.needs_new_data()
+                || matches!(
+                    cause,
+                    AddressChanged | HostUnreachable | NotAMember | UnfinishedJoin
+                )
+        });
+        let is_voter = |host: &HostName| {
+            view.cluster.membership().is_none() || listed_member(host, view).is_some()
+        };
+        let saveable = view
+            .specs
+            .keys()
+            .filter(|host| !lost.contains(host) && is_voter(host));
+        if view.lacks_voters() || saveable.count() >= needed {
+            // Nothing has to be rebuilt: once enough members run, the cluster repairs itself.
+            let waiting = self.hosts(|cause| cause == Cause::WaitsForQuorum).len();
+            let is_enough = waiting + self.startable().len() >= needed && !view.lacks_voters();
+            out.candidates.extend(self.start().filter(|_| is_enough));
+            return out;
+        }
+        self.rebuild(&mut out);
+        out
+    }
+
+    /// Too few members can run again, so the cluster has to be made anew from the newest data.
+    fn rebuild(&self, out: &mut Remedies) {
+        let view = self.view;
+        let has_data = |host: &&HostName| {
+            let dir = view
+                .facts(host)
+                .and_then(|facts| facts.data_dirs.get(&view.specs[*host].data_dir));
+            dir.is_some_and(|dir| dir.has_member) && view.cluster.status(host).is_none()
+        };
+        let with_data = || view.specs.keys().filter(has_data);
+        if with_data().any(|host| !view.stored.contains_key(host)) {
+            out.task = Some(
+                "the databases are too large to be compared in passing: add `--deep`".to_owned(),
+            );
+            return;
+        }
+        if let Some(host) = with_data().find(|host| view.stored_data(host).is_none()) {
+            out.task = Some(format!(
+                "make the data of {host} readable: it may be the newest"
+            ));
+            return;
+        }
+        let ranked = view.newest_data(view.specs.keys());
+        let newest = ranked.first().map(|(_, data)| data);
+        // Each entry in a log adds at most one revision.
+        let at_most =
+            newest.map(|data| data.database.revision.saturating_add_unsigned(data.pending));
+        let backup = view.backup.as_ref();
+        let Some(data) = newest.filter(|_| at_most >= backup.map(|backup| backup.revision)) else {
+            let why = match newest {
+                Some(data) => format!(
+                    "the newest data on a disk is older: {} is at {}",
+                    data.host,
+                    data.position()
+                ),
+                None => "no sound database was found on a disk".to_owned(),
+            };
+            out.not_chosen
+                .push(("recover-majority.etcdrb".to_owned(), why));
+            out.candidates.extend(self.restore(ATTESTED_DEAD));
+            if backup.is_none() {
+                let task = "no host that answers has usable data, and no backup was found: look for a snapshot file or a member's disk";
+                out.task = Some(task.to_owned());
+            }
+            return;
+        };
+        let caveat = data
+            .log_damage()
+            .map_or("", |_| "; its last writes may be lost");
+        let effect = format!(
+            "rebuilds the cluster from {}, at {}{caveat}",
+            data.host,
+            data.position()
+        );
+        let mut remedy =
+            Remedy::new("recover-majority", effect).with_hosts("survivor", &[data.host]);
+        remedy.may_override.push(ATTESTED_DEAD);
+        out.candidates.push(remedy);
+        if let Some(backup) = backup {
+            let why = format!("the backup is at revision {}", backup.revision);
+            out.not_chosen.push(("restore.etcdrb".to_owned(), why));
+        }
+    }
+
+    /// `if_running` says what is given up if members may still be running.
+    fn restore(&self, if_running: Override) -> Option<Remedy> {
+        let backup = self.view.backup.as_ref()?;
+        let effect = format!(
+            "restores the backup {}; writes after revision {} are lost",
+            backup.id, backup.revision
+        );
+        let mut remedy = Remedy::new("restore", effect);
+        remedy
+            .arguments
+            .extend((!backup.is_latest).then(|| format!("snapshot={}", backup.id)));
+        remedy.may_override = vec![(OVER_LIVE.0, if_running.1), CLOCK_SKEW, WITHOUT_BUMP];
+        Some(remedy)
+    }
+}

@@ -1,0 +1,68 @@
+//! Members' data as their disks have it, damage to it, and what their logs say about that.
+
+use runbook_model::facts::{EvidenceQuery, LogFacts};
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
+
+use crate::cluster::MemberData;
+use crate::maintenance::nospace_alarm;
+use crate::model::Model;
+
+/// A member with damaged data doesn't start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataDamage {
+    Log,
+    Database,
+}
+
+impl DataDamage {
+    /// As etcd reports it.
+    pub(crate) const fn message(self) -> &'static str {
+        match self {
+            Self::Log => "failed to read WAL: walpb: crc mismatch",
+            Self::Database => "failed to open database",
+        }
+    }
+}
+
+impl Model {
+    /// The data in a directory, whether its member runs or not.
+    pub(crate) fn member_on_disk(&self, host: &HostName, dir: &str) -> Option<&MemberData> {
+        self.hosts.get(host)?.data.get(dir)?.member.as_ref()
+    }
+
+    pub(crate) fn stored_data(&self, spec: &MemberSpec, with_database: bool) -> StoredData {
+        let Some(member) = self.member_on_disk(&spec.host, &spec.data_dir) else {
+            return StoredData::default();
+        };
+        let position = self.log_position(member);
+        let damage =
+            |kind: DataDamage| (member.damage == Some(kind)).then(|| kind.message().to_owned());
+        let database = StoredDatabase {
+            revision: member.store.revision,
+            applied_index: position.index,
+            term: Some(position.term),
+            size: member.size(),
+            member_ids: member.members.iter().map(|listed| listed.id).collect(),
+            alarms: member.alarms.iter().copied().map(nospace_alarm).collect(),
+        };
+        StoredData {
+            database: with_database.then(|| damage(DataDamage::Database).map_or(Ok(database), Err)),
+            log: Some(StoredLog {
+                cluster_id: member.cluster_id,
+                last_index: position.index,
+                last_term: position.term,
+                snapshot_index: 0,
+                damage: damage(DataDamage::Log),
+            }),
+        }
+    }
+
+    pub(crate) fn add_evidence(&self, host: &HostName, query: &EvidenceQuery, log: &mut LogFacts) {
+        let member = self.member_on_disk(host, &query.data_dir);
+        let damage = member.and_then(|member| member.damage);
+        log.notable
+            .extend(damage.map(|damage| format!("panic: {}", damage.message())));
+        log.tail.clone_from(&log.notable);
+    }
+}

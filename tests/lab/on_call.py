@@ -1,0 +1,74 @@
+"""An operator who knows nothing about an incident: runs what `status` prints, and does the tasks for a person."""
+
+import json
+import re
+import shlex
+import time
+
+from damage import FORCE_FLAG
+from scenario import DATA, RUNBOOK
+
+# Exit codes of a run that didn't start.
+REFUSED = 3, 4, 10, 64
+PATIENCE_SECONDS = 240
+
+
+def remove_stranger(lab, finding):
+    member = re.search(r"etcdctl member remove (\w+)", finding["task"])[1]
+    lab.ctl("member", "remove", member, "--dial-timeout=1s")
+
+
+def on_host(command):
+    return lambda lab, finding: lab.on(finding["host"], command)
+
+
+# What a person does about each cause that has a task.
+TASKS = {
+    "disk-full": on_host(f"mount -o remount,size=4g {DATA}"),
+    "cut-off": on_host("ip route flush type blackhole"),
+    "clock-skew": on_host("rm /usr/local/bin/date"),
+    "dangerous-setting": on_host(f"rm {FORCE_FLAG}; systemctl daemon-reload"),
+    "host-unreachable": lambda lab, finding: lab.lab("boot", finding["host"], check=False),
+    "not-in-inventory": remove_stranger,
+}
+
+
+class OnCall:
+    def __init__(self, lab, command):
+        """`command` is the advice's field to follow: `repair_command` or `exec_command`."""
+        self.lab, self.command = lab, command
+        self.causes, self.refused, self.story = set(), [], []
+
+    def heal(self):
+        """Whether `status` finds nothing in the end."""
+        end = time.monotonic() + PATIENCE_SECONDS
+        while time.monotonic() < end:
+            status = json.loads(self.lab.runbook("status", "--format", "json").stdout)
+            findings, advice = status["findings"], status["advice"]
+            self.note(findings, advice)
+            if not findings:
+                return True
+            tasks = [finding for finding in findings if finding["task"] and finding["cause"] in TASKS]
+            for finding in tasks:
+                TASKS[finding["cause"]](self.lab, finding)
+            if advice["run"] and not tasks:
+                self.run(advice["run"][self.command])
+            else:
+                time.sleep(2)
+        return False
+
+    def note(self, findings, advice):
+        self.causes |= {(finding["host"], finding["cause"]) for finding in findings}
+        lines = [f"{finding['host']}: {finding['cause']}: {finding['summary']} {finding['evidence']}" for finding in findings]
+        lines += [f"not chosen: {entry['runbook']}: {entry['reason']}" for entry in advice["not_chosen"]]
+        lines += [advice["task"]] if advice["task"] else []
+        self.story += [line for line in lines if line not in self.story[-len(lines) - 1 :]]
+
+    def run(self, command):
+        is_repair = self.command == "repair_command"
+        more = ["--format", "json", "--quiet"] if is_repair else ["--quiet"]
+        r = self.lab.inside(RUNBOOK, *shlex.split(command)[1:], "--yes", *more, input="")
+        codes = [run["exit_code"] for run in json.loads(r.stdout)["runs"]] if is_repair else [r.returncode]
+        self.story.append(f"$ {command}: {codes}" + (f"\n{(r.stdout + r.stderr)[-1200:]}" if any(codes) or not codes else ""))
+        if not codes or any(code in REFUSED for code in codes):
+            self.refused.append(self.story[-1])
