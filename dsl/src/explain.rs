@@ -1,4 +1,4 @@
-//! Explains the words of the language, for `runbook explain` and for docs/language.md.
+//! Explains the words of the language, for `runbook explain` and for the reference.
 
 use std::fmt::Write as _;
 
@@ -317,7 +317,7 @@ fn capitalize(text: &str) -> String {
         .unwrap_or_default()
 }
 
-/// The generated part of docs/language.md.
+/// The generated part of docs/reference/catalogue.md.
 pub fn catalogue_markdown() -> String {
     let mut out = String::from("## Types\n\n| type | meaning | example |\n|---|---|---|\n");
     for entry in TYPES {

@@ -261,7 +261,7 @@ fn all_texts() -> Vec<Text> {
 }
 
 /// The files with an extension in a directory of the project, by path.
-fn files(dir: &str, extension: &str) -> BTreeMap<String, String> {
+pub fn files(dir: &str, extension: &str) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {

@@ -174,7 +174,7 @@ fn keeps_backups_out_of_inventory_directories() {
 fn commands_in_the_guide_work() {
     let cluster = cluster("backup_keep=all 24h, hourly 2d, daily 14d, weekly 8w, monthly 12m\n");
     cluster.succeeds(&["exec", "backup.etcdrb", "-i", "3.inv"]);
-    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/backup-restore.md");
+    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/backup.md");
     let guide = fs::read_to_string(guide).unwrap();
     let commands = guide.lines().filter_map(|line| {
         let command = line.strip_prefix("    runbook ")?.split('#').next()?;

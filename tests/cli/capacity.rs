@@ -132,7 +132,7 @@ fn refuses_bad_numbers() {
 
 #[test]
 fn example_in_the_guide_is_up_to_date() {
-    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/maintain.md");
+    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/maintain.md");
     let guide = std::fs::read_to_string(guide).unwrap();
     let line = guide
         .lines()

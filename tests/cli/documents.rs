@@ -1,6 +1,6 @@
 //! The documents, help texts, man pages and completions are complete and correct.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::Sandbox;
 
@@ -107,7 +107,10 @@ fn guide_documents_every_inventory_variable() {
         .iter()
         .map(|v| (*v).to_owned())
         .collect();
-    assert_eq!(documented_variables(&read("docs/inventory.md")), known);
+    assert_eq!(
+        documented_variables(&read("docs/reference/inventory.md")),
+        known
+    );
 }
 
 /// The long options that a help text lists.
@@ -186,21 +189,16 @@ fn reports_a_missing_snapshot() {
         .assert_stderr(10, &["there is no snapshot", "bakup.db"]);
 }
 
-/// The pages of the guide that describe tasks.
-const GUIDE: [&str; 6] = [
-    "backup-restore",
-    "certificates",
-    "deploy",
-    "maintain",
-    "members",
-    "upgrade",
-];
+/// The Markdown files in a directory of the project and below it, by path.
+pub fn pages(dir: &str) -> BTreeMap<String, String> {
+    crate::advice::files(dir, "md")
+}
 
 #[test]
 fn readme_and_guide_cover_every_shipped_runbook() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../playbooks");
     let readme = read("README.md");
-    let guide: String = GUIDE.map(|page| read(&format!("docs/{page}.md"))).concat();
+    let guide: String = pages("docs/guides").into_values().collect();
     let mut seen = BTreeSet::new();
     for file in std::fs::read_dir(folder).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();
@@ -220,11 +218,19 @@ fn readme_and_guide_cover_every_shipped_runbook() {
 }
 
 #[test]
+fn the_index_lists_every_page() {
+    let index = read("docs/README.md");
+    for page in pages("docs").into_keys() {
+        let name = page.trim_start_matches("docs/");
+        let is_listed = name == "README.md" || index.contains(&format!("]({name})"));
+        assert!(is_listed, "docs/README.md lacks {name}");
+    }
+}
+
+#[test]
 fn documents_are_wrapped_and_their_links_work() {
     let root = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
-    let listed = std::fs::read_dir(root.join("docs")).unwrap();
-    let listed = listed.map(|file| file.unwrap().path());
-    let pages = listed.filter(|path| path.extension().is_some_and(|e| e == "md"));
+    let pages = pages("docs").into_keys().map(|name| root.join(name));
     let mut wrong = Vec::new();
     for page in pages.chain([root.join("README.md"), root.join("CHANGELOG.md")]) {
         let text = std::fs::read_to_string(&page).unwrap();

@@ -1,4 +1,4 @@
-//! `runbook lsp` in Neovim, with the settings from docs/editors.md.
+//! `runbook lsp` in Neovim, with the settings from docs/guides/editors.md.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use crate::support::Sandbox;
 #[test]
 fn works_in_neovim() {
     let sandbox = Sandbox::new();
-    let (_, settings) = include_str!("../../docs/editors.md")
+    let (_, settings) = include_str!("../../docs/guides/editors.md")
         .split_once("```lua\n")
         .unwrap();
     sandbox.write("init.lua", settings.split_once("```").unwrap().0.as_bytes());

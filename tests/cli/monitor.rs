@@ -198,7 +198,7 @@ fn prometheus_status_works_without_running_members() {
 #[test]
 fn timer_in_the_guide_writes_complete_files() {
     let sandbox = Sandbox::new();
-    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/monitor.md");
+    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/monitor.md");
     // systemd joins lines that end with a backslash.
     let guide = fs::read_to_string(guide).unwrap().replace("\\\n", " ");
     let unit = guide.split("runbook-status@.service").nth(1).unwrap();

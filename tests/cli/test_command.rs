@@ -400,7 +400,12 @@ fn new_runbooks_are_valid_and_pass_their_tests() {
 #[test]
 fn examples_in_the_reference_pass() {
     let sandbox = Sandbox::new();
-    let page = read("docs/language.md");
+    let pages = [
+        "docs/reference/language.md",
+        "docs/guides/write-runbooks.md",
+        "docs/guides/test-runbooks.md",
+    ];
+    let page = pages.map(read).concat();
     let blocks = page.split("```etcdrb\n").skip(1);
     let blocks: Vec<&str> = blocks
         .map(|block| block.split_once("```").unwrap().0)

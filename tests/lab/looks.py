@@ -11,7 +11,7 @@ import re
 import subprocess
 from collections import namedtuple
 
-# Receipts and locks of runs; see docs/safety.md.
+# Receipts and locks of runs; see docs/concepts/runs.md.
 BOOKS = "/var/lib/runbook"
 # Files that useradd writes. Those with `-` are its backups.
 USER_FILES = {f"/etc/{name}{old}" for name in ("passwd", "group", "shadow", "gshadow") for old in ("", "-")}

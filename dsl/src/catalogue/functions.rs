@@ -76,7 +76,7 @@ const fn of_target(
     }
 }
 
-/// All functions, in the order of docs/language.md.
+/// All functions, in the order of docs/reference/catalogue.md.
 pub static FUNCTIONS: &[FunctionEntry] = &[
     FunctionEntry {
         function: Function::Group,

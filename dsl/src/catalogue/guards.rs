@@ -235,7 +235,7 @@ const fn entry(
     }
 }
 
-/// All guards, in the order of docs/language.md.
+/// All guards, in the order of docs/reference/catalogue.md.
 pub static GUARDS: &[GuardEntry] = &[
     entry(
         GuardName::Reachable,

@@ -51,7 +51,7 @@ impl Type {
     }
 }
 
-/// Documents a type, for `explain` and docs/language.md.
+/// Documents a type, for `explain` and docs/reference/catalogue.md.
 #[derive(Clone, Copy, Debug)]
 pub struct TypeEntry {
     /// As written after `param NAME:`.

@@ -29,7 +29,7 @@ const DATA_DIR: Argument = positional(
     "the member's data directory",
 );
 
-/// All verbs, in the order of docs/language.md.
+/// All verbs, in the order of docs/reference/catalogue.md.
 pub static VERBS: &[VerbEntry] = &[
     VerbEntry {
         verb: Verb::Install,

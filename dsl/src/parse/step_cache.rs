@@ -143,11 +143,16 @@ mod tests {
     use super::StepCache;
     use crate::parse::parse_source;
 
-    /// The reference has an example of everything that a step can contain.
+    /// The manual has an example of everything that a step can contain.
     fn examples() -> Vec<&'static str> {
-        let blocks = include_str!("../../../docs/language.md")
-            .split("```etcdrb\n")
-            .skip(1);
+        let pages = [
+            include_str!("../../../docs/reference/language.md"),
+            include_str!("../../../docs/guides/write-runbooks.md"),
+            include_str!("../../../docs/guides/test-runbooks.md"),
+        ];
+        let blocks = pages
+            .into_iter()
+            .flat_map(|page| page.split("```etcdrb\n").skip(1));
         let examples = blocks.filter_map(|block| block.split("```").next());
         examples
             .chain([include_str!("../../../playbooks/deploy.etcdrb")])

@@ -1,4 +1,4 @@
-//! Checks that docs/language.md is up to date and that all examples are valid.
+//! Checks that docs/reference/catalogue.md is up to date and that all examples are valid.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -52,7 +52,7 @@ fn problems(text: &str) -> Vec<Diagnostic> {
 
 #[test]
 fn generated_reference_is_up_to_date() {
-    let path = root().join("docs/language.md");
+    let path = root().join("docs/reference/catalogue.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (written, _) = page.split_once(MARK).expect("the mark");
     let wanted = format!("{written}{MARK}{}", catalogue_markdown());
@@ -61,14 +61,21 @@ fn generated_reference_is_up_to_date() {
     } else {
         assert!(
             page == wanted,
-            "docs/language.md is stale: run `UPDATE=1 cargo test -p runbook-dsl`"
+            "docs/reference/catalogue.md is stale: run `UPDATE=1 cargo test -p runbook-dsl`"
         );
     }
 }
 
 #[test]
 fn examples_in_the_docs_are_valid_and_formatted() {
-    let page = std::fs::read_to_string(root().join("docs/language.md")).unwrap();
+    let pages = [
+        "docs/reference/language.md",
+        "docs/guides/write-runbooks.md",
+        "docs/guides/test-runbooks.md",
+    ];
+    let page = pages
+        .map(|page| std::fs::read_to_string(root().join(page)).unwrap())
+        .concat();
     let mut count = 0;
     for block in page.split("```etcdrb\n").skip(1) {
         let (text, _) = block.split_once("```").unwrap();
@@ -127,7 +134,7 @@ fn assert_valid(example: &str, place: Place) {
 /// The grammar in the docs also has the words of tests, which the parser reads as names.
 #[test]
 fn explains_every_word_of_the_grammar() {
-    let (_, documented) = include_str!("../../../docs/language.md")
+    let (_, documented) = include_str!("../../../docs/reference/language.md")
         .split_once("```ebnf")
         .unwrap();
     let grammars = [

@@ -14,7 +14,7 @@ use crate::{exit, inventories};
 
 #[derive(Args, Clone, Debug)]
 #[command(
-    after_help = "Your editor starts this command; docs/editors.md has the settings.\n\nExamples:\n  runbook lsp\n  runbook lsp -i prod.inv"
+    after_help = "Your editor starts this command; docs/guides/editors.md has the settings.\n\nExamples:\n  runbook lsp\n  runbook lsp -i prod.inv"
 )]
 pub struct LspArgs {
     /// Inventory for names of groups, the size of the cluster, and plans

@@ -128,11 +128,11 @@ impl PkiError {
                 "`runbook exec rotate-ca.etcdrb` replaces it and all its certificates"
             }
             PkiError::CaExpired { .. } => {
-                "move its directory away so that runbook creates a new CA, or put your own new CA there; then run `runbook exec rotate-certs.etcdrb`, and restart every member while it waits: see `docs/certificates.md`"
+                "move its directory away so that runbook creates a new CA, or put your own new CA there; then run `runbook exec rotate-certs.etcdrb`, and restart every member while it waits: see `docs/guides/certificates.md`"
             }
             PkiError::NothingToReplace { .. } => "`runbook exec deploy.etcdrb` creates one",
             PkiError::OwnLeaf { .. } => {
-                "put both CA certificates, old and new, into `ca.crt` and install it; then install your certificates from the new CA; then remove the old CA from `ca.crt`: see `docs/certificates.md`"
+                "put both CA certificates, old and new, into `ca.crt` and install it; then install your certificates from the new CA; then remove the old CA from `ca.crt`: see `docs/guides/certificates.md`"
             }
             PkiError::NoNewCa { .. } => "run `rotate-ca add` first",
             PkiError::NotSwitched { .. } => {

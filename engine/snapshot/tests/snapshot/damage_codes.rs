@@ -1,9 +1,9 @@
-//! Damage codes are a public interface: docs/snapshot.md must list all of them.
+//! Damage codes are a public interface: docs/reference/snapshot.md must list all of them.
 
 #[test]
 fn all_codes_are_documented() {
     let source = include_str!("../../src/damage.rs");
-    let document = include_str!("../../../../docs/snapshot.md");
+    let document = include_str!("../../../../docs/reference/snapshot.md");
     let codes: Vec<&str> = source
         .lines()
         .filter_map(|line| line.trim().strip_prefix("Damage::")?.split_once("=> \""))

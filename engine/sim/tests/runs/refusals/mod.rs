@@ -30,7 +30,7 @@ fn warnings_do_not_stop_the_run() {
 
 #[test]
 fn the_guide_quotes_the_messages() {
-    let guide = std::fs::read_to_string(exec::root().join("docs/troubleshoot.md")).unwrap();
+    let guide = std::fs::read_to_string(exec::root().join("docs/guides/troubleshoot.md")).unwrap();
     let (_, table) = guide.split_once("## When a run is refused").unwrap();
     let texts: Vec<_> = REFUSED
         .iter()
