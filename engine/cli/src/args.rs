@@ -101,9 +101,22 @@ pub struct RunArgs {
     /// Don't ask for confirmation before irreversible steps
     #[arg(short, long)]
     pub yes: bool,
-    /// Progress format
-    #[arg(long, value_enum, default_value_t = ProgressFormat::Human)]
-    pub output: ProgressFormat,
+    /// Output format
+    #[arg(long, visible_alias = "output", value_enum, default_value_t = ProgressFormat::Human)]
+    pub format: ProgressFormat,
+    /// Same as `--format quiet`
+    #[arg(short, long, conflicts_with = "format")]
+    pub quiet: bool,
+}
+
+impl RunArgs {
+    pub const fn progress_format(&self) -> ProgressFormat {
+        if self.quiet {
+            ProgressFormat::Quiet
+        } else {
+            self.format
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

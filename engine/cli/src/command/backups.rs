@@ -29,7 +29,7 @@ Examples:
   runbook backups -i prod.inv
   runbook backups get latest -i prod.inv -o backup.db
   runbook backups verify --all -i prod.inv
-  runbook backups prune -n -i prod.inv       # what `backup_keep` would remove"
+  runbook backups prune -C -i prod.inv       # what `backup_keep` would remove"
 )]
 pub struct BackupsArgs {
     #[command(subcommand)]
@@ -107,7 +107,7 @@ pub struct PruneArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
     /// Show what would be removed, without removing it
-    #[arg(short = 'n', long)]
+    #[arg(short = 'C', long, visible_short_alias = 'n', visible_alias = "check")]
     pub dry_run: bool,
 }
 
@@ -265,6 +265,12 @@ fn choose(backups: &Backups, text: &str) -> Result<Chosen, Failure> {
 }
 
 fn get(args: &GetArgs) -> CommandResult {
+    if args.out.symlink_metadata().is_ok() {
+        return Err(Failure::input(
+            format!("`{}` already exists", args.out.display()),
+            "remove it, or name another file with -o".to_owned(),
+        ));
+    }
     let (backups, _) = open(&args.cluster)?;
     let Chosen {
         backup, skipped, ..

@@ -18,9 +18,9 @@ use runbook_report::rehearsal::{rehearsal_times, table};
 use runbook_run::RunState;
 
 use super::CommandResult;
-use super::exec::{ExecArgs, show_or_run};
+use super::exec::{ExecArgs, ExecFormat, show_or_run};
 use super::{rollback, unlock};
-use crate::args::{PlanFormat, ProgressFormat, RunArgs, RunbookArgs};
+use crate::args::{ProgressFormat, RunArgs, RunbookArgs};
 use crate::command_line::{connection_flags, quoted};
 use crate::environment::Environment;
 use crate::exit;
@@ -38,7 +38,7 @@ use crate::stored_runs::runs_dir;
     after_help = "\
 Examples:
   runbook rehearse restore.etcdrb -i prod.inv -e snapshot=backup.db
-  runbook rehearse restore.etcdrb -i prod.inv -e snapshot=backup.db --output json > times.json
+  runbook rehearse restore.etcdrb -i prod.inv -e snapshot=backup.db --format json > times.json
   runbook rehearse --clean -i prod.inv       # clean up after a killed rehearsal
 
 Uploads the snapshot to every host, restores it next to the real data directory, starts the copy
@@ -55,8 +55,11 @@ pub struct RehearseArgs {
     #[arg(long, conflicts_with_all = ["runbook", "extra", "overrides", "dry_run"])]
     pub clean: bool,
     /// Output format
-    #[arg(long, value_enum, default_value_t = RehearseFormat::Human)]
-    pub output: RehearseFormat,
+    #[arg(long, visible_alias = "output", value_enum, default_value_t = RehearseFormat::Human)]
+    pub format: RehearseFormat,
+    /// Same as `--format quiet`
+    #[arg(short, long, conflicts_with = "format")]
+    pub quiet: bool,
 }
 
 /// `--clean` takes no runbook. Its name is empty then.
@@ -118,11 +121,11 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
             yes: true,
             list_hosts: false,
             digest: None,
-            format: PlanFormat::Human,
+            format: ExecFormat::Human,
             step: false,
             start_at_step: None,
-            output: args.output.progress_format(),
-            quiet: false,
+            output: Some(args.format.progress_format()),
+            quiet: args.quiet,
         };
         show_or_run(&exec, planned, None, environment).await
     });
@@ -235,7 +238,7 @@ fn remove_and_report(
     let Some(rehearsal) = rehearsal_times(&records) else {
         return Ok(());
     };
-    if args.output == RehearseFormat::Json {
+    if args.format == RehearseFormat::Json {
         return print_json(&serde_json::to_value(&rehearsal).map_err(std::io::Error::from)?);
     }
     if !rehearsal.has_measurements() {
@@ -307,7 +310,7 @@ fn remove_leftovers(
     records: &[Record],
     environment: &Environment,
 ) -> CommandResult {
-    let output = match args.output {
+    let format = match args.format {
         RehearseFormat::Plain => ProgressFormat::Plain,
         _ => ProgressFormat::Quiet,
     };
@@ -316,7 +319,8 @@ fn remove_leftovers(
         inventory: args.common.inventory.inventory.clone(),
         connection: args.common.connection.clone(),
         yes: true,
-        output,
+        format,
+        quiet: false,
     };
     let state = RunState::fold(records);
     if !state.touched_anything() && state.unresolved().is_empty() {

@@ -83,7 +83,7 @@ pub(super) fn continue_run(
     let runs_dir = runs.clone();
     let code = runner::block_on(async {
         let progress_options = ProgressOptions {
-            format: args.output,
+            format: args.progress_format(),
             verbosity: Verbosity::of(args.connection.verbose),
             connection_flags: connection_flags(&args.inventory, &args.connection),
         };

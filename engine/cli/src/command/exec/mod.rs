@@ -1,5 +1,6 @@
 //! `runbook exec`.
 
+mod format;
 mod saved_plan;
 mod single_use;
 mod start_at;
@@ -14,7 +15,7 @@ use runbook_report::run::Verbosity;
 use runbook_run::{RunOptions, execute};
 
 use super::CommandResult;
-use crate::args::{PlanFormat, ProgressFormat, RunbookArgs};
+use crate::args::{ProgressFormat, RunbookArgs};
 use crate::backup_status::record_attempt;
 use crate::command_line::{exec_saved, footer};
 use crate::environment::Environment;
@@ -30,6 +31,8 @@ use crate::reconnect::connection_record;
 use crate::runbooks::parameters;
 use crate::runner::{self, run_with_progress};
 use crate::stored_runs::runs_dir;
+
+pub use format::ExecFormat;
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
@@ -50,9 +53,9 @@ pub struct ExecArgs {
     /// Don't ask for confirmation before irreversible steps
     #[arg(short, long)]
     pub yes: bool,
-    /// Output format for --dry-run
-    #[arg(long, value_enum, default_value_t = PlanFormat::Human, requires = "dry_run")]
-    pub format: PlanFormat,
+    /// Output format; markdown, json and html need -C
+    #[arg(long, value_enum, default_value_t = ExecFormat::Human)]
+    pub format: ExecFormat,
     /// Ask before each step; `no` stops the run, `resume` continues it
     #[arg(long, conflicts_with = "dry_run")]
     pub step: bool,
@@ -65,25 +68,16 @@ pub struct ExecArgs {
     /// Digest of the saved plan, as it was approved
     #[arg(long, value_name = "SHA256")]
     pub digest: Option<String>,
-    /// Progress format; `human` needs a terminal and no -v
-    #[arg(long, value_enum, default_value_t = ProgressFormat::Human)]
-    pub output: ProgressFormat,
-    /// Same as `--output quiet`
+    /// Older name of --format for human, quiet, plain and jsonl
+    #[arg(long, value_enum, value_name = "FORMAT", hide_possible_values = true)]
+    pub output: Option<ProgressFormat>,
+    /// Same as `--format quiet`
     #[arg(short, long, conflicts_with = "output")]
     pub quiet: bool,
 }
 
-impl ExecArgs {
-    const fn progress_format(&self) -> ProgressFormat {
-        if self.quiet {
-            ProgressFormat::Quiet
-        } else {
-            self.output
-        }
-    }
-}
-
 pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
+    args.check_format()?;
     check_can_ask_steps(args.step, environment)?;
     if let Some(file) = plan_file::read_if_plan(&args.common.runbook)? {
         return saved_plan::run(args, &file, environment);
@@ -132,7 +126,7 @@ pub(super) async fn show_or_run(
         let footer = dry_run_footer(args, &planned, saved)?;
         print_plan(
             &planned.plan,
-            args.format,
+            args.plan_format(),
             args.common.diff,
             &footer,
             environment,

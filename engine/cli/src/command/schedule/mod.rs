@@ -38,7 +38,7 @@ pub struct ScheduleArgs {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["command", "dry_run"])]
     pub remove: Option<String>,
     /// Show the unit files, without writing them
-    #[arg(short = 'C', long, requires = "command")]
+    #[arg(short = 'C', long, visible_alias = "check", requires = "command")]
     pub dry_run: bool,
     /// The command, without `runbook`, and its options
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

@@ -49,8 +49,8 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "ID", value_parser = schedule_id, conflicts_with_all = ["faults", "seed"])]
     pub schedule: Option<u64>,
     /// Output format
-    #[arg(long, value_enum, default_value_t = SimulateFormat::Human)]
-    pub output: SimulateFormat,
+    #[arg(long, visible_alias = "output", value_enum, default_value_t = SimulateFormat::Human)]
+    pub format: SimulateFormat,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -101,7 +101,7 @@ pub fn run(args: &SimulateArgs, environment: &Environment) -> CommandResult {
         notes: inputs.notes(),
         campaign: campaign.run(&ids),
     };
-    match args.output {
+    match args.format {
         SimulateFormat::Human => print(&report.human(environment.stdout))?,
         SimulateFormat::Json => print_json(&report.json())?,
     }

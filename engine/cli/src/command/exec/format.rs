@@ -1,0 +1,70 @@
+//! `--format` of `exec`, which shows a plan with `--dry-run`, and else the progress of a run.
+
+use clap::ValueEnum;
+
+use super::ExecArgs;
+use crate::args::{PlanFormat, ProgressFormat};
+use crate::exit;
+use crate::failure::Failure;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ExecFormat {
+    /// The plan, then a live view on a terminal
+    Human,
+    /// One line per finished step, then the result
+    Quiet,
+    /// One timestamped line per event
+    Plain,
+    /// One JSON object per event, on standard output
+    Jsonl,
+    /// The plan as Markdown, for a pull request or ticket
+    Markdown,
+    /// The plan as JSON
+    Json,
+    /// The plan as a self-contained HTML page
+    Html,
+}
+
+impl ExecArgs {
+    pub(super) fn progress_format(&self) -> ProgressFormat {
+        if self.quiet {
+            return ProgressFormat::Quiet;
+        }
+        self.output.unwrap_or(match self.format {
+            ExecFormat::Quiet => ProgressFormat::Quiet,
+            ExecFormat::Plain => ProgressFormat::Plain,
+            ExecFormat::Jsonl => ProgressFormat::Jsonl,
+            _ => ProgressFormat::Human,
+        })
+    }
+
+    pub(super) const fn plan_format(&self) -> PlanFormat {
+        match self.format {
+            ExecFormat::Markdown => PlanFormat::Markdown,
+            ExecFormat::Json => PlanFormat::Json,
+            ExecFormat::Html => PlanFormat::Html,
+            _ => PlanFormat::Human,
+        }
+    }
+
+    /// Refuses a format that the command wouldn't print, so that no script reads another one.
+    pub(super) fn check_format(&self) -> Result<(), Failure> {
+        let has_two = self.quiet || self.output.is_some();
+        let (message, help) = match self.format {
+            ExecFormat::Markdown | ExecFormat::Json | ExecFormat::Html if !self.dry_run => (
+                "markdown, json and html are formats of a plan, so they need --dry-run",
+                "`--format jsonl` prints the events of a run, and `runbook show last --format json` its result",
+            ),
+            ExecFormat::Jsonl if self.dry_run => (
+                "jsonl is the format of a run's events, and a dry run has no events",
+                "`--format json` prints the plan",
+            ),
+            ExecFormat::Quiet | ExecFormat::Plain | ExecFormat::Jsonl if has_two => (
+                "the output format is given twice",
+                "use only one of --format, --output and -q",
+            ),
+            _ => return Ok(()),
+        };
+        Err(Failure::with_message(exit::USAGE, message, help.to_owned()))
+    }
+}
