@@ -53,7 +53,10 @@ impl Discovery {
         for (host, member) in members.iter_mut().filter(|_| self.moves_peers) {
             member.use_declared_peer_url(&self.declared[host]);
         }
-        if environment.can_ask && !self.has_asked {
+        // A certificate that the inventory names may only work once the member's CA file is found.
+        let is_named = members.values().any(|spec| spec.client_cert.is_some());
+        let may_work_later = is_named && members != view.specs;
+        if environment.can_ask && !self.has_asked && !may_work_later {
             self.has_asked = ask_for_certificate(view, &mut members, world).await;
         }
         if members == view.specs || self.rounds == MAX_ROUNDS {

@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 use crate::args::{ConnectionArgs, InventoryArgs, RunbookArgs};
 use crate::environment::Environment;
 use crate::failure::Failure;
+use crate::inventories;
 use crate::library::{EMBEDDED, RUNBOOKS};
 use crate::planning::Inputs;
 use crate::real_hosts::make_plan;
@@ -39,6 +40,20 @@ pub async fn plan_all(
     connection: &ConnectionArgs,
     environment: &Environment,
 ) -> Result<String, Failure> {
+    let inventory = InventoryArgs {
+        inventory,
+        limit: None,
+    };
+    let written = inventories::read(&inventory)?;
+    // A new inventory names hosts after their members, and the view after their addresses.
+    let member =
+        view.specs
+            .iter()
+            .next()
+            .map(|(host, spec)| match written.hosts().contains(host) {
+                true => host.as_str(),
+                false => spec.name.as_str(),
+            });
     let mut plans = JoinSet::new();
     let (mut names, mut started) = (RUNBOOKS.iter(), BTreeMap::new());
     loop {
@@ -48,13 +63,10 @@ pub async fn plan_all(
             let name = runbook.name.trim_end_matches(".etcdrb");
             let args = RunbookArgs {
                 runbook: format!("{EMBEDDED}{}", runbook.name),
-                inventory: InventoryArgs {
-                    inventory: inventory.clone(),
-                    limit: None,
-                },
+                inventory: inventory.clone(),
                 group: Some(group.to_owned()),
                 connection: connection.clone(),
-                extra: example(name, view).into_iter().collect(),
+                extra: example(name, view, member).into_iter().collect(),
                 overrides: Vec::new(),
                 reason: None,
                 diff: false,
@@ -123,12 +135,12 @@ fn table(started: &BTreeMap<&str, Start>) -> String {
 }
 
 /// The parameter that a runbook requires, with a value that fits this cluster.
-fn example(runbook: &str, view: &View) -> Option<String> {
+fn example(runbook: &str, view: &View, member: Option<&str>) -> Option<String> {
     let versions = view.cluster.serving();
     let versions = versions.filter_map(|(_, status)| Version::parse(&status.version));
     let mut version = versions.min()?;
     match runbook {
-        "replace" | "scale-down" => Some(format!("member={}", view.specs.keys().next()?)),
+        "replace" | "scale-down" => Some(format!("member={}", member?)),
         "downgrade" => Some(format!("version={version}")),
         "upgrade" => {
             version.patch += 1;
