@@ -27,7 +27,7 @@ fn reports_missing_unknown_and_invalid_parameters() {
     assert_refused(
         &sandbox,
         &["exec", "upgrade", "-i", "local.inv"],
-        &["`version` has no value", "-e version=3.5.16"],
+        &["`version` has no value", "-e version=VERSION"],
     );
     assert_refused(
         &sandbox,

@@ -1,7 +1,8 @@
 //! Errors shown to the operator, each with its exit code.
 
-use miette::{Diagnostic, GraphicalReportHandler, GraphicalTheme, MietteDiagnostic, Report};
+use miette::{Diagnostic, MietteDiagnostic, Report};
 use runbook_report::style::Style;
+use runbook_report::text::diagnostic_handler;
 use runbook_run::JournalError;
 
 use crate::exit;
@@ -87,16 +88,8 @@ impl From<std::io::Error> for Failure {
 }
 
 pub fn render(diagnostic: &dyn Diagnostic, style: Style) -> String {
-    let theme = if style.color {
-        GraphicalTheme::unicode()
-    } else {
-        GraphicalTheme::unicode_nocolor()
-    };
     let mut out = String::new();
-    let handler = GraphicalReportHandler::new_themed(theme)
-        .with_width(style.width)
-        .with_links(false);
-    match handler.render_report(&mut out, diagnostic) {
+    match diagnostic_handler(style).render_report(&mut out, diagnostic) {
         Ok(()) => out,
         Err(_) => format!("{diagnostic}\n"),
     }

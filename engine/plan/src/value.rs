@@ -190,7 +190,7 @@ pub(crate) fn placeholder(ty: &Type) -> String {
         Type::Path | Type::Backup | Type::Snapshot => "FILE".to_owned(),
         Type::Url => "URL".to_owned(),
         Type::Host | Type::HostOf(_) | Type::Target => "HOST".to_owned(),
-        Type::Version => "3.5.16".to_owned(),
+        Type::Version => "VERSION".to_owned(),
         Type::Sha256 => "HEX".to_owned(),
         Type::Enum(words) => words.join("|"),
         Type::List(of) => format!("{0}[,{0}]", placeholder(of)),

@@ -7,8 +7,8 @@ use runbook_backups::{BackupError, BackupKeys, PlainSnapshot};
 use runbook_model::units::bytes;
 use runbook_report::text::escape;
 use runbook_snapshot::{
-    Allow, InspectOptions, LocatedDamage, SnapshotReport, SnapshotVerdict, inspect, parse_sha256,
-    to_json, verify,
+    Allow, InspectOptions, LocatedDamage, SnapshotReport, SnapshotVerdict, VerifyError, inspect,
+    parse_sha256, to_json, verify,
 };
 use serde_json::json;
 
@@ -108,19 +108,30 @@ fn run_verify(args: &SnapshotArgs, environment: &Environment) -> CommandResult {
                 (Format::Json, None) => {
                     print_json(&json!({ "verdict": "unreadable", "reason": refused.to_string() }))?
                 }
-                (Format::Table, _) => {
-                    let reasons: String = refused
-                        .reasons()
-                        .iter()
-                        .map(|r| format!("\n  {r}"))
-                        .collect();
-                    let text = format!("`{}`: {refused}{}", args.file.display(), escape(&reasons));
-                    return Err(Failure::input(text, refused.help().to_owned()));
-                }
+                (Format::Table, _) => return Err(refusal(args, &refused)),
             }
             Ok(exit::BAD_INPUT)
         }
     }
+}
+
+fn refusal(args: &SnapshotArgs, refused: &VerifyError) -> Failure {
+    let file = args.file.display();
+    let text = match refused.reasons() {
+        // The error of a file that can't be read names the file.
+        [] => refused.to_string(),
+        [reason] => format!("`{file}` is refused: {reason}"),
+        reasons => {
+            let lines: String = reasons.iter().map(|r| format!("\n- {r}")).collect();
+            format!("`{file}` is refused:{lines}")
+        }
+    };
+    let mut help = refused.help().to_owned();
+    let verdict = refused.report().map(|report| &report.verdict);
+    if matches!(verdict, Some(SnapshotVerdict::NoTrailingHash { .. })) && !args.allow_missing_hash {
+        help += " (--allow-missing-hash)";
+    }
+    Failure::input(escape(&text), help)
 }
 
 /// An intact file can still be refused (wrong SHA-256), so the first reason is added.

@@ -20,12 +20,14 @@ pub fn run(args: &ViewArgs, environment: &Environment) -> CommandResult {
     match &args.name {
         Some(name) => print(&find(name, &environment.runbook_path)?.text)?,
         None => {
-            for shipped in RUNBOOKS.iter().chain(LIBRARY) {
+            let all = RUNBOOKS.iter().chain(LIBRARY);
+            let width = all.clone().map(|file| file.name.len()).max().unwrap_or(0);
+            for shipped in all {
                 let name = format!("{EMBEDDED}{}", shipped.name);
                 let about = check_source(&find(&name, &[])?)
                     .map(|(checked, _)| about(&checked))
                     .unwrap_or_default();
-                print(&format!("{:<22} {about}\n", shipped.name))?;
+                print(&format!("{:<width$}  {about}\n", shipped.name))?;
             }
         }
     }

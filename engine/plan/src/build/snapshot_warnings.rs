@@ -71,15 +71,16 @@ fn lost_revisions(found: &SnapshotFacts, view: &View) -> Option<String> {
     let lost = match receipts.iter().find(|receipt| receipt.revision > then) {
         Some(receipt) if receipt.snapshot_sha256 == found.sha256 => {
             format!(
-                "the {} revisions since its last restore are lost",
+                "the revisions since its last restore are lost ({})",
                 now - receipt.revision
             )
         }
         Some(receipt) => format!(
-            "all that run {} restored is replaced, and the {} revisions since are lost",
+            "all that run {} restored is replaced, and the revisions since then are lost ({})",
             receipt.run,
             now - receipt.revision
         ),
+        None if now - then == 1 => "1 revision is lost".to_owned(),
         None => format!("{} revisions are lost", now - then),
     };
     (now > then)

@@ -191,7 +191,9 @@ fn guard(guard: &PlannedGuard, style: Style, margin: &str) -> String {
             out += &(wrap(&text, style.width, &indentation) + "\n");
         }
         if let Some(help) = guard.verdict.help() {
-            out += &indent(&format!("help: {}", escape(help)), &indentation);
+            for line in format!("help: {}", escape(help)).lines() {
+                out += &(wrap(&format!("{indentation}{line}"), style.width, &indentation) + "\n");
+            }
         }
         if let Some(name) = &guard.override_name {
             out += &format!(

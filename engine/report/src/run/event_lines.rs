@@ -166,7 +166,28 @@ const fn describe_step_end(end: StepEnd) -> &'static str {
     }
 }
 
+/// The result and what a rollback left, in one line.
 pub(crate) fn describe_run_end(end: &RunEnd) -> String {
+    let changes = not_undone(end).into_iter();
+    let changes: String = changes.map(|c| format!("; not undone: {c}")).collect();
+    describe_result(end) + &changes
+}
+
+/// The changes that a rollback couldn't undo.
+pub(super) fn not_undone(end: &RunEnd) -> Vec<String> {
+    const HERE: &str = " on this machine";
+    let RunEnd::RolledBack { except, .. } = end else {
+        return Vec::new();
+    };
+    // The journal names the step's hosts even for a change that wasn't made there.
+    let describe = |change: &String| match change.rsplit_once(&format!("{HERE} on ")) {
+        Some((what, _)) => format!("{}{HERE}", escape(what)),
+        None => escape(change),
+    };
+    except.iter().map(describe).collect()
+}
+
+pub(super) fn describe_result(end: &RunEnd) -> String {
     match end {
         RunEnd::Done { changed: true } => "done".to_owned(),
         RunEnd::Done { changed: false } => "done: no changes were needed".to_owned(),
@@ -175,14 +196,7 @@ pub(crate) fn describe_run_end(end: &RunEnd) -> String {
         RunEnd::Unreachable { reason } => {
             format!("stopped, a host is unreachable: {}", escape(reason))
         }
-        RunEnd::RolledBack { reason, except } if except.is_empty() => {
-            format!("rolled back: {}", escape(reason))
-        }
-        RunEnd::RolledBack { reason, except } => format!(
-            "rolled back, except {}: {}",
-            escape(&except.join("; ")),
-            escape(reason)
-        ),
+        RunEnd::RolledBack { reason, .. } => format!("rolled back: {}", escape(reason)),
         RunEnd::Unknown { reason } => {
             format!("stopped, outcome unknown: {}", escape(reason))
         }
@@ -197,7 +211,22 @@ pub(crate) fn describe_run_end(end: &RunEnd) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Outcome, describe_outcomes};
+    use super::{Outcome, RunEnd, describe_outcomes, describe_run_end};
+
+    #[test]
+    fn names_the_reason_of_a_rollback_before_what_it_left() {
+        let end = RunEnd::RolledBack {
+            reason: "no leader".to_owned(),
+            except: vec![
+                "issue certificates in /pki on this machine on etcd1".to_owned(),
+                "create user etcd on etcd1, etcd2".to_owned(),
+            ],
+        };
+        assert_eq!(
+            describe_run_end(&end),
+            "rolled back: no leader; not undone: issue certificates in /pki on this machine; not undone: create user etcd on etcd1, etcd2"
+        );
+    }
 
     #[test]
     fn describes_work_that_never_started() {

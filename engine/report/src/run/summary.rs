@@ -1,22 +1,23 @@
 //! The summary of a run: failures, the state of each step, the cluster's health, and the next
 //! commands.
 
-use miette::{
-    GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnostic, NamedSource, Report,
-};
+use std::path::Path;
+
+use miette::{LabeledSpan, MietteDiagnostic, NamedSource, Report};
 use runbook_model::action::{Action, Outcome};
+use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Place, Plan, PlanStep};
 use runbook_model::units::duration;
 
-use super::event_lines::describe_run_end;
+use super::event_lines::{describe_result, not_undone};
 use super::failures::{ActionFailure, failures};
 use super::tracker::{FailedGuard, HostView, StepView, Tracker};
 use crate::plan::{host_list, with_host_placeholder};
 use crate::style::Style;
-use crate::text::{escape, indent, pad, wrap};
+use crate::text::{diagnostic_handler, escape, indent, pad, wrap};
 
 /// `now_ms` is the current time. `flags` are those that the next commands need to reach the same
 /// hosts, such as ` -i prod.inv`.
@@ -43,7 +44,7 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
     }
     let took = u64::try_from(now_ms.saturating_sub(tracker.started_ms)).unwrap_or(0);
     let took = format!("  ({})", duration(took));
-    let headline = format!("{} {}", escape(&plan.runbook), describe_run_end(end));
+    let headline = format!("{} {}", escape(&plan.runbook), describe_result(end));
     let headline = match end {
         RunEnd::Done { .. } => style.good(headline),
         _ => style.bad(headline),
@@ -51,6 +52,11 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
     let headline = format!("{headline}{}", style.dim(took));
     out += &wrap(&headline, style.width, "  ");
     out.push('\n');
+    for change in not_undone(end) {
+        let text = format!("{} {change}", style.bold("not undone:"));
+        out += &wrap(&text, style.width, "      ");
+        out.push('\n');
+    }
     if let Some(health) = tracker.styled_health(style) {
         out += &format!(
             "{} {} {health}\n",
@@ -176,14 +182,8 @@ impl Message {
                 ..diagnostic
             }),
         };
-        let theme = if style.color {
-            GraphicalTheme::unicode()
-        } else {
-            GraphicalTheme::unicode_nocolor()
-        };
-        let handler = GraphicalReportHandler::new_themed(theme).with_width(style.width);
         let mut out = String::new();
-        match handler.render_report(&mut out, report.as_ref()) {
+        match diagnostic_handler(style).render_report(&mut out, report.as_ref()) {
             Ok(()) => out,
             Err(_) => format!("{title}: {label}\n"),
         }
@@ -239,7 +239,7 @@ pub(crate) fn step_status(step: &StepView) -> &'static str {
     }
 }
 
-/// `changed on all 3`, or `failed on etcd2; changed on etcd1, etcd3`.
+/// `changed on all 3 hosts`, or `failed on etcd2; changed on etcd1, etcd3`.
 pub(crate) fn host_results(step: &StepView, reads: bool) -> String {
     let mut groups: Vec<(&str, Vec<&HostName>)> = Vec::new();
     for (host, view) in &step.hosts {
@@ -253,7 +253,8 @@ pub(crate) fn host_results(step: &StepView, reads: bool) -> String {
         }
     }
     match &groups[..] {
-        [(status, all)] if all.len() > 1 => format!("{status} on all {}", all.len()),
+        [(status, all)] if all.len() == 2 => format!("{status} on both hosts"),
+        [(status, all)] if all.len() > 2 => format!("{status} on all {} hosts", all.len()),
         _ => groups
             .iter()
             .map(|(status, names)| format!("{status} on {}", host_list(names)))
@@ -304,7 +305,7 @@ fn kept_by_step(tracker: &Tracker, step: &PlanStep) -> Vec<String> {
 }
 
 /// The file with a snapshot that this run saved. Not even a rollback removes it, and no run
-/// overwrites it.
+/// overwrites it. None for a backup in the store, because each run saves one under a new name.
 fn saved_snapshot<'p>(tracker: &Tracker, plan: &'p Plan) -> Option<&'p str> {
     let work = plan.steps().flat_map(|step| {
         let view = tracker.steps.get(&step.number);
@@ -316,7 +317,9 @@ fn saved_snapshot<'p>(tracker: &Tracker, plan: &'p Plan) -> Option<&'p str> {
         work.actions.iter().zip(outcomes.into_iter().flatten())
     });
     actions.find_map(|(planned, outcome)| match (&planned.action, outcome) {
-        (Action::SaveSnapshot { dest, .. }, Outcome::Done { .. }) => Some(dest.as_str()),
+        (Action::SaveSnapshot { dest, .. }, Outcome::Done { .. }) => {
+            Some(dest.as_str()).filter(|dest| PendingBackup::parse(Path::new(dest)).is_none())
+        }
         _ => None,
     })
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 /// As strong as ssh's first choice, and several times faster on processors with AES instructions.
-/// The `^` puts it before ssh's default ciphers, which all stay available (since OpenSSH 8.0).
+/// The `^` puts it before ssh's default ciphers, which all stay available (since OpenSSH 8.1).
 const PREFERRED: &str = "^aes128-gcm@openssh.com";
 
 /// The value for ssh's `Ciphers` option. None if the ssh configuration mentions ciphers or includes
