@@ -1,5 +1,7 @@
 //! Every kind of diagnostic, in one table: name, severity, explanation.
 
+use crate::catalogue::{FUNCTIONS, Place, TYPES};
+
 /// Whether a diagnostic stops a runbook.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
@@ -17,6 +19,22 @@ pub struct CodeEntry {
     pub severity: Severity,
     /// One paragraph: what it means and how to fix it.
     pub explanation: &'static str,
+}
+
+impl CodeEntry {
+    /// The explanation, followed by the words that the catalogue allows where the error is.
+    pub fn full_explanation(&self) -> String {
+        let (title, words): (&str, Vec<&str>) = match self.code {
+            Code::UnknownStatement => {
+                let keywords = Place::Runbook.keywords();
+                ("The first words", keywords.map(|e| e.name).collect())
+            }
+            Code::UnknownType => ("The types", TYPES.iter().map(|e| e.name).collect()),
+            Code::UnknownFunction => ("The functions", FUNCTIONS.iter().map(|e| e.name).collect()),
+            _ => return self.explanation.to_owned(),
+        };
+        format!("{} {title} are `{}`.", self.explanation, words.join("`, `"))
+    }
 }
 
 macro_rules! codes {
@@ -42,7 +60,7 @@ codes! {
     Error Syntax "runbook::parse::syntax"
         "The words here don't fit the language. The message lists what could be here instead. Each line is parsed on its own, so several such errors are independent of each other."
     Error UnknownStatement "runbook::parse::unknown_statement"
-        "Each line of a runbook begins with a word that says what it is: `about`, `edition`, `param`, `target`, `let`, `done when`, `require`, `warn`, `step`, `outage`, `confirm`, `irreversible`, `ensure` or `on failure`. A line can also call a procedure: `name(...)`. Verbs such as `service` belong inside a step."
+        "Each line of a runbook begins with a word that says what it is, or calls a procedure: `name(...)`. Verbs such as `service` belong inside a step."
     Error AnsibleHabit "runbook::parse::ansible_habit"
         "This is how Ansible says it. The message shows the matching lines of a runbook; `runbook explain ansible` lists all of them."
     Error UnclosedText "runbook::parse::unclosed_text"
@@ -80,7 +98,7 @@ codes! {
     Error DuplicateName "runbook::check::duplicate_name"
         "Parameters, targets and lets share one set of names, so each name can be declared only once."
     Error ShadowedName "runbook::check::shadowed_name"
-        "`run`, `cluster`, `host`, `member`, `initial_cluster`, `token` and `state` are built-in names. A parameter, target or let can't reuse them."
+        "`run`, `cluster`, `host`, `member`, `initial_cluster`, `token` and `state` are built-in names. A parameter, target or let can't reuse them, except that a parameter can be called `member`."
     Error UndefinedName "runbook::check::undefined_name"
         "A name must be a parameter, target or let that is declared above its first use, or a built-in name: `run.id`, `cluster`, and inside a step `host.*` and `member.*`. A procedure sees only its own parameters and the built-in names, not those of the runbook that calls it."
     Error UnusedParameter "runbook::check::unused_parameter"
@@ -110,7 +128,7 @@ codes! {
     Error TooManyItems "runbook::check::too_many_items"
         "With its procedure calls inlined, a runbook has at most 2,000 lines. Calls nest at most 16 deep, an argument grows to at most 256 parts, and a runbook imports at most 64 files. No real runbook needs more; the limits keep malicious input from exhausting the machine."
     Error UnknownType "runbook::check::unknown_type"
-        "Types are bool, int, mode, bytes, duration, string, path, url, host, version, sha256, enum(words), list(type) and secret. A `?` after the type makes a parameter optional. A procedure's parameter can also be a `target` (`target?` if it may have no hosts), but never a secret."
+        "Each parameter has a type. A `?` after the type makes a parameter optional. A procedure's parameter can also be a `target` (`target?` if it may have no hosts), but never a secret."
     Error WrongType "runbook::check::wrong_type"
         "The value has a different type than expected here. Sizes and durations aren't plain numbers: write `64MiB`, `30s`."
     Error UnknownVerb "runbook::check::unknown_verb"
@@ -118,7 +136,7 @@ codes! {
     Error UnknownGuard "runbook::check::unknown_guard"
         "A guard is a condition on the cluster. Guards come from a fixed list, so that the checker, the plan and the simulator all know what each one means."
     Error UnknownFunction "runbook::check::unknown_function"
-        "Functions select hosts (`group`, `hosts`, `first`, `leader`, `followers`, `gone`, `best`, `furthest`, `listed`, `unlisted`, `moved`, `api-servers`), read a file on this machine (`snapshot.inspect`), list versions of etcd (`version-path`), or run a program (`output`)."
+        "Functions select hosts, read a file on this machine, list versions of etcd, or run a program."
     Error UnknownField "runbook::check::unknown_field"
         "The value has no field with this name."
     Error UnknownWord "runbook::check::unknown_word"

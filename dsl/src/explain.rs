@@ -4,8 +4,9 @@ use std::fmt::Write as _;
 
 use crate::ansible::{self, HABITS};
 use crate::catalogue::{
-    Argument, ArgumentType, FUNCTIONS, Function, FunctionEntry, GUARDS, GuardEntry, KEYWORDS,
-    KeywordEntry, Place, TYPES, TypeEntry, VERBS, VerbEffect, VerbEntry,
+    Argument, ArgumentType, FUNCTIONS, Function, FunctionEntry, GUARDS, GuardEntry, IMPLIED_GUARDS,
+    ImpliedGuardEntry, KEYWORDS, KeywordEntry, Place, TYPES, TypeEntry, VERBS, VerbEffect,
+    VerbEntry,
 };
 use crate::check::{BUILTIN_NAMES, SNAPSHOT_FIELDS, builtin_fields, signature, usage};
 use crate::codes::{CODES, CodeEntry, Severity};
@@ -19,6 +20,12 @@ pub fn explain(word: &str) -> Option<String> {
     let mut out: Vec<String> = Vec::new();
     out.extend(VERBS.iter().filter(|e| e.name == word).map(explain_verb));
     out.extend(GUARDS.iter().filter(|e| e.name == word).map(explain_guard));
+    out.extend(
+        IMPLIED_GUARDS
+            .iter()
+            .filter(|e| e.name == word || e.override_name == Some(word))
+            .map(explain_implied_guard),
+    );
     out.extend(
         FUNCTIONS
             .iter()
@@ -135,6 +142,7 @@ pub fn did_you_mean(word: &str) -> Option<&'static str> {
         .iter()
         .map(|e| e.name)
         .chain(GUARDS.iter().map(|e| e.name))
+        .chain(IMPLIED_GUARDS.iter().map(|e| e.name))
         .chain(FUNCTIONS.iter().map(|e| e.name))
         .chain(TYPES.iter().map(|e| e.name))
         .chain(KEYWORDS.iter().map(|e| e.name))
@@ -202,6 +210,17 @@ fn explain_guard(entry: &GuardEntry) -> String {
     out
 }
 
+fn explain_implied_guard(entry: &ImpliedGuardEntry) -> String {
+    let accepted = match entry.override_name {
+        Some(name) => format!("To continue anyway, add `--override {name} --reason TEXT`."),
+        None => "It can't be overridden.".to_owned(),
+    };
+    format!(
+        "guard `{}`\n\nHolds when {}.\n\nPlans get this guard where they need it; a runbook can't use it.\n{accepted}\n",
+        entry.name, entry.doc
+    )
+}
+
 fn explain_function(entry: &FunctionEntry) -> String {
     let mut out = format!(
         "function `{}`, returns a {}\n\n{}.\n",
@@ -238,7 +257,11 @@ fn explain_code(entry: &CodeEntry) -> String {
         Severity::Error => "error",
         Severity::Warning => "warning",
     };
-    format!("{severity} `{}`\n\n{}\n", entry.name, entry.explanation)
+    format!(
+        "{severity} `{}`\n\n{}\n",
+        entry.name,
+        entry.full_explanation()
+    )
 }
 
 fn write_arguments(out: &mut String, arguments: &[Argument]) {
@@ -353,6 +376,15 @@ pub fn catalogue_markdown() -> String {
             escape_cell(entry.doc)
         );
     }
+    out.push_str(
+        "\n## Guards that plans add\n\n| guard | holds when | override |\n|---|---|---|\n",
+    );
+    for entry in IMPLIED_GUARDS {
+        let name = entry
+            .override_name
+            .map_or("none".to_owned(), |name| format!("`{name}`"));
+        let _ = writeln!(out, "| `{}` | {} | {name} |", entry.name, entry.doc);
+    }
     out.push_str("\n## Verbs\n");
     for entry in VERBS {
         write_verb_markdown(&mut out, entry);
@@ -368,7 +400,7 @@ pub fn catalogue_markdown() -> String {
             out,
             "| `{}`{warning} | {} |",
             entry.name,
-            escape_cell(entry.explanation)
+            escape_cell(&entry.full_explanation())
         );
     }
     out

@@ -315,7 +315,7 @@ pub static VERBS: &[VerbEntry] = &[
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back, or is removed if it didn't exist"),
-        doc: "writes the member's environment file from the inventory, except for its peer URLs: those stay as the cluster lists them until `update-member` changes them. The run generates the cluster token; you can't choose it",
+        doc: "gives the member the settings of the inventory. It writes runbook's own environment file as a whole; where another tool installed etcd, it changes only single settings, in that tool's environment file, configuration file, unit or manifest. The peer URLs stay as the cluster lists them until `update-member` changes them. The run generates the cluster token; you can't choose it",
         example: "configure member state existing",
     },
     VerbEntry {
@@ -324,7 +324,7 @@ pub static VERBS: &[VerbEntry] = &[
         arguments: &[],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back"),
-        doc: "adds the peer certificates to the member's environment file, so that it can reach peers over https after its next start; its own listen URLs don't change",
+        doc: "adds the peer certificates to the member's settings, so that it can reach peers over https after its next start; its own listen URLs don't change",
         example: "trust-peers",
     },
     VerbEntry {

@@ -1,4 +1,5 @@
-//! Checks that docs/reference/catalogue.md is up to date and that all examples are valid.
+//! Checks that the examples of the manual and the catalogue are valid, and that every word is
+//! explained.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -8,12 +9,7 @@ use runbook_dsl::ansible::{HABITS, PLAYBOOK, VARIABLES};
 use runbook_dsl::catalogue::{FUNCTIONS, GUARDS, KEYWORDS, Place, TYPES, VERBS};
 use runbook_dsl::checked::SourceText;
 use runbook_dsl::codes::{CODES, Code};
-use runbook_dsl::{
-    Diagnostic, Loader, LoaderError, catalogue_markdown, check_file, explain, format,
-};
-
-const MARK: &str =
-    "<!-- From here on generated from the catalogue: `UPDATE=1 cargo test -p runbook-dsl`. -->\n\n";
+use runbook_dsl::{Diagnostic, Loader, LoaderError, check_file, explain, format};
 
 struct ShippedFiles;
 
@@ -47,22 +43,6 @@ fn problems(text: &str) -> Vec<Diagnostic> {
     match check_file(source, &ShippedFiles) {
         Ok((_, warnings)) => warnings,
         Err(problems) => problems,
-    }
-}
-
-#[test]
-fn generated_reference_is_up_to_date() {
-    let path = root().join("docs/reference/catalogue.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let (written, _) = page.split_once(MARK).expect("the mark");
-    let wanted = format!("{written}{MARK}{}", catalogue_markdown());
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(&path, &wanted).unwrap();
-    } else {
-        assert!(
-            page == wanted,
-            "docs/reference/catalogue.md is stale: run `UPDATE=1 cargo test -p runbook-dsl`"
-        );
     }
 }
 
@@ -160,6 +140,27 @@ fn explains_every_word_of_the_grammar() {
         words.is_empty(),
         "add these to catalogue/keywords.rs: {words:?}"
     );
+}
+
+#[test]
+fn the_documented_grammar_has_every_keyword() {
+    let page = include_str!("../../../docs/reference/language.md");
+    let (_, grammar) = page.split_once("```ebnf").unwrap();
+    for word in KEYWORDS.iter().flat_map(|entry| entry.name.split(' ')) {
+        assert!(grammar.contains(&format!("\"{word}\"")), "{word}");
+    }
+}
+
+#[test]
+fn explanations_list_what_the_catalogue_has() {
+    let lists = |code: &str, word: &str| explain(code).unwrap().contains(&format!("`{word}`"));
+    assert!(
+        Place::Runbook
+            .keywords()
+            .all(|e| lists("unknown_statement", e.name))
+    );
+    assert!(TYPES.iter().all(|e| lists("unknown_type", e.name)));
+    assert!(FUNCTIONS.iter().all(|e| lists("unknown_function", e.name)));
 }
 
 #[test]

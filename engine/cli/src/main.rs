@@ -10,6 +10,7 @@
 //!   questions.
 //! - `stored_runs` and `reconnect` find an earlier run, and the hosts it was started on.
 //! - `failure` and `exit` are the errors and exit codes that users see.
+//! - `topics` describes variables and exit codes, for `explain` and the manual.
 
 mod args;
 mod backup_status;
@@ -36,6 +37,7 @@ mod runbooks;
 mod runner;
 mod stored_runs;
 mod terminal;
+mod topics;
 
 use std::process::ExitCode;
 
@@ -71,9 +73,9 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            let _ = error.print();
-            if let Some(tip) = suggest_exec(&error) {
-                eprintln!("\n  tip: {tip}");
+            match suggest_exec(&error) {
+                Some(tip) => eprintln!("error: {tip}"),
+                None => drop(error.print()),
             }
             return ExitCode::from(if error.use_stderr() {
                 exit::USAGE
@@ -103,7 +105,7 @@ fn suggest_exec(error: &clap::Error) -> Option<String> {
     let is_named = |runbook: &&EmbeddedFile| runbook.name.trim_end_matches(".etcdrb") == name;
     let found = RUNBOOKS.iter().find(is_named)?;
     Some(format!(
-        "`{name}` is a runbook: `runbook exec {} -i INV`",
+        "`{name}` is a runbook, not a command; run it with `runbook exec {} -i INV`",
         found.name
     ))
 }

@@ -8,17 +8,18 @@ use super::CommandResult;
 use crate::exit;
 use crate::failure::Failure;
 use crate::output::print;
+use crate::topics;
 
 #[derive(Args, Clone, Debug)]
 pub struct ExplainArgs {
-    /// Word of the language or of Ansible, or error code such as `unknown_verb`
+    /// Word of the language or of Ansible, variable, or error code such as `unknown_verb`
     pub word: Option<String>,
 }
 
 pub fn run(args: &ExplainArgs) -> CommandResult {
     let text = match &args.word {
-        None => overview(),
-        Some(word) => explain(word).ok_or_else(|| {
+        None => overview() + &topics::overview(),
+        Some(word) => explain(word).or_else(|| topics::explain(word)).ok_or_else(|| {
             if word.starts_with("runbook::") && !word.starts_with("runbook::check::") {
                 let help = "`explain` covers the errors of `runbook check`; for this one, see its `help` line";
                 return Failure::input(format!("there is no explanation of `{word}`"), help.to_owned());

@@ -90,7 +90,7 @@ pub enum Command {
     Rehearse(rehearse::RehearseArgs),
     /// Show the health of a cluster
     #[command(
-        after_help = "Examples:\n  runbook status -i prod.inv\n  runbook status -i prod.inv -w json\n  runbook status -i prod.inv --format prometheus > etcd.prom"
+        after_help = "Examples:\n  runbook status -i prod.inv\n  runbook status -i prod.inv --format json\n  runbook status -i prod.inv --format prometheus > etcd.prom"
     )]
     Status(status::StatusArgs),
     /// Write the inventory of an existing cluster
@@ -128,9 +128,9 @@ pub enum Command {
         after_help = "Examples:\n  runbook fmt my-own.etcdrb\n  runbook fmt --check my-own.etcdrb"
     )]
     Fmt(fmt::FmtArgs),
-    /// Explain a word of the language or an error code, or list all words
+    /// Explain a word of the language, a variable or an error code, or list all words
     #[command(
-        after_help = "Examples:\n  runbook explain\n  runbook explain quorum-safe\n  runbook explain restore"
+        after_help = "Examples:\n  runbook explain\n  runbook explain quorum-safe\n  runbook explain restore\n  runbook explain etcd_data_dir"
     )]
     Explain(explain::ExplainArgs),
     /// Run the language server for an editor

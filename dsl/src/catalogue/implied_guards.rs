@@ -1,0 +1,69 @@
+//! The guards that the planner adds because of what a run does. Runbooks can't use them, but plans
+//! and refusals name them.
+
+#[derive(Clone, Copy, Debug)]
+pub struct ImpliedGuardEntry {
+    pub name: &'static str,
+    /// Completes the sentence "Holds when ...".
+    pub doc: &'static str,
+    /// The name for `--override`, if the guard can be overridden.
+    pub override_name: Option<&'static str>,
+}
+
+pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
+    ImpliedGuardEntry {
+        name: "access-granted",
+        doc: "authentication is off, or this machine is logged in as an etcd user with the role `root`",
+        override_name: None,
+    },
+    ImpliedGuardEntry {
+        name: "certificates-usable",
+        doc: "no certificate of the members has expired, and this machine has a client certificate for them",
+        override_name: None,
+    },
+    ImpliedGuardEntry {
+        name: "foreign-files-kept",
+        doc: "the run replaces no file that runbook didn't write",
+        override_name: Some("replace-files"),
+    },
+    ImpliedGuardEntry {
+        name: "one-cluster",
+        doc: "all members that answer have the same cluster ID",
+        override_name: Some("several-clusters"),
+    },
+    ImpliedGuardEntry {
+        name: "room-to-defragment",
+        doc: "every member has free space for a second database file",
+        override_name: None,
+    },
+    ImpliedGuardEntry {
+        name: "safe-to-restart",
+        doc: "nothing on the hosts would do harm when a member stops or starts, or keep it from starting",
+        override_name: None,
+    },
+    ImpliedGuardEntry {
+        name: "snapshot-grants-access",
+        doc: "the snapshot has authentication off, or this machine can log in as one of its users with the role `root`",
+        override_name: Some("without-login"),
+    },
+    ImpliedGuardEntry {
+        name: "snapshot-hashed",
+        doc: "the snapshot ends with its SHA-256, which a copied database file doesn't",
+        override_name: Some("without-hash"),
+    },
+    ImpliedGuardEntry {
+        name: "snapshot-owned",
+        doc: "nothing shows that the backup is of another cluster",
+        override_name: Some("other-cluster"),
+    },
+    ImpliedGuardEntry {
+        name: "snapshot-uncorrupted",
+        doc: "the snapshot has no CORRUPT alarm",
+        override_name: Some("corrupt-snapshot"),
+    },
+    ImpliedGuardEntry {
+        name: "snapshot-within-quota",
+        doc: "a database of the snapshot's size has room to grow within every member's quota",
+        override_name: None,
+    },
+];

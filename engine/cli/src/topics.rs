@@ -1,0 +1,360 @@
+//! Describes variables and exit codes for `runbook explain`. The manual's reference is generated
+//! from that output, and `tests/cli/reference.rs` compares the names with the code that reads them.
+
+use runbook_report::text::wrap;
+
+/// Names, separated by commas, and what they mean. The meaning may end with `Default: ...`.
+type Entry = (&'static str, &'static str);
+
+const TOPICS: [(&str, &[Entry]); 4] = [
+    ("inventory-variables", INVENTORY_VARIABLES),
+    ("connection-variables", CONNECTION_VARIABLES),
+    ("environment-variables", ENVIRONMENT_VARIABLES),
+    ("exit-codes", EXIT_CODES),
+];
+
+/// Explains all entries of a topic, or a single one by its name. None if the word is unknown.
+pub fn explain(word: &str) -> Option<String> {
+    let entries = TOPICS.iter().flat_map(|(topic, entries)| {
+        let is_meant =
+            move |(names, _): &&Entry| *topic == word || names.split(", ").any(|name| name == word);
+        entries.iter().filter(is_meant)
+    });
+    let describe = |(names, meaning): &Entry| {
+        format!("{names}\n{}\n", wrap(&format!("    {meaning}"), 80, "    "))
+    };
+    let text: String = entries.map(describe).collect();
+    (!text.is_empty()).then_some(text)
+}
+
+/// The end of `runbook explain` without a word.
+pub fn overview() -> String {
+    let topics = TOPICS.map(|(topic, _)| topic);
+    format!("It also has these lists:\n  {}\n", topics.join(", "))
+}
+
+const INVENTORY_VARIABLES: &[Entry] = &[
+    ("etcd_name", "The member's name. Default: the host's name."),
+    (
+        "etcd_cluster",
+        "The cluster's name. Default: the group's name.",
+    ),
+    (
+        "etcd_address",
+        "Address in the advertised URLs. Default: `ansible_host`.",
+    ),
+    (
+        "etcd_peer_address",
+        "Address in the peer URL, if members use another network among themselves. Default: `etcd_address`.",
+    ),
+    ("etcd_client_port", "Port for clients. Default: 2379."),
+    (
+        "etcd_peer_port",
+        "Port for the other members. Default: 2380.",
+    ),
+    (
+        "etcd_scheme",
+        "Scheme of the client URLs; use `http` for local trials only. Default: `https`.",
+    ),
+    (
+        "etcd_peer_scheme",
+        "Scheme of the peer URLs; `member-update.etcdrb` changes it. Default: `etcd_scheme`.",
+    ),
+    ("etcd_data_dir", "Data directory. Default: `/var/lib/etcd`."),
+    (
+        "etcd_wal_dir",
+        "Directory for the write-ahead log, such as one on a faster disk. etcd must be allowed to write to the directory above. Default: in the data directory.",
+    ),
+    (
+        "etcd_config",
+        "Environment file that the unit reads. Default: `/etc/etcd/etcd.conf`.",
+    ),
+    (
+        "etcd_pki_dir",
+        "Directory of the certificates on the host. Default: `/etc/etcd/pki`.",
+    ),
+    (
+        "etcd_client_cert",
+        "A client certificate on the host, which this machine uses if it has none in `pki_dir`.",
+    ),
+    (
+        "etcd_client_key",
+        "The key of `etcd_client_cert`, on the host.",
+    ),
+    (
+        "etcd_username",
+        "An etcd user with the role `root`, for clusters with authentication.",
+    ),
+    (
+        "etcd_password_file",
+        "File on this machine whose first line is the password of `etcd_username`. Default: ask on the terminal.",
+    ),
+    ("etcd_unit", "systemd unit. Default: `etcd`."),
+    (
+        "etcd_user",
+        "Owner of the data and the keys. Default: `etcd`; with `process`, the connection's user.",
+    ),
+    (
+        "etcd_bin_dir",
+        "Directory of etcd's binaries. Default: found on `PATH`, or in the unit.",
+    ),
+    (
+        "etcd_install",
+        "Where etcd comes from: `present` (it's installed already), `package` or `archive`. Default: `present`.",
+    ),
+    (
+        "etcd_archive",
+        "Release archive on this machine, a directory with several, or a pattern such as `/srv/etcd-v3.*`.",
+    ),
+    (
+        "etcd_archive_sha256",
+        "Checksum of a single archive. Default: from `SHA256SUMS` next to the archive.",
+    ),
+    ("etcd_version", "Version of the `package`."),
+    (
+        "etcd_service_manager",
+        "`process` starts plain processes, for local trials. Default: `systemd`.",
+    ),
+    (
+        "etcd_quota_bytes",
+        "Database quota, in bytes or as `4GiB`. Default: as found, or etcd's own.",
+    ),
+    (
+        "etcd_extra",
+        "A mapping of more `ETCD_*` settings; `{}` removes them from runbook's own file. Default: as found.",
+    ),
+    (
+        "pki_dir",
+        "Directory of the CA and the certificates on this machine. Default: `pki/<cluster>` next to the inventory.",
+    ),
+    (
+        "backup_store",
+        "Where the cluster's backups are kept: a directory on this machine, or a bucket such as `s3://backups/etcd/prod`. If you set it, it must exist. Default: `backups/<cluster>` next to the inventory.",
+    ),
+    (
+        "backup_keep",
+        "Which backups `runbook backups prune` keeps, such as `all 24h, daily 14d`. Default: all.",
+    ),
+    (
+        "backup_recipients",
+        "Public age or SSH keys that backups are encrypted for, separated by commas.",
+    ),
+    (
+        "backup_identity",
+        "File on this machine with a private key that decrypts backups.",
+    ),
+    (
+        "backup_signing_key",
+        "File on this machine with the private SSH key that signs backups.",
+    ),
+    (
+        "backup_signers",
+        "An `allowed_signers` file. With it, only backups that one of its keys signed are restored.",
+    ),
+    (
+        "backup_passphrase_file",
+        "File on this machine with the passphrase of a private key for backups. Default: ask on the terminal.",
+    ),
+];
+
+/// Of the names of one entry, the first that is set wins.
+const CONNECTION_VARIABLES: &[Entry] = &[
+    (
+        "ansible_ssh_host, ansible_host, host",
+        "The host's address. Default: the host's name.",
+    ),
+    (
+        "ansible_ssh_port, ansible_port, port",
+        "SSH port. Default: from ssh's configuration.",
+    ),
+    (
+        "ansible_ssh_user, ansible_user, user",
+        "User to log in as; `-u` overrides it. Default: from ssh's configuration.",
+    ),
+    (
+        "ansible_connection, connection",
+        "`ssh`, or `local` for this machine. Default: `ssh`.",
+    ),
+    (
+        "ansible_ssh_private_key_file, ansible_private_key_file, private_key_file",
+        "File with the SSH key; `--private-key` overrides it. Default: from ssh's configuration.",
+    ),
+    (
+        "ansible_ssh_common_args, ssh_common_args",
+        "Options for ssh, such as `-J bastion`. Quotes work as in a shell, but nothing is expanded.",
+    ),
+    ("ansible_ssh_extra_args", "More options for ssh."),
+    (
+        "ansible_ssh_timeout, ansible_timeout",
+        "Seconds to wait for a connection; `-T` overrides it. Default: 10.",
+    ),
+    (
+        "ansible_become, become",
+        "Whether to run commands with sudo; `-b` turns it on. Default: `false`.",
+    ),
+    (
+        "ansible_become_user, become_user",
+        "User that sudo changes to. Default: `root`.",
+    ),
+    (
+        "ansible_become_method, become_method",
+        "Only `sudo` is supported. Default: `sudo`.",
+    ),
+    ("ansible_become_flags", "Options for sudo."),
+    (
+        "ansible_become_password, ansible_become_pass, ansible_sudo_pass",
+        "Password for sudo. It's plain text, so it gets a warning: prefer `-K`, which asks for it.",
+    ),
+];
+
+const ENVIRONMENT_VARIABLES: &[Entry] = &[
+    (
+        "RUNBOOK_INVENTORY",
+        "The inventory, if there is no `-i`. `resume`, `rollback`, `unlock` and `adopt` ignore it. Default: `/etc/runbook/inventory`.",
+    ),
+    (
+        "RUNBOOK_PATH",
+        "Directories, separated by colons, in which a runbook's name is looked up before `./playbooks` and the shipped runbooks.",
+    ),
+    (
+        "RUNBOOK_STATE_DIR",
+        "Where this machine keeps journals and locks. Default: `$XDG_STATE_HOME/runbook`.",
+    ),
+    (
+        "XDG_STATE_HOME",
+        "Base of the default for `RUNBOOK_STATE_DIR`. Default: `~/.local/state`.",
+    ),
+    (
+        "XDG_CONFIG_HOME",
+        "For users other than root, `runbook schedule` writes its units to `systemd/user` below it. Default: `~/.config`.",
+    ),
+    (
+        "XDG_RUNTIME_DIR",
+        "The sockets of open SSH connections are in `runbook` below it. Default: `runbook-USER` in `TMPDIR` or `/tmp`.",
+    ),
+    (
+        "TMPDIR",
+        "Where snapshots are verified and unpacked. Default: `/var/tmp`.",
+    ),
+    ("NO_COLOR", "Any value turns colors off."),
+    (
+        "CLICOLOR_FORCE",
+        "Any value but `0` turns colors on even without a terminal, unless `NO_COLOR` is set.",
+    ),
+    (
+        "ETCDCTL_CACERT",
+        "File with the CA that members' certificates are checked against. Default: `ca.crt` in `pki_dir`.",
+    ),
+    (
+        "ETCDCTL_CERT",
+        "File with this machine's client certificate. Default: `client.crt` in `pki_dir`.",
+    ),
+    (
+        "ETCDCTL_KEY",
+        "File with the key of the client certificate. Default: `client.key` in `pki_dir`.",
+    ),
+    (
+        "ETCDCTL_USER",
+        "The etcd user, as `NAME` or `NAME:PASSWORD`. Default: `etcd_username`.",
+    ),
+    (
+        "ETCDCTL_PASSWORD",
+        "The password of the etcd user. Default: from `etcd_password_file`.",
+    ),
+    (
+        "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN",
+        "Credentials for S3. Default: from the profile, or the instance's role.",
+    ),
+    (
+        "AWS_PROFILE",
+        "The profile in AWS' files. Default: `default`.",
+    ),
+    (
+        "AWS_CONFIG_FILE, AWS_SHARED_CREDENTIALS_FILE",
+        "AWS' files. Default: `~/.aws/config` and `~/.aws/credentials`.",
+    ),
+    (
+        "AWS_REGION",
+        "Region of the bucket. Default: from the profile.",
+    ),
+    (
+        "AWS_ENDPOINT_URL",
+        "URL of an S3 server other than AWS. Default: `endpoint_url` in the profile.",
+    ),
+    (
+        "AWS_CA_BUNDLE",
+        "File with the certificate of the S3 server's private CA. Default: `ca_bundle` in the profile.",
+    ),
+    (
+        "AWS_EC2_METADATA_DISABLED",
+        "With `true`, the instance's role is never used.",
+    ),
+    (
+        "GOOGLE_APPLICATION_CREDENTIALS",
+        "Key file for Google Cloud Storage. Default: gcloud's login, or the instance's service account.",
+    ),
+    ("AZURE_STORAGE_ACCOUNT", "Azure's storage account."),
+    (
+        "AZURE_STORAGE_KEY, AZURE_STORAGE_SAS_TOKEN",
+        "Credentials for Azure. Default: the instance's managed identity.",
+    ),
+];
+
+const EXIT_CODES: &[Entry] = &[
+    (
+        "0",
+        "Done. A run made all of its changes, and every `ensure` is true. `status`: the cluster has quorum.",
+    ),
+    (
+        "1",
+        "An error of runbook itself or of this machine, such as a journal that can't be written.",
+    ),
+    (
+        "2",
+        "A step failed. Finished work stays: use `resume` or `rollback`. `test`: a test failed.",
+    ),
+    (
+        "3",
+        "Refused by a guard, and nothing was changed. `status`: no quorum. `simulate`: guards refuse every starting point. `capacity`: no quota is large enough. `resume`, `rollback`: there is nothing to resume or to undo.",
+    ),
+    (
+        "4",
+        "A host is unreachable. Finished work stays, and nothing was started on that host. `status`: quorum is unknown.",
+    ),
+    (
+        "5",
+        "Rolled back: everything that can be undone was undone. A successful `rollback` ends with this code, too.",
+    ),
+    (
+        "6",
+        "The outcome on a host is unknown. The lock stays, and `resume` asks the hosts.",
+    ),
+    (
+        "7",
+        "Locked by another run, so nothing was started; or the run lost its lock, and stopped.",
+    ),
+    (
+        "8",
+        "A saved plan is stale, expired, used or of another digest, or the inventory of a stopped run has changed. Nothing was changed.",
+    ),
+    (
+        "9",
+        "Stuck: an undo failed. The lock stays, and someone has to look.",
+    ),
+    (
+        "10",
+        "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
+    ),
+    (
+        "20",
+        "`plan --detailed-exitcode`: something would change. `plan diff`: the plans differ.",
+    ),
+    (
+        "64",
+        "The command line is wrong, or a question needs a terminal. Nothing was done.",
+    ),
+    (
+        "130",
+        "Interrupted. Running work was finished: use `resume` or `rollback`.",
+    ),
+];
