@@ -245,7 +245,7 @@ fn all_texts() -> Vec<Text> {
     let documents = files("docs", "md").into_iter();
     let documents = documents.chain(files("playbooks", "etcdrb"));
     let documents = documents.chain(files("engine", "etcdrb"));
-    let more = ["README.md", "inventories/README.md"];
+    let more = ["README.md", "CONTRIBUTING.md", "inventories/README.md"];
     let more = more.map(|name| {
         let text = std::fs::read_to_string(Path::new(ROOT).join(name));
         (name.to_owned(), text.unwrap())

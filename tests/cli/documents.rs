@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::Sandbox;
 
-pub const COMMANDS: [&[&str]; 37] = [
+pub const COMMANDS: [&[&str]; 38] = [
     &["exec"],
     &["plan"],
     &["plan", "diff"],
@@ -34,6 +34,7 @@ pub const COMMANDS: [&[&str]; 37] = [
     &["backups", "get"],
     &["backups", "verify"],
     &["backups", "prune"],
+    &["backups", "forget"],
     &["snapshot"],
     &["snapshot", "inspect"],
     &["snapshot", "verify"],
@@ -44,7 +45,7 @@ pub const COMMANDS: [&[&str]; 37] = [
     &["man"],
 ];
 
-fn read(name: &str) -> String {
+pub fn read(name: &str) -> String {
     let path = format!("{}/../../{name}", env!("CARGO_MANIFEST_DIR"));
     std::fs::read_to_string(path).unwrap()
 }
@@ -82,37 +83,6 @@ fn help_texts_are_short_and_describe_every_option() {
     }
 }
 
-/// The inventory variables in the table of variables, in any column.
-fn documented_variables(document: &str) -> BTreeSet<String> {
-    let table = document.split("| variable |").nth(1).unwrap_or_default();
-    let rows = table
-        .lines()
-        .skip(2)
-        .take_while(|line| line.starts_with('|'));
-    let name = |word: &&str| {
-        (word.starts_with("etcd_") || word.starts_with("backup_") || *word == "pki_dir")
-            && word
-                .chars()
-                .all(|c| c.is_ascii_lowercase() || c == '_' || c.is_ascii_digit())
-    };
-    rows.flat_map(|row| row.split('`').skip(1).step_by(2))
-        .filter(name)
-        .map(str::to_owned)
-        .collect()
-}
-
-#[test]
-fn guide_documents_every_inventory_variable() {
-    let known: BTreeSet<String> = runbook_inventory::VARIABLES
-        .iter()
-        .map(|v| (*v).to_owned())
-        .collect();
-    assert_eq!(
-        documented_variables(&read("docs/reference/inventory.md")),
-        known
-    );
-}
-
 /// The long options that a help text lists.
 pub fn options(help: &str) -> BTreeSet<String> {
     let listed = help
@@ -131,6 +101,10 @@ fn man_pages_list_every_option() {
     assert!(main.stdout.contains(".TH runbook") && main.stdout.contains("rollback"));
     let generated = sandbox.runbook(&["man", "--out", "man1"]);
     assert_eq!(generated.code, 0, "{}", generated.stderr);
+    let pages = std::fs::read_dir(sandbox.path().join("man1")).unwrap();
+    let pages = pages.map(|page| page.unwrap().file_name().into_string().unwrap());
+    let commands = pages.filter(|name| name != "runbook.1" && !name.contains("-help"));
+    assert_eq!(commands.count(), COMMANDS.len(), "COMMANDS lacks a command");
     for command in COMMANDS {
         let page = sandbox.runbook(&[&["man"], command].concat());
         let name = format!("runbook-{}", command.join("-"));
@@ -232,13 +206,13 @@ fn documents_are_wrapped_and_their_links_work() {
     let root = std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."));
     let pages = pages("docs").into_keys().map(|name| root.join(name));
     let mut wrong = Vec::new();
-    for page in pages.chain([root.join("README.md"), root.join("CHANGELOG.md")]) {
+    for page in pages.chain(["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].map(|n| root.join(n)))
+    {
         let text = std::fs::read_to_string(&page).unwrap();
         let name = page.file_name().unwrap().to_string_lossy();
-        let by_hand = text.split("<!-- From here on generated").next();
         // Rows of a table can't be wrapped.
         let wide = |line: &&str| line.chars().count() > 100 && !line.starts_with('|');
-        let wide = by_hand.unwrap_or_default().lines().filter(wide);
+        let wide = text.lines().filter(wide);
         wrong.extend(wide.map(|line| format!("{name}: {line}")));
         for link in text.split("](").skip(1).filter_map(|l| l.split(')').next()) {
             if link.starts_with("https://") {

@@ -14,6 +14,7 @@ mod editors;
 #[path = "../support/environment.rs"]
 mod environment;
 mod failure_steps;
+mod guides;
 mod help;
 mod host_values;
 mod host_verbs;
@@ -22,11 +23,13 @@ mod incidents;
 mod local_cluster;
 mod monitor;
 mod opaque_programs;
+mod options;
 #[path = "../support/ports.rs"]
 mod ports;
 mod preflight;
 mod protected_backups;
 mod read_only;
+mod reference;
 mod rehearse;
 mod restores;
 mod resume;

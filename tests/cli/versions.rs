@@ -20,7 +20,7 @@ fn archive(version: &str) -> PathBuf {
 }
 
 /// Fills a directory with archives and the list of their checksums.
-fn fill(dir: &Path, versions: &[&str]) {
+pub fn fill(dir: &Path, versions: &[&str]) {
     fs::create_dir_all(dir).unwrap();
     let mut sums = String::new();
     for version in versions {

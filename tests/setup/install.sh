@@ -191,7 +191,7 @@ need_python() {
 
 need_quick() {
   need_build
-  install_packages shellcheck prometheus age neovim openssh-client iproute2
+  install_packages shellcheck prometheus age zstd neovim openssh-client iproute2
   need_pip
   install_nextest
   install_python_tools

@@ -302,7 +302,10 @@ fn rules_name_runbook_and_command() {
 
 #[test]
 fn documentation_lists_every_alert() {
-    let guide = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/monitor.md");
+    let guide = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/reference/alerts.md"
+    );
     let guide = std::fs::read_to_string(guide).unwrap();
     let table = guide.split("| alert | when | answer |").nth(1).unwrap();
     let rows = table.lines().skip(2).take_while(|l| l.starts_with('|'));

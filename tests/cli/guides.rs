@@ -1,0 +1,334 @@
+//! Runs the commands of each guide, in the guide's order, on members on this machine.
+
+use std::fs;
+use std::path::Path;
+use std::process::Stdio;
+
+use crate::documents::{pages, read};
+use crate::environment::isolated;
+use crate::local_cluster::LocalCluster;
+use crate::support::{PATH, Sandbox};
+use crate::versions::fill;
+
+/// The guides that `tests/lab/tutorial` follows on real hosts.
+const IN_THE_LAB: [&str; 2] = ["getting-started", "tutorial"];
+const STEP_QUESTION: &str = "(c)ontinue without asking: ";
+
+/// The blocks of a page that are indented, and so are commands.
+fn command_blocks(page: &str) -> Vec<String> {
+    let outside_fences: String = page.split("```").step_by(2).collect();
+    let blocks = outside_fences.split("\n\n");
+    let blocks = blocks.filter(|block| block.starts_with("    "));
+    blocks.map(|block| block.replace("\\\n", " ")).collect()
+}
+
+/// A command of a guide. A test may change it before it runs.
+struct Typed {
+    line: String,
+    /// The exit codes that it may end with.
+    codes: &'static [i32],
+    /// What the command before it printed.
+    previous_output: String,
+}
+
+impl Typed {
+    fn has(&self, text: &str) -> bool {
+        self.line.contains(text)
+    }
+
+    fn replace(&mut self, from: &str, to: &str) {
+        self.line = self.line.replace(from, to);
+    }
+}
+
+/// Runs the lines of a guide that start with `runbook`, or with another program that tests have.
+/// `prepare` creates the situation that the guide describes for a line.
+fn follow(guide: &str, sandbox: &Sandbox, mut prepare: impl FnMut(&mut Typed)) {
+    let text = command_blocks(&read(&format!("docs/guides/{guide}.md"))).join("\n");
+    let lines = text.lines().map(|l| l.split(" # ").next().unwrap().trim());
+    let programs = ["runbook ", "age ", "ssh-keygen "];
+    let lines: Vec<_> = lines
+        .filter(|l| programs.iter().any(|p| l.starts_with(p)))
+        .collect();
+    assert!(!lines.is_empty(), "{guide} has no commands");
+    let mut output = String::new();
+    for line in lines {
+        let mut typed = Typed {
+            line: line.to_owned(),
+            codes: &[0],
+            previous_output: output,
+        };
+        prepare(&mut typed);
+        assert!(!typed.has("10.0.0."), "`{line}` would leave this machine");
+        if !typed.has("schedule") {
+            for command in ["runbook exec ", "runbook resume ", "runbook rollback "] {
+                typed.replace(command, &format!("{command}--yes "));
+            }
+        }
+        let code;
+        (code, output) = run(sandbox, &typed.line);
+        assert!(
+            typed.codes.contains(&code),
+            "{guide}: `{line}` ended with {code}:\n{output}"
+        );
+    }
+}
+
+/// The exit code and the output of a line of shell.
+fn run(sandbox: &Sandbox, line: &str) -> (i32, String) {
+    if line.ends_with("--step") {
+        let words: Vec<_> = line.split_whitespace().skip(1).collect();
+        let mut terminal = sandbox.on_terminal(&[], &words);
+        terminal.wait_for(STEP_QUESTION);
+        // Stops a new run, and lets a resumed one finish.
+        terminal.type_line(if words[0] == "exec" { "n" } else { "c" });
+        return terminal.wait();
+    }
+    let bin = Path::new(env!("CARGO_BIN_EXE_runbook")).parent().unwrap();
+    let output = isolated("bash")
+        .args(["-o", "pipefail", "-c", &format!("exec 2>&1; {line}")])
+        .current_dir(sandbox.path())
+        .env("PATH", format!("{}:{PATH}", bin.display()))
+        .env("HOME", sandbox.path())
+        .env("TMPDIR", sandbox.path())
+        .env("RUNBOOK_STATE_DIR", sandbox.path().join("state"))
+        .stdin(Stdio::null())
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    (output.status.code().unwrap(), text)
+}
+
+#[track_caller]
+fn succeeds(sandbox: &Sandbox, line: &str) {
+    let (code, output) = run(sandbox, line);
+    assert_eq!(code, 0, "{line}: {output}");
+}
+
+/// Deploys three members as `prod.inv`, and has ports for three more.
+fn deployed(variables: &str) -> LocalCluster {
+    let cluster = LocalCluster::prepare(6, variables);
+    cluster.write_inventory("prod.inv", &[1, 2, 3], variables);
+    cluster.succeeds(&["exec", "deploy", "-i", "prod.inv"]);
+    cluster
+}
+
+fn with_backup_file() -> LocalCluster {
+    let cluster = deployed("");
+    cluster.succeeds(&["exec", "backup", "-i", "prod.inv", "-e", "to=backup.db"]);
+    cluster
+}
+
+fn kill(cluster: &LocalCluster, members: &[usize]) {
+    for n in members.iter().filter(|n| cluster.pid(**n).is_some()) {
+        cluster.kill(*n);
+    }
+}
+
+#[test]
+fn every_guide_with_commands_is_followed() {
+    let (here, lab) = (read("tests/cli/guides.rs"), read("tests/lab/tutorial"));
+    for (path, page) in pages("docs/guides") {
+        let name = path
+            .trim_start_matches("docs/guides/")
+            .trim_end_matches(".md");
+        let blocks = command_blocks(&page);
+        let is_followed = match IN_THE_LAB.contains(&name) {
+            true => lab.contains(&path),
+            false => here.contains(&format!("follow(\"{name}\"")),
+        };
+        let has_commands = page.contains("\n    runbook ") || page.contains("\n$ runbook ");
+        assert!(is_followed || !has_commands, "no test follows {path}");
+        // Commands such as kubectl need more than a test has.
+        for block in blocks {
+            let checked = isolated("bash").args(["-n", "-c", &block]).output();
+            assert!(checked.unwrap().status.success(), "{path}: {block}");
+        }
+    }
+}
+
+#[test]
+fn install_write_and_test() {
+    let sandbox = Sandbox::new();
+    follow("install", &sandbox, |typed| {
+        typed.replace("/usr/local/share/man/", "");
+        typed.replace("/etc/bash_completion.d/", "");
+    });
+    follow("write-runbooks", &sandbox, |_| {});
+    let page = read("docs/guides/test-runbooks.md");
+    let (_, example) = page.split_once("```etcdrb\n").unwrap();
+    let (example, _) = example.split_once("```").unwrap();
+    sandbox.write("restart-nodes.etcdrb", example.as_bytes());
+    follow("test-runbooks", &sandbox, |typed| {
+        typed.replace("prod.inv", "local.inv");
+        // A debug build needs minutes for as many schedules as the guide asks for.
+        typed.replace(" --faults 10000", "");
+        typed.replace("simulate", "simulate --faults 20");
+    });
+}
+
+#[test]
+fn deploy_and_adopt() {
+    let cluster = LocalCluster::prepare(3, "");
+    for name in ["prod.inv", "hosts.ini"] {
+        cluster.write_inventory(name, &[1, 2, 3], "");
+    }
+    follow("deploy", &cluster.sandbox, |typed| {
+        if typed.has("preflight") {
+            // This machine may be too small.
+            typed.codes = &[0, 3];
+        }
+    });
+    let in_the_lab = read("docs/guides/getting-started.md");
+    follow("existing-clusters", &cluster.sandbox, |typed| {
+        if typed.has("10.0.0.11") {
+            // These need SSH.
+            assert!(in_the_lab.contains(typed.line.trim_end_matches("prod.inv")));
+            typed.line += " --help";
+            typed.replace("10.0.0.11", "127.0.0.1");
+        } else if typed.has("-i etcd.inv") {
+            // If an inventory lacks nothing, no file is written.
+            succeeds(&cluster.sandbox, "echo '[etcd]' >> etcd.inv");
+        }
+    });
+}
+
+#[test]
+fn back_up_rehearse_and_restore() {
+    let cluster = deployed("backup_keep=all 24h, daily 14d\n");
+    // `tests/lab/tutorial` creates real timers.
+    follow("backup", &cluster.sandbox, |typed| {
+        typed.replace("--on-calendar", "-C --on-calendar");
+    });
+    follow("rehearse", &cluster.sandbox, |_| {});
+    follow("restore", &cluster.sandbox, |typed| {
+        match typed.has("recover-majority") {
+            true => kill(&cluster, &[1, 3]),
+            false => kill(&cluster, &[1, 2, 3]),
+        }
+    });
+}
+
+#[test]
+fn protect_backups() {
+    let cluster = deployed("");
+    let sandbox = &cluster.sandbox;
+    succeeds(sandbox, "ssh-keygen -q -t ed25519 -N '' -f backup.key");
+    let key = fs::read_to_string(sandbox.path().join("backup.key.pub")).unwrap();
+    sandbox.write("signers", format!("ops@example.com {key}").as_bytes());
+    let variables =
+        format!("backup_recipients={key}backup_signing_key=backup.key\nbackup_signers=signers\n");
+    cluster.write_inventory("prod.inv", &[1, 2, 3], &variables);
+    succeeds(
+        sandbox,
+        "runbook exec backup -i prod.inv && cp backups/*/*-r*/* .",
+    );
+    follow("protect-backups", sandbox, |_| {});
+    succeeds(sandbox, "runbook snapshot verify backup.db");
+}
+
+#[test]
+fn maintain_monitor_and_certificates() {
+    let cluster = with_backup_file();
+    let pod = "/registry/pods/default/a";
+    cluster.etcdctl(&["put", pod, "pod"]);
+    succeeds(
+        &cluster.sandbox,
+        "rm backup.db* && runbook exec backup -i prod.inv -e to=backup.db",
+    );
+    follow("maintain", &cluster.sandbox, |_| {});
+    follow("monitor", &cluster.sandbox, |_| {});
+    follow("certificates", &cluster.sandbox, |_| {});
+}
+
+#[test]
+fn members() {
+    let cluster = deployed("");
+    let hosts = |hosts: &[usize]| cluster.write_inventory("prod.inv", hosts, "");
+    follow("members", &cluster.sandbox, |typed| {
+        if typed.has("scale-up") {
+            hosts(&[1, 2, 3, 4, 5]);
+        } else if typed.has("member=etcd2 -e with") {
+            hosts(&[1, 2, 3, 6]);
+            kill(&cluster, &[2]);
+        } else if typed.has("replace") && typed.has("member=etcd2") {
+            hosts(&[1, 2, 3]);
+            kill(&cluster, &[2]);
+        } else if typed.has("also=etcd5") {
+            hosts(&[1, 2, 3, 6]);
+            let scale = "runbook exec --yes replace -i prod.inv -e member=etcd6 -e with=etcd2";
+            succeeds(&cluster.sandbox, scale);
+            hosts(&[1, 2, 3, 4, 5]);
+            succeeds(&cluster.sandbox, "runbook exec --yes scale-up -i prod.inv");
+            kill(&cluster, &[4, 5]);
+        } else if typed.has("member=etcd5 -e with") {
+            hosts(&[1, 2, 3, 4, 5, 6]);
+        } else if typed.has("member-update") {
+            hosts(&[1, 2, 3, 4, 6]);
+        }
+    });
+}
+
+#[test]
+fn troubleshoot() {
+    let cluster = with_backup_file();
+    let sandbox = &cluster.sandbox;
+    let stop_a_run = || {
+        let (code, output) = run(sandbox, "runbook exec rolling-restart -i prod.inv --step");
+        assert_eq!(code, 130, "{output}");
+    };
+    follow("troubleshoot", sandbox, |typed| {
+        if typed.has("restore.etcdrb") {
+            kill(&cluster, &[1, 2, 3]);
+        }
+        if typed.has("exec") && typed.has("--step") {
+            typed.codes = &[130];
+        } else if typed.has("--start-at-step") {
+            // The steps before it aren't done.
+            typed.codes = &[3];
+        } else if typed.has("rollback") {
+            // A run that has changed nothing can't be rolled back.
+            succeeds(sandbox, "runbook exec backup -i prod.inv");
+            typed.codes = &[5];
+        } else if typed.line.ends_with("resume last") || typed.has("unlock") {
+            stop_a_run();
+            typed.replace("RUN", "last");
+        }
+    });
+}
+
+#[test]
+fn review_upgrade_and_downgrade() {
+    let variables = "etcd_install=archive\netcd_archive=archives\n";
+    let cluster = LocalCluster::prepare(3, variables);
+    let sandbox = &cluster.sandbox;
+    let archives = sandbox.path().join("archives");
+    fill(&archives, &["3.5.36"]);
+    cluster.succeeds(&["exec", "deploy", "-i", "3.inv"]);
+    fill(&archives, &["3.5.36", "3.6.17", "3.7.4"]);
+    let variables = format!("{variables}etcd_quota_bytes=4GiB\n");
+    cluster.write_inventory("prod.inv", &[1, 2, 3], &variables);
+    let save = |file: &str| {
+        succeeds(
+            sandbox,
+            &format!("rm -f {file}; runbook plan rolling-restart -i prod.inv -o {file}"),
+        )
+    };
+    follow("review", sandbox, |typed| {
+        if typed.has("HEX") {
+            let (_, rest) = typed.previous_output.split_once("--digest ").unwrap();
+            let digest = rest.split_whitespace().next().unwrap().to_owned();
+            typed.replace("HEX", &digest);
+        } else if typed.has("plan diff") {
+            save("monday.plan");
+            succeeds(
+                sandbox,
+                "runbook plan set-quota -i prod.inv -o tuesday.plan",
+            );
+            typed.codes = &[20];
+        } else if typed.has("change.plan -C") {
+            save("change.plan");
+        }
+    });
+    follow("upgrade", sandbox, |_| {});
+}

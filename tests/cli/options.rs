@@ -1,0 +1,58 @@
+//! An option has one name in every command, and its older names keep working.
+
+use crate::documents::{COMMANDS, help, options};
+use crate::support::{Fixture, Sandbox};
+
+#[test]
+fn an_option_has_the_same_name_everywhere() {
+    let sandbox = Sandbox::new();
+    for command in COMMANDS {
+        let text = help(&sandbox, command);
+        let listed = options(&text);
+        let has_format = listed.contains("--format");
+        assert!(has_format || !text.contains("--output"), "{command:?}");
+        if text.contains(", --dry-run") || text.contains("      --dry-run") {
+            assert!(text.contains("-C, --dry-run"), "{command:?}");
+            assert!(text.contains("--check"), "{command:?}");
+        }
+        let can_be_quiet = text.contains("quiet");
+        assert_eq!(can_be_quiet, text.contains("-q, --quiet"), "{command:?}");
+    }
+}
+
+#[test]
+fn older_names_are_accepted() {
+    let sandbox = Sandbox::new();
+    for line in [
+        "exec backup --output jsonl",
+        "exec backup -C --format json --output plain",
+        "rehearse restore --output json",
+        "simulate restore --output json",
+        "resume last --output plain",
+        "rollback last --output quiet",
+        "unlock last --output plain",
+        "backups prune -n",
+        "status -w json",
+    ] {
+        let words: Vec<_> = line.split(' ').chain(["--help"]).collect();
+        let output = sandbox.runbook(&words);
+        assert_eq!(output.code, 0, "{line}: {}", output.stderr);
+    }
+}
+
+#[test]
+fn format_of_exec_chooses_the_progress_of_a_run() {
+    let step = "step \"Make\" on web {\ndirectory \"{dir}/{host.name}\"\n}";
+    let fixture = Fixture::with_lines("format", step);
+    for (words, message) in [
+        (&["--format", "jsonl", "-C"][..], "a dry run has no events"),
+        (&["--format", "jsonl", "-q"], "given twice"),
+        (&["--format", "plain", "--output", "jsonl"], "given twice"),
+    ] {
+        fixture.own("exec", words).assert_stderr(64, &[message]);
+    }
+    assert!(!fixture.has_file("h1"));
+    let output = fixture.own("exec", &["--format", "jsonl"]);
+    assert_eq!(output.code, 0, "{}", output.stderr);
+    assert!(output.stdout.contains("\"run-ended\""), "{}", output.stdout);
+}
