@@ -246,7 +246,7 @@ fn all_texts() -> Vec<Text> {
     let documents = files("docs", "md").into_iter();
     let documents = documents.chain(files("playbooks", "etcdrb"));
     let documents = documents.chain(files("engine", "etcdrb"));
-    let more = ["README.md", "inventories/README.md"];
+    let more = ["README.md", "CONTRIBUTING.md", "inventories/README.md"];
     let more = more.map(|name| {
         let text = std::fs::read_to_string(Path::new(ROOT).join(name));
         (name.to_owned(), text.unwrap())
@@ -262,7 +262,7 @@ fn all_texts() -> Vec<Text> {
 }
 
 /// The files with an extension in a directory of the project, by path.
-fn files(dir: &str, extension: &str) -> BTreeMap<String, String> {
+pub fn files(dir: &str, extension: &str) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {

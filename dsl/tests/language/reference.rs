@@ -1,4 +1,5 @@
-//! Checks that docs/language.md is up to date and that all examples are valid.
+//! Checks that the examples of the manual and the catalogue are valid, and that every word is
+//! explained.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
@@ -8,12 +9,7 @@ use runbook_dsl::ansible::{HABITS, PLAYBOOK, VARIABLES};
 use runbook_dsl::catalogue::{FUNCTIONS, GUARDS, KEYWORDS, Place, TYPES, VERBS};
 use runbook_dsl::checked::SourceText;
 use runbook_dsl::codes::{CODES, Code};
-use runbook_dsl::{
-    Diagnostic, Loader, LoaderError, catalogue_markdown, check_file, explain, format,
-};
-
-const MARK: &str =
-    "<!-- From here on generated from the catalogue: `UPDATE=1 cargo test -p runbook-dsl`. -->\n\n";
+use runbook_dsl::{Diagnostic, Loader, LoaderError, check_file, explain, format};
 
 struct ShippedFiles;
 
@@ -51,24 +47,15 @@ fn problems(text: &str) -> Vec<Diagnostic> {
 }
 
 #[test]
-fn generated_reference_is_up_to_date() {
-    let path = root().join("docs/language.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let (written, _) = page.split_once(MARK).expect("the mark");
-    let wanted = format!("{written}{MARK}{}", catalogue_markdown());
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(&path, &wanted).unwrap();
-    } else {
-        assert!(
-            page == wanted,
-            "docs/language.md is stale: run `UPDATE=1 cargo test -p runbook-dsl`"
-        );
-    }
-}
-
-#[test]
 fn examples_in_the_docs_are_valid_and_formatted() {
-    let page = std::fs::read_to_string(root().join("docs/language.md")).unwrap();
+    let pages = [
+        "docs/reference/language.md",
+        "docs/guides/write-runbooks.md",
+        "docs/guides/test-runbooks.md",
+    ];
+    let page = pages
+        .map(|page| std::fs::read_to_string(root().join(page)).unwrap())
+        .concat();
     let mut count = 0;
     for block in page.split("```etcdrb\n").skip(1) {
         let (text, _) = block.split_once("```").unwrap();
@@ -127,7 +114,7 @@ fn assert_valid(example: &str, place: Place) {
 /// The grammar in the docs also has the words of tests, which the parser reads as names.
 #[test]
 fn explains_every_word_of_the_grammar() {
-    let (_, documented) = include_str!("../../../docs/language.md")
+    let (_, documented) = include_str!("../../../docs/reference/language.md")
         .split_once("```ebnf")
         .unwrap();
     let grammars = [
@@ -153,6 +140,27 @@ fn explains_every_word_of_the_grammar() {
         words.is_empty(),
         "add these to catalogue/keywords.rs: {words:?}"
     );
+}
+
+#[test]
+fn the_documented_grammar_has_every_keyword() {
+    let page = include_str!("../../../docs/reference/language.md");
+    let (_, grammar) = page.split_once("```ebnf").unwrap();
+    for word in KEYWORDS.iter().flat_map(|entry| entry.name.split(' ')) {
+        assert!(grammar.contains(&format!("\"{word}\"")), "{word}");
+    }
+}
+
+#[test]
+fn explanations_list_what_the_catalogue_has() {
+    let lists = |code: &str, word: &str| explain(code).unwrap().contains(&format!("`{word}`"));
+    assert!(
+        Place::Runbook
+            .keywords()
+            .all(|e| lists("unknown_statement", e.name))
+    );
+    assert!(TYPES.iter().all(|e| lists("unknown_type", e.name)));
+    assert!(FUNCTIONS.iter().all(|e| lists("unknown_function", e.name)));
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! - `examination` finds out what is wrong with a cluster, and `advice` plans what would help.
 //! - `stored_runs` and `reconnect` find an earlier run, and the hosts it was started on.
 //! - `failure` and `exit` are the errors and exit codes that users see.
+//! - `topics` describes variables and exit codes, for `explain` and the manual.
 
 mod advice;
 mod args;
@@ -39,6 +40,7 @@ mod runbooks;
 mod runner;
 mod stored_runs;
 mod terminal;
+mod topics;
 mod version;
 
 use std::process::ExitCode;
@@ -75,9 +77,9 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            let _ = error.print();
-            if let Some(tip) = suggest_exec(&error) {
-                eprintln!("\n  tip: {tip}");
+            match suggest_exec(&error) {
+                Some(tip) => eprintln!("error: {tip}"),
+                None => drop(error.print()),
             }
             return ExitCode::from(if error.use_stderr() {
                 exit::USAGE
@@ -107,7 +109,7 @@ fn suggest_exec(error: &clap::Error) -> Option<String> {
     let is_named = |runbook: &&EmbeddedFile| runbook.name.trim_end_matches(".etcdrb") == name;
     let found = RUNBOOKS.iter().find(is_named)?;
     Some(format!(
-        "`{name}` is a runbook: `runbook exec {} -i INV`",
+        "`{name}` is a runbook, not a command; run it with `runbook exec {} -i INV`",
         found.name
     ))
 }

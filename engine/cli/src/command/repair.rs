@@ -12,9 +12,9 @@ use runbook_report::text::escape;
 use serde_json::{Value, json};
 
 use super::CommandResult;
-use super::exec::{ExecArgs, start_run};
+use super::exec::{ExecArgs, ExecFormat, start_run};
 use crate::advice::{Allowed, PlannedRemedy, plan_remedy};
-use crate::args::{Format, PlanFormat, ProgressFormat};
+use crate::args::Format;
 use crate::environment::Environment;
 use crate::examination::{Examination, ExaminedCluster, examine};
 use crate::exit;
@@ -230,12 +230,12 @@ impl Repair<'_> {
             common: remedy.args,
             dry_run: false,
             yes: self.args.yes,
-            format: PlanFormat::Human,
+            format: ExecFormat::Human,
             step: false,
             start_at_step: None,
             list_hosts: false,
             digest: None,
-            output: ProgressFormat::Human,
+            output: None,
             quiet: self.args.quiet,
         };
         Box::pin(start_run(&args, remedy.planned, None, self.environment)).await
