@@ -298,6 +298,32 @@ fn troubleshoot() {
 }
 
 #[test]
+fn cluster_down() {
+    let cluster = deployed("");
+    cluster.etcdctl(&["put", "precious", "kept"]);
+    // A read through all members, so that each has the write.
+    cluster.etcdctl(&["endpoint", "health", "--cluster"]);
+    kill(&cluster, &[1, 2, 3]);
+    for data in ["e1/data", "e2/data"] {
+        fs::remove_dir_all(cluster.sandbox.path().join(data)).unwrap();
+    }
+    follow("cluster-down", &cluster.sandbox, |typed| {
+        if typed.has("status") {
+            typed.codes = &[3];
+        } else if !typed.has("-C") {
+            let plan = &typed.previous_output;
+            assert!(plan.contains("-e survivor=etcd3"), "{plan}");
+            typed.replace("repair", "repair --yes");
+        }
+    });
+    assert!(cluster.etcdctl(&["get", "precious"]).contains("kept"));
+    succeeds(
+        &cluster.sandbox,
+        "runbook repair -i prod.inv | grep 'nothing to do'",
+    );
+}
+
+#[test]
 fn review_upgrade_and_downgrade() {
     let variables = "etcd_install=archive\netcd_archive=archives\n";
     let cluster = LocalCluster::prepare(3, variables);

@@ -96,7 +96,12 @@ fn renews_expired_certificates() {
     expire_all(&cluster);
     let status = cluster.sandbox.runbook(&["status", "-i", "3.inv"]);
     let expired = "certificates of `etcd1`, `etcd2`, `etcd3` expired on 20";
-    assert!(status.stdout.contains(expired), "{}", status.stdout);
+    let text = status.stdout.replace("\n  ", " ");
+    assert!(text.contains(expired), "{text}");
+    assert!(
+        text.contains("only this step: runbook exec rotate-certs"),
+        "{text}"
+    );
     cluster.succeeds(&rotate);
     assert_eq!(pids(), before);
 

@@ -44,6 +44,7 @@ mod simulate;
 mod stalling_proxy;
 mod step;
 mod support;
+mod teams;
 mod test_command;
 mod verbose;
 mod versions;

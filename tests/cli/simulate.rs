@@ -157,6 +157,16 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
         "ca_reversible",
     ),
     (
+        "start.etcdrb",
+        ("service etcd running", "service etcd restarted"),
+        "stops_voters",
+    ),
+    (
+        "recover-corrupt.etcdrb",
+        ("disarm corrupt", "service etcd restarted"),
+        "stops_voters",
+    ),
+    (
         "rolling-restart.etcdrb",
         ("rolling 1 leader last", "parallel"),
         "stops_voters",
@@ -301,15 +311,17 @@ simulate_shipped! {
     scale_down: "scale-down.etcdrb",
     scale_up: "scale-up.etcdrb",
     set_quota: "set-quota.etcdrb",
+    start: "start.etcdrb",
     upgrade: "upgrade.etcdrb",
 }
 
 #[test]
 fn simulates_every_shipped_runbook() {
-    // Simulated runs start with members that are too old for a downgrade. It has its own tests.
+    // Simulated runs start with members that are too old for a downgrade, and never have a
+    // CORRUPT alarm. Those two runbooks have their own tests.
     let simulated = shipped().into_iter();
     let simulated: Vec<_> = simulated
-        .filter(|name| name != "downgrade.etcdrb")
+        .filter(|name| name != "downgrade.etcdrb" && name != "recover-corrupt.etcdrb")
         .collect();
     assert_eq!(simulated, SIMULATED);
 }

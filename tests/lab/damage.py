@@ -5,8 +5,8 @@ Each kind is a function of a `Cluster` and a host that no other damage has touch
 
 import json
 import pathlib
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Callable
 
 from control_planes import ControlPlanes
 from matrix import raise_alarm
@@ -44,12 +44,13 @@ class Cluster:
 
     def stop(self, host):
         """Ends the member as a power cut does, in the middle of whatever it is doing."""
-        first = "systemctl stop kubelet" if self.is_kubeadm else "pkill -STOP -x etcd; systemctl stop --no-block etcd"
+        # In the lab, a kubelet that was stopped only starts again after a reboot.
+        first = "pkill -STOP -x kubelet" if self.is_kubeadm else "pkill -STOP -x etcd; systemctl stop --no-block etcd"
         self.lab.on(host, f"{first}; pkill -KILL -x etcd; while pgrep -x etcd; do sleep 0.1; done")
         self.stopped.add(host)
 
     def start(self, host):
-        self.lab.on(host, f"systemctl start --no-block {'kubelet' if self.is_kubeadm else 'etcd'}")
+        self.lab.on(host, "pkill -CONT -x kubelet" if self.is_kubeadm else "systemctl start --no-block etcd")
         self.stopped.discard(host)
 
     def member_id(self, host):
@@ -77,6 +78,13 @@ def damaged_database(cluster, host):
 def lost_data(cluster, host):
     cluster.stop(host)
     cluster.lab.on(host, f"rm -r {DATA}/member")
+    if cluster.is_kubeadm:
+        cluster.start(host)
+
+
+def stopped_kubelet(cluster, host):
+    cluster.lab.on(host, "systemctl stop kubelet")
+    cluster.stop(host)
 
 
 def different_value(cluster, host):
@@ -112,6 +120,10 @@ def never_joined(cluster, _):
 
 def no_space_alarm(cluster, _):
     raise_alarm(cluster.lab)
+
+
+def corrupt_alarm(cluster, _):
+    raise_alarm(cluster.lab, "CORRUPT")
 
 
 def cut_off(cluster, host):
@@ -166,7 +178,9 @@ DAMAGES = (
     Damage(different_value, "data-differs", destroys_data=True, needs_quorum=True, fewest_members=3),
     Damage(removed, "removed", takes_member_down=True, destroys_data=True, needs_quorum=True, fewest_members=3),
     Damage(no_space_alarm, "nospace", needs_quorum=True),
-    Damage(stopped, "stopped", takes_member_down=True),
+    Damage(corrupt_alarm, "corrupt", needs_quorum=True),
+    Damage(stopped, "stopped", takes_member_down=True, layouts=SYSTEMD),
+    Damage(stopped_kubelet, "kubelet-stopped", takes_member_down=True, layouts=("kubeadm",)),
     Damage(damaged_log, "damaged-log", takes_member_down=True, destroys_data=True),
     Damage(damaged_database, "damaged-database", takes_member_down=True, destroys_data=True),
     Damage(lost_data, "no-data", takes_member_down=True, destroys_data=True),

@@ -36,18 +36,18 @@ def certificates(lab):
     return {(host, line) for host, line in found if not re.search(r"/ca\.\w+ (CN=|DNS:)", line)}
 
 
-def raise_alarm(lab):
-    """Raises NOSPACE with the call that a full member makes. etcdctl has no command for it."""
+def raise_alarm(lab, kind="NOSPACE"):
+    """Raises an alarm with the call that a member makes. etcdctl has no command for it."""
     member = json.loads(lab.ctl("member", "list", "-w", "json").stdout)["header"]["member_id"]
     varint = [member >> shift & 0x7f | 0x80 for shift in range(0, 63, 7)] + [member >> 63]
-    # AlarmRequest{action: ACTIVATE, memberID, alarm: NOSPACE}
-    message = bytes([0x08, 1, 0x10, *varint, 0x18, 1])
+    # AlarmRequest{action: ACTIVATE, memberID, alarm}
+    message = bytes([0x08, 1, 0x10, *varint, 0x18, {"NOSPACE": 1, "CORRUPT": 2}[kind]])
     request, pki = lab.dir / "alarm", lab.dir / "pki/etcd"
     request.write_bytes(len(message).to_bytes(5) + message)
     lab.near_members("curl", "--http2", "--noproxy", "*", "--cacert", pki / "ca.crt", "--cert", pki / "client.crt", "--key", pki / "client.key",
                      "-H", "content-type: application/grpc", "--data-binary", f"@{request}", "-o", "/dev/null",
                      f"{lab.url('etcd1')}/etcdserverpb.Maintenance/Alarm")
-    until(lambda: "NOSPACE" in lab.ctl("alarm", "list").stdout)
+    until(lambda: kind in lab.ctl("alarm", "list").stdout)
 
 
 def run_cells(lab, name, chosen):

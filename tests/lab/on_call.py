@@ -5,17 +5,32 @@ import re
 import shlex
 import time
 
-from damage import FORCE_FLAG
+from damage import FORCE_FLAG, QUICK, Cluster
 from scenario import DATA, RUNBOOK
 
 # Exit codes of a run that didn't start.
 REFUSED = 3, 4, 10, 64
-PATIENCE_SECONDS = 240
+MOST_ACTS = 10
+# So long, a cluster may need no help to get on.
+IDLE_SECONDS = 60
 
 
 def remove_stranger(lab, finding):
     member = re.search(r"etcdctl member remove (\w+)", finding["task"])[1]
     lab.ctl("member", "remove", member, "--dial-timeout=1s")
+
+
+def drop_wrong_data(lab, _):
+    """Whoever owns the keys knows their values."""
+    for host in lab.hosts:
+        if "WRONG" in lab.ctl("get", "", "--prefix", "--consistency=s", *QUICK, hosts=[host]).stdout:
+            Cluster(lab).stop(host)
+            lab.on(host, f"mv {DATA}/member /root/wrong")
+
+
+def reboot(lab, finding):
+    lab.lab("kill", finding["host"])
+    lab.lab("boot", finding["host"], check=False)
 
 
 def on_host(command):
@@ -29,6 +44,8 @@ TASKS = {
     "clock-skew": on_host("rm /usr/local/bin/date"),
     "dangerous-setting": on_host(f"rm {FORCE_FLAG}; systemctl daemon-reload"),
     "host-unreachable": lambda lab, finding: lab.lab("boot", finding["host"], check=False),
+    "kubelet-stopped": reboot,
+    "data-differs": drop_wrong_data,
     "not-in-inventory": remove_stranger,
 }
 
@@ -41,28 +58,35 @@ class OnCall:
 
     def heal(self):
         """Whether `status` finds nothing in the end."""
-        end = time.monotonic() + PATIENCE_SECONDS
-        while time.monotonic() < end:
+        for _ in range(MOST_ACTS):
+            findings, advice, tasks = self.wait_for_work()
+            if not findings or not (tasks or advice["run"]):
+                return not findings
+            for finding in tasks:
+                TASKS[finding["cause"]](self.lab, finding)
+            if tasks:
+                time.sleep(2)
+            else:
+                self.run(advice["run"][self.command])
+        return False
+
+    def wait_for_work(self):
+        end = time.monotonic() + IDLE_SECONDS
+        while True:
             status = json.loads(self.lab.runbook("status", "--format", "json").stdout)
             findings, advice = status["findings"], status["advice"]
             self.note(findings, advice)
-            if not findings:
-                return True
             tasks = [finding for finding in findings if finding["task"] and finding["cause"] in TASKS]
-            for finding in tasks:
-                TASKS[finding["cause"]](self.lab, finding)
-            if advice["run"] and not tasks:
-                self.run(advice["run"][self.command])
-            else:
-                time.sleep(2)
-        return False
+            if not findings or tasks or advice["run"] or time.monotonic() > end:
+                return findings, advice, tasks
+            time.sleep(2)
 
     def note(self, findings, advice):
         self.causes |= {(finding["host"], finding["cause"]) for finding in findings}
-        lines = [f"{finding['host']}: {finding['cause']}: {finding['summary']} {finding['evidence']}" for finding in findings]
+        lines = [f"{finding['host']}: {finding['cause']}: {finding['summary']} {finding['evidence'][:1]}" for finding in findings]
         lines += [f"not chosen: {entry['runbook']}: {entry['reason']}" for entry in advice["not_chosen"]]
         lines += [advice["task"]] if advice["task"] else []
-        self.story += [line for line in lines if line not in self.story[-len(lines) - 1 :]]
+        self.story += [line for line in lines if line not in self.story]
 
     def run(self, command):
         is_repair = self.command == "repair_command"

@@ -114,6 +114,8 @@ class Lab:
         r.took = time.monotonic() - started
         # Errors are wrapped, also after a hyphen or a slash. Where depends on the length of the lab's paths.
         r.all = re.sub(r"(?<=\w[-/])\n +│ |(?<=\w-)\n {8}(?=\w)", "", r.stdout + r.stderr)
+        if words[0] == "status":
+            r.all = re.sub(r"\n +", " ", r.all)
         return r
 
     def member(self, n):

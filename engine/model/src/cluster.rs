@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::host::HostName;
 use crate::version::Version;
 
+/// The quota of a member that sets none, in bytes.
+pub const DEFAULT_QUOTA: u64 = 2 << 30;
+
 /// What to ask of each member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberQuery {

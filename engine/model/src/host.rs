@@ -9,6 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::version::Version;
 
+/// Unless the inventory or the host says otherwise.
+pub const DEFAULT_UNIT: &str = "etcd";
+pub const DEFAULT_DATA_DIR: &str = "/var/lib/etcd";
+pub const DEFAULT_CLIENT_PORT: u16 = 2379;
+
 /// A host's name in the inventory. Also the etcd member's name, unless `etcd_name` is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_model::action::{Action, Rehearsal, ServiceState};
+use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::guard::{Guard, evaluate};
 use runbook_model::host::{HostName, MemberSpec};
@@ -18,7 +19,7 @@ use runbook_model::plan::{
 use runbook_model::view::{SnapshotFacts, View};
 use runbook_snapshot::ids;
 
-use crate::verbs::{DEFAULT_QUOTA_BYTES, changes, programs};
+use crate::verbs::{changes, programs};
 use crate::{guards, member, walk};
 
 /// The copy's peer URL. Nothing listens there: a single member has no peers.
@@ -469,6 +470,6 @@ struct CopyRestore {
 
 /// A quota that is large enough for the snapshot, so that the copy raises no alarm.
 fn quota(spec: &MemberSpec, snapshot: Option<&SnapshotFacts>) -> u64 {
-    let wanted = spec.quota_bytes.unwrap_or(0).max(DEFAULT_QUOTA_BYTES);
+    let wanted = spec.quota_bytes.unwrap_or(0).max(DEFAULT_QUOTA);
     wanted.max(snapshot.map_or(0, |s| s.size.saturating_mul(2)))
 }

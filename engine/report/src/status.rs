@@ -6,7 +6,7 @@ mod versions;
 
 use std::collections::BTreeMap;
 
-use runbook_model::cluster::{MemberProbe, MemberStatus, SilentCause};
+use runbook_model::cluster::{DEFAULT_QUOTA, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::diagnosis::Finding;
 use runbook_model::host::HostName;
 use runbook_model::quorum::{MAX_VOTERS, Quorum, quorum};
@@ -18,9 +18,6 @@ pub use self::advice::{Advice, AdvisedRun, NotChosen, findings_text};
 use crate::plan::host_list;
 use crate::style::Style;
 use crate::text::{escape, pad, wrap};
-
-/// etcd's default quota, bytes.
-const DEFAULT_QUOTA: u64 = 2 << 30;
 
 /// A table of members, followed by the quorum, the findings and other notes.
 pub fn table(view: &View, findings: &[Finding], style: Style) -> String {

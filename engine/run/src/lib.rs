@@ -40,7 +40,7 @@ pub use execute::{
 };
 pub use failure::{Policy, RunFailure, after_failure};
 pub use journal::{Journal, JournalError, Ledger};
-pub use local_lock::{LocalLock, LocalLockError};
+pub use local_lock::{LocalLock, LocalLockError, describe_holder};
 pub use next::{Next, next};
 pub use observe::{gather_evidence, observe, observe_guards};
 pub use plan_use::{PlanUse, PlanUseError};

@@ -165,6 +165,7 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
     for (answer, host) in tasks.join_all().await {
         if let (Ok(answer), Some(Ok(facts))) = (answer, view.hosts.get_mut(&host)) {
             (facts.log, facts.endpoints) = (answer.log, answer.endpoints);
+            facts.services.extend(answer.services);
         }
     }
 }

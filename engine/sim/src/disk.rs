@@ -63,6 +63,10 @@ impl Model {
         let damage = member.and_then(|member| member.damage);
         log.notable
             .extend(damage.map(|damage| format!("panic: {}", damage.message())));
+        let removal = member.filter(|member| self.removed.contains(&member.key()));
+        log.notable.extend(
+            removal.map(|_| "the member has been permanently removed from the cluster".to_owned()),
+        );
         log.tail.clone_from(&log.notable);
     }
 }

@@ -1,6 +1,6 @@
 //! etcd's maintenance calls: compact, defragment, alarms.
 
-use runbook_model::cluster::Alarm;
+use runbook_model::cluster::{Alarm, DEFAULT_QUOTA};
 use runbook_model::host::HostName;
 
 use crate::membership::EtcdError;
@@ -14,8 +14,6 @@ pub(crate) const FUTURE: EtcdError =
 pub(crate) const NO_SPACE: EtcdError =
     EtcdError::Rejected("etcdserver: mvcc: database space exceeded");
 
-/// etcd's default quota in bytes.
-const DEFAULT_QUOTA: u64 = 2 << 30;
 /// Bytes that etcd adds to the size of a request.
 const REQUEST_OVERHEAD: u64 = 256;
 /// Bytes that a member defragments per millisecond.

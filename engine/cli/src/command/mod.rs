@@ -46,25 +46,25 @@ pub type CommandResult = Result<u8, Failure>;
 const OVERVIEW: &str = "\
 Every day:
   runbook status -i prod.inv                                    cluster health
-  runbook exec restore.etcdrb -i prod.inv [-C]                  run it, or plan
+  runbook exec restore.etcdrb -i prod.inv -C                    show the plan
+  runbook exec restore.etcdrb -i prod.inv                       run it
 
 Usage: runbook COMMAND ...   COMMAND --help: options and examples   -V: version
-
   exec       run a runbook or plan       new          create a runbook
   plan       show or save a plan         check        check for errors
   rehearse   test and time a restore     test         run a runbook's tests
   status     show cluster health         simulate     inject simulated faults
-  resume     resume an interrupted run   fmt          format runbooks
-  rollback   undo an interrupted run     explain      explain a word or error
-  unlock     release a dead run's lock   view         print a shipped runbook
-  runs       list runs                   inventory    show the inventory
-  show       show what a run did         vars         show a host's variables
-  snapshot   inspect snapshot files      capacity     estimate database size
-  monitor    set up monitoring           completions  print shell completions
-  adopt      describe a cluster          backups      list and verify backups
-  schedule   run commands regularly      csr          request certificates
-  man        print man pages             lsp          serve an editor
-  repair     repair what status finds
+  repair     repair what status finds    fmt          format runbooks
+  resume     resume an interrupted run   explain      explain a word or error
+  rollback   undo an interrupted run     view         print a shipped runbook
+  unlock     release a dead run's lock   inventory    show the inventory
+  runs       list runs                   vars         show a host's variables
+  show       show what a run did         capacity     estimate database size
+  snapshot   inspect snapshot files      completions  print shell completions
+  monitor    set up monitoring           backups      list and verify backups
+  adopt      describe a cluster          csr          request certificates
+  schedule   run commands regularly      lsp          serve an editor
+  man        print man pages
 Exit codes: 0 ok, 2 failed, 3 refused, 4 unreachable, 5 rolled back, 6 unknown,
 7 locked, 8 stale plan, 9 stuck, 10 bad input, 64 usage, 130 interrupted
 ";

@@ -55,7 +55,9 @@ pub struct RepairArgs {
 }
 
 /// Those that remedies may need.
-const OVERRIDES: [&str; 4] = [
+const OVERRIDES: [&str; 6] = [
+    "corrupt-snapshot",
+    "brief-outage",
     "attested-dead",
     "restore-over-live",
     "clock-skew",

@@ -1,6 +1,7 @@
 //! `runbook runs`.
 
 use clap::Args;
+use runbook_report::text::escape;
 use runbook_run::RunState;
 use serde_json::json;
 
@@ -30,6 +31,7 @@ pub fn run(args: &RunsArgs, environment: &Environment) -> CommandResult {
                 let plan = state.plan.as_deref();
                 json!({
                     "run": run, "runbook": plan.map(|p| &p.runbook), "cluster": plan.map(|p| &p.cluster), "end": state.ended,
+                    "operator": state.operator,
                 })
             }
             Err(error) => json!({ "run": run, "error": error.to_string() }),
@@ -50,9 +52,10 @@ pub fn run(args: &RunsArgs, environment: &Environment) -> CommandResult {
                     text("error")
                 };
                 print(&format!(
-                    "{:<40} {:<14} {end}\n",
+                    "{:<40} {:<14} {:<20} {end}\n",
                     text("run"),
-                    text("cluster")
+                    text("cluster"),
+                    escape(&text("operator"))
                 ))?;
             }
         }

@@ -156,10 +156,36 @@ fn read_dir(
         let Some(kind) = files.kind(&path) else {
             continue;
         };
+        if is_own_data(&path, kind, files) {
+            continue;
+        }
         builder.dir = parent(&files.absolute(&path));
         read_source(&path, kind, depth + 1, files, builder);
     }
     Ok(())
+}
+
+/// By default, certificates and backups are kept next to the inventory, and so within its directory.
+fn is_own_data(path: &Path, kind: PathKind, files: &dyn InventoryFiles) -> bool {
+    let is_backup_file = |name: &String| name.starts_with("snapshot.db");
+    let is_backup_name = |name: &str| name.starts_with("pruned-") || name.contains("Z-r");
+    match kind {
+        PathKind::File => files.read(path).is_ok_and(|bytes| is_pem(&bytes)),
+        PathKind::Dir => {
+            path.file_name()
+                .and_then(|name| name.to_str())
+                .is_some_and(is_backup_name)
+                && files.list_dir(path).is_ok_and(|names| {
+                    names
+                        .iter()
+                        .any(|name| name == "manifest.json" || is_backup_file(name))
+                })
+        }
+    }
+}
+
+fn is_pem(bytes: &[u8]) -> bool {
+    bytes.trim_ascii_start().starts_with(b"-----BEGIN ")
 }
 
 fn is_skipped(name: &str) -> bool {
@@ -185,6 +211,13 @@ pub(super) fn read_text(
         return Err(problem(ProblemKind::Unsupported {
             what: "files encrypted by ansible-vault",
             instead,
+        }));
+    }
+    // Any other error would quote the key.
+    if is_pem(&bytes) {
+        return Err(problem(ProblemKind::Unsupported {
+            what: "keys and certificates as inventories",
+            instead: "name the file that lists the hosts",
         }));
     }
     match String::from_utf8(bytes) {

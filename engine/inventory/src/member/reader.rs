@@ -2,7 +2,10 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use runbook_model::host::{Connection, Install, MemberSpec, Origins, Scheme, ServiceManager};
+use runbook_model::host::{
+    Connection, DEFAULT_CLIENT_PORT, DEFAULT_DATA_DIR, DEFAULT_UNIT, Install, MemberSpec, Origins,
+    Scheme, ServiceManager,
+};
 use runbook_text::literal::is_sha256;
 use serde_json::Value;
 
@@ -68,7 +71,10 @@ impl<'a> MemberReader<'a> {
         let schemes = [("https", Scheme::Https), ("http", Scheme::Http)];
         let scheme = self.vars.choice(&["etcd_scheme"], &schemes);
         let peer_scheme = self.vars.choice(&["etcd_peer_scheme"], &schemes);
-        let client_port = self.vars.port(&["etcd_client_port"]).unwrap_or(2379);
+        let client_port = self
+            .vars
+            .port(&["etcd_client_port"])
+            .unwrap_or(DEFAULT_CLIENT_PORT);
         let peer_port = self.vars.port(&["etcd_peer_port"]).unwrap_or(2380);
         if client_port == peer_port {
             let kind = ProblemKind::Clash {
@@ -135,7 +141,7 @@ impl<'a> MemberReader<'a> {
         let unit = self
             .vars
             .word(&["etcd_unit"], "as a systemd unit name", is_unit_char);
-        let unit = unit.map_or("etcd".into(), |u| {
+        let unit = unit.map_or(DEFAULT_UNIT.into(), |u| {
             u.strip_suffix(".service").unwrap_or(&u).to_owned()
         });
         let user = self
@@ -157,7 +163,7 @@ impl<'a> MemberReader<'a> {
         let pki_dir = self.path("etcd_pki_dir", PathPurpose::WrittenDir);
         let config = self.path("etcd_config", PathPurpose::File);
         let paths = MemberPaths {
-            data_dir: data_dir.unwrap_or_else(|| "/var/lib/etcd".into()),
+            data_dir: data_dir.unwrap_or_else(|| DEFAULT_DATA_DIR.into()),
             wal_dir: self.path("etcd_wal_dir", PathPurpose::DataDir),
             pki_dir: pki_dir.unwrap_or_else(|| "/etc/etcd/pki".into()),
             config: config.unwrap_or_else(|| "/etc/etcd/etcd.conf".into()),

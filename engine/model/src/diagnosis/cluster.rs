@@ -11,7 +11,7 @@ use crate::guard::{
 use crate::host::MemberSpec;
 use crate::view::View;
 
-/// A member logs an election at each of its starts, and a rolling restart adds one or two.
+/// A rolling restart causes one or two.
 const UNSTABLE_ELECTIONS: usize = 6;
 
 pub(super) fn findings(view: &View) -> Vec<Finding> {
@@ -53,7 +53,7 @@ fn different_data(view: &View) -> Vec<Finding> {
         }
         Agreement::NoMajority => vec![
             finding("the members' data differs, and no majority agrees")
-                .with_task("compare their keys with `etcdctl get --consistency=s`, and decide whose data is right"),
+                .with_task("compare their keys with `etcdctl get --consistency=s`, and decide whose data is right; stop the other members, and move their data away"),
         ],
     }
 }

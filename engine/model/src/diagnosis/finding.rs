@@ -10,6 +10,8 @@ pub enum Cause {
     Stopped,
     /// It exits at its start, for a reason that runbook doesn't know.
     Crashes,
+    /// Nothing starts or stops its static pod.
+    KubeletStopped,
     DamagedLog,
     DamagedDatabase,
     /// It lacks entries that it had confirmed, as after a return to an old disk image.
@@ -68,6 +70,7 @@ impl Cause {
         match self {
             Self::Stopped => "stopped",
             Self::Crashes => "crashes",
+            Self::KubeletStopped => "kubelet-stopped",
             Self::DamagedLog => "damaged-log",
             Self::DamagedDatabase => "damaged-database",
             Self::OutdatedData => "outdated-data",

@@ -70,12 +70,19 @@ pub fn log_patterns() -> impl Iterator<Item = &'static str> {
         .chain([ELECTION, SLOW_SYNC])
 }
 
+/// The lines since the member last became ready or was stopped, the newest first.
+fn since_last_start(log: &LogFacts) -> impl Iterator<Item = &String> {
+    let is_sound = |line: &&String| SOUND.iter().any(|text| line.contains(text));
+    log.notable
+        .iter()
+        .rev()
+        .take_while(move |line| !is_sound(line))
+}
+
 /// The last complaint since the member last ran well, and its cause. That is [`Cause::Crashes`] if
 /// no pattern matches.
 pub(super) fn complaint(log: &LogFacts) -> Option<(Cause, String)> {
-    let is_sound = |line: &&String| SOUND.iter().any(|text| line.contains(text));
-    let recent = log.notable.iter().rev().take_while(|line| !is_sound(line));
-    let mut said = recent.filter_map(|line| {
+    let mut said = since_last_start(log).filter_map(|line| {
         let fatal =
             fatal_message(line).or_else(|| line.starts_with("fatal error: ").then(|| line.clone()));
         let cause = CAUSES.iter().find(|(pattern, _)| line.contains(pattern));
@@ -108,7 +115,7 @@ pub(super) fn recent_slow_syncs(log: &LogFacts, now: i64) -> usize {
 }
 
 fn count_recent(log: &LogFacts, pattern: &str, now: i64) -> usize {
-    let lines = log.notable.iter().filter(|line| line.contains(pattern));
+    let lines = since_last_start(log).filter(|line| line.contains(pattern));
     let times = lines.filter_map(|line| json(line)?["ts"].as_str()?.parse::<Timestamp>().ok());
     times.filter(|at| at.as_second() > now - RECENT_S).count()
 }

@@ -1,9 +1,9 @@
 //! What is wrong with one member and its host.
 
 use super::log::{RECENT_S, complaint, last_line, recent_slow_syncs};
-use super::{Cause, Finding};
+use super::{Cause, Finding, KUBELET};
 use crate::cluster::{MemberProbe, SilentCause};
-use crate::facts::HostFacts;
+use crate::facts::{HostError, HostFacts};
 use crate::guard::{CLOCK_LIMIT_MS, blocked_path, listed_member, peers};
 use crate::host::MemberSpec;
 use crate::quorum::quorum;
@@ -15,11 +15,15 @@ const LEAST_FREE_BYTES: u64 = 128 << 20;
 /// etcd logs each sync that takes over a second. A single one may be chance.
 const SLOW_SYNCS: usize = 3;
 
+const BRING_BACK: &str = "check that the host is up and that this machine can reach it; if it is gone for good, \
+    give its name in the inventory to a new machine";
+
 pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     let member = Member { spec, view };
     let mut all = Vec::from_iter(member.state());
     if let Some(facts) = view.facts(&spec.host) {
         let others = [
+            member.kubelet(facts),
             member.full_disk(facts),
             member.slow_disk(facts),
             clock(facts),
@@ -178,10 +182,20 @@ impl Member<'_> {
     /// What its disk shows.
     fn damage(&self) -> Option<Finding> {
         let stored = self.view.stored_data(&self.spec.host)?;
+        let Some(log) = &stored.log else {
+            // A start without data leaves an empty database behind.
+            let has_keys = matches!(&stored.database, Some(Ok(database)) if database.revision > 1);
+            let cause = if has_keys {
+                Cause::DamagedLog
+            } else {
+                Cause::NoData
+            };
+            return Some(cannot_start(cause).shown_by(["it has no write-ahead log".to_owned()]));
+        };
         if let Some(Err(damage)) = &stored.database {
             return Some(cannot_start(Cause::DamagedDatabase).shown_by([damage.clone()]));
         }
-        let damage = stored.log.as_ref()?.damage.clone()?;
+        let damage = log.damage.clone()?;
         Some(cannot_start(Cause::DamagedLog).shown_by([damage]))
     }
 
@@ -287,25 +301,18 @@ impl Member<'_> {
             .into_iter()
             .flatten();
         let summary = summary.collect::<Vec<_>>().join("; ");
-        // If the host doesn't answer at all, the member's silence says so itself.
-        let is_gone = cause == SilentCause::HostUnreachable
-            || cause == SilentCause::Timeout && error.is_some();
-        let login_error = error.filter(|_| !is_gone);
-        let tasks = [login_error.map(|error| error.help()), cause.help()]
-            .into_iter()
-            .flatten();
-        let task = tasks.collect::<Vec<_>>().join("; ");
+        let is_silent = matches!(cause, SilentCause::Timeout | SilentCause::Refused);
+        let is_unreachable = matches!(error, Some(HostError::Unreachable { .. }));
+        if cause == SilentCause::HostUnreachable || is_silent && is_unreachable {
+            return Finding::new(Cause::HostUnreachable, summary)
+                .shown_by(error.map(ToString::to_string))
+                .with_task(BRING_BACK);
+        }
+        let tasks = [error.map(HostError::help), cause.help()];
+        let task = tasks.into_iter().flatten().collect::<Vec<_>>().join("; ");
         Finding {
             task: (!task.is_empty()).then_some(task),
-            ..Finding::new(
-                if is_gone {
-                    Cause::HostUnreachable
-                } else {
-                    Cause::NoAnswer
-                },
-                summary,
-            )
-            .shown_by(login_error.map(ToString::to_string))
+            ..Finding::new(Cause::NoAnswer, summary).shown_by(error.map(ToString::to_string))
         }
     }
 
@@ -326,6 +333,19 @@ impl Member<'_> {
             None => String::new(),
         };
         Some(format!("service is {}{problem}", service.active))
+    }
+
+    fn kubelet(&self, facts: &HostFacts) -> Option<Finding> {
+        facts.services.get(&self.spec.unit)?.static_pod.as_ref()?;
+        let kubelet = facts.services.get(KUBELET)?;
+        (kubelet.exists && !kubelet.is_running()).then(|| {
+            Finding::new(
+                Cause::KubeletStopped,
+                "the kubelet doesn't run, so nothing starts its pod",
+            )
+            .shown_by([format!("the service `{KUBELET}` is {}", kubelet.active)])
+            .with_task("start the kubelet; if it fails, `journalctl -u kubelet` shows why")
+        })
     }
 
     fn full_disk(&self, facts: &HostFacts) -> Option<Finding> {

@@ -19,11 +19,12 @@ pub use log::log_patterns;
 pub use remedy::{Override, Remedies, Remedy, remedies};
 
 use crate::cluster::MemberProbe;
-use crate::facts::{EvidenceQuery, ProbeRequest};
+use crate::facts::{EvidenceQuery, ProbeRequest, ServiceQuery};
 use crate::guard::{peers, service};
-use crate::host::{HostName, MemberSpec};
-use crate::quorum::quorum;
+use crate::host::{HostName, MemberSpec, ServiceManager};
 use crate::view::View;
+
+const KUBELET: &str = "kubelet";
 
 /// Everything that is wrong: first with each member, then with the cluster. Empty if it is healthy.
 pub fn diagnose(view: &View) -> Vec<Finding> {
@@ -37,15 +38,14 @@ pub fn diagnose(view: &View) -> Vec<Finding> {
 
 /// What else to ask of each host. Unless `is_deep`, that is nothing if all members serve.
 pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, ProbeRequest> {
-    let probes = || view.cluster.members.values();
-    let is_running = |host: &&HostName| {
-        let probe = view.cluster.members.get(*host);
-        view.facts(host).is_some() && !probe.is_some_and(MemberProbe::is_down)
-    };
-    let running: Vec<_> = view.specs.keys().filter(is_running).cloned().collect();
-    // If too few run, that alone explains why they have no leader.
-    let may_be_cut_off =
-        probes().any(MemberProbe::has_no_leader) && running.len() >= quorum(view.quorum().voters);
+    let answering = view.specs.keys().filter(|host| view.facts(host).is_some());
+    let answering: Vec<_> = answering.cloned().collect();
+    let is_leaderless = view
+        .cluster
+        .members
+        .values()
+        .any(MemberProbe::has_no_leader);
+    let tries_peers = is_deep || is_leaderless || !view.quorum().holds();
     let terms = || view.cluster.serving().map(|(_, status)| status.raft_term);
     let is_electing = terms().min() != terms().max();
     let request = |spec: &MemberSpec| {
@@ -53,12 +53,16 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
             .cluster
             .status(&spec.host)
             .is_some_and(|s| s.leader != 0);
-        let tries_peers = (is_deep || may_be_cut_off) && running.contains(&spec.host);
-        let peers = peers(spec, &running, &view.specs).filter(|_| tries_peers);
+        let peers = peers(spec, &answering, &view.specs).filter(|_| tries_peers);
         let is_needed =
             view.facts(&spec.host).is_some() && (!is_healthy || tries_peers || is_electing);
         is_needed.then(|| ProbeRequest {
             endpoints: peers.map(|(_, endpoint)| endpoint).collect(),
+            services: vec![ServiceQuery {
+                unit: KUBELET.to_owned(),
+                manager: ServiceManager::Systemd,
+                run_dir: None,
+            }],
             log_of: (!is_healthy).then(|| spec.unit.clone()),
             evidence: Some(EvidenceQuery {
                 service: service(spec),

@@ -36,11 +36,22 @@ pub struct Remedies {
     pub task: Option<String>,
 }
 
+/// What `recover-nospace.etcdrb` leaves of the history, and a few writes since.
+const KEPT_REVISIONS: i64 = 1_100;
+
 const ATTESTED_DEAD: Override = (
     "attested-dead",
     "you confirm that the members that don't answer are off for good; writes that only they have are lost",
 );
 const OVER_LIVE: Override = ("restore-over-live", "every write since the backup is lost");
+const BRIEF_OUTAGE: Override = (
+    "brief-outage",
+    "reads fail too while a member is defragmented",
+);
+const CORRUPT_SNAPSHOT: Override = (
+    "corrupt-snapshot",
+    "you accept data from the time of a CORRUPT alarm, which may be the wrong copy",
+);
 const CLOCK_SKEW: Override = (
     "clock-skew",
     "a member whose clock is wrong may refuse certificates",
@@ -99,7 +110,8 @@ fn refusal(guard: &PlannedGuard) -> String {
 
 pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
     let situation = Situation { view, findings };
-    if situation.has(Cause::Locked) {
+    // A run would wait in vain for a pod, perhaps after its point of no return.
+    if situation.has(Cause::Locked) || situation.has(Cause::KubeletStopped) {
         return Remedies::default();
     }
     if view.quorum().holds() {
@@ -189,6 +201,10 @@ impl<'a> Situation<'a> {
     fn with_quorum(&self) -> Vec<Remedy> {
         let view = self.view;
         let mut all = Vec::from_iter(self.start().into_iter().chain(self.certificates()));
+        // A new member copies the leader's data, and would decide who is right.
+        if view.cluster.agreement(&[]) == Agreement::NoMajority {
+            return all;
+        }
         let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
         let mut lost = self.hosts(Cause::needs_new_data);
         // Another cluster that is further ahead may be the one that clients use.
@@ -272,11 +288,25 @@ impl<'a> Situation<'a> {
             .cluster
             .serving()
             .any(|(_, s)| s.db_size_in_use < s.db_size / 4 * 3);
-        if self.has(Cause::Nospace) {
-            all.push(Remedy::new(
+        let is_compacted = view.cluster.serving().all(|(_, status)| {
+            let compacted = status.hash.map_or(0, |hash| hash.compact_revision);
+            compacted > 0 && status.revision - compacted <= KEPT_REVISIONS
+        });
+        let is_full_of_keys = self.has(Cause::NearQuota) && is_compacted && !has_gaps;
+        if self.has(Cause::Nospace) && !is_full_of_keys {
+            let mut remedy = Remedy::new(
                 "recover-nospace",
                 "drops old revisions, frees their space, and clears the alarm",
-            ));
+            );
+            remedy
+                .may_override
+                .extend((view.quorum().can_lose() == 0).then_some(BRIEF_OUTAGE));
+            // No member can be replaced while the alarm is on.
+            let mut failed = self.hosts(|cause| {
+                cause.needs_new_data() || matches!(cause, Cause::AddressChanged | Cause::NotAMember)
+            });
+            failed.retain(|host| view.cluster.status(host).is_none());
+            all.push(remedy.with_hosts("without", &failed));
         } else if self.has(Cause::NearQuota) && has_gaps {
             all.push(Remedy::new("maintain", "defragments the databases"));
         }
@@ -308,9 +338,17 @@ impl<'a> Situation<'a> {
             let waiting = self.hosts(|cause| cause == Cause::WaitsForQuorum).len();
             let is_enough = waiting + self.startable().len() >= needed && !view.lacks_voters();
             out.candidates.extend(self.start().filter(|_| is_enough));
+            if out.candidates.is_empty() {
+                out.task = Some(format!(
+                    "get {needed} members running, as shown above: nothing has to be rebuilt"
+                ));
+            }
             return out;
         }
-        self.rebuild(&mut out);
+        // Otherwise the others couldn't join the survivor.
+        if !self.has(Cause::CutOff) {
+            self.rebuild(&mut out);
+        }
         out
     }
 
@@ -370,7 +408,7 @@ impl<'a> Situation<'a> {
         );
         let mut remedy =
             Remedy::new("recover-majority", effect).with_hosts("survivor", &[data.host]);
-        remedy.may_override.push(ATTESTED_DEAD);
+        remedy.may_override = vec![ATTESTED_DEAD, CORRUPT_SNAPSHOT];
         out.candidates.push(remedy);
         if let Some(backup) = backup {
             let why = format!("the backup is at revision {}", backup.revision);
@@ -389,7 +427,12 @@ impl<'a> Situation<'a> {
         remedy
             .arguments
             .extend((!backup.is_latest).then(|| format!("snapshot={}", backup.id)));
-        remedy.may_override = vec![(OVER_LIVE.0, if_running.1), CLOCK_SKEW, WITHOUT_BUMP];
+        remedy.may_override = vec![
+            (OVER_LIVE.0, if_running.1),
+            CLOCK_SKEW,
+            WITHOUT_BUMP,
+            CORRUPT_SNAPSHOT,
+        ];
         Some(remedy)
     }
 }

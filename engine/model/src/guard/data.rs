@@ -5,14 +5,12 @@ use super::check::{
     CheckResult, combine, holds, list, unknown_help, violated, violated_help, why_unknown,
 };
 use super::members::{serving, silent};
+use crate::cluster::DEFAULT_QUOTA;
 use crate::facts::HostFacts;
 use crate::host::{HostName, MemberSpec};
 use crate::stored::UsableData;
 use crate::units::bytes;
 use crate::view::View;
-
-/// The quota of a member that sets none.
-const DEFAULT_QUOTA: u64 = 2 << 30;
 
 pub(super) fn present(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
     let (host, dir) = (&spec.host, &spec.data_dir);

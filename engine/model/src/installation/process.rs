@@ -3,7 +3,9 @@
 use super::differences::{address_difference, client_urls};
 use crate::cluster::MemberStatus;
 use crate::facts::{EtcdProcess, HostFacts, Launcher};
-use crate::host::{HostName, MemberSpec, ServiceManager};
+use crate::host::{
+    DEFAULT_CLIENT_PORT, DEFAULT_DATA_DIR, DEFAULT_UNIT, HostName, MemberSpec, ServiceManager,
+};
 use crate::view::View;
 
 /// The running etcd that is this host's member, or that would collide with it. None if several
@@ -58,9 +60,19 @@ fn candidates<'a>(spec: &MemberSpec, facts: &'a HostFacts, view: &View) -> Vec<&
         .or_else(|| all().find(same_port));
     let has_unit = service.is_some_and(|service| service.exists);
     if found.is_none() && systemd && !has_unit && others_here.next().is_none() {
-        return all().filter(|p| p.data_dir.is_some()).collect();
+        let others = all().filter(|p| p.data_dir.is_some() && !is_neighbor(spec, p));
+        return others.collect();
     }
     found.into_iter().collect()
+}
+
+/// Whether an etcd with another data directory and client port belongs to another cluster, as for
+/// Kubernetes' events. That takes an inventory that chose all three: a default may just be wrong.
+fn is_neighbor(spec: &MemberSpec, process: &EtcdProcess) -> bool {
+    let is_chosen = spec.unit != DEFAULT_UNIT
+        && spec.data_dir != DEFAULT_DATA_DIR
+        && spec.client_port != DEFAULT_CLIENT_PORT;
+    is_chosen && matches!(process.launcher, Launcher::Unit(_) | Launcher::Pod)
 }
 
 impl View {

@@ -303,7 +303,7 @@ fn furthest_ahead() {
         &guard(2),
         &three(|v| cut_off(v, 2)),
         "unknown",
-        "couldn't be queried",
+        "`etcd2` is unreachable",
     );
 }
 

@@ -5,6 +5,7 @@
 mod api_servers;
 mod certificates;
 mod data;
+mod diagnosis;
 mod hosts;
 mod installation;
 mod membership;

@@ -9,14 +9,8 @@ use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::view::View;
 
 const CLUSTER: u64 = 0xc1;
-const FOREIGN: &str = "if it runs on a host in the inventory, set `etcd_name` there to its name; otherwise add its host to the group, then remove it with `scale-down.etcdrb` if you don't need it";
-
-/// The hint for a member that was added but never promoted or started.
-fn unfinished(host: &str) -> String {
-    format!(
-        "use `runbook resume` or `runbook rollback` on the run that added it, or remove it: `scale-down.etcdrb` with `-e member={host}`"
-    )
-}
+const FOREIGN: &str = "if it runs on a host in the inventory, set `etcd_name` there to its name; otherwise add its host to the group";
+const REPAIR: &str = "`runbook status` shows the cause, and how to repair it";
 
 fn host(n: usize) -> HostName {
     HostName::new(format!("etcd{n}"))
@@ -160,17 +154,17 @@ fn membership_settled() {
     let mut view = healthy_cluster(3);
     change_member_lists(&mut view, |l| l[2].is_learner = true);
     let learner = "`etcd3` is a learner that was never promoted";
-    violated(settled(&view, &[]), learner, &unfinished("etcd3"));
+    violated(settled(&view, &[]), learner, REPAIR);
     holds(settled(&view, &[3]), "2 of 2 listed members settled");
 
     change_member_lists(&mut view, |l| l[2].name.clear());
     let unnamed = "`etcd3` (https://198.18.0.13:2380) is a learner that was never promoted";
-    violated(settled(&view, &[]), unnamed, &unfinished("etcd3"));
+    violated(settled(&view, &[]), unnamed, REPAIR);
     holds(settled(&view, &[3]), "2 of 2 listed members settled");
 
     change_member_lists(&mut view, |l| l[2].is_learner = false);
     let unstarted = "member `etcd3` (https://198.18.0.13:2380) never started";
-    violated(settled(&view, &[]), unstarted, &unfinished("etcd3"));
+    violated(settled(&view, &[]), unstarted, REPAIR);
 }
 
 #[test]
@@ -192,11 +186,7 @@ fn reports_members_that_are_not_in_the_inventory() {
 fn unhealthy_members_are_not_settled() {
     let mut view = healthy_cluster(3);
     silence(&mut view, 3, SilentCause::Down);
-    violated(
-        settled(&view, &[]),
-        "`etcd3` is down: no answer",
-        "start it again; if its data is gone for good, replace it with `replace.etcdrb` or remove it with `scale-down.etcdrb`, using `-e member=etcd3`",
-    );
+    violated(settled(&view, &[]), "`etcd3` is down: no answer", REPAIR);
     silence(&mut view, 3, SilentCause::Timeout);
     unknown(
         settled(&view, &[]),
@@ -213,7 +203,7 @@ fn unhealthy_members_are_not_settled() {
     violated(
         settled(&view, &[]),
         "alarm NOSPACE is active on `etcd2`",
-        "`recover-nospace.etcdrb` frees space and clears it; if you clear it without freeing space, the next write raises it again",
+        "`runbook status` shows how to free space; if you only clear the alarm, the next write raises it again",
     );
 
     // If the member that raised it doesn't answer, its name is in the member list. Once it has been
@@ -261,11 +251,7 @@ fn members_that_lag_or_have_no_leader_are_not_settled() {
 
     let mut view = healthy_cluster(3);
     status(&mut view, 3).leader = 0;
-    violated(
-        settled(&view, &[]),
-        "`etcd3` has no leader",
-        "`runbook status` shows which members are missing: bring them back; if they are gone for good, `recover-majority.etcdrb` rebuilds the cluster from a surviving member",
-    );
+    violated(settled(&view, &[]), "`etcd3` has no leader", REPAIR);
     status(&mut view, 3).leader = 2;
     unknown(
         settled(&view, &[]),
@@ -309,7 +295,7 @@ fn removal_safe() {
     violated(
         removal(&view, &[5]),
         "quorum is already lost: 2 of 5 voters are healthy, 3 needed for quorum",
-        "removing a member needs quorum; if the others are gone for good, `recover-majority.etcdrb` rebuilds the cluster",
+        REPAIR,
     );
 }
 
@@ -337,14 +323,14 @@ fn inventory_matches() {
     violated(
         matches(&view),
         "not in the cluster yet: `etcd4`, `etcd5`",
-        "add them with `scale-up.etcdrb`, or remove them from the inventory group",
+        "`runbook status` shows how to add them; or remove them from the inventory group",
     );
 
     // A member that was added but never promoted isn't there yet.
     let mut view = healthy_cluster(3);
     change_member_lists(&mut view, |l| l[2].is_learner = true);
     let learner = "`etcd3` is a learner that was never promoted";
-    violated(matches(&view), learner, &unfinished("etcd3"));
+    violated(matches(&view), learner, REPAIR);
 }
 
 #[test]
@@ -478,7 +464,7 @@ fn all_unlisted() {
     violated(
         unlisted(&half, &[3]),
         "`etcd3` is already a member of the cluster",
-        &unfinished("etcd3"),
+        REPAIR,
     );
     let mut silent = healthy_cluster(3);
     (1..=3).for_each(|n| silence(&mut silent, n, SilentCause::Timeout));

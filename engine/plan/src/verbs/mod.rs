@@ -41,7 +41,6 @@ use crate::value::Value;
 
 pub use certificates::certificate_requests;
 pub(crate) use member::configure::check_values;
-pub(crate) use restored_start::DEFAULT_QUOTA_BYTES;
 
 type NeedsFn = fn(&VerbCall<'_>) -> PlanResult<ProbeRequest>;
 type WorkFn = fn(&VerbContext<'_>) -> PlanResult<Work>;

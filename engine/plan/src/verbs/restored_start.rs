@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use runbook_etcd::Settings;
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::change::ClusterChange;
+use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::guard::Guard;
 use runbook_model::host::{MemberSpec, Scheme};
@@ -14,9 +15,6 @@ use runbook_model::snapshot::RestoredSnapshot;
 
 use super::{ActionDraft, VerbContext, Work, changes, cluster};
 use crate::error::PlanResult;
-
-/// The quota of a member that sets none.
-pub(crate) const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 
 /// `service`, and what has to follow when it starts the last of the members that this run restored.
 pub(super) fn service(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -143,7 +141,7 @@ fn quota(spec: &MemberSpec, settings: &Settings) -> Option<u64> {
         .get("quota-backend-bytes")
         .map_or(Ok(0), str::parse)
     {
-        Ok(0) => Some(DEFAULT_QUOTA_BYTES),
+        Ok(0) => Some(DEFAULT_QUOTA),
         bytes => bytes.ok(),
     }
 }

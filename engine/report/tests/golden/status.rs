@@ -235,7 +235,7 @@ fn more_than_seven_members() {
         let probe = MemberProbe::Serving(Box::new(status));
         view.cluster.members.insert(name, probe);
     }
-    let words = render(&view);
+    let words = render(&view).replace("\n  ", " ");
     let line = words.lines().find(|l| l.contains("members healthy"));
     assert_eq!(
         line,

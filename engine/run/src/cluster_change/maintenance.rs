@@ -132,7 +132,23 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
 
     pub(super) async fn disarm_nospace(&self, host: &HostName) -> Result<bool, ChangeError> {
         let status = self.require_status(host).await?;
-        self.disarm(host, &status.nospace_alarms()).await
+        let mut alarms = status.nospace_alarms();
+        let mut others: Vec<_> = status
+            .alarms
+            .iter()
+            .filter(|alarm| alarm.kind == "NOSPACE")
+            .collect();
+        others.retain(|alarm| !alarms.contains(alarm));
+        // The alarm of a failed member blocks all writes, and no step would clear it.
+        for other in self.target.through {
+            if !others.is_empty()
+                && let Ok(status) = self.status(other).await?
+            {
+                others.retain(|alarm| alarm.member_id != status.member_id);
+            }
+        }
+        alarms.extend(others);
+        self.disarm(host, &alarms).await
     }
 
     pub(super) async fn disarm_corrupt(&self) -> Result<bool, ChangeError> {

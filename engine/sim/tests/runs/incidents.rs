@@ -232,6 +232,14 @@ impl OnCall<'_> {
     }
 
     async fn planned(&self, remedy: &Remedy, run: &str) -> Result<Plan, String> {
+        // This operator powers hosts on instead of declaring them dead.
+        let accepted = remedy
+            .may_override
+            .iter()
+            .filter(|(name, _)| *name == "brief-outage");
+        let overrides: BTreeMap<_, _> = accepted
+            .map(|(name, why)| ((*name).to_owned(), (*why).to_owned()))
+            .collect();
         let argument = |text: &String| {
             let (name, value) = text.split_once('=').unwrap();
             (name.to_owned(), Json::from(value))
@@ -252,7 +260,7 @@ impl OnCall<'_> {
             connection: &Overrides::default(),
             arguments: &arguments,
             limit: None,
-            overrides: &BTreeMap::new(),
+            overrides: &overrides,
             run,
             tool: "0.0.0",
             files: &NoFiles,
@@ -261,8 +269,11 @@ impl OnCall<'_> {
         let prepared = prepare(&request).map_err(|errors| errors[0].to_string())?;
         let view = observe(&self.world, prepared.needs(), &self.cluster.specs, 50).await;
         let plan = plan(&prepared, &view).map_err(|errors| errors[0].to_string())?;
-        // This operator powers hosts on instead of declaring them dead.
-        match remedy.overrides_for(&plan)?.first() {
+        let needed = remedy.overrides_for(&plan)?;
+        match needed
+            .iter()
+            .find(|(name, _)| !overrides.contains_key(*name))
+        {
             Some((name, _)) => Err(format!("needs {name}")),
             None => Ok(plan),
         }

@@ -31,6 +31,8 @@ use crate::reconnect::connection_record;
 use crate::runbooks::parameters;
 use crate::runner::{self, run_with_progress};
 use crate::stored_runs::runs_dir;
+use runbook_report::text::escape;
+use runbook_run::{describe_holder, lock_hosts};
 
 pub use format::ExecFormat;
 
@@ -132,7 +134,7 @@ pub(super) async fn show_or_run(
             environment,
         )?;
         start_at::check(&planned.plan, args.start_at_step.as_deref())?;
-        return Ok(exit_code(&planned));
+        return dry_run_result(&planned);
     }
     let code = exit_code(&planned);
     if code != exit::OK {
@@ -158,6 +160,23 @@ pub(super) async fn show_or_run(
     }
     // Boxed because the compiler fails on futures nested more deeply.
     Box::pin(start_run(args, planned, saved, environment)).await
+}
+
+/// How the run would end before it changes anything.
+fn dry_run_result(planned: &PlannedRun) -> CommandResult {
+    let PlannedRun { plan, view, .. } = planned;
+    let code = exit_code(planned);
+    let takes_lock = plan.converged.is_none() && !plan.is_backup();
+    let hosts = lock_hosts(plan).into_iter().filter(|_| takes_lock);
+    let mut locks = hosts.filter_map(|host| Some((view.facts(&host)?.lock.clone()?, host)));
+    let Some((lock, host)) = locks.next() else {
+        return Ok(code);
+    };
+    Err(Failure::with_message(
+        if code == exit::OK { exit::LOCKED } else { code },
+        escape(&format!("`{host}` is locked by {}", describe_holder(&lock))),
+        "wait for that run; if it has died, resume it, roll it back or unlock it on the machine that started it".to_owned(),
+    ))
 }
 
 /// The footer of a dry run: the command that runs it.

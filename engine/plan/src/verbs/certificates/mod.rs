@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use runbook_model::action::{Action, CertificateRequest, Rotation};
 use runbook_model::facts::{FileKind, ProbeRequest};
-use runbook_model::guard::listed_member;
+use runbook_model::guard::{certificates, listed_member};
 use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
 use runbook_model::plan::Change;
 use runbook_model::view::View;
@@ -155,6 +155,12 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     foreign::check_ca(context, &replaced_on, &kept_on)?;
     let planned = issuance.read(context, |pki| runbook_pki::plan(pki, call.run.now))?;
+    let creates_ca = |change: &runbook_pki::CertificateChange| {
+        change.certificate == CertificateId::Ca && change.action == CertificateAction::Create
+    };
+    if planned.iter().any(creates_ca) {
+        check_no_ca_in_use(context, spec)?;
+    }
     let mut notes = Vec::new();
     if !replaced_on.is_empty() {
         notes.push(foreign::CLIENTS_NOTE.to_owned());
@@ -184,6 +190,30 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         notes,
         ..vec![issuance.action(context, change, &issued, &replaced)].into()
     })
+}
+
+/// Members wouldn't accept certificates of a second CA, and this machine would no longer accept
+/// theirs. No one can use an expired CA any more.
+fn check_no_ca_in_use(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
+    let (view, now) = (context.observed, context.call.run.now);
+    let trusts_one = |member: &&MemberSpec| {
+        let dir = view
+            .facts(&member.host)
+            .and_then(|facts| facts.data_dirs.get(&member.data_dir));
+        let is_member =
+            view.cluster.status(&member.host).is_some() || dir.is_some_and(|dir| dir.has_member);
+        let mut found = certificates([&member.host], view).into_iter();
+        is_member && found.any(|found| found.kind == "CA" && found.not_after > now)
+    };
+    let Some(member) = context.call.run.members.iter().find(trusts_one) else {
+        return Ok(());
+    };
+    Err(PlanErrorKind::Pki {
+        dir: spec.control_pki_dir.clone(),
+        detail: format!("`{}` trusts the CA in its {}, which isn't here", member.host, member.pki_file("ca.crt")),
+        help: "set `pki_dir` to the directory that the cluster was deployed with, or copy its ca.crt and ca.key into this one",
+    }
+    .into())
 }
 
 /// Certificates to issue on this machine. The fields are those of [`Action::IssueCertificates`].

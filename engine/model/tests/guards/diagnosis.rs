@@ -1,0 +1,181 @@
+//! Findings and remedies where little is known, or where the obvious remedy would do harm.
+
+use runbook_model::cluster::Alarm;
+use runbook_model::diagnosis::{Cause, diagnose, evidence_requests, remedies};
+use runbook_model::facts::Launcher;
+use runbook_model::snapshot::KnownBackup;
+use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
+use runbook_model::view::View;
+
+use crate::support::*;
+
+/// Each remedy with its arguments.
+fn candidates(view: &View) -> Vec<String> {
+    let found = remedies(view, &diagnose(view)).candidates.into_iter();
+    found
+        .map(|remedy| [vec![remedy.runbook], remedy.arguments].concat().join(" "))
+        .collect()
+}
+
+fn task(view: &View) -> String {
+    remedies(view, &diagnose(view)).task.unwrap_or_default()
+}
+
+fn causes(view: &View) -> Vec<Cause> {
+    diagnose(view).iter().map(|finding| finding.cause).collect()
+}
+
+/// A member that is down, with a damaged log and a database at this revision.
+fn damage_log(view: &mut View, n: usize, revision: i64) {
+    stop(view, n);
+    let database = StoredDatabase {
+        revision,
+        applied_index: revision.unsigned_abs(),
+        ..StoredDatabase::default()
+    };
+    let log = StoredLog {
+        damage: Some("a record doesn't match its checksum".to_owned()),
+        ..StoredLog::default()
+    };
+    let (database, log) = (Some(Ok(database)), Some(log));
+    view.stored
+        .insert(host(n), Ok(StoredData { database, log }));
+}
+
+fn backup_at(revision: i64) -> KnownBackup {
+    KnownBackup {
+        id: "b".to_owned(),
+        revision,
+        is_latest: true,
+    }
+}
+
+fn set_hash(view: &mut View, n: usize, hash: u32) {
+    status(view, n).hash.as_mut().unwrap().hash = hash;
+}
+
+#[test]
+fn a_healthy_cluster_costs_no_further_round_trip() {
+    let view = healthy_cluster(3);
+    assert_eq!(causes(&view), []);
+    assert!(evidence_requests(&view, false).is_empty());
+}
+
+#[test]
+fn an_unknown_complaint_is_quoted_and_not_explained() {
+    let view = three(|view| {
+        stop(view, 2);
+        let line = r#"{"level":"fatal","msg":"the moon is full"}"#;
+        facts(view, 2).log.notable = vec![line.to_owned()];
+    });
+    let finding = &diagnose(&view)[0];
+    assert_eq!(finding.summary, "can't run: the cause is unknown");
+    assert_eq!(finding.evidence[0], "its log says \"the moon is full\"");
+    assert!(finding.task.is_some());
+}
+
+#[test]
+fn a_log_that_cannot_be_read_is_named() {
+    let finding = &diagnose(&three(|view| stop(view, 2)))[0];
+    assert_eq!(finding.cause, Cause::Stopped);
+    assert_eq!(finding.evidence[0], "its log is empty, or can't be read");
+}
+
+#[test]
+fn a_complaint_from_before_a_good_start_is_over() {
+    let view = three(|view| {
+        stop(view, 2);
+        let lines = [
+            "panic: walpb: crc mismatch",
+            "ready to serve client requests",
+        ];
+        facts(view, 2).log.notable = lines.map(str::to_owned).into();
+    });
+    assert_eq!(candidates(&view), ["start.etcdrb only=etcd2"]);
+}
+
+#[test]
+fn a_silent_host_is_left_to_a_person() {
+    let view = three(|view| cut_off(view, 3));
+    assert_eq!(causes(&view), [Cause::HostUnreachable]);
+    assert!(candidates(&view).is_empty());
+}
+
+#[test]
+fn the_minority_is_replaced_even_if_it_leads() {
+    let mut view = three(|view| set_hash(view, 1, 8));
+    let alarm = Alarm {
+        member_id: 2,
+        kind: "CORRUPT".to_owned(),
+    };
+    status(&mut view, 1).alarms.push(alarm);
+    assert_eq!(candidates(&view), ["replace.etcdrb member=etcd1"]);
+}
+
+#[test]
+fn without_a_majority_of_hashes_no_member_is_rebuilt() {
+    let view = three(|view| {
+        set_hash(view, 1, 8);
+        wipe(view, 3);
+    });
+    assert_eq!(causes(&view), [Cause::NoData, Cause::DataDiffers]);
+    assert!(candidates(&view).is_empty());
+}
+
+#[test]
+fn the_newest_of_disks_and_backup_is_chosen() {
+    let mut view = three(|view| {
+        damage_log(view, 1, 20);
+        damage_log(view, 2, 30);
+        wipe(view, 3);
+    });
+    view.backup = Some(backup_at(30));
+    assert_eq!(
+        candidates(&view),
+        ["recover-majority.etcdrb survivor=etcd2"]
+    );
+    view.backup = Some(backup_at(31));
+    assert_eq!(candidates(&view), ["restore.etcdrb"]);
+}
+
+#[test]
+fn a_disk_that_cannot_be_read_may_have_the_newest_data() {
+    let mut view = three(|view| {
+        damage_log(view, 1, 20);
+        stop(view, 2);
+        wipe(view, 3);
+    });
+    view.stored
+        .insert(host(2), Err("input/output error".to_owned()));
+    assert!(candidates(&view).is_empty());
+    assert_eq!(
+        task(&view),
+        "make the data of etcd2 readable: it may be the newest"
+    );
+}
+
+#[test]
+fn without_data_and_backup_nothing_is_advised() {
+    let view = three(|view| (1..=3).for_each(|n| wipe(view, n)));
+    assert!(candidates(&view).is_empty());
+    assert!(
+        task(&view).contains("no backup was found"),
+        "{}",
+        task(&view)
+    );
+}
+
+#[test]
+fn another_clusters_etcd_is_not_the_member_if_the_inventory_chose_other_places() {
+    let is_member = |client_port| {
+        let view = after(1, |view| {
+            facts(view, 1).etcd_processes[0].launcher = Launcher::Unit("etcd".to_owned());
+            let spec = view.specs.get_mut(&host(1)).unwrap();
+            (spec.unit, spec.data_dir) = ("events".to_owned(), "/srv/events".to_owned());
+            spec.client_port = client_port;
+        });
+        view.member_process(&host(1)).is_some()
+    };
+    assert!(!is_member(2383));
+    assert!(is_member(2379));
+}
