@@ -39,7 +39,7 @@ class ControlPlanes(Lab):
     """Hosts as kubeadm sets them up, each with a member in a static pod. They have no API servers before `start_api_servers`."""
 
     newer, older = "3.7.4", "3.6.17"
-    settings_files = [MANIFEST]
+    settings_files = (MANIFEST,)
 
     def __init__(self, name, count, version="3.7.4"):
         super().__init__(name, count, version, "kubernetes")

@@ -37,10 +37,10 @@ class Cluster:
         """Writes some keys, and waits until all running members have them."""
         hosts = self.running()
         for key in (f"{prefix}/{n}" for n in range(3)):
-            until(lambda: self.lab.ctl("put", key, f"VALUE OF {key}", *QUICK, hosts=hosts).returncode == 0)
+            until(lambda key=key: self.lab.ctl("put", key, f"VALUE OF {key}", *QUICK, hosts=hosts).returncode == 0)
             self.confirmed[key] = set(hosts)
         for host in hosts:
-            until(lambda: key in self.lab.ctl("get", key, "--consistency=s", *QUICK, hosts=[host]).stdout)
+            until(lambda host=host: key in self.lab.ctl("get", key, "--consistency=s", *QUICK, hosts=[host]).stdout)
 
     def stop(self, host):
         """Ends the member as a power cut does, in the middle of whatever it is doing."""

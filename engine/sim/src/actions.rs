@@ -158,11 +158,7 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             back_up(host, order, dest);
             upload(model, name, action)
         }
-        Action::SaveSnapshot {
-            member,
-            dest,
-            from_disk_with,
-        } => data::save_snapshot(model, member, dest, from_disk_with.is_some()),
+        Action::SaveSnapshot { .. } => data::save_snapshot(model, action),
         Action::IssueCertificates { dir, .. } => {
             let had_ca = model.control.contains_key(&format!("{dir}/ca.crt"));
             set_ca(model, dir, "a CA");

@@ -2,7 +2,6 @@
 
 use runbook_model::action::{Action, Rehearsal};
 use runbook_model::cluster::Member;
-use runbook_model::host::HostName;
 use runbook_snapshot::ids;
 use sha2::{Digest, Sha256};
 
@@ -209,23 +208,26 @@ pub(crate) fn parse_initial_cluster(
         .collect()
 }
 
-pub(crate) fn save_snapshot(
-    model: &mut Model,
-    member: &HostName,
-    dest: &str,
-    may_read_disk: bool,
-) -> ActionResult {
+pub(crate) fn save_snapshot(model: &mut Model, action: &Action) -> ActionResult {
+    let Action::SaveSnapshot {
+        member,
+        dest,
+        from_disk_with,
+    } = action
+    else {
+        return Ok(false);
+    };
     let on_disk = || {
         let services = model.hosts.get(member)?.services.values();
         let mut dirs = services.filter_map(|service| Some(&service.etcd.as_ref()?.data_dir));
         let data = model.member_on_disk(member, dirs.next()?)?;
-        (may_read_disk && data.damage != Some(DataDamage::Database)).then_some(data)
+        (from_disk_with.is_some() && data.damage != Some(DataDamage::Database)).then_some(data)
     };
     let data = model.running_member(member).or_else(on_disk);
     let data = data.ok_or_else(|| format!("no member serves on `{member}`"))?;
     let mut store = data.store.clone();
     store.saved_alarms.clone_from(&data.alarms);
-    model.control.insert(dest.to_owned(), snapshot_file(store));
+    model.control.insert(dest.clone(), snapshot_file(store));
     Ok(true)
 }
 
