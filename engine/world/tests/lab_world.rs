@@ -526,6 +526,7 @@ async fn reaches_a_member_through_ssh() {
     assert!(written.is_ok(), "{written:?}");
     let dest = lab.path("saved.db");
     let save = Action::SaveSnapshot {
+        from_disk_with: None,
         member: spec.host.clone(),
         dest: dest.clone(),
     };
