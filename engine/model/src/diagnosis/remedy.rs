@@ -205,45 +205,17 @@ impl<'a> Situation<'a> {
         if view.cluster.agreement(&[]) == Agreement::NoMajority {
             return all;
         }
-        let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
-        let mut lost = self.hosts(Cause::needs_new_data);
-        // Another cluster that is further ahead may be the one that clients use.
-        let own = view
-            .cluster
-            .most_advanced(|_| true)
-            .map_or(0, |status| status.revision);
-        lost.retain(|host| {
-            let is_foreign = self
-                .hosts(|cause| cause == Cause::OtherCluster)
-                .contains(host);
-            !is_foreign
-                || view
-                    .usable_data(host)
-                    .is_none_or(|data| data.database.revision <= own)
-        });
-        let (down, running): (Vec<_>, Vec<_>) = self
+        let moved = self
             .hosts(|cause| cause == Cause::AddressChanged)
-            .into_iter()
-            .partition(|host| view.cluster.status(host).is_none());
+            .into_iter();
+        let (down, running): (Vec<_>, Vec<_>) =
+            moved.partition(|host| view.cluster.status(host).is_none());
+        let mut lost = self.without_usable_data();
         lost.extend(
             down.iter()
                 .filter(|host| !view.specs[**host].former_addresses.is_empty()),
         );
-        if let Some((first, others)) = lost.split_first() {
-            let effect = format!(
-                "rebuilds {first} from the other members, and keeps its old data as a copy"
-            );
-            let also = [others, &unfinished].concat();
-            all.push(
-                Remedy::new("replace", effect)
-                    .with_hosts("member", &[first])
-                    .with_hosts("also", &also),
-            );
-        }
-        if !unfinished.is_empty() {
-            let effect = format!("removes {}, which never got a vote", names(&unfinished));
-            all.push(Remedy::new("scale-down", effect).with_hosts("member", &unfinished));
-        }
+        all.extend(self.replacements(&lost));
         if self.has(Cause::Corrupt) && view.cluster.agreement(&[]) == Agreement::Same {
             all.push(Remedy::new(
                 "recover-corrupt",
@@ -265,6 +237,60 @@ impl<'a> Situation<'a> {
         if self.has(Cause::BehindBackup) {
             // Repairs would only spread the wrong data.
             return Vec::from_iter(self.restore(OVER_LIVE));
+        }
+        all
+    }
+
+    fn without_usable_data(&self) -> Vec<&'a HostName> {
+        let view = self.view;
+        let own = view
+            .cluster
+            .most_advanced(|_| true)
+            .map_or(0, |status| status.revision);
+        let foreign = self.hosts(|cause| cause == Cause::OtherCluster);
+        let mut hosts = self.hosts(Cause::needs_new_data);
+        // Another cluster that is further ahead may be the one that clients use.
+        hosts.retain(|host| {
+            !foreign.contains(host)
+                || view
+                    .usable_data(host)
+                    .is_none_or(|data| data.database.revision <= own)
+        });
+        hosts
+    }
+
+    /// etcd adds no member while another one is down, so all of those have to leave first.
+    fn replacements(&self, lost: &[&HostName]) -> Vec<Remedy> {
+        let view = self.view;
+        let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
+        let (running, mut failed): (Vec<&HostName>, Vec<_>) = lost
+            .iter()
+            .partition(|host| view.cluster.status(host).is_some());
+        failed.retain(|host| listed_member(host, view).is_some());
+        failed.extend(&unfinished);
+        let mut all = Vec::new();
+        // While the failed ones count as voters, stopping one that runs may lose quorum.
+        if let Some((first, others)) = lost
+            .split_first()
+            .filter(|_| running.is_empty() || failed.is_empty())
+        {
+            let effect = format!(
+                "rebuilds {first} from the other members, and keeps its old data as a copy"
+            );
+            let also = [others, &unfinished].concat();
+            all.push(
+                Remedy::new("replace", effect)
+                    .with_hosts("member", &[first])
+                    .with_hosts("also", &also),
+            );
+        }
+        // Also if no member can be added yet, as in the middle of an upgrade.
+        if !failed.is_empty() {
+            let effect = format!(
+                "removes {}, and keeps the old data as a copy; a later run adds the hosts again",
+                names(&failed)
+            );
+            all.push(Remedy::new("scale-down", effect).with_hosts("member", &failed));
         }
         all
     }
