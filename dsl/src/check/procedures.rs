@@ -82,7 +82,7 @@ impl<'a> Checker<'a> {
     /// Checks the name and the description.
     fn check_procedure_header(&mut self, procedure: &ast::Procedure) {
         let name = procedure.name.value.as_str();
-        // It may have the name of a verb, guard or function: later releases add more of those.
+        // It may have the name of a verb, guard or function: later releases add more words.
         if ITEM_WORDS.contains(&name) {
             self.report(
                 Diagnostic::new(

@@ -21,7 +21,7 @@ const LISTING_LIMIT: Duration = Duration::from_secs(5);
 /// A backup that is further in the future would hide that no new ones are taken.
 const CLOCK_TOLERANCE_S: i64 = 3600;
 
-/// Also returns the backup that a restore should use, of those that were taken before `until`.
+/// Also returns the backup that a restore should use, among the backups from before `until`.
 pub fn read(
     backups: Backups,
     settings: &BackupSettings,

@@ -30,7 +30,7 @@ impl ClusterView {
         revisions.first().copied().filter(|_| revisions.len() > 1)
     }
 
-    /// Compares the members, except for those in `without`.
+    /// Compares the members, except for the hosts in `without`.
     pub fn agreement(&self, without: &[HostName]) -> Agreement<'_> {
         let hashed = || self.hashed().filter(|(host, ..)| !without.contains(host));
         let mut by_hash: BTreeMap<u32, Vec<&HostName>> = BTreeMap::new();

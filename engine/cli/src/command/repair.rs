@@ -54,7 +54,7 @@ pub struct RepairArgs {
     pub quiet: bool,
 }
 
-/// Those that remedies may need.
+/// The overrides that remedies may need.
 const OVERRIDES: [&str; 6] = [
     "corrupt-snapshot",
     "brief-outage",
@@ -205,7 +205,7 @@ impl Repair<'_> {
                 "read the plan, then pass --yes".to_owned(),
             ));
         }
-        // Such a run asks by itself.
+        // A run with a `confirm` line asks by itself.
         if plan
             .items
             .iter()

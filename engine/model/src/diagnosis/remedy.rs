@@ -259,7 +259,7 @@ impl<'a> Situation<'a> {
         hosts
     }
 
-    /// etcd adds no member while another one is down, so all of those have to leave first.
+    /// etcd adds no member while another one is down, so all failed members have to leave first.
     fn replacements(&self, lost: &[&HostName]) -> Vec<Remedy> {
         let view = self.view;
         let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
