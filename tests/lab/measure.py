@@ -187,6 +187,8 @@ GUARDS = {
         not m.get("isLearner") and m.get("name") and c.health.get(c.hosts.get(id_)) for id_, m in c.listed.items()),
     "all-serving": lambda lab, g, c: all(c.statuses.get(h, {}).get("leader") for h in g["members"]),
     "no-alarm": lambda lab, g, c: not c.alarms and all(h in c.statuses for h in g["members"]),
+    "below-quota": lambda lab, g, c: all(metric(lab, h, "etcd_mvcc_db_total_size_in_bytes") <= 0.9 * metric(lab, h, "etcd_server_quota_backend_bytes")
+                                         for h in g["members"]),
     "version-runs": lambda lab, g, c: {c.versions.get(h) for h in g["members"]} == {g["version"]},
     # The last of these versions runs now, so all members started with their data.
     "upgradable": lambda lab, g, c: {c.versions.get(h) for h in g["members"]} == {g["versions"][-1]},
@@ -217,6 +219,14 @@ def given(lab, host):
     look_ = "cat /etc/kubernetes/manifests/kube-apiserver.yaml 2>/dev/null || systemctl cat kube-apiserver"
     found = re.search(r"--etcd-servers[ =](\S+)", lab.on(host, look_))
     return set(found[1].split(",")) if found else set()
+
+
+def metric(lab, host, name):
+    """The value of one of a member's own metrics."""
+    pki = lab.dir / "pki/etcd"
+    text = lab.near_members("curl", "--silent", "--noproxy", "*", "--cacert", pki / "ca.crt", "--cert", pki / "client.crt", "--key", pki / "client.key",
+                            f"{lab.url(host)}/metrics").stdout
+    return float(re.search(rf"^{name} (\S+)$", text, re.M)[1])
 
 
 def served(lab, host):
