@@ -400,7 +400,7 @@ class Measured:
         if self.case.refused:
             tally.say(f"refused with {self.case.refused}", self.code == self.run.returncode == self.case.refused, self.run.stdout + self.run.stderr)
             return tally
-        tally.say("the run exits 0", self.run.returncode == 0, self.run.stdout + self.run.stderr)
+        tally.say("the run exits 0", self.run.returncode == 0, (self.run.stdout + self.run.stderr)[-600:])
         if self.run.returncode == 0:
             contents(self.lab, tally, self.plan, self.before[0], self.after[0])
             clusters(self.lab, tally, self.plan, *self.cluster)

@@ -66,8 +66,7 @@ pod_stopped() {
 
 pod_running() {
   kept=$3/${2##*/}
-  newest_log "$1"
-  starts=0
+  began=$(date +%s%N) starts=0 counted= before=
   if [ ! -e "$2" ]; then
     # Look for the copy of an earlier run. Run names start with the time, so the last one is the
     # newest.
@@ -89,15 +88,17 @@ pod_running() {
     [ "$looks" -gt 0 ] || fail "\`$1\` is not running $4 s after its manifest was put back: is the kubelet running?"
     looks=$((looks - 1))
     sleep 0.2
-    before=$LOG
     newest_log "$1"
-    case $LOG in '' | "$before") continue ;; esac
-    starts=$((starts + 1))
+    # The kubelet removes the logs of earlier pods one by one, so an old one may be the newest.
+    case $counted in *" $LOG "*) continue ;; esac
+    is_written_since "$LOG" "$began" || continue
+    counted="$counted $LOG " starts=$((starts + 1))
     # The kubelet waits longer before each restart: the third start is after 30 s.
     if [ "$starts" -ge 3 ]; then
       tail -n 5 -- "$before" 2>/dev/null
       fail "\`$1\` exits soon after each start"
     fi
+    before=$LOG
   done
   # An API server listens long before it serves. Don't fail if it never gets ready: after an undo,
   # etcd may be down.
@@ -123,6 +124,11 @@ is_starting() {
 
 # newest_log NAME: sets LOG to the log of a container's last start. Each start has its own.
 newest_log() { LOG=$(ls -t -- /var/log/pods/*/"$1"/*.log 2>/dev/null | head -n 1); }
+
+# is_written_since FILE NANOSECONDS
+is_written_since() {
+  written=$(date -r "$1" +%s%N 2>/dev/null) && [ "$written" -gt "$2" ]
+}
 
 # If the port is known, the pod is up once it listens.
 pod_is_up() { if [ -n "$PORT" ]; then pod_listens; else pod_runs "$1"; fi; }
