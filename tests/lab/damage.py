@@ -92,7 +92,9 @@ def different_value(cluster, host):
     # The value is in the log, too. A member that replays it from there would heal itself.
     cluster.lab.on(host, f"sed -i 's|VALUE OF early/0|WRONG IN early/0|g' {DATA}/member/snap/db; chown --reference={DATA} {DATA}/member/snap/db")
     cluster.start(host)
-    until(lambda: "WRONG" in cluster.lab.ctl("get", "early/0", "--consistency=s", *QUICK, hosts=[host]).stdout)
+    # kubeadm's members compare their data when they start, and may exit.
+    until(lambda: "WRONG" in cluster.lab.ctl("get", "early/0", "--consistency=s", *QUICK, hosts=[host]).stdout
+          or cluster.lab.on(host, "grep -rls 'found data inconsistency' /var/log/pods"))
 
 
 def wrong_owner(cluster, host):

@@ -7,6 +7,7 @@ use crate::facts::{HostError, HostFacts};
 use crate::guard::{CLOCK_LIMIT_MS, blocked_path, listed_member, peers};
 use crate::host::MemberSpec;
 use crate::quorum::quorum;
+use crate::stored::UsableData;
 use crate::units::{bytes, duration};
 use crate::view::View;
 
@@ -135,6 +136,9 @@ impl Member<'_> {
             return Finding::new(Cause::OtherCluster, "its data is of another cluster")
                 .shown_by([quote(&text)]);
         }
+        if let Some(finding) = self.started_anew() {
+            return finding;
+        }
         let probes = view.cluster.members.values();
         let running = probes.filter(|p| p.has_no_leader() || matches!(p, MemberProbe::Serving(_)));
         if running.count() >= quorum(view.quorum().voters) {
@@ -152,6 +156,25 @@ impl Member<'_> {
             None => "it waits for the other members".to_owned(),
         };
         Finding::new(Cause::WaitsForQuorum, summary)
+    }
+
+    /// A kubelet starts a member without its data, too. It then has the log of a new cluster, which
+    /// stays in term 1 until its first election.
+    fn started_anew(&self) -> Option<Finding> {
+        let is_new = |data: &UsableData<'_>| {
+            data.database.revision <= 1 && data.log.is_some_and(|log| log.last_term <= 1)
+        };
+        self.view.usable_data(&self.spec.host).filter(is_new)?;
+        let hosts = self.view.specs.keys();
+        let mut others = hosts.filter_map(|host| self.view.usable_data(host));
+        let other = others.find(|data| data.database.revision > 1)?;
+        let evidence = format!(
+            "it has never followed a leader, but `{}` is at {}",
+            other.host,
+            other.position()
+        );
+        let summary = "it runs, but has started without its data";
+        Some(Finding::new(Cause::NoData, summary).shown_by([evidence]))
     }
 
     fn down(&self, facts: &HostFacts) -> Finding {
