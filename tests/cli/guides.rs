@@ -270,6 +270,23 @@ fn members() {
 }
 
 #[test]
+fn teams() {
+    let cluster = with_backup_file();
+    let sandbox = &cluster.sandbox;
+    follow("teams", sandbox, |typed| {
+        if typed.has("RUN") {
+            let (code, output) = run(sandbox, "runbook exec rolling-restart -i prod.inv --step");
+            assert_eq!(code, 130, "{output}");
+            typed.replace("RUN", "last");
+        }
+        if typed.has("rollback") {
+            // A run that has changed nothing can't be rolled back.
+            typed.codes = &[3];
+        }
+    });
+}
+
+#[test]
 fn troubleshoot() {
     let cluster = with_backup_file();
     let sandbox = &cluster.sandbox;

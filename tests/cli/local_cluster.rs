@@ -122,6 +122,21 @@ impl LocalCluster {
         command
     }
 
+    /// Makes another member the leader.
+    pub fn move_leader(&self) {
+        let urls = self
+            .ports
+            .iter()
+            .map(|(port, _)| format!("https://127.0.0.1:{port}"));
+        let all = format!("--endpoints={}", urls.collect::<Vec<_>>().join(","));
+        let statuses = self.etcdctl(&[&all, "endpoint", "status"]);
+        let mut rows = statuses
+            .lines()
+            .map(|line| line.split(", ").collect::<Vec<_>>());
+        let follower = rows.find(|row| row[4] == "false").unwrap();
+        self.etcdctl(&[&all, "move-leader", follower[1]]);
+    }
+
     /// The names of all started voters.
     pub fn voters(&self) -> Vec<String> {
         let listed = self.etcdctl(&["member", "list"]);

@@ -87,7 +87,8 @@ def look_here(directory, books):
     found = {}
     for here, dirs, files in os.walk(directory):
         dirs[:] = [d for d in dirs if os.path.join(here, d) not in books]
-        for name in dirs + files:
+        # A `.gitignore` comes with the certificates or backups next to it.
+        for name in dirs + [name for name in files if name != ".gitignore"]:
             path = os.path.join(here, name)
             at = os.lstat(path)
             # Timestamps may be too coarse to show a change, so compare the content.

@@ -69,7 +69,7 @@ impl Lab {
     pub async fn locked(self, run: &str) -> Self {
         assert_eq!(
             self.world
-                .lock(&self.host, "c", &lock_facts(run))
+                .lock(&self.host, "c", &lock_facts(run), &Default::default())
                 .await
                 .unwrap(),
             Ok(())
@@ -78,12 +78,15 @@ impl Lab {
     }
 
     pub async fn lock(&self, run: &str) {
-        let taken = self.world.lock(&self.host, "c", &lock_facts(run)).await;
+        let taken = self
+            .world
+            .lock(&self.host, "c", &lock_facts(run), &Default::default())
+            .await;
         assert_eq!(taken.unwrap(), Ok(()));
     }
 
     pub async fn unlock(&self, run: &str) {
-        self.world.unlock(&self.host, "c", run).await.unwrap();
+        self.world.unlock(&self.host, "c", run, 0).await.unwrap();
     }
 
     pub async fn apply(&self, order: Order) -> Result<Vec<Outcome>, HostError> {
@@ -114,6 +117,7 @@ pub fn order(run: &str, actions: Vec<Action>) -> Order {
         undo: false,
         actions,
         timeout_ms: 20_000,
+        journal: Default::default(),
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use runbook_model::backup_name::is_id;
-use runbook_text::file::sync_dir_of;
+use runbook_text::file::{ignore_in_git, sync_dir_of};
 use tempfile::NamedTempFile;
 
 use crate::backup::{MANIFEST, is_written_first};
@@ -87,6 +87,7 @@ impl Directory {
         let dir = path.parent().unwrap_or(&self.path);
         fs::create_dir_all(dir).map_err(failed)?;
         let created = (|| {
+            ignore_in_git(&self.path, &["/*Z-r*/", "/pruned-*/"])?;
             let mut part = NamedTempFile::with_suffix_in(".part", dir)?;
             let written = write(part.as_file_mut())?;
             part.as_file().sync_all()?;

@@ -152,7 +152,7 @@ impl BackupError {
                 "`runbook backups` lists the others; `-e snapshot=FILE` restores any snapshot file"
             }
             Self::NotFound { .. } => {
-                "`runbook backups` lists them, and `backup.etcdrb` takes one; `restore.etcdrb` restores any snapshot file with `-e snapshot=FILE`"
+                "`runbook backups` lists them, and `backup.etcdrb` takes one. If they are elsewhere, set `backup_store` in the inventory; `restore.etcdrb` restores any snapshot file with `-e snapshot=FILE`"
             }
             Self::AllUnusable { .. } => {
                 "`runbook backups verify --all` checks all of them; `-e snapshot=FILE` restores any snapshot file"

@@ -1,9 +1,14 @@
 //! Arguments that several commands share.
 
+use std::collections::BTreeMap;
+
 use clap::{ArgAction, Args, ValueEnum};
 
 /// Used if neither `-i` nor RUNBOOK_INVENTORY names an inventory.
 pub const DEFAULT_INVENTORY: &str = "/etc/runbook/inventory";
+
+/// The group of the members, unless `--group` names another.
+pub const MEMBER_GROUP: &str = "etcd";
 
 #[derive(Args, Clone, Debug, Default)]
 pub struct InventoryArgs {
@@ -85,22 +90,67 @@ pub struct RunbookArgs {
     pub diff: bool,
 }
 
+/// Where to look for runs, besides this machine.
+#[derive(Args, Clone, Debug)]
+pub struct RunHostsArgs {
+    // Not InventoryArgs: RUNBOOK_INVENTORY must not send a run to hosts other than those it started
+    // on, and --limit can't change.
+    /// Inventory whose hosts are asked for runs from other machines; replaces a run's own
+    #[arg(short, long, value_name = "INV")]
+    pub inventory: Vec<String>,
+    /// Inventory group of the members [default: etcd]
+    #[arg(long, value_name = "GROUP")]
+    pub group: Option<String>,
+    #[command(flatten)]
+    pub connection: ConnectionArgs,
+}
+
+impl RunHostsArgs {
+    /// The inventory for a run that wasn't started here, and so has none of its own.
+    pub fn inventory_or_default(&self) -> InventoryArgs {
+        let variable = std::env::var("RUNBOOK_INVENTORY").ok();
+        let variable = variable.filter(|name| !name.is_empty());
+        InventoryArgs {
+            inventory: match self.inventory.as_slice() {
+                [] => variable.into_iter().collect(),
+                given => given.to_vec(),
+            },
+            limit: None,
+        }
+    }
+}
+
+/// What an operator may attest in order to take a run over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum TakeoverOverride {
+    /// Don't wait until the run's process has been silent for 30 seconds
+    TakeOver,
+    /// The hosts that don't answer are dead
+    AttestedDead,
+}
+
 /// Arguments of `resume`, `rollback` and `unlock`.
 #[derive(Args, Clone, Debug)]
 pub struct RunArgs {
     /// Run ID from `runbook runs`, or `last`
     #[arg(value_name = "RUN")]
     pub run: String,
-    // Not InventoryArgs: RUNBOOK_INVENTORY must not send a run to hosts other than those it started
-    // on, and --limit can't change.
-    /// Inventory [default: the run's own, if its hosts haven't changed]
-    #[arg(short, long, value_name = "INV")]
-    pub inventory: Vec<String>,
     #[command(flatten)]
-    pub connection: ConnectionArgs,
-    /// Don't ask for confirmation before irreversible steps
+    pub hosts: RunHostsArgs,
+    /// Don't ask before taking a run over, or before irreversible steps
     #[arg(short, long)]
     pub yes: bool,
+    /// Take over a run from another machine despite a doubt; requires --reason
+    #[arg(
+        long = "override",
+        value_enum,
+        value_name = "NAME",
+        requires = "reason"
+    )]
+    pub overrides: Vec<TakeoverOverride>,
+    /// Reason for the override, recorded in the run's history
+    #[arg(long, value_name = "TEXT")]
+    pub reason: Option<String>,
     /// Output format
     #[arg(long, visible_alias = "output", value_enum, default_value_t = ProgressFormat::Human)]
     pub format: ProgressFormat,
@@ -110,6 +160,18 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
+    /// Reasons by the name of the override.
+    pub fn override_reasons(&self) -> BTreeMap<String, String> {
+        let reason = self.reason.clone().unwrap_or_default();
+        let names = self
+            .overrides
+            .iter()
+            .filter_map(ValueEnum::to_possible_value);
+        names
+            .map(|name| (name.get_name().to_owned(), reason.clone()))
+            .collect()
+    }
+
     pub const fn progress_format(&self) -> ProgressFormat {
         if self.quiet {
             ProgressFormat::Quiet

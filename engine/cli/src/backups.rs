@@ -12,6 +12,7 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::inventories::{connections, overrides};
 use crate::operator::ask_passphrase;
+use crate::places::Places;
 
 /// The backups of a group's members, and their settings; none if the group has no hosts. `sources`
 /// are the values of `-i`.
@@ -29,9 +30,8 @@ pub fn of_group(
         |errors: runbook_inventory::Errors| Failure::all(exit::BAD_INPUT, errors.into_problems());
     let settings = inventory.backup_settings(&hosts).map_err(bad_input)?;
     let spec = inventory.member_spec(first, group, &overrides(args));
-    let name = spec.map_err(bad_input)?.cluster;
+    let spec = spec.map_err(bad_input)?;
     let connections = connections(inventory, &hosts, args)?;
-    let inventory_dir = inventory.dir_of(first).unwrap_or(Path::new("/"));
     let store = match &settings.store {
         Some(url) if is_url(url) => Store::new(url),
         Some(dir) => match directory_source(sources, dir) {
@@ -39,14 +39,12 @@ pub fn of_group(
             None => Store::existing(dir),
         },
         None => {
-            let source = directory_source(sources, inventory_dir);
-            let next_to = source.as_deref().and_then(Path::parent);
-            let backups = next_to.unwrap_or(inventory_dir).join("backups");
-            Store::new(backups.join(&name))
+            let root = Places::of(inventory, group).map(|places| places.backups);
+            Store::new(root.unwrap_or_default().join(&spec.cluster))
         }
     };
     let cluster = Cluster {
-        name,
+        name: inventory.backup_name(&spec).to_owned(),
         hosts: connections.into_values().map(|c| c.address).collect(),
         inventory: inventory_paths(inventory),
     };

@@ -6,7 +6,7 @@ pub use runbook_model::shell::quote as quoted;
 use runbook_report::review::Footer;
 use serde_json::Value as Json;
 
-use crate::args::{ConnectionArgs, RunbookArgs};
+use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunbookArgs};
 use crate::library::EMBEDDED;
 
 const MASK: &str = "********";
@@ -16,6 +16,7 @@ pub fn footer(args: &RunbookArgs, plan: &Plan) -> Footer {
     Footer {
         command: with_runbook("exec", args, plan),
         digest: None,
+        origin: Vec::new(),
     }
 }
 
@@ -57,6 +58,19 @@ fn without_secret(given: &str, plan: &Plan) -> String {
 pub fn is_secret(name: &str, plan: &Plan) -> bool {
     let mut all = plan.parameters.iter();
     all.any(|p| p.name == name.trim() && p.value == MASK)
+}
+
+/// Flags that make another command work on the same cluster.
+pub fn cluster_flags(
+    inventory: &InventoryArgs,
+    connection: &ConnectionArgs,
+    group: &str,
+) -> String {
+    let flags = connection_flags(&inventory.inventory, connection);
+    match group {
+        MEMBER_GROUP => flags,
+        group => format!("{flags} --group {}", quoted(group)),
+    }
 }
 
 /// Flags that make another command reach the same hosts in the same way, quoted for a shell.

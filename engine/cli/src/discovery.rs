@@ -2,7 +2,6 @@
 //! what isn't there.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::sync::Arc;
 
 use runbook_dsl::checked::CheckedRunbook;
@@ -11,8 +10,10 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 use runbook_report::text::escape;
 use runbook_world::RealWorld;
+use tokio::task::JoinSet;
 
 use crate::environment::Environment;
+use crate::operator;
 
 /// Looks at a host may show where to look next: its processes name the unit, which names a file. A
 /// unit without data takes one more.
@@ -56,8 +57,8 @@ impl Discovery {
         // A certificate that the inventory names may only work once the member's CA file is found.
         let is_named = members.values().any(|spec| spec.client_cert.is_some());
         let may_work_later = is_named && members != view.specs;
-        if environment.can_ask && !self.has_asked && !may_work_later {
-            self.has_asked = ask_for_certificate(view, &mut members, world).await;
+        if !self.has_asked && !may_work_later {
+            self.has_asked = offer_certificates(view, &mut members, world, environment).await;
         }
         if members == view.specs || self.rounds == MAX_ROUNDS {
             return None;
@@ -67,41 +68,56 @@ impl Discovery {
     }
 }
 
-/// Offers a client certificate on a member's host if this machine has none. Returns whether it
-/// asked.
-async fn ask_for_certificate(
+/// Offers the client certificates on the members' hosts if this machine has none. With one on every
+/// host, any host can be off. Returns whether there was something to offer.
+async fn offer_certificates(
     view: &View,
     members: &mut BTreeMap<HostName, MemberSpec>,
-    world: &RealWorld,
+    world: &Arc<RealWorld>,
+    environment: &Environment,
 ) -> bool {
-    for (host, spec) in members {
-        if view.lacks_certificates(host).is_none() {
-            continue;
-        }
+    let mut tasks = JoinSet::new();
+    for (host, spec) in members
+        .iter()
+        .filter(|(_, spec)| spec.client_cert.is_none())
+    {
         let settings = view.installation(host).and_then(|i| i.current_settings());
-        let Some(settings) = settings.filter(|_| spec.client_cert.is_none()) else {
-            continue;
-        };
-        let candidates = client_certificates(settings);
-        let Ok(Some(files)) = world.find_client_certificate(spec, candidates).await else {
-            continue;
-        };
-        if may_use(host, &files) {
-            spec.client_cert = Some(files.cert);
-            spec.client_key = Some(files.key);
+        if let (Some(settings), Some(_)) = (settings, view.lacks_certificates(host)) {
+            let (world, spec) = (world.clone(), spec.clone());
+            let candidates = client_certificates(settings);
+            tasks.spawn(async move {
+                let found = world.find_client_certificate(&spec, candidates).await;
+                Some((spec.host, found.ok()??))
+            });
         }
-        return true;
     }
-    false
+    let found: BTreeMap<_, _> = tasks.join_all().await.into_iter().flatten().collect();
+    let Some((host, files)) = found.first_key_value() else {
+        return false;
+    };
+    if may_use(host, files, environment) {
+        for (host, files) in found {
+            if let Some(spec) = members.get_mut(&host) {
+                (spec.client_cert, spec.client_key) = (Some(files.cert), Some(files.key));
+            }
+        }
+    }
+    true
 }
 
-fn may_use(host: &HostName, files: &CertificateFiles) -> bool {
-    eprint!(
-        "This machine has no client certificate for the cluster. Use the one on {host}, {}?\nIts key is read over SSH and stays in memory. (y/N) ",
-        escape(&files.cert)
-    );
-    let _ = std::io::stderr().flush();
-    let mut answer = String::new();
-    let is_read = std::io::stdin().read_line(&mut answer).is_ok();
-    is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+/// Asks once, however often a command looks at the cluster. Without a terminal, says what to set.
+fn may_use(host: &HostName, files: &CertificateFiles, environment: &Environment) -> bool {
+    let (cert, key) = (escape(&files.cert), escape(&files.key));
+    *environment.may_use_host_certificate.get_or_init(|| {
+        if !environment.can_ask {
+            eprintln!(
+                "This machine has no client certificate for the cluster, but {host} has one. To use it, set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
+            );
+            return false;
+        }
+        eprint!(
+            "This machine has no client certificate for the cluster. Use the one on {host}, {cert}?\nIts key is read over SSH and stays in memory. (y/N) "
+        );
+        operator::read_yes()
+    })
 }

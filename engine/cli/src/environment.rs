@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use runbook_report::style::Style;
+use runbook_world::SilentHosts;
 use runbook_world::etcd::CredentialFiles;
 use secrecy::SecretString;
 
@@ -31,6 +32,10 @@ pub struct Environment {
     pub access: CredentialFiles,
     /// Warnings that were already printed.
     pub printed: Arc<Mutex<BTreeSet<String>>>,
+    /// The operator's answer, once a client certificate on a host was offered.
+    pub may_use_host_certificate: Arc<OnceLock<bool>>,
+    /// Shared by all connections of the command.
+    pub silent_hosts: SilentHosts,
     /// The etcd user from ETCDCTL_USER, which may contain the password after a colon.
     pub etcd_user: Option<String>,
     /// ETCDCTL_PASSWORD, or the password in ETCDCTL_USER.
@@ -95,6 +100,8 @@ impl Environment {
                 server_name: None,
             },
             printed: Arc::default(),
+            may_use_host_certificate: Arc::default(),
+            silent_hosts: SilentHosts::default(),
             etcd_user,
             etcd_password: etcd_password.map(SecretString::from),
         }

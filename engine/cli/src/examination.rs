@@ -11,15 +11,16 @@ use runbook_model::cluster::MemberQuery;
 use runbook_model::diagnosis::{Finding, diagnose};
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
+use runbook_model::history::UnfinishedRun;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::{Needs, View};
 use runbook_monitor::BackupStatus;
-use runbook_run::{gather_evidence, observe};
+use runbook_run::{gather_evidence, observe, unfinished_run};
 use runbook_world::RealWorld;
 
 use crate::args::{ConnectionArgs, InventoryArgs};
-use crate::command_line::{connection_flags, quoted};
+use crate::command_line::cluster_flags;
 use crate::discovery::Discovery;
 use crate::environment::Environment;
 use crate::exit;
@@ -46,11 +47,7 @@ pub struct ExaminedCluster {
 impl ExaminedCluster {
     /// The flags that make another command work on the same cluster.
     pub fn flags(&self) -> String {
-        let flags = connection_flags(&self.inventory.inventory, &self.connection);
-        match self.group.as_str() {
-            "etcd" => flags,
-            group => format!("{flags} --group {}", quoted(group)),
-        }
+        cluster_flags(&self.inventory, &self.connection, &self.group)
     }
 }
 
@@ -75,6 +72,12 @@ pub async fn examine(
     };
     let (mut view, world) = observe_all(args, query, environment).await?;
     gather_evidence(&world, &mut view, is_deep).await;
+    view.unfinished = unfinished_run(&world, &view)
+        .await
+        .map(|run| UnfinishedRun {
+            flags: args.flags(),
+            ..run
+        });
     // Without quorum, no backup can be ahead of the view because of writes since.
     let until = if view.quorum().holds() {
         started
@@ -121,7 +124,7 @@ pub async fn observe_cluster(
 }
 
 /// If the inventory is only a list of hosts, one member is enough: the others are found.
-async fn observe_all(
+pub async fn observe_all(
     args: &ExaminedCluster,
     query: MemberQuery,
     environment: &Environment,

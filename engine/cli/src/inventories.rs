@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use runbook_inventory::{Inventory, InventorySpec, Overrides, StdFiles, load};
+use runbook_inventory::{Defaults, Inventory, InventorySpec, Overrides, StdFiles, load};
 use runbook_model::host::{Connection, HostName};
 use runbook_plan::Files as _;
 use runbook_report::text::escape;
 
 use crate::args::{ConnectionArgs, DEFAULT_INVENTORY, InventoryArgs, RunbookArgs};
+use crate::cluster_name::own_name;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
 use crate::local_files::LocalFiles;
 use crate::output::print_warnings;
+use crate::places::Places;
 
 pub fn read(args: &InventoryArgs) -> Result<Inventory, Failure> {
     let sources = args.sources();
@@ -25,8 +27,13 @@ pub fn read(args: &InventoryArgs) -> Result<Inventory, Failure> {
         ));
     }
     let specs: Vec<_> = sources.iter().map(InventorySpec::new).collect();
-    load(&specs, &StdFiles::default())
-        .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))
+    let mut inventory = load(&specs, &StdFiles::default())
+        .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?;
+    inventory.set_defaults(Defaults {
+        cluster: own_name(&inventory),
+        pki_root: Places::of_members(&inventory).and_then(Places::unusual_pki),
+    });
+    Ok(inventory)
 }
 
 /// Reads the inventories of a runbook, with the group of its members.

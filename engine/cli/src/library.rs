@@ -176,6 +176,12 @@ pub fn import(path: &str, from: &str) -> Result<Option<SourceFile>, LookupError>
     Ok(embedded(path))
 }
 
+/// The text of a shipped runbook, library or template.
+pub fn embedded_text(name: &str) -> Option<&'static str> {
+    let mut all = RUNBOOKS.iter().chain(LIBRARY).chain(TEMPLATES);
+    all.find(|file| file.name == name).map(|file| file.text)
+}
+
 /// Whether a path stays within its directory.
 fn stays_inside(path: &str) -> bool {
     let normal = |c| matches!(c, std::path::Component::Normal(_));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use jiff::Timestamp;
@@ -82,6 +82,14 @@ impl LocalFiles {
             skipped: skipped.chain(of_other).collect(),
         })
     }
+}
+
+/// The relative paths that a path ends with, the longest first. None of them leads upward.
+pub fn tails(path: &Path) -> impl Iterator<Item = PathBuf> {
+    let is_name = |part: &Component<'_>| matches!(part, Component::Normal(_));
+    let mut names: Vec<_> = path.components().rev().take_while(is_name).collect();
+    names.reverse();
+    (0..names.len()).map(move |first| names[first..].iter().collect())
 }
 
 fn problem(error: BackupError) -> BackupProblem {

@@ -3,13 +3,15 @@
 //! Read `command/mod.rs` first: it lists the commands, and each has a file of its own. The other
 //! modules are what several commands share:
 //!
-//! - `library`, `runbooks` and `inventories` find and read the inputs.
+//! - `library`, `runbooks` and `inventories` find and read the inputs. `cluster_name` and `places`
+//!   say what a cluster is called and where its files are, if the inventory doesn't.
 //! - `planning` gathers them for the planner, which asks `real_hosts` or `observation` about hosts
 //!   and `local_files` about files; `plan_file` reads saved plans.
 //! - `runner` connects to the hosts and runs a plan; `progress` shows it, `operator` asks
 //!   questions.
 //! - `examination` finds out what is wrong with a cluster, and `advice` plans what would help.
-//! - `stored_runs` and `reconnect` find an earlier run, and the hosts it was started on.
+//! - `stored_runs` and `host_runs` find an earlier run, here or on the hosts. `takeover` prepares to
+//!   continue it, with its hosts from `reconnect` and its files from `run_files`.
 //! - `failure` and `exit` are the errors and exit codes that users see.
 //! - `topics` describes variables and exit codes, for `explain` and the manual.
 
@@ -17,6 +19,7 @@ mod advice;
 mod args;
 mod backup_status;
 mod backups;
+mod cluster_name;
 mod command;
 mod command_line;
 mod discovery;
@@ -24,21 +27,25 @@ mod environment;
 mod examination;
 mod exit;
 mod failure;
+mod host_runs;
 mod inventories;
 mod library;
 mod local_files;
 mod observation;
 mod operator;
 mod output;
+mod places;
 mod plan_file;
 mod planning;
 mod progress;
 mod real_hosts;
 mod reconnect;
 mod rehearsals;
+mod run_files;
 mod runbooks;
 mod runner;
 mod stored_runs;
+mod takeover;
 mod terminal;
 mod topics;
 mod version;

@@ -66,6 +66,14 @@ pub fn ask_steps(step: bool, progress: ProgressView) -> Option<AskStep> {
     step.then(|| Arc::new(ask) as AskStep)
 }
 
+/// Reads the answer to a question that ends with `(y/N)`.
+pub fn read_yes() -> bool {
+    let _ = std::io::stderr().flush();
+    let mut answer = String::new();
+    let is_read = std::io::stdin().read_line(&mut answer).is_ok();
+    is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
 /// Refuses `--step` without a terminal.
 pub fn check_can_ask_steps(step: bool, environment: &Environment) -> Result<(), Failure> {
     if !step || environment.can_ask {

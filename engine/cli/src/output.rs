@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::io::Write;
 
+use runbook_model::history::UnfinishedRun;
 use runbook_model::plan::Plan;
 use runbook_report::plan::{html, human, json, markdown};
 use runbook_report::review::Footer;
+use runbook_report::style::Style;
+use runbook_report::text::escape;
 
 use crate::args::PlanFormat;
 use crate::environment::Environment;
@@ -41,6 +44,16 @@ pub fn print_warnings<'a>(
             eprint!("{text}");
         }
     }
+}
+
+/// What the run is, and what to do about it.
+pub fn describe_unfinished(run: &UnfinishedRun, style: Style) -> String {
+    let (what, advice) = (escape(&run.describe()), escape(&run.advice()));
+    format!("{}\n  {advice}\n", style.warn(what))
+}
+
+pub fn print_unfinished(run: &UnfinishedRun, environment: &Environment) {
+    eprint!("{}", describe_unfinished(run, environment.stderr));
 }
 
 pub fn print_plan(

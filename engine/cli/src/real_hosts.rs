@@ -3,16 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use runbook_model::history::UnfinishedRun;
 use runbook_model::host::{Connection, HostName, MemberSpec};
 use runbook_model::plan::Plan;
+use runbook_model::units::time;
 use runbook_model::view::{Needs, View};
 use runbook_plan::{Files as _, Observer, PlannedCluster, PreparedRequest, plan_cluster};
 use runbook_report::plan::host_list;
+use runbook_report::review::LabeledValue;
 use runbook_report::text::escape;
-use runbook_run::refusal;
+use runbook_run::{refusal, unfinished_run};
 use runbook_world::RealWorld;
 
-use crate::args::ConnectionArgs;
+use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunbookArgs};
+use crate::command_line::cluster_flags;
 use crate::discovery::Discovery;
 use crate::environment::Environment;
 use crate::exit;
@@ -27,6 +31,47 @@ pub struct PlannedRun {
     pub plan: Plan,
     pub view: View,
     pub access: HostAccess,
+}
+
+impl PlannedRun {
+    /// Tells a reviewer which cluster this is. `saved` is who saved the plan, and when. Other plans
+    /// don't say that, so that the same cluster always gives the same review.
+    pub fn origin(
+        &self,
+        inventory: &InventoryArgs,
+        saved: Option<(&str, i64)>,
+    ) -> Vec<LabeledValue> {
+        let mut addresses: Vec<_> = self.plan.members.values().map(|m| &*m.address).collect();
+        addresses.dedup();
+        let id = self.view.cluster.main_cluster_id();
+        let saved = saved.map(|(operator, at_s)| format!("by {operator} at {}", time(at_s)));
+        let facts = [
+            ("inventory", inventory.sources().join(", ")),
+            ("addresses", addresses.join(", ")),
+            (
+                "cluster id",
+                id.map(|id| format!("{id:x}")).unwrap_or_default(),
+            ),
+            ("planned", saved.unwrap_or_default()),
+        ];
+        let known = facts.into_iter().filter(|(_, value)| !value.is_empty());
+        known
+            .map(|(label, value)| LabeledValue::new(label, value))
+            .collect()
+    }
+
+    /// A run that is in this one's way, or has stopped halfway. Backups don't mind either.
+    pub async fn unfinished_run(&self, args: &RunbookArgs) -> Option<UnfinishedRun> {
+        if self.plan.is_backup() {
+            return None;
+        }
+        let run = unfinished_run(&self.access.world, &self.view).await?;
+        let group = args.group.as_deref().unwrap_or(MEMBER_GROUP);
+        Some(UnfinishedRun {
+            flags: cluster_flags(&args.inventory, &args.connection, group),
+            ..run
+        })
+    }
 }
 
 /// Plans for the inventory's hosts.

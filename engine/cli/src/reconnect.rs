@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use runbook_inventory::Inventory;
-use runbook_model::event::Record;
 use runbook_model::host::{Connection, HostName, MemberSpec};
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::{Login, RunConnections};
@@ -13,7 +12,7 @@ use runbook_plan::{Drift, connection_properties, diff_connections};
 use runbook_run::RunState;
 use runbook_world::RealWorld;
 
-use crate::args::{ConnectionArgs, InventoryArgs, RunArgs, RunbookArgs};
+use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunHostsArgs, RunbookArgs};
 use crate::backups;
 use crate::command_line::quoted;
 use crate::environment::Environment;
@@ -53,35 +52,47 @@ pub fn login_flags(args: &ConnectionArgs) -> Login {
     }
 }
 
-/// Fills in missing flags from the recorded ones.
+/// Fills in missing flags from the recorded ones. A key that isn't on this machine is left out.
 pub fn apply_saved_login(connection: &mut ConnectionArgs, login: &Login) {
     connection.user = connection.user.take().or_else(|| login.user.clone());
     let key = connection.private_key.take();
-    connection.private_key = key.or_else(|| login.private_key.clone());
+    let is_here = |key: &String| key.starts_with('~') || Path::new(key).exists();
+    connection.private_key = key.or_else(|| login.private_key.clone().filter(is_here));
     connection.r#become |= login.r#become;
 }
 
+/// How this machine reaches the hosts of a run.
+pub struct Reconnection {
+    pub world: Arc<RealWorld>,
+    pub inventory: Inventory,
+    /// The names of that inventory.
+    pub sources: Vec<String>,
+    /// The group of the members.
+    pub group: String,
+    /// The plan's members, with the certificates and passwords of this machine.
+    pub members: BTreeMap<HostName, MemberSpec>,
+}
+
 /// Reads the run's inventory again. One passed with -i overrides the recorded one, and may differ
-/// from it. No host is contacted yet.
+/// from it. If the journal `is_adopted` from the hosts, no path in it is used. No host is contacted
+/// yet.
 pub fn reconnect(
     plan: &Plan,
-    records: &[Record],
-    args: &RunArgs,
+    state: &RunState,
+    args: &RunHostsArgs,
+    is_adopted: bool,
     environment: &Environment,
-) -> Result<(Arc<RealWorld>, Inventory), Failure> {
+) -> Result<Reconnection, Failure> {
     let id = &plan.run;
-    let state = RunState::fold(records);
     let mut connection = args.connection.clone();
     let recorded = state.connections.as_deref();
-    let inventory = InventoryArgs {
-        inventory: match recorded {
-            _ if !args.inventory.is_empty() => args.inventory.clone(),
-            Some(recorded) => check_sources_exist(id, &recorded.inventory)?,
-            None => return Err(inventory_not_recorded(id)),
-        },
-        limit: None,
-    };
-    if let Some(recorded) = recorded {
+    let mut inventory = args.inventory_or_default();
+    match recorded {
+        _ if is_adopted || !args.inventory.is_empty() => {}
+        Some(recorded) => inventory.inventory = check_sources_exist(id, &recorded.inventory)?,
+        None => return Err(inventory_not_recorded(id)),
+    }
+    if let Some(recorded) = recorded.filter(|_| !is_adopted) {
         apply_saved_login(&mut connection, &recorded.login);
         if recorded.login.ask_become_pass && !connection.ask_become_pass {
             check_can_ask_password(environment)?;
@@ -91,38 +102,74 @@ pub fn reconnect(
     let inventory_now = inventories::read(&inventory)?;
     let hosts = plan.members.keys().chain(plan.targets.values().flatten());
     let connections = inventories::connections(&inventory_now, hosts, &connection)?;
+    let group = args.group.as_deref().or(recorded.map(|r| r.group.as_str()));
+    let group = group.unwrap_or(MEMBER_GROUP).to_owned();
+    let current = current_members(&inventory_now, plan, &group, &connection)?;
+    let members = with_local_files(&plan.members, &current, is_adopted);
     if let Some(recorded) = recorded {
-        let members = current_members(&inventory_now, plan, recorded, &connection)?;
-        let changed = diff_connections(recorded, plan, &connections, &members);
-        check_changes(id, &changed, args, &inventory, environment)?;
+        let mut changed = diff_connections(recorded, &members, &connections, &current);
+        changed.retain(|drift| !(is_adopted && drift.is_about_login()));
+        let is_explicit = is_adopted || !args.inventory.is_empty();
+        check_changes(id, &changed, is_explicit, &inventory, environment)?;
     }
-    let members: Vec<HostName> = plan.members.keys().cloned().collect();
+    let member_hosts: Vec<HostName> = members.keys().cloned().collect();
     let backup_settings = inventory_now
-        .backup_settings(&members)
+        .backup_settings(&member_hosts)
         .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?;
     let world = runner::real_world(
         connections,
-        plan.members.clone(),
+        members.clone(),
         &connection,
         &inventory_now,
         backups::keys(&backup_settings),
         environment,
     )?;
-    Ok((world, inventory_now))
+    Ok(Reconnection {
+        world,
+        inventory: inventory_now,
+        sources: inventory.sources(),
+        group,
+        members,
+    })
+}
+
+/// A run from this machine keeps its files, unless they were moved together with the inventory.
+fn with_local_files(
+    planned: &BTreeMap<HostName, MemberSpec>,
+    current: &BTreeMap<HostName, MemberSpec>,
+    is_adopted: bool,
+) -> BTreeMap<HostName, MemberSpec> {
+    let is_replaced = |path: &str| is_adopted || !Path::new(path).exists();
+    let mut members = planned.clone();
+    for (spec, now) in members.values_mut().zip(current.values()) {
+        if is_replaced(&spec.control_pki_dir) {
+            spec.control_pki_dir.clone_from(&now.control_pki_dir);
+        }
+        if is_adopted || spec.password_file.as_deref().is_some_and(is_replaced) {
+            spec.username.clone_from(&now.username);
+            spec.password_file.clone_from(&now.password_file);
+        }
+        if is_adopted {
+            spec.client_cert.clone_from(&now.client_cert);
+            spec.client_key.clone_from(&now.client_key);
+            spec.install.clone_from(&now.install);
+        }
+    }
+    members
 }
 
 /// The run's members in the current inventory, with what was found on their hosts at that time.
 fn current_members(
     inventory: &Inventory,
     plan: &Plan,
-    recorded: &RunConnections,
+    group: &str,
     args: &ConnectionArgs,
 ) -> Result<BTreeMap<HostName, MemberSpec>, Failure> {
     let overrides = inventories::overrides(args);
     let mut members = BTreeMap::new();
     for (host, earlier) in &plan.members {
         let spec = inventory
-            .member_spec(host, &recorded.group, &overrides)
+            .member_spec(host, group, &overrides)
             .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?;
         members.insert(host.clone(), spec.with_found(earlier));
     }
@@ -169,7 +216,7 @@ fn check_can_ask_password(environment: &Environment) -> Result<(), Failure> {
 fn check_changes(
     run: &str,
     changed: &[Drift],
-    args: &RunArgs,
+    is_explicit: bool,
     inventory: &InventoryArgs,
     environment: &Environment,
 ) -> Result<(), Failure> {
@@ -177,7 +224,6 @@ fn check_changes(
         return Ok(());
     }
     let style = environment.stderr;
-    let is_explicit = !args.inventory.is_empty();
     let then = match is_explicit {
         true => "; its original plan still applies",
         false => "",

@@ -14,7 +14,8 @@ use runbook_report::text::escape;
 use runbook_run::{FinishedRun, RunError, StopSignal, stop_channel};
 use runbook_world::etcd::EtcdUser;
 use runbook_world::{
-    ConnectionLogger, RealWorld, WorldSettings, preferred_cipher, prepare_socket_dir,
+    ConnectionEvent, ConnectionLogger, RealWorld, WorldSettings, preferred_cipher,
+    prepare_socket_dir,
 };
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
@@ -68,16 +69,22 @@ pub fn real_world(
     settings.forks = args.forks;
     settings.ciphers = preferred_cipher(&environment.home);
     settings.tools_file = Some(environment.state_dir.join("tools.json"));
+    let backup_name =
+        |spec: &MemberSpec| (spec.cluster.clone(), inventory.backup_name(spec).into());
+    settings.backup_names = members.values().map(backup_name).collect();
     settings.members = members;
+    settings.silent_hosts = environment.silent_hosts.clone();
     settings.backup_keys = backup_keys;
     settings.inventory = crate::backups::inventory_paths(inventory);
     settings.credentials = environment.access.clone();
     settings.etcd_user = etcd_user;
-    if Verbosity::of(args.verbose) == Verbosity::Connections {
-        settings.connection_logger = Some(ConnectionLogger::new(|host, event| {
+    let is_verbose = Verbosity::of(args.verbose) == Verbosity::Connections;
+    let is_watched = environment.stderr_is_terminal;
+    settings.connection_logger = Some(ConnectionLogger::new(move |host, event| {
+        if is_verbose || is_watched && *event == ConnectionEvent::Slow {
             eprintln!("{}", escape(&format!("{host}: {event}")));
-        }));
-    }
+        }
+    }));
     if args.ask_become_pass {
         let help = "run without -K, and allow passwordless sudo for this user";
         settings.become_password = Some(ask_secret("sudo password: ", help, environment)?);
@@ -140,6 +147,7 @@ where
     F: FnOnce(UnboundedSender<(i64, Event)>, StopSignal, ProgressView) -> Run,
     Run: Future<Output = Result<FinishedRun, RunError>>,
 {
+    environment.silent_hosts.begin_run();
     let progress = ProgressView::new(options, environment);
     progress.catch_up(earlier);
     let (events, mut received) = unbounded_channel::<(i64, Event)>();
@@ -172,9 +180,9 @@ where
     progress.finish(jiff::Timestamp::now().as_millisecond(), environment.stderr);
     match finished {
         Ok(finished) => Ok(finished.end.exit_code()),
-        Err(error @ (RunError::AlreadyEnded { .. } | RunError::Empty)) => {
-            Err(Failure::with_message(exit::REFUSED, error, None))
-        }
+        Err(
+            error @ (RunError::AlreadyEnded { .. } | RunError::Unchanged { .. } | RunError::Empty),
+        ) => Err(Failure::with_message(exit::REFUSED, error, None)),
         Err(error @ RunError::Irreversible { .. }) => {
             let help = "`runbook resume` continues the run".to_owned();
             Err(Failure::with_message(exit::REFUSED, error, help))

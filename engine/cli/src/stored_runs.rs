@@ -12,31 +12,32 @@ pub fn runs_dir(environment: &Environment) -> RunsDir {
     RunsDir::new(environment.state_dir.join("runs"))
 }
 
-/// The ID of a run, which may be given as `last`.
-pub fn find_run(run: &str, runs: &RunsDir) -> Result<String, Failure> {
+/// The ID of a run that is stored here, which may be given as `last`.
+pub fn find_run(run: &str, runs: &RunsDir) -> Result<Option<String>, Failure> {
     let all = runs.list().map_err(unreadable)?;
-    if run != "last" {
-        // If only the run's directory is left, reading the journal reports that.
-        return match all.iter().any(|known| known == run) || runs.path(run).is_err() {
-            true => Ok(run.to_owned()),
-            false => Err(no_run(run, all.last())),
-        };
+    if run == "last" {
+        return Ok(all.last().cloned());
     }
-    let newest = all.last().cloned();
-    newest.ok_or_else(|| Failure::input("no runs are stored here", not_here()))
+    runs.path(run).map_err(|error| Failure::journal(&error))?;
+    Ok(all.into_iter().find(|known| known == run))
 }
 
-fn no_run(run: &str, newest: Option<&String>) -> Failure {
-    let help = match newest {
-        Some(newest) => format!("`runbook runs` lists the runs stored here; `last` is {newest}"),
-        None => format!("no runs are stored here; {}", not_here()),
+/// For a run that isn't stored here, if there is no inventory to look for it with.
+pub fn no_run(run: &str, runs: &RunsDir) -> Failure {
+    let elsewhere = "for a run of another user, machine or RUNBOOK_STATE_DIR, add `-i INV`: the hosts keep its journal";
+    let (message, help) = match runs.list().unwrap_or_default().pop() {
+        None if run == "last" => ("no runs are stored here".to_owned(), String::new()),
+        newest => (
+            format!("there is no run `{}` here", escape(run)),
+            newest.map_or_else(
+                || "no runs are stored here; ".to_owned(),
+                |newest| {
+                    format!("`runbook runs` lists the runs stored here, and `last` is {newest}; ")
+                },
+            ),
+        ),
     };
-    Failure::input(format!("there is no run `{}` here", escape(run)), help)
-}
-
-fn not_here() -> String {
-    "runs are stored for the user who started them, on the machine they were started on; RUNBOOK_STATE_DIR changes where"
-        .to_owned()
+    Failure::input(message, format!("{help}{elsewhere}"))
 }
 
 pub fn plan_of(records: &[Record]) -> Result<Plan, Failure> {

@@ -24,6 +24,17 @@ pub struct Inventory {
     member_group: Option<String>,
     pub(crate) installed: BTreeMap<HostName, MemberSpec>,
     sources: Vec<PathBuf>,
+    pub(crate) defaults: Defaults,
+}
+
+/// Defaults that depend on what is next to the inventory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Defaults {
+    /// The name of the cluster of the group `etcd`, if it isn't `etcd`.
+    pub cluster: Option<String>,
+    /// The directory for certificates, with a directory for each cluster in it. None: `pki` next to
+    /// the inventory.
+    pub pki_root: Option<PathBuf>,
 }
 
 /// The name that runbooks use for the group of members.
@@ -57,6 +68,7 @@ impl Inventory {
             member_group: None,
             installed: BTreeMap::new(),
             sources,
+            defaults: Defaults::default(),
         };
         inventory.host_names = inventory
             .hosts_below("all")
@@ -69,6 +81,28 @@ impl Inventory {
     /// Makes `etcd` in runbooks refer to this group.
     pub fn set_member_group(&mut self, group: &str) {
         self.member_group = Some(group.to_owned());
+    }
+
+    pub fn set_defaults(&mut self, defaults: Defaults) {
+        self.defaults = defaults;
+    }
+
+    /// The name of a group's cluster, unless `etcd_cluster` is set.
+    pub(crate) fn cluster_of<'a>(&'a self, group: &'a str) -> &'a str {
+        let own_name = self.defaults.cluster.as_deref();
+        own_name.filter(|_| group == MEMBER_GROUP).unwrap_or(group)
+    }
+
+    /// The name of a member's cluster in its backups. Unlike [`Defaults::cluster`], it is the same
+    /// for every copy of the inventory, so that all of them can use one store.
+    pub fn backup_name<'a>(&self, spec: &'a MemberSpec) -> &'a str {
+        let is_declared = self.var(&spec.host, "etcd_cluster").is_some()
+            || self.defaults.cluster.as_ref() != Some(&spec.cluster)
+                && self.groups.contains_key(&spec.cluster);
+        match is_declared {
+            true => &spec.cluster,
+            false => MEMBER_GROUP,
+        }
     }
 
     /// Replaces the members' defaults by what was found on their hosts.

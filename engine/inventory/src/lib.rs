@@ -31,7 +31,7 @@ mod var_reader;
 
 pub use connection::Overrides;
 pub use files::{FileError, InventoryFiles, PathKind, ScriptOutput};
-pub use inventory::{Disagreement, Inventory};
+pub use inventory::{Defaults, Disagreement, Inventory};
 pub use load::{InventorySpec, load};
 pub use member::{BackupSettings, VARIABLES};
 pub use pattern::{PatternError, matches_glob};

@@ -117,7 +117,26 @@ fn redact(text: &str) -> String {
             out.replace_range(start + value.start..start + value.end, &masked);
         }
     }
+    mask_private_keys(&mut out);
     out
+}
+
+/// Masks private keys in PEM format, whatever variable they are the value of.
+fn mask_private_keys(text: &mut String) {
+    const LABEL: &str = "PRIVATE KEY-----";
+    let mut at = 0;
+    while let Some(label) = text[at..].find(LABEL) {
+        let start = at + label + LABEL.len();
+        let end = text[start..]
+            .find("-----END")
+            .map_or(text.len(), |end| start + end);
+        let mut masked = String::new();
+        mask(&text[start..end], &mut masked);
+        text.replace_range(start..end, &masked);
+        at = text[end..]
+            .find(LABEL)
+            .map_or(text.len(), |label| end + label + LABEL.len());
+    }
 }
 
 fn mask(text: &str, out: &mut String) {

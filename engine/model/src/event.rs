@@ -1,6 +1,8 @@
 //! What happens in a run, one event at a time: the journal's records and the reporters' input. The
 //! run's state is a fold over them.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::action::Outcome;
@@ -35,6 +37,16 @@ pub enum Event {
         /// How its hosts were reached; none: written by an older version.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reached: Option<Box<RunConnections>>,
+    },
+    /// Another process resumes the run, or rolls it back.
+    Continued {
+        /// Higher than that of every earlier process. The first process has turn 0.
+        turn: u32,
+        /// `user@host` of its operator.
+        operator: String,
+        /// Reasons by the name of the override.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        overrides: BTreeMap<String, String>,
     },
     /// The cluster's lock was taken on these hosts.
     Locked { hosts: Vec<HostName> },

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::action::Access;
+use crate::history::RunSummary;
 use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
@@ -90,6 +91,9 @@ pub struct HostFacts {
     pub log: LogFacts,
     /// The cluster's lock on this host, if held.
     pub lock: Option<LockFacts>,
+    /// The last run that locked this host, if the lock was requested.
+    #[serde(skip)]
+    pub last_run: Option<Box<RunSummary>>,
     /// By package name: installed version, if installed.
     pub packages: BTreeMap<String, Option<String>>,
     /// By package name: the versions in the host's package lists; no entry if it has no lists yet.

@@ -28,13 +28,13 @@ impl Format {
     };
     /// The document around a saved plan.
     pub const SAVED_PLAN: Self = Self::of_file(1);
-    pub const JOURNAL: Self = Self::of_file(1);
+    pub const JOURNAL: Self = Self::of_file(2);
     /// A backup's manifest, and the record of pruned backups.
     pub const MANIFEST: Self = Self::of_file(1);
     /// Locks, receipts and the other files that runs leave on a host.
     pub const HOST_RECORDS: Self = Self {
         subject: "their format",
-        newest: 1,
+        newest: 2,
     };
 
     const fn of_file(newest: u32) -> Self {

@@ -11,8 +11,8 @@
 //!    what is wrong with a cluster, and what would help.
 //! 4. [`plan`]: the steps of a run, each a list of [`action`]s; [`saved_plan`] is the file format.
 //!    [`effects`] says what an action does to its host.
-//! 5. [`event`]: what happens in a run, and its exit code. [`format`] has the versions of what is
-//!    stored.
+//! 5. [`event`]: what happens in a run, and its exit code. [`history`] is what hosts remember of
+//!    it. [`format`] has the versions of what is stored.
 //!
 //! The rest is arithmetic and text: [`quorum`], [`sizing`], [`units`], [`version`], [`shell`].
 //!
@@ -36,6 +36,7 @@ pub mod event;
 pub mod facts;
 pub mod format;
 pub mod guard;
+pub mod history;
 pub mod host;
 pub mod installation;
 pub mod line;

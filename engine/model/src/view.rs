@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::{ClusterView, MemberQuery};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
+use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
 use crate::program::Program;
 use crate::snapshot::KnownBackup;
@@ -71,6 +72,12 @@ pub struct View {
     /// What members have on their disks, or why that couldn't be read.
     #[serde(skip)]
     pub stored: BTreeMap<HostName, Result<StoredData, String>>,
+    /// A run that holds the lock or has stopped halfway, if that was looked into.
+    #[serde(skip)]
+    pub unfinished: Option<UnfinishedRun>,
+    /// If a saved plan is made again: the member that it takes its snapshot from.
+    #[serde(skip)]
+    pub earlier_source: Option<HostName>,
     /// The backup that a restore should use, if the store was read.
     #[serde(skip)]
     pub backup: Option<KnownBackup>,

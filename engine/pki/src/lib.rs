@@ -32,6 +32,6 @@ pub use signature::{SIGNATURE_SCHEMES, signed_handshake};
 pub use signing_key::SigningKey;
 pub use store::{
     CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec, certificate_ids,
-    ensure, import_ca, plan, plan_rotation, reinstate, request, rotate,
+    ensure, hide_from_git, import_ca, plan, plan_rotation, reinstate, request, rotate,
 };
 pub use trust::{Trust, certificates};

@@ -56,6 +56,17 @@ pub struct Drift {
     pub now: Option<String>,
 }
 
+impl Drift {
+    /// Whether it may only show that another operator logs in. The inventory's digest includes ssh's
+    /// options; everything else in it is also compared one by one.
+    pub fn is_about_login(&self) -> bool {
+        matches!(
+            (self.resource.as_str(), self.property.as_str()),
+            ("connection", "user" | "private key") | ("inventory", "resolved sha256")
+        )
+    }
+}
+
 impl fmt::Display for Drift {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let side = |value: &Option<String>| match value.as_deref() {
@@ -212,7 +223,7 @@ pub fn diff_inventory(
 /// says now. Hosts that weren't part of the run (`--limit`) don't count.
 pub fn diff_connections(
     recorded: &RunConnections,
-    plan: &Plan,
+    planned: &BTreeMap<HostName, MemberSpec>,
     connections: &BTreeMap<HostName, Connection>,
     members: &BTreeMap<HostName, MemberSpec>,
 ) -> Vec<Drift> {
@@ -226,7 +237,7 @@ pub fn diff_connections(
         .filter(|(host, _)| recorded.hosts.contains_key(*host))
         .map(|(host, connection)| (host, connection_properties(connection)));
     diff_hosts(
-        &inventory_resources(before, &plan.members),
+        &inventory_resources(before, planned),
         &inventory_resources(now, members),
     )
 }

@@ -2,11 +2,16 @@
 
 use std::cmp::Reverse;
 
-use runbook_model::cluster::MemberStatus;
+use runbook_model::action::Action;
+use runbook_model::cluster::{MemberProbe, MemberStatus};
 use runbook_model::facts::EtcdServersError;
 use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
+use runbook_model::saved_plan::SavedPlan;
 use runbook_model::view::View;
+
+/// How many entries a leader keeps in memory for slow followers. A member within that keeps up.
+const MAX_LAG_ENTRIES: u64 = 5_000;
 
 /// Whether `name` is such a function.
 pub(crate) fn is_selector(name: &str) -> bool {
@@ -113,6 +118,37 @@ pub(crate) fn leader(hosts: &[HostName], view: &View) -> Option<HostName> {
         .map(|(h, _)| h.clone())
 }
 
+/// Prepares a view for making a saved plan again. Elections and writes change which member a plan
+/// prefers, and they may happen during any run. So the saved choices stand while they are sound.
+pub fn keep_earlier_choices(view: &mut View, saved: &SavedPlan) {
+    let hosts: Vec<_> = view.cluster.members.keys().cloned().collect();
+    let Some(leader_now) = leader(&hosts, view) else {
+        return;
+    };
+    let index_of = |host: &HostName| status(host, view).map_or(0, |s| s.raft_applied_index);
+    let keeps_up = |host: &HostName| {
+        status(host, view).is_some_and(|s| s.leader != 0 && !s.is_learner)
+            && index_of(&leader_now).saturating_sub(index_of(host)) <= MAX_LAG_ENTRIES
+    };
+    let snapshot_source = saved
+        .plan
+        .actions()
+        .find_map(|planned| match &planned.action {
+            Action::SaveSnapshot { member, .. } => Some(member.clone()).filter(keeps_up),
+            _ => None,
+        });
+    let earlier_leader = saved.facts.leader.as_ref().filter(|host| keeps_up(host));
+    if let Some(id) = earlier_leader.and_then(|h| Some(status(h, view)?.member_id)) {
+        for probe in view.cluster.members.values_mut() {
+            match probe {
+                MemberProbe::Serving(status) if status.leader != 0 => status.leader = id,
+                _ => {}
+            }
+        }
+    }
+    view.earlier_source = snapshot_source;
+}
+
 /// The serving member that is furthest ahead, preferably a follower that has the majority's data; if
 /// equal, the first in inventory order.
 fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
@@ -124,6 +160,7 @@ fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
         .max_by_key(|(at, h, s)| {
             (
                 !view.cluster.is_in_minority(h),
+                Some(*h) == view.earlier_source.as_ref(),
                 Some(*h) != leader_host.as_ref() && !s.is_learner,
                 !s.is_learner,
                 s.raft_term,

@@ -72,6 +72,11 @@ pub trait Ledger: Send {
     /// # Errors
     /// The records can't be written.
     fn append(&mut self, events: &[Event], at_ms: i64) -> Result<(), JournalError>;
+
+    /// All lines so far, for the hosts' copies. If it is empty, the hosts keep no copy.
+    fn text(&self) -> &str {
+        ""
+    }
 }
 
 /// Whether the record must be on disk before the run continues. The others are written at once and
@@ -81,6 +86,7 @@ pub const fn needs_sync(event: &Event) -> bool {
     matches!(
         event,
         Event::RunStarted { .. }
+            | Event::Continued { .. }
             | Event::WorkIntended { .. }
             | Event::Confirmed { .. }
             | Event::IrreversiblePassed
@@ -106,6 +112,7 @@ struct Line<E> {
 pub struct Journal {
     file: File,
     path: PathBuf,
+    text: String,
     chain: String,
     seq: u64,
 }
@@ -141,6 +148,7 @@ impl Journal {
         Ok(Self {
             file,
             path: path.to_owned(),
+            text: String::new(),
             chain: SEED.to_owned(),
             seq: 0,
         })
@@ -173,6 +181,7 @@ impl Journal {
         let journal = Self {
             file,
             path: path.to_owned(),
+            text: String::from_utf8_lossy(&text[..valid.bytes]).into_owned(),
             chain: valid.chain,
             seq: valid.records.len() as u64,
         };
@@ -181,6 +190,40 @@ impl Journal {
 
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Continues with another copy of the same journal. Records that only this one has are kept in a
+    /// file next to it.
+    ///
+    /// # Errors
+    /// The copy isn't valid, or a file can't be written.
+    pub fn adopt(&mut self, text: &str) -> Result<(), JournalError> {
+        let valid = decode(&self.path, text.as_bytes())?;
+        let mut write = || {
+            let mut common = self.text.len();
+            if !text.starts_with(&self.text) {
+                let former = format!("superseded-{}.jsonl", self.chain);
+                fs::copy(&self.path, self.path.with_file_name(former))?;
+                let pairs = self
+                    .text
+                    .split_inclusive('\n')
+                    .zip(text.split_inclusive('\n'));
+                common = pairs
+                    .take_while(|(a, b)| a == b)
+                    .map(|(a, _)| a.len())
+                    .sum();
+                self.file.set_len(common as u64)?;
+            }
+            self.file.write_all(&text.as_bytes()[common..valid.bytes])?;
+            self.file.sync_data()
+        };
+        write().map_err(|source| JournalError::Write {
+            path: self.path.clone(),
+            source,
+        })?;
+        text[..valid.bytes].clone_into(&mut self.text);
+        (self.seq, self.chain) = (valid.records.len() as u64, valid.chain);
+        Ok(())
     }
 }
 
@@ -213,7 +256,12 @@ impl Ledger for Journal {
             self.file.sync_data().map_err(write_error)?;
         }
         (self.seq, self.chain) = (seq, chain);
+        self.text.push_str(&text);
         Ok(())
+    }
+
+    fn text(&self) -> &str {
+        &self.text
     }
 }
 
@@ -242,6 +290,11 @@ pub fn read_journal(path: &Path) -> Result<Vec<Record>, JournalError> {
         source,
     })?;
     decode(path, &text).map(|valid| valid.records)
+}
+
+/// The records in a copy of a run's journal; an incomplete last line is ignored.
+pub(crate) fn parse_copy(run: &str, text: &[u8]) -> Result<Vec<Record>, JournalError> {
+    decode(&Path::new(run).join("copy"), text).map(|valid| valid.records)
 }
 
 /// The valid part of a journal's text.

@@ -11,7 +11,8 @@
 //!    all go through [`RunState::apply`].
 //! 3. [`next()`], [`choose`] and [`after_failure`]: pure functions that decide what to do.
 //! 4. [`execute`], [`resume`] and [`rollback`]: do it, and record it in a [`Ledger`].
-//! 5. [`change_cluster`]: how worlds make a planned change of the cluster, through a [`ClusterApi`].
+//! 5. [`Survey`] and [`Takeover`]: how another machine gets the journal from the hosts.
+//! 6. [`change_cluster`]: how worlds make a planned change of the cluster, through a [`ClusterApi`].
 
 mod batch;
 mod cluster_change;
@@ -27,6 +28,9 @@ mod runs_dir;
 mod started_hosts;
 mod state;
 mod stop;
+mod summary;
+mod survey;
+mod takeover;
 mod undo;
 pub mod world;
 
@@ -49,4 +53,7 @@ pub use runs_dir::RunsDir;
 pub use started_hosts::started_hosts;
 pub use state::{Attempts, HostProgress, Impact, RunState, StepState, UnresolvedWork, WorkPhase};
 pub use stop::{Stop, StopSender, StopSignal, stop_channel};
+pub use summary::summarize;
+pub use survey::{CopyError, JournalCopy, Survey, keepers, unfinished_run};
+pub use takeover::{Takeover, TakeoverError, await_silence};
 pub use undo::undo_actions;

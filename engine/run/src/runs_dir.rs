@@ -1,5 +1,6 @@
 //! The directory of runs:
 //! - `<dir>/<run id>/journal.jsonl`
+//! - `<dir>/<run id>/adopted`, if the journal came from the hosts
 //! - `<dir>/.locks/<cluster>.lock`
 //! - `<dir>/.plans/<digest>`
 
@@ -15,6 +16,7 @@ use crate::journal::{Journal, JournalError, read_journal};
 use crate::local_lock::{LocalLock, LocalLockError};
 
 const JOURNAL: &str = "journal.jsonl";
+const ADOPTED: &str = "adopted";
 const LOCKS: &str = ".locks";
 
 /// Where this operator's runs are kept.
@@ -66,6 +68,35 @@ impl RunsDir {
         Journal::create(&path)
     }
 
+    /// Stores the journal of a run that was started on another machine, and has reached this turn.
+    ///
+    /// # Errors
+    /// Like [`Self::create`].
+    pub fn adopt(&self, run: &str, text: &str, turn: u32) -> Result<Journal, JournalError> {
+        let marker = self.path(run)?.with_file_name(ADOPTED);
+        // First, so that the journal never passes for one that was written here.
+        let written = make_dir(&self.dir.join(run)).and_then(|()| {
+            fs::write(&marker, turn.to_string())?;
+            File::open(&marker)?.sync_all()
+        });
+        written.map_err(|source| JournalError::Write {
+            path: marker,
+            source,
+        })?;
+        let mut journal = match self.open(run) {
+            Err(JournalError::Read { .. }) => self.create(run)?,
+            opened => opened?.0,
+        };
+        journal.adopt(text)?;
+        Ok(journal)
+    }
+
+    /// The turn at which the run's journal came from the hosts; none if the run was started here.
+    pub fn adopted_turn(&self, run: &str) -> Option<u32> {
+        let text = fs::read_to_string(self.path(run).ok()?.with_file_name(ADOPTED)).ok()?;
+        Some(text.parse().unwrap_or(u32::MAX))
+    }
+
     /// Opens a run's journal to continue it, and returns its records.
     ///
     /// # Errors
@@ -83,8 +114,8 @@ impl RunsDir {
     }
 
     /// Ids of all runs, in the order in which they started. The time in an id is that of the plan,
-    /// which may be much older. Only the journal is ever created in a run's directory, so the
-    /// directory's modification time is the start of the run.
+    /// which may be much older. The directory's modification time is when the run was started or
+    /// taken over.
     ///
     /// # Errors
     /// The directory can't be read (a missing one means no runs).

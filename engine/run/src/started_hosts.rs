@@ -10,10 +10,12 @@ use runbook_model::plan::{HostWork, Plan, PlanStep};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::world::{Order, Receipt, World};
+use crate::survey::{Survey, keepers};
+use crate::world::{JournalUpdate, Order, Receipt, World};
 
-/// Hosts that have a receipt for the plan's first work on them. Hosts that can't be asked don't
-/// count: no work is done on them either. Read-only.
+/// Hosts that the run has locked, or that have a receipt for its first work on them, which is all
+/// that earlier releases leave. Hosts that can't be asked don't count: no work is done on them
+/// either. Read-only.
 pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) -> Vec<HostName> {
     let mut first_work: BTreeMap<&HostName, (&PlanStep, &HostWork)> = BTreeMap::new();
     for step in plan.steps().filter(|s| s.skipped.is_none()) {
@@ -32,6 +34,7 @@ pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) 
             undo: false,
             actions: work.actions.iter().map(|a| a.action.clone()).collect(),
             timeout_ms: step.timeout_ms,
+            journal: JournalUpdate::default(),
         };
         let (world, semaphore, host) = (world.clone(), semaphore.clone(), host.clone());
         tasks.spawn(async move {
@@ -43,7 +46,11 @@ pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) 
         });
     }
     let mut hosts: Vec<HostName> = tasks.join_all().await.into_iter().flatten().collect();
+    let survey = Survey::take(world, keepers(plan), &plan.cluster, &plan.run).await;
+    let locked = survey.answers().filter(|(_, kept)| kept.turn.is_some());
+    hosts.extend(locked.map(|(host, _)| host.clone()));
     hosts.sort();
+    hosts.dedup();
     hosts
 }
 
@@ -92,6 +99,7 @@ mod tests {
                 Action::DaemonReload,
             ],
             timeout_ms: 1,
+            journal: JournalUpdate::default(),
         }
     }
 

@@ -20,6 +20,12 @@ pub struct RunState {
     pub plan: Option<Box<Plan>>,
     /// `user@host` of who started it.
     pub operator: String,
+    /// The turn of the process that wrote the last record.
+    pub turn: u32,
+    /// Who resumed it or rolled it back, in order.
+    pub continued_by: Vec<String>,
+    /// The overrides that they gave: reasons by name.
+    pub later_overrides: BTreeMap<String, String>,
     /// SHA-256 of the plan file; none: planned on the spot.
     pub plan_digest: Option<String>,
     /// How its hosts were reached when it started, if recorded.
@@ -260,6 +266,15 @@ impl RunState {
                 self.operator.clone_from(operator);
                 self.skip_outage_marks();
             }
+            Event::Continued {
+                turn,
+                operator,
+                overrides,
+            } => {
+                (self.turn, self.ended) = (*turn, None);
+                self.continued_by.push(operator.clone());
+                self.later_overrides.extend(overrides.clone());
+            }
             Event::Locked { hosts } => self.apply_locks(hosts),
             Event::Unlocked { hosts } => {
                 for host in hosts {
@@ -305,6 +320,14 @@ impl RunState {
 
     pub fn current_item(&self) -> Option<&PlanItem> {
         self.plan.as_ref()?.items.get(self.cursor)
+    }
+
+    /// Whether it is done or undone, so that nothing is left to continue.
+    pub const fn is_over(&self) -> bool {
+        matches!(
+            self.ended,
+            Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
+        )
     }
 
     /// Whether anything was changed, or may have been, on any host.

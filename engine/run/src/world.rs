@@ -59,11 +59,55 @@ pub trait Observe: Send + Sync + 'static {
         sha256: Option<&str>,
     ) -> impl Future<Output = SnapshotFacts> + Send;
 
+    /// What a host keeps of a run, under whatever names the run knew the cluster and the host.
+    fn kept_run(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+    ) -> impl Future<Output = Result<KeptRun, HostError>> + Send;
+
     /// Milliseconds since the epoch: for records and certificates.
     fn now_ms(&self) -> i64;
 
     /// Waits on the monotonic clock.
     fn sleep(&self, ms: u64) -> impl Future<Output = ()> + Send;
+}
+
+/// What a host keeps of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeptRun {
+    /// Its lock, if it holds one there.
+    pub lock: Option<LockFacts>,
+    /// When that lock was last touched: seconds since the epoch, by the host's clock.
+    pub touched_s: i64,
+    /// The host's clock.
+    pub now_s: i64,
+    /// The highest turn that a process has claimed. None: the run never locked this host, or an
+    /// earlier release did.
+    pub turn: Option<u32>,
+    /// One for each turn.
+    pub journals: Vec<KeptJournal>,
+}
+
+/// A host's copy of a journal. Nothing in it was checked.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeptJournal {
+    /// On the host, escaped.
+    pub path: String,
+    pub text: Vec<u8>,
+}
+
+/// Which process of a run is speaking, and what the host's copy of its journal may still lack.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JournalUpdate {
+    /// The host refuses everything that comes with a lower turn than the highest one it knows.
+    pub turn: u32,
+    /// Where `text` belongs in this turn's copy, in bytes. Sending it twice does no harm.
+    pub offset: usize,
+    pub text: String,
+    /// A line for the host's history; empty for none.
+    pub summary: String,
 }
 
 /// A host's part of a step.
@@ -82,6 +126,8 @@ pub struct Order {
     pub actions: Vec<Action>,
     /// Time limit for the whole order, in milliseconds.
     pub timeout_ms: u64,
+    /// The host stores it before it starts the order.
+    pub journal: JournalUpdate,
 }
 
 /// Progress while an order runs.
@@ -140,21 +186,34 @@ pub trait World: Observe {
         }
     }
 
-    /// Takes the cluster's lock on a host, or returns who holds it. Taking it again for the same
-    /// run succeeds.
+    /// Takes the cluster's lock on a host and claims the turn, or returns who has either. The same
+    /// process may take it again, and so may one of the same run with a later turn.
     fn lock(
         &self,
         host: &HostName,
         cluster: &str,
         lock: &LockFacts,
+        journal: &JournalUpdate,
     ) -> impl Future<Output = Result<Result<(), LockFacts>, HostError>> + Send;
 
-    /// Releases the lock if this run holds it.
+    /// Updates the host's copy of the journal, and touches the lock. Fails with
+    /// [`HostError::Fenced`] if the run has no lock there, but only a later turn prevents the update.
+    fn keep_journal(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+        journal: &JournalUpdate,
+    ) -> impl Future<Output = Result<(), HostError>> + Send;
+
+    /// Releases the lock if this run holds it. Fails with [`HostError::Fenced`] if a later turn has
+    /// begun.
     fn unlock(
         &self,
         host: &HostName,
         cluster: &str,
         run: &str,
+        turn: u32,
     ) -> impl Future<Output = Result<(), HostError>> + Send;
 
     /// Writes a key through one member, reads it through every other, then deletes it. Returns what

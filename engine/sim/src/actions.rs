@@ -132,7 +132,12 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             sha256,
             bin_dir,
             version,
-        } => install_archive(host, archive, sha256, bin_dir, version.as_deref()),
+        } => {
+            for tool in ["etcd", "etcdctl", "etcdutl"] {
+                back_up(host, order, &format!("{bin_dir}/{tool}"));
+            }
+            install_archive(host, archive, sha256, bin_dir, version.as_deref())
+        }
         Action::DaemonReload => Ok(false),
         Action::TrialRestore { tool, snapshot, .. } => data::trial_restore(host, tool, snapshot),
         Action::ArchiveDataDir { data_dir, aside } => data::archive_data_dir(host, data_dir, aside),

@@ -23,6 +23,7 @@ mod disk;
 mod faults;
 mod journal;
 mod last_probe;
+mod locks;
 mod maintenance;
 mod membership;
 mod model;

@@ -10,6 +10,7 @@ use runbook_model::host::HostName;
 use runbook_model::view::SnapshotFacts;
 
 use crate::cluster::{LogPosition, MemberData, MemberKey};
+use crate::locks::StoredRun;
 use crate::maintenance::nospace_alarm;
 use crate::programs::Programs;
 use crate::receipts::{ReceiptKey, StoredReceipt};
@@ -161,6 +162,8 @@ pub struct SimHost {
     /// Data directories by path, including backup copies.
     pub data: BTreeMap<String, DataDir>,
     pub locks: BTreeMap<String, LockFacts>,
+    /// By run.
+    pub runs: BTreeMap<String, StoredRun>,
     /// Microseconds that a small write and fsync take.
     pub fsync_us: u64,
     pub programs: Programs,
@@ -194,6 +197,7 @@ impl Default for SimHost {
             services: BTreeMap::new(),
             data: BTreeMap::new(),
             locks: BTreeMap::new(),
+            runs: BTreeMap::new(),
             fsync_us: 900,
             programs: Programs::default(),
             measured_by: BTreeSet::new(),

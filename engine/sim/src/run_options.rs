@@ -1,5 +1,6 @@
 //! Options for simulated runs: the operator confirms everything.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runbook_run::{RunOptions, stop_channel};
@@ -20,5 +21,6 @@ pub(crate) fn run_options(repeat_unknown: bool) -> RunOptions {
         plan_digest: None,
         connections: None,
         ask_step: None,
+        overrides: BTreeMap::new(),
     }
 }

@@ -11,7 +11,7 @@ use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
-use runbook_run::world::{Observe, Order, Progress, Receipt, World};
+use runbook_run::world::{JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, World};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, sleep};
 
@@ -217,6 +217,17 @@ impl SimWorld {
         facts.ok_or_else(|| unreachable(host))
     }
 
+    /// Crosses the network, and calls a function with the host and the time.
+    async fn on_host<T>(
+        &self,
+        host: &HostName,
+        call: impl FnOnce(&mut SimHost, i64) -> T,
+    ) -> Result<T, HostError> {
+        self.cross_network(host).await?;
+        let answer = self.with(|model| Some(call(model.hosts.get_mut(host)?, model.now_ms)));
+        answer.ok_or_else(|| unreachable(host))
+    }
+
     /// One way over the network to a host. Fails if the host is unreachable.
     async fn cross_network(&self, host: &HostName) -> Result<(), HostError> {
         let (reachable, ms) = self.with(|model| match model.hosts.get(host) {
@@ -353,17 +364,14 @@ impl SimWorld {
             let Some(sim_host) = model.hosts.get_mut(host) else {
                 return Err(unreachable(host));
             };
-            let lock = sim_host.locks.get(&order.cluster);
             let is_backup = !order.actions.is_empty()
                 && order
                     .actions
                     .iter()
                     .all(|a| matches!(a, Action::SaveSnapshot { .. }));
-            if !is_backup && lock.is_none_or(|l| l.run != order.run) {
-                return Err(HostError::Fenced {
-                    host: host.clone(),
-                    lock: lock.cloned(),
-                });
+            if !is_backup {
+                let fenced = sim_host.fence(&order.cluster, &order.run, &order.journal);
+                fenced.map_err(|lock| fenced_by(host, lock))?;
             }
             if sim_host.receipts.contains_key(&ReceiptKey::from(order)) {
                 return Ok(None);
@@ -435,6 +443,11 @@ impl Observe for SimWorld {
         }
     }
 
+    async fn kept_run(&self, host: &HostName, _: &str, run: &str) -> Result<KeptRun, HostError> {
+        self.on_host(host, |found, now_ms| found.kept_run(run, now_ms))
+            .await
+    }
+
     fn now_ms(&self) -> i64 {
         EPOCH_MS.saturating_add(self.elapsed_ms())
     }
@@ -490,30 +503,42 @@ impl World for SimWorld {
         host: &HostName,
         cluster: &str,
         lock: &LockFacts,
+        journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
-        self.cross_network(host).await?;
-        self.with(|model| {
-            let Some(found) = model.hosts.get_mut(host) else {
-                return Err(unreachable(host));
-            };
-            let held = found.locks.entry(cluster.to_owned());
-            let held = held.or_insert_with(|| lock.clone());
-            Ok(if held.run == lock.run {
-                Ok(())
-            } else {
-                Err(held.clone())
-            })
-        })
+        let take = |found: &mut SimHost, now_ms| {
+            found.take_lock(cluster, lock, journal)?;
+            found.touch_lock(&lock.run, now_ms);
+            Ok(())
+        };
+        self.on_host(host, take).await
     }
 
-    async fn unlock(&self, host: &HostName, cluster: &str, run: &str) -> Result<(), HostError> {
-        self.cross_network(host).await?;
-        self.with(|model| {
-            if let Some(found) = model.hosts.get_mut(host) {
-                found.locks.retain(|c, l| c != cluster || l.run != run);
-            }
-        });
-        Ok(())
+    async fn keep_journal(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+        journal: &JournalUpdate,
+    ) -> Result<(), HostError> {
+        let keep = |found: &mut SimHost, now_ms| {
+            found.fence(cluster, run, journal)?;
+            found.touch_lock(run, now_ms);
+            Ok(())
+        };
+        let kept = self.on_host(host, keep).await?;
+        kept.map_err(|lock| fenced_by(host, lock))
+    }
+
+    async fn unlock(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+        turn: u32,
+    ) -> Result<(), HostError> {
+        let release = |found: &mut SimHost, _| found.release_lock(cluster, run, turn);
+        let released = self.on_host(host, release).await?;
+        released.map_err(|lock| fenced_by(host, lock))
     }
 
     async fn write_probe(&self, members: &[MemberSpec]) -> Result<String, String> {
@@ -552,6 +577,11 @@ fn order_ref(host: &HostName, order: &Order) -> OrderRef {
         step: order.step,
         undo: order.undo,
     }
+}
+
+fn fenced_by(host: &HostName, lock: Option<LockFacts>) -> HostError {
+    let host = host.clone();
+    HostError::Fenced { host, lock }
 }
 
 fn unreachable(host: &HostName) -> HostError {

@@ -68,6 +68,22 @@ pub fn sync_dir_of(path: &Path) -> io::Result<()> {
     File::open(dir_of(path))?.sync_all()
 }
 
+/// Keeps git from adding the files in a directory that match these patterns. A `.gitignore` that is
+/// already there stays as it is, and so does a directory that doesn't exist.
+///
+/// # Errors
+/// The file can't be written.
+pub fn ignore_in_git(dir: &Path, patterns: &[&str]) -> io::Result<()> {
+    let path = dir.join(".gitignore");
+    if path.exists() || !dir.is_dir() {
+        return Ok(());
+    }
+    let patterns = patterns.join("\n");
+    let text =
+        format!("# Written by runbook: these files hold secrets.\n{patterns}\n/.gitignore\n");
+    replace(&path, text.as_bytes(), 0o644)
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test that can't write fails")]

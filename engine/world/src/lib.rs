@@ -24,6 +24,8 @@ mod settings;
 mod text;
 mod transport;
 
-pub use real::RealWorld;
+pub use real::{BrokenLock, LockTarget, RealWorld};
 pub use settings::{ConnectionLogger, WorldSettings};
-pub use transport::{BadConnection, ConnectionEvent, preferred_cipher, prepare_socket_dir};
+pub use transport::{
+    BadConnection, ConnectionEvent, SilentHosts, preferred_cipher, prepare_socket_dir,
+};

@@ -8,7 +8,7 @@ use runbook_model::host::{Connection, HostName, MemberSpec};
 use secrecy::SecretString;
 
 use crate::etcd::{CredentialFiles, EtcdUser};
-use crate::transport::ConnectionEvent;
+use crate::transport::{ConnectionEvent, SilentHosts};
 
 type LogFn = dyn Fn(&HostName, &ConnectionEvent) + Send + Sync;
 
@@ -41,6 +41,8 @@ pub struct WorldSettings {
     pub backup_keys: BackupKeys,
     /// The paths of the inventory. Backups record them.
     pub inventory: Option<String>,
+    /// The names of clusters in their backups, where they differ from those in `members`.
+    pub backup_names: BTreeMap<String, String>,
     /// The etcd user to log in as instead of the inventory's.
     pub etcd_user: Option<EtcdUser>,
     /// Sudo passwords of individual hosts.
@@ -74,6 +76,7 @@ pub struct WorldSettings {
     /// Seconds that an idle connection stays open for the next command.
     pub keep_alive_s: u32,
     pub connection_logger: Option<ConnectionLogger>,
+    pub silent_hosts: SilentHosts,
 }
 
 impl WorldSettings {
@@ -98,6 +101,7 @@ impl WorldSettings {
             credentials: CredentialFiles::default(),
             backup_keys: BackupKeys::default(),
             inventory: None,
+            backup_names: BTreeMap::new(),
             etcd_user: None,
             become_passwords: BTreeMap::new(),
             become_password: None,
@@ -112,6 +116,7 @@ impl WorldSettings {
             alive_interval_s: 5,
             keep_alive_s: 60,
             connection_logger: None,
+            silent_hosts: SilentHosts::default(),
         }
     }
 }

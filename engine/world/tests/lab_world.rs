@@ -115,7 +115,10 @@ async fn f13_detects_that_sudo_needs_a_password() {
         matches!(refused, Err(HostError::SudoPassword { .. })),
         "{refused:?}"
     );
-    let refused = lab.world.lock(&lab.host, "c", &lock_facts("r1")).await;
+    let refused = lab
+        .world
+        .lock(&lab.host, "c", &lock_facts("r1"), &Default::default())
+        .await;
     assert!(
         matches!(refused, Err(HostError::SudoPassword { .. })),
         "{refused:?}"

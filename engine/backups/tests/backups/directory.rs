@@ -80,7 +80,8 @@ fn finds_backups_by_time_name_and_run() {
     let new = store.add("2026-12-17T10:00:00Z", 48211);
     assert_eq!(new, "2026-12-17T10-00-00Z-r48211");
     assert_eq!(store.ids(), [new.as_str(), &old]);
-    assert_eq!(store.files().len(), 4);
+    // Two files each, and `.gitignore`.
+    assert_eq!(store.files().len(), 5);
 
     let choose = |text: &str| {
         let wanted = Wanted::parse(text).unwrap().unwrap();

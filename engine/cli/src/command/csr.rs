@@ -70,6 +70,7 @@ pub fn run(args: &CsrArgs, environment: &Environment) -> CommandResult {
         backup_dir: None,
     };
     let written = runbook_pki::request(&spec, view.now)
+        .and_then(|written| runbook_pki::hide_from_git(spec.dir).map(|()| written))
         .map_err(|error| Failure::input(error.to_string(), error.help().to_owned()))?;
     for path in &written {
         print(&format!("{}\n", path.display()))?;

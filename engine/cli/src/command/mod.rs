@@ -100,22 +100,28 @@ pub enum Command {
     Adopt(adopt::AdoptArgs),
     /// Resume an interrupted run
     #[command(
-        after_help = "Examples:\n  runbook resume last\n  runbook resume last --step\n  runbook resume last -i moved.inv     # if the inventory was moved"
+        after_help = "Examples:\n  runbook resume last\n  runbook resume last --step\n  runbook resume RUN -i prod.inv       # a run from another machine, or with a moved inventory"
     )]
     Resume(resume::ResumeArgs),
     /// Undo what an interrupted run did
-    #[command(after_help = "Examples:\n  runbook rollback last")]
+    #[command(
+        after_help = "Examples:\n  runbook rollback last\n  runbook rollback RUN -i prod.inv     # a run from another machine"
+    )]
     Rollback(RunArgs),
     /// List runs
-    #[command(after_help = "Examples:\n  runbook runs\n  runbook runs --format json")]
+    #[command(
+        after_help = "Examples:\n  runbook runs                # those stored on this machine\n  runbook runs -i prod.inv    # everyone's runs on that cluster"
+    )]
     Runs(runs::RunsArgs),
     /// Show what a run did, from its journal
     #[command(
-        after_help = "Examples:\n  runbook show last\n  runbook show last --format html > run.html"
+        after_help = "Examples:\n  runbook show last\n  runbook show RUN -i prod.inv --format html > run.html"
     )]
     Show(show::ShowArgs),
     /// Release the lock of a run whose process has died
-    #[command(after_help = "Examples:\n  runbook unlock 20261123T064013Z-restore-e817b3")]
+    #[command(
+        after_help = "Examples:\n  runbook unlock 20261123T064013Z-restore-e817b3 -i prod.inv"
+    )]
     Unlock(RunArgs),
     /// Create a runbook with example tests
     New(new::NewArgs),

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use clap::builder::ArgPredicate;
 use clap::{Arg, Args, ValueEnum};
-use runbook_model::event::{Record, RunEnd};
+use runbook_model::event::Record;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
@@ -20,7 +20,7 @@ use runbook_run::RunState;
 use super::CommandResult;
 use super::exec::{ExecArgs, ExecFormat, show_or_run};
 use super::{rollback, unlock};
-use crate::args::{ProgressFormat, RunArgs, RunbookArgs};
+use crate::args::{ProgressFormat, RunArgs, RunHostsArgs, RunbookArgs};
 use crate::command_line::{connection_flags, quoted};
 use crate::environment::Environment;
 use crate::exit;
@@ -250,11 +250,7 @@ fn remove_and_report(
 /// Whether a run may have left something on a host.
 fn needs_cleaning(records: &[Record]) -> bool {
     let state = RunState::fold(records);
-    let over = matches!(
-        state.ended,
-        Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
-    );
-    !over
+    !state.is_over()
         && (state.touched_anything() || !state.unresolved().is_empty() || !state.locked.is_empty())
 }
 
@@ -316,9 +312,14 @@ fn remove_leftovers(
     };
     let run_args = RunArgs {
         run: run.to_owned(),
-        inventory: args.common.inventory.inventory.clone(),
-        connection: args.common.connection.clone(),
+        hosts: RunHostsArgs {
+            inventory: args.common.inventory.inventory.clone(),
+            group: args.common.group.clone(),
+            connection: args.common.connection.clone(),
+        },
         yes: true,
+        overrides: Vec::new(),
+        reason: None,
         format,
         quiet: false,
     };

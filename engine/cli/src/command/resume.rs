@@ -18,10 +18,10 @@ use crate::failure::Failure;
 use crate::operator::{ask_steps, check_can_ask_steps, confirm_with};
 use crate::output::print;
 use crate::progress::ProgressOptions;
-use crate::reconnect::reconnect;
 use crate::runbooks::parameters;
 use crate::runner::{self, run_with_progress};
-use crate::stored_runs::{find_run, plan_of, runs_dir, unreadable};
+use crate::stored_runs::{plan_of, runs_dir, unreadable};
+use crate::takeover::{OpenRun, open_run};
 
 #[derive(Args, Clone, Debug)]
 pub struct ResumeArgs {
@@ -71,65 +71,73 @@ pub(super) fn continue_run(
     environment: &Environment,
     continuation: Continuation<'_>,
 ) -> CommandResult {
-    let runs = runs_dir(environment);
-    let run = find_run(&args.run, &runs)?;
-    let (journal, mut records) = runs.open(&run).map_err(|e| Failure::journal(&e))?;
-    let plan = plan_of(&records)?;
-    let (world, inventory) = reconnect(&plan, &records, args, environment)?;
-    if let Continuation::Resume { extra, .. } = continuation {
-        add_secrets(&mut records, extra, &inventory)?;
-        unlock_keys(&plan, &world.settings().backup_keys)?;
-    }
-    let runs_dir = runs.clone();
-    let code = runner::block_on(async {
-        let progress_options = ProgressOptions {
-            format: args.progress_format(),
-            verbosity: Verbosity::of(args.connection.verbose),
-            connection_flags: connection_flags(&args.inventory, &args.connection),
-        };
-        run_with_progress(
-            progress_options,
-            environment,
-            &records,
-            |events, stop, progress| {
-                let options = RunOptions {
-                    operator: environment.operator.clone(),
-                    forks: args.connection.forks,
-                    confirm: confirm_with(args.yes, &plan.cluster, progress.clone()),
-                    events,
-                    stop,
-                    local_lock: Some(runs),
-                    repeat_unknown: matches!(
-                        continuation,
-                        Continuation::Resume { repeat: true, .. }
-                    ),
-                    plan_digest: None,
-                    connections: None,
-                    ask_step: ask_steps(
-                        matches!(continuation, Continuation::Resume { step: true, .. }),
-                        progress,
-                    ),
-                };
-                let journal = Box::new(journal);
-                let records = &records;
-                async move {
-                    match continuation {
-                        Continuation::Rollback => rollback(world, journal, records, options).await,
-                        Continuation::Resume { .. } => {
-                            resume(world, journal, records, options).await
-                        }
-                    }
-                }
-            },
-        )
-        .await
-    })?;
-    if plan.is_rehearsal() && matches!(continuation, Continuation::Resume { .. }) {
-        let records = runs_dir.read(&run).map_err(unreadable)?;
-        let times = rehearsal_times(&records).map(|r| table(&r, environment.stdout));
-        print(&times.unwrap_or_default())?;
-    }
-    Ok(code)
+    runner::block_on(Box::pin(async {
+        let is_rollback = matches!(continuation, Continuation::Rollback);
+        let mut run = open_run(args, is_rollback, environment).await?;
+        let plan = plan_of(&run.records)?;
+        if let Continuation::Resume { extra, .. } = continuation {
+            add_secrets(&mut run.records, extra, &run.hosts.inventory)?;
+            unlock_keys(&plan, &run.hosts.world.settings().backup_keys)?;
+        }
+        let code = carry_on(run, &plan.cluster, args, continuation, environment).await?;
+        if plan.is_rehearsal() && !is_rollback {
+            let records = runs_dir(environment).read(&plan.run).map_err(unreadable)?;
+            let times = rehearsal_times(&records).map(|r| table(&r, environment.stdout));
+            print(&times.unwrap_or_default())?;
+        }
+        Ok(code)
+    }))
+}
+
+async fn carry_on(
+    run: OpenRun,
+    cluster: &str,
+    args: &RunArgs,
+    continuation: Continuation<'_>,
+    environment: &Environment,
+) -> CommandResult {
+    let OpenRun {
+        journal,
+        records,
+        hosts,
+        fetched: _kept_until_the_end,
+    } = run;
+    let connection = &args.hosts.connection;
+    let progress_options = ProgressOptions {
+        format: args.progress_format(),
+        verbosity: Verbosity::of(connection.verbose),
+        connection_flags: connection_flags(&args.hosts.inventory, connection),
+    };
+    let (repeat_unknown, step) = match continuation {
+        Continuation::Resume { repeat, step, .. } => (repeat, step),
+        Continuation::Rollback => (false, false),
+    };
+    let (records, world, journal) = (&records, hosts.world, Box::new(journal));
+    run_with_progress(
+        progress_options,
+        environment,
+        records,
+        |events, stop, progress| async move {
+            let options = RunOptions {
+                operator: environment.operator.clone(),
+                forks: connection.forks,
+                confirm: confirm_with(args.yes, cluster, progress.clone()),
+                events,
+                stop,
+                local_lock: Some(runs_dir(environment)),
+                repeat_unknown,
+                plan_digest: None,
+                connections: None,
+                ask_step: ask_steps(step, progress),
+                overrides: args.override_reasons(),
+            };
+            match continuation {
+                Continuation::Rollback => rollback(world, journal, records, options).await,
+                Continuation::Resume { .. } => resume(world, journal, records, options).await,
+            }
+        },
+    )
+    .await
 }
 
 /// Gives the journal's plan the secrets that its remaining steps need.

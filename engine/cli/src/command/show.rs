@@ -1,15 +1,21 @@
 //! `runbook show`.
 
 use clap::{Args, ValueEnum};
+use runbook_model::event::Record;
 use runbook_report::review::{Footer, html, markdown, review_run};
 use runbook_report::run::replay;
+use runbook_run::RunState;
 use serde_json::json;
 
 use super::CommandResult;
+use crate::args::RunHostsArgs;
+use crate::command_line::connection_flags;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::host_runs::{InventoryHosts, copy_failure, no_journal, resolve_run};
 use crate::output::{print, print_json};
+use crate::runner;
 use crate::stored_runs::{find_run, no_plan, runs_dir};
 
 #[derive(Args, Clone, Debug)]
@@ -17,6 +23,8 @@ pub struct ShowArgs {
     /// Run ID, or `last`
     #[arg(value_name = "RUN")]
     pub run: String,
+    #[command(flatten)]
+    pub hosts: RunHostsArgs,
     /// Output format
     #[arg(long, value_enum, default_value_t = ShowFormat::Table)]
     pub format: ShowFormat,
@@ -35,13 +43,15 @@ pub enum ShowFormat {
 }
 
 pub fn run(args: &ShowArgs, environment: &Environment) -> CommandResult {
-    let runs = runs_dir(environment);
-    let run = find_run(&args.run, &runs)?;
-    let records = runs.read(&run).map_err(|e| Failure::journal(&e))?;
+    let (run, records) = runner::block_on(Box::pin(read(args, environment)))?;
     let page = || {
         let review = review_run(&records).ok_or_else(no_plan)?;
-        let command = format!("runbook show {run} --format json");
+        let command = format!(
+            "runbook show {run}{} --format json",
+            connection_flags(&args.hosts.inventory, &args.hosts.connection)
+        );
         let footer = Footer {
+            origin: Vec::new(),
             command,
             digest: None,
         };
@@ -61,4 +71,37 @@ pub fn run(args: &ShowArgs, environment: &Environment) -> CommandResult {
         }
     }
     Ok(exit::OK)
+}
+
+/// The run's ID and records. With `-i`, or if the run isn't stored here, the hosts are asked, too.
+async fn read(
+    args: &ShowArgs,
+    environment: &Environment,
+) -> Result<(String, Vec<Record>), Failure> {
+    let runs = runs_dir(environment);
+    let (run, local) = match find_run(&args.run, &runs)? {
+        Some(run) => {
+            let records = runs.read(&run).map_err(|e| Failure::journal(&e))?;
+            (run, Some(records))
+        }
+        None => (
+            resolve_run(&args.run, &args.hosts, &runs, environment).await?,
+            None,
+        ),
+    };
+    if let Some(records) = local.clone().filter(|_| args.hosts.inventory.is_empty()) {
+        return Ok((run, records));
+    }
+    let survey = InventoryHosts::new(&args.hosts, environment)?
+        .survey(&run)
+        .await;
+    let of_hosts = survey.newest(None).map_err(|error| copy_failure(&error))?;
+    let copies = of_hosts.map(|copy| copy.records).into_iter().chain(local);
+    let newest = copies.max_by_key(|records| (RunState::fold(records).turn, records.len()));
+    let records = newest.ok_or_else(|| no_journal(&survey, &args.hosts))?;
+    for error in survey.errors() {
+        let warning = environment.stderr.warn("warning:");
+        eprintln!("{warning} the latest records may be missing: {error}");
+    }
+    Ok((run, records))
 }

@@ -14,7 +14,7 @@ use crate::advice::advise;
 use crate::environment::Environment;
 use crate::examination::{Examination, ExaminedCluster, examine};
 use crate::exit;
-use crate::output::{print, print_json};
+use crate::output::{describe_unfinished, print, print_json};
 use crate::runner;
 
 #[derive(Args, Clone, Debug)]
@@ -64,10 +64,15 @@ async fn show(
         StatusFormat::Json => {
             let mut json = to_json(view, findings);
             json["advice"] = serde_json::json!(advice().await);
+            json["unfinished_run"] = serde_json::json!(view.unfinished);
             print_json(&json)?;
         }
         StatusFormat::Table => {
             print(&table(view, findings, environment.stdout))?;
+            // A lock is one of the findings.
+            if let Some(run) = view.unfinished.as_ref().filter(|run| run.lock.is_none()) {
+                print(&describe_unfinished(run, environment.stdout))?;
+            }
             if let Some(status) = backups {
                 let can_take_one = view.cluster.serving().next().is_some() && findings.is_empty();
                 print(&backup_warning(args, status, view.now, can_take_one))?;

@@ -170,7 +170,7 @@ fn is_own_data(path: &Path, kind: PathKind, files: &dyn InventoryFiles) -> bool 
     let is_backup_file = |name: &String| name.starts_with("snapshot.db");
     let is_backup_name = |name: &str| name.starts_with("pruned-") || name.contains("Z-r");
     match kind {
-        PathKind::File => files.read(path).is_ok_and(|bytes| is_pem(&bytes)),
+        PathKind::File => files.read(path).is_ok_and(|bytes| is_key_file(&bytes)),
         PathKind::Dir => {
             path.file_name()
                 .and_then(|name| name.to_str())
@@ -184,8 +184,11 @@ fn is_own_data(path: &Path, kind: PathKind, files: &dyn InventoryFiles) -> bool 
     }
 }
 
-fn is_pem(bytes: &[u8]) -> bool {
-    bytes.trim_ascii_start().starts_with(b"-----BEGIN ")
+/// Whether it has keys or certificates, perhaps after a description. In YAML, they would be indented.
+fn is_key_file(bytes: &[u8]) -> bool {
+    let starts: [&[u8]; 3] = [b"-----BEGIN ", b"AGE-SECRET-KEY-", b"AGE-PLUGIN-"];
+    let mut lines = bytes.trim_ascii_start().split(|byte| *byte == b'\n');
+    !bytes.starts_with(b"#!") && lines.any(|line| starts.iter().any(|s| line.starts_with(s)))
 }
 
 fn is_skipped(name: &str) -> bool {
@@ -214,7 +217,7 @@ pub(super) fn read_text(
         }));
     }
     // Any other error would quote the key.
-    if is_pem(&bytes) {
+    if is_key_file(&bytes) {
         return Err(problem(ProblemKind::Unsupported {
             what: "keys and certificates as inventories",
             instead: "name the file that lists the hosts",

@@ -123,7 +123,9 @@ impl Inventory {
             .and_then(|v| v.value.as_str());
         match cluster.filter(|_| groups.peek().is_some()) {
             Some(name) => BTreeSet::from([name.to_owned()]),
-            None => groups.map(str::to_owned).collect(),
+            None => groups
+                .map(|name| self.cluster_of(name).to_owned())
+                .collect(),
         }
     }
 

@@ -52,7 +52,13 @@ impl<'a> MemberReader<'a> {
             "as a member name",
             is_name_char,
         );
-        let cluster = self.word_or(&["etcd_cluster"], group, "as a cluster name", is_name_char);
+        let default = self.vars.inventory.cluster_of(group);
+        let cluster = self.word_or(
+            &["etcd_cluster"],
+            default,
+            "as a cluster name",
+            is_name_char,
+        );
         let addresses: &[_] = match self.vars.inventory.is_kubespray(host) {
             true => &["etcd_address", "access_ip", "ip"],
             false => &["etcd_address"],
@@ -278,7 +284,9 @@ impl<'a> MemberReader<'a> {
     /// Directory of the CA and the certificates on the control host.
     fn control_pki_dir(&mut self, cluster: &str) -> String {
         let dir = self.vars.text(&["pki_dir"]).map(|found| found.text);
-        self.control_path(&dir.unwrap_or_else(|| format!("pki/{cluster}")))
+        let root = self.vars.inventory.defaults.pki_root.as_deref();
+        let root = root.unwrap_or(Path::new("pki")).display();
+        self.control_path(&dir.unwrap_or_else(|| format!("{root}/{cluster}")))
     }
 
     fn password_file(&mut self) -> Option<String> {

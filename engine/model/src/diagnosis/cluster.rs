@@ -164,14 +164,6 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
 }
 
 fn lock(view: &View) -> Option<Finding> {
-    let lock = view
-        .specs
-        .keys()
-        .find_map(|host| view.facts(host)?.lock.as_ref())?;
-    let summary = format!(
-        "run {} by {} has held the cluster's lock since {}",
-        lock.run, lock.holder, lock.since
-    );
-    let task = "wait for that run; if it has died, resume it, roll it back or unlock it on the machine that started it";
-    Some(Finding::new(Cause::Locked, summary).with_task(task))
+    let run = view.unfinished.as_ref().filter(|run| run.lock.is_some())?;
+    Some(Finding::new(Cause::Locked, run.describe()).with_task(run.advice()))
 }

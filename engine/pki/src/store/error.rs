@@ -116,7 +116,7 @@ impl PkiError {
                 "add the key, or remove the certificate so that runbook creates a new pair"
             }
             PkiError::NoCaKey { .. } => {
-                "`runbook csr` writes signing requests for your CA, with `--renew` also for members that have certificates; or add `ca.key` so that runbook can issue certificates"
+                "`runbook csr` writes signing requests for your CA, with `--renew` also for members that have certificates; or add `ca.key` so that runbook can issue certificates. If that key is lost, `rotate-ca.etcdrb` replaces the CA"
             }
             PkiError::NoCa { .. } => {
                 "add the CA certificate, or remove the other certificates so that runbook creates all of them"

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use runbook_text::file::{StagedFile, dir_of};
+use runbook_text::file::{StagedFile, dir_of, ignore_in_git};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::error::PkiError;
@@ -81,6 +81,14 @@ fn private_dir() -> DirBuilder {
     let mut builder = DirBuilder::new();
     builder.recursive(true).mode(0o700);
     builder
+}
+
+/// Keeps the keys and certificates in a directory, and those of its members, out of git.
+///
+/// # Errors
+/// The directory can't be written.
+pub fn hide_from_git(dir: &Path) -> Result<(), PkiError> {
+    ignore_in_git(dir, &["*.key", "*.crt", "*.csr"]).map_err(|source| write_failed(dir, source))
 }
 
 /// Removes a file whose content has already been copied elsewhere.

@@ -25,6 +25,7 @@ use survey::{Finding, Survey};
 pub use backup::reinstate;
 pub use change::{CertificateAction, CertificateChange, CertificateId};
 pub use error::PkiError;
+pub use files::hide_from_git;
 pub use rotate::{import_ca, plan_rotation, rotate};
 
 /// The certificates that a cluster needs.

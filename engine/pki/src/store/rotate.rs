@@ -6,7 +6,7 @@
 //! - switched: `ca.crt` has the new and the old CA, `ca.key` is the new key;
 //! - dropped: `ca.crt` has only the new CA.
 //!
-//! A CA that wasn't created here is replaced, too, with or without its key. Until it is dropped,
+//! A CA that wasn't created here is replaced, too, and so is one without its key. Until it is dropped,
 //! `ca.former.crt` has it, and its certificates count as if they were issued here.
 
 use std::path::Path;
@@ -136,12 +136,9 @@ impl CaFiles {
             .map(|block| inspect(block))
             .collect::<Result<Vec<_>, _>>()
             .map_err(invalid)?;
-        let first = infos.first().ok_or_else(absent)?;
+        infos.first().ok_or_else(absent)?;
         let former = pem_blocks(&files::read(&layout.former_ca())?.unwrap_or_default());
         let key = files::read(&ca.key)?;
-        if key.is_none() && is_ours(first) && former.is_empty() {
-            return Err(PkiError::NoKey { path: ca.cert });
-        }
         let issuer = key.map(|key| find_issuer(&blocks, &key));
         let issuer = issuer.transpose().map_err(invalid)?;
         let next_key = files::read(&layout.next_key())?.map(SecretString::from);

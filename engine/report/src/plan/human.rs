@@ -29,9 +29,22 @@ pub fn human(plan: &Plan, style: Style, diff: bool) -> String {
             .collect::<String>();
     }
     out.push('\n');
-    let mut margin = "";
-    let mut before = plan.quorum_before;
-    for element in &plan.items {
+    out + &items(&plan.items, plan.quorum_before, style, diff) + &footer(plan, style)
+}
+
+/// The items of a plan from this index on. `quorum` is the cluster's at that point.
+pub fn remaining_steps(plan: &Plan, first: usize, quorum: Quorum, style: Style) -> String {
+    let left = plan.items.get(first..).unwrap_or_default();
+    let failure_steps = plan.failure_steps.iter().map(|failure_step| {
+        let text = step(failure_step, style, "  ", quorum, false);
+        format!("after a failure:\n{text}")
+    });
+    items(left, quorum, style, false) + &failure_steps.collect::<String>()
+}
+
+fn items(items: &[PlanItem], mut before: Quorum, style: Style, diff: bool) -> String {
+    let (mut out, mut margin) = (String::new(), "");
+    for element in items {
         match element {
             PlanItem::Step(s) => {
                 out += &step(s, style, margin, before, diff);
@@ -59,7 +72,7 @@ pub fn human(plan: &Plan, style: Style, diff: bool) -> String {
             PlanItem::Ensure(g) => out += &guard(g, style, margin),
         }
     }
-    out + &footer(plan, style)
+    out
 }
 
 fn header(plan: &Plan, style: Style) -> String {

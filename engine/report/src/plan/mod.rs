@@ -6,7 +6,7 @@ mod summary;
 
 pub(crate) use action_lines::{ActionLine, action_lines, with_host_placeholder};
 pub(crate) use human::{describe_on_failure, describe_order};
-pub use human::{human, preamble, refused};
+pub use human::{human, preamble, refused, remaining_steps};
 pub use summary::{PlanSummary, Readiness, readiness, summarize};
 
 use runbook_model::guard::Guard;
@@ -14,7 +14,7 @@ use runbook_model::host::HostName;
 use runbook_model::plan::{Change, Plan, PlannedGuard};
 use runbook_model::quorum::{Quorum, quorum};
 
-use crate::review::Footer;
+use crate::review::{Footer, Review};
 use crate::text::escape;
 
 /// The same JSON as in a saved plan.
@@ -24,12 +24,19 @@ pub fn json(plan: &Plan) -> Result<String, serde_json::Error> {
 
 /// The plan as Markdown, short enough for a GitHub comment.
 pub fn markdown(plan: &Plan, footer: Option<&Footer>) -> String {
-    crate::review::markdown(&crate::review::review_plan(plan), footer)
+    crate::review::markdown(&review(plan, footer), footer)
 }
 
 /// The plan as a self-contained HTML page.
 pub fn html(plan: &Plan, footer: Option<&Footer>) -> Result<String, minijinja::Error> {
-    crate::review::html(&crate::review::review_plan(plan), footer)
+    crate::review::html(&review(plan, footer), footer)
+}
+
+fn review(plan: &Plan, footer: Option<&Footer>) -> Review {
+    let mut review = crate::review::review_plan(plan);
+    let origin = footer.into_iter().flat_map(|footer| footer.origin.clone());
+    review.facts.extend(origin);
+    review
 }
 
 /// Always shown next to words.

@@ -33,6 +33,8 @@ pub struct Footer {
     pub command: String,
     /// `sha256:...` of the saved plan, if there is one.
     pub digest: Option<String>,
+    /// Which cluster it is, and who planned it when. Shown with the review's other facts.
+    pub origin: Vec<LabeledValue>,
 }
 
 /// How serious something is. Always shown next to words, never instead of them.
@@ -101,7 +103,7 @@ pub struct LabeledValue {
 }
 
 impl LabeledValue {
-    fn new(label: &str, value: impl Into<String>) -> Self {
+    pub fn new(label: &str, value: impl Into<String>) -> Self {
         Self {
             label: label.to_owned(),
             value: value.into(),

@@ -35,6 +35,18 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
                 escape(&saved.unwrap_or_default())
             )
         }
+        Event::Continued {
+            operator,
+            overrides,
+            ..
+        } => {
+            let overrides = overrides.iter();
+            let overrides = overrides.map(|(name, why)| format!(", with override {name}: {why}"));
+            escape(&format!(
+                "continued by {operator}{}",
+                overrides.collect::<String>()
+            ))
+        }
         Event::Locked { hosts } => {
             let names: Vec<_> = hosts.iter().collect();
             format!("locked on {}", host_list(&names))

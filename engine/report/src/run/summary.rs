@@ -386,11 +386,7 @@ pub(crate) fn next_commands(
             },
         ],
         RunEnd::Locked { .. } => vec![
-            "wait for that run to finish; if it has stopped, resume it or roll it back".to_owned(),
-            line(
-                &format!("runbook unlock RUN{flags}"),
-                "only if its process is dead; RUN is that run's ID",
-            ),
+            "wait for that run to finish; `runbook status` shows how far it is, and what to do if its process has died".to_owned(),
         ],
         RunEnd::LockLost { .. } => vec![
             "make sure that no other run is changing the cluster".to_owned(),

@@ -190,7 +190,8 @@ impl Tracker {
             Event::RollbackStarted { .. } => self.rolling_back = true,
             Event::IrreversiblePassed => self.points_of_no_return += 1,
             Event::RunEnded { end } => self.end = Some(end.clone()),
-            Event::Locked { .. }
+            Event::Continued { .. }
+            | Event::Locked { .. }
             | Event::Unlocked { .. }
             | Event::Confirmed { .. }
             | Event::StopRequested => {}

@@ -219,6 +219,7 @@ fn no_plan_value_becomes_markup() {
             replace_texts(&mut value, injected);
             let plan: runbook_model::plan::Plan = serde_json::from_value(value).unwrap();
             let footer = Footer {
+                origin: Vec::new(),
                 command: injected.to_owned(),
                 digest: Some(injected.to_owned()),
             };

@@ -10,6 +10,7 @@ use crate::support::{done, failed, fixture_plan, is_start_of, journal, plan, ste
 
 fn footer() -> Footer {
     Footer {
+        origin: Vec::new(),
         command: "runbook exec restore.etcdrb -i prod.inv -e snapshot=backup.db".to_owned(),
         digest: Some("sha256:58afc59c2120".to_owned()),
     }
@@ -214,6 +215,7 @@ fn plan_with_long_texts_fits_a_comment() {
     let text = markdown(
         &plan,
         Some(&Footer {
+            origin: Vec::new(),
             command: long,
             digest: None,
         }),
@@ -260,6 +262,7 @@ fn run_with_long_texts_fits_a_comment() {
     let records = journal("deploy", |_| true, events);
     let review = review_run(&records).unwrap();
     let footer = Footer {
+        origin: Vec::new(),
         command: long.clone(),
         digest: Some(long),
     };

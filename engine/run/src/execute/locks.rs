@@ -1,17 +1,20 @@
 //! The cluster's lock on its hosts: taken before anything else, on every host that can be reached.
+//!
+//! With the lock, a process claims its turn. Hosts then refuse every earlier process of the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use runbook_model::event::{Event, RunEnd};
-use runbook_model::facts::{HostError, LockFacts, ProbeRequest};
+use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 use tokio::task::JoinSet;
 
 use super::{Executor, RunError};
 use crate::local_lock::describe_holder;
-use crate::world::World;
+use crate::survey::{JournalCopy, Survey, keepers};
+use crate::world::{JournalUpdate, World};
 
 /// A host's answer to a lock request.
 type LockAnswer = Result<Result<(), LockFacts>, HostError>;
@@ -28,8 +31,7 @@ impl<W: World> Executor<W> {
         LockFacts {
             run: self.plan.run.clone(),
             holder: self.options.operator.clone(),
-            // The milliseconds distinguish the lock of a saved plan from that of another process
-            // with the same plan.
+            // The milliseconds tell two processes apart that start the same saved plan.
             since: match self.state.plan_digest {
                 Some(_) => format!("{since:.3}"),
                 None => format!("{since:.0}"),
@@ -37,22 +39,52 @@ impl<W: World> Executor<W> {
         }
     }
 
+    /// Takes the locks if the run needs them, and records that this process has the run. Otherwise,
+    /// returns how it ends.
+    pub(super) async fn begin_turn(
+        &mut self,
+        needs_locks: bool,
+    ) -> Result<Option<RunEnd>, RunError> {
+        let is_continued = self.started_ms.is_some();
+        let mut events = Vec::new();
+        if is_continued {
+            let hosts = keepers(&self.plan).into_iter().filter(|_| needs_locks);
+            let claimed = self.survey(hosts).await.turn().unwrap_or(0);
+            let turn = claimed.max(self.state.turn).saturating_add(1);
+            self.copies.set_turn(turn);
+            events.push(Event::Continued {
+                turn,
+                operator: self.options.operator.clone(),
+                overrides: self.options.overrides.clone(),
+            });
+        }
+        if needs_locks {
+            match self.take_locks().await {
+                Ok(hosts) => events.push(Event::Locked { hosts }),
+                Err(end) => return Ok(Some(end)),
+            }
+        }
+        self.record(events)?;
+        if is_continued {
+            self.copies.flush(&self.summary_line()).await;
+        }
+        Ok(None)
+    }
+
+    async fn survey(&self, hosts: impl IntoIterator<Item = HostName>) -> Survey {
+        Survey::take(&self.world, hosts, &self.plan.cluster, &self.plan.run).await
+    }
+
     /// Takes the lock on all hosts of the plan or on none; in that case, returns how the run ends.
     /// Unreachable hosts are skipped: they are locked before anything is sent to them.
-    pub(super) async fn take_locks(&mut self) -> Result<Option<RunEnd>, RunError> {
+    async fn take_locks(&mut self) -> Result<Vec<HostName>, RunEnd> {
         let mut hosts = lock_hosts(&self.plan);
         // One host decides between two runs that start at the same time; the others follow at once.
         let mut answers = BTreeMap::new();
         while let Some(first) = hosts.pop_first() {
-            let answer = self.lock_all([first.clone()]).await;
+            let answer = self.lock_all([first]).await;
             let decided = answer.values().all(Result::is_ok);
-            let acquired = answer.values().all(|a| matches!(a, Ok(Ok(()))));
             answers.extend(answer);
-            if acquired && let Some(holder) = self.same_plan_elsewhere(&first).await {
-                // Don't release anything: the lock has the same run id, so it is the other
-                // process's.
-                return Ok(Some(RunEnd::Locked { holder }));
-            }
             if decided {
                 break;
             }
@@ -60,38 +92,37 @@ impl<W: World> Executor<W> {
         if answers.values().all(|a| !matches!(a, Ok(Err(_)))) {
             answers.extend(self.lock_all(hosts).await);
         }
-        let (taken, refusal) = partition_answers(&answers);
-        if refusal.is_some() {
-            // Keep the locks from an earlier session of this run: its work is half done.
-            let held_before = &self.state.locked;
-            let mine: Vec<_> = taken
-                .into_iter()
-                .filter(|h| !held_before.contains(h))
-                .collect();
-            release_locks(&self.world, &self.plan, mine).await;
-            return Ok(refusal);
-        }
-        self.record(vec![Event::Locked { hosts: taken }])?;
-        Ok(None)
+        let (mut taken, refusal) = partition_answers(&answers);
+        let Some(end) = refusal else {
+            return self.check_journal_is_newest(&taken).await.map(|()| taken);
+        };
+        // Keep the locks from an earlier process of this run: its work is half done.
+        taken.retain(|host| !self.state.locked.contains(host));
+        release_locks(&self.world, &self.plan, taken, self.copies.turn()).await;
+        Err(end)
     }
 
-    /// Who is running the same saved plan from another machine. That run has the same id, so this
-    /// process got the lock, too; only who created the lock tells them apart.
-    async fn same_plan_elsewhere(&self, host: &HostName) -> Option<String> {
-        if self.state.plan_digest.is_none() || !self.state.locked.is_empty() {
-            return None;
+    /// The process before this one may have gone on until its hosts refused it.
+    async fn check_journal_is_newest(&self, locked: &[HostName]) -> Result<(), RunEnd> {
+        if self.started_ms.is_none() {
+            return Ok(());
         }
-        let request = ProbeRequest {
-            cluster: lock_names(&self.plan, host).into_iter().next(),
-            ..ProbeRequest::default()
+        let own = JournalCopy {
+            text: self.ledger.text().to_owned(),
+            records: Vec::new(),
+            state: self.state.clone(),
+            origin: None,
         };
-        match self.world.probe(host, &request).await {
-            Ok(facts) => facts
-                .lock
-                .filter(|lock| *lock != self.lock_facts())
-                .map(|lock| describe_holder(&lock)),
-            Err(error) => Some(format!("possibly someone else: {error}")),
+        let keepers = locked.iter().filter(|host| self.copies.is_keeper(host));
+        let survey = self.survey(keepers.cloned()).await;
+        let newest = survey.newest_sound(Some(&own));
+        if newest.is_none_or(|newest| newest.origin.is_none()) {
+            return Ok(());
         }
+        Err(RunEnd::LockLost {
+            reason: "another process went on with this run until just now; it can't act anymore"
+                .to_owned(),
+        })
     }
 
     /// Locks the next hosts if they aren't locked yet. Returns those that couldn't be locked.
@@ -99,10 +130,9 @@ impl<W: World> Executor<W> {
         &mut self,
         hosts: &[HostName],
     ) -> Result<BTreeMap<HostName, LockFailure>, RunError> {
-        let locked = &self.state.locked;
         let missing: BTreeSet<_> = hosts
             .iter()
-            .filter(|h| !locked.contains(h))
+            .filter(|h| !self.claimed.contains(h))
             .cloned()
             .collect();
         if missing.is_empty() || self.plan.is_backup() {
@@ -124,8 +154,8 @@ impl<W: World> Executor<W> {
     }
 
     /// Releases the locks, unless the outcome of something is unknown: no other run may start on
-    /// top of that.
-    pub(super) async fn release_after(&mut self, end: &RunEnd) -> Result<(), RunError> {
+    /// top of that. Returns how the run ends, which isn't `end` if it was taken over.
+    pub(super) async fn release_after(&mut self, end: RunEnd) -> Result<RunEnd, RunError> {
         let keep = match end {
             RunEnd::Unknown { .. }
             | RunEnd::Stuck { .. }
@@ -134,49 +164,99 @@ impl<W: World> Executor<W> {
             RunEnd::Done { .. } | RunEnd::RolledBack { .. } => false,
             _ => !self.state.unresolved().is_empty(),
         };
-        if keep || self.state.locked.is_empty() {
-            return Ok(());
+        let mut errors = Vec::new();
+        if keep {
+            errors.extend(self.copies.flush("").await);
+        } else if !self.state.locked.is_empty() {
+            let (locked, turn) = (self.state.locked.clone(), self.copies.turn());
+            let mut hosts = Vec::new();
+            for (host, answer) in release_locks(&self.world, &self.plan, locked, turn).await {
+                match answer {
+                    Ok(()) => hosts.push(host),
+                    Err(error) => {
+                        self.copies.note_silence(&host);
+                        errors.push(error);
+                    }
+                }
+            }
+            self.record(vec![Event::Unlocked { hosts }])?;
         }
-        let hosts = release_locks(&self.world, &self.plan, self.state.locked.clone()).await;
-        self.record(vec![Event::Unlocked { hosts }])
+        let successor = errors.into_iter().find_map(|error| match error {
+            HostError::Fenced { lock, .. } => lock.filter(|lock| lock.run == self.plan.run),
+            _ => None,
+        });
+        Ok(successor.map_or(end, |lock| RunEnd::LockLost {
+            reason: format!("{} took this run over at {}", lock.holder, lock.since),
+        }))
     }
 
     async fn lock_all(
-        &self,
+        &mut self,
         hosts: impl IntoIterator<Item = HostName>,
     ) -> BTreeMap<HostName, LockAnswer> {
-        let facts = self.lock_facts();
+        let (facts, summary) = (self.lock_facts(), self.summary_line());
         let mut tasks = JoinSet::new();
         for host in hosts {
-            let (world, names) = (self.world.clone(), lock_names(&self.plan, &host));
-            let (facts, held_before) = (facts.clone(), self.state.locked.contains(&host));
+            let mut journal = self.copies.update_for(&host);
+            if self.copies.is_keeper(&host) && self.started_ms.is_none() {
+                journal.summary.clone_from(&summary);
+            }
+            let request = LockRequest {
+                plan: self.plan.clone(),
+                facts: facts.clone(),
+                journal,
+                held_before: self.state.locked.contains(&host),
+            };
+            let world = self.world.clone();
             tasks.spawn(async move {
-                let answer = lock_host(&world, &host, &names, &facts, held_before).await;
-                (host, answer)
+                let answer = request.send(&*world, &host).await;
+                (host, request.journal, answer)
             });
         }
-        tasks.join_all().await.into_iter().collect()
+        let mut answers = BTreeMap::new();
+        for (host, journal, answer) in tasks.join_all().await {
+            if matches!(answer, Ok(Ok(()))) {
+                self.copies.confirm(&host, &journal);
+                self.claimed.insert(host.clone());
+            }
+            answers.insert(host, answer);
+        }
+        answers
     }
 }
 
-/// Takes all of a host's locks, or none. `held_before`: the run kept them from an earlier session.
-async fn lock_host<W: World>(
-    world: &Arc<W>,
-    host: &HostName,
-    names: &[String],
-    facts: &LockFacts,
+struct LockRequest {
+    plan: Arc<Plan>,
+    facts: LockFacts,
+    journal: JournalUpdate,
+    /// An earlier process of the run has left its locks on the host.
     held_before: bool,
-) -> LockAnswer {
-    for (at, name) in names.iter().enumerate() {
-        let answer = world.lock(host, name, facts).await;
-        if !matches!(answer, Ok(Ok(()))) {
-            for taken in names[..at].iter().filter(|_| !held_before) {
-                let _ = world.unlock(host, taken, &facts.run).await;
+}
+
+impl LockRequest {
+    /// Takes all of a host's locks, or none.
+    async fn send<W: World>(&self, world: &W, host: &HostName) -> LockAnswer {
+        let names = lock_names(&self.plan, host);
+        let turn = self.journal.turn;
+        let only_turn = JournalUpdate {
+            turn,
+            ..JournalUpdate::default()
+        };
+        for (at, name) in names.iter().enumerate() {
+            let journal = match *name == self.plan.cluster {
+                true => &self.journal,
+                false => &only_turn,
+            };
+            let answer = world.lock(host, name, &self.facts, journal).await;
+            if !matches!(answer, Ok(Ok(()))) {
+                for taken in names[..at].iter().filter(|_| !self.held_before) {
+                    let _ = world.unlock(host, taken, &self.facts.run, turn).await;
+                }
+                return answer;
             }
-            return answer;
         }
+        Ok(Ok(()))
     }
-    Ok(Ok(()))
 }
 
 /// All hosts that the plan may change, and those of all members.
@@ -190,26 +270,24 @@ fn lock_names(plan: &Plan, host: &HostName) -> Vec<String> {
     names.into_iter().map(str::to_owned).collect()
 }
 
-/// Releases the locks and returns the hosts that did.
 pub(super) async fn release_locks<W: World>(
     world: &Arc<W>,
     plan: &Plan,
     hosts: impl IntoIterator<Item = HostName>,
-) -> Vec<HostName> {
+    turn: u32,
+) -> BTreeMap<HostName, Result<(), HostError>> {
     let mut tasks = JoinSet::new();
     for host in hosts {
         let (world, names, run) = (world.clone(), lock_names(plan, &host), plan.run.clone());
         tasks.spawn(async move {
-            let mut released = true;
+            let mut answer = Ok(());
             for name in names {
-                released &= world.unlock(&host, &name, &run).await.is_ok();
+                answer = answer.and(world.unlock(&host, &name, &run, turn).await);
             }
-            released.then_some(host)
+            (host, answer)
         });
     }
-    let mut hosts: Vec<_> = tasks.join_all().await.into_iter().flatten().collect();
-    hosts.sort();
-    hosts
+    tasks.join_all().await.into_iter().collect()
 }
 
 /// The hosts that were locked, and how the run ends if another one refused.

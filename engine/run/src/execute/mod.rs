@@ -1,6 +1,7 @@
 //! Carries out a plan. [`crate::next()`], [`crate::choose`] and [`crate::after_failure`] decide
 //! what to do; this module does it, and records each event before it acts on it.
 
+mod copies;
 mod deliver;
 mod fresh_view;
 mod guards;
@@ -34,6 +35,7 @@ use crate::state::RunState;
 use crate::stop::{Stop, StopSignal};
 use crate::world::World;
 
+use copies::HostCopies;
 pub use locks::lock_hosts;
 
 /// How the reason for a rollback begins if no failure caused it.
@@ -70,6 +72,8 @@ pub struct RunOptions {
     pub connections: Option<Box<RunConnections>>,
     /// Asked before each step; none: don't ask.
     pub ask_step: Option<AskStep>,
+    /// The overrides that let this process take the run over, for the journal: reasons by name.
+    pub overrides: BTreeMap<String, String>,
 }
 
 /// A run that ended, at least for now.
@@ -99,6 +103,9 @@ pub enum RunError {
         /// How it ended.
         end: RunEnd,
     },
+    /// There is nothing to undo.
+    #[error("run `{run}` has changed nothing: nothing to roll back")]
+    Unchanged { run: String },
     /// The run has passed a point of no return.
     #[error("run `{run}` can't be rolled back past this point: {reason}")]
     Irreversible { run: String, reason: String },
@@ -156,6 +163,7 @@ pub async fn resume<W: World>(
         });
     }
     Executor::new(world, ledger, plan, state, options)
+        .after(records)
         .run(None)
         .await
 }
@@ -181,9 +189,10 @@ pub async fn rollback<W: World>(
     if let Some(end @ RunEnd::RolledBack { .. }) = &state.ended {
         return Err(already_ended(end.clone()));
     }
-    if !state.touched_anything() && state.unresolved().is_empty() {
-        let unchanged = RunEnd::Done { changed: false };
-        return Err(already_ended(state.ended.clone().unwrap_or(unchanged)));
+    // A run that died before its first change still has to give back its locks.
+    let has_died = state.ended.is_none() && !plan.is_backup();
+    if !state.touched_anything() && state.unresolved().is_empty() && !has_died {
+        return Err(RunError::Unchanged { run: plan.run });
     }
     // Whatever `on failure` says: clients may have written data since then that an undo would lose.
     if let Some(reason) = plan.point_of_no_return(state.points_of_no_return) {
@@ -194,6 +203,7 @@ pub async fn rollback<W: World>(
     }
     let reason = format!("{REQUESTED_BY} {}", options.operator);
     Executor::new(world, ledger, plan, state, options)
+        .after(records)
         .run(Some(reason))
         .await
 }
@@ -201,7 +211,9 @@ pub async fn rollback<W: World>(
 /// Releases the locks of a crashed run that won't be resumed, and returns the hosts that did. The
 /// caller must name the run: a lock is never broken because of its age.
 pub async fn unlock<W: World>(world: &Arc<W>, plan: &Plan) -> Vec<HostName> {
-    locks::release_locks(world, plan, lock_hosts(plan)).await
+    let answers = locks::release_locks(world, plan, lock_hosts(plan), u32::MAX).await;
+    let released = answers.into_iter().filter(|(_, answer)| answer.is_ok());
+    released.map(|(host, _)| host).collect()
 }
 
 /// How the run continues after one item.
@@ -232,6 +244,13 @@ struct Executor<W> {
     options: RunOptions,
     /// When this process started or resumed the run, milliseconds since the epoch.
     since_ms: i64,
+    /// When the run's first process started it; none: this is the first.
+    started_ms: Option<i64>,
+    copies: HostCopies<W>,
+    /// The hosts where this process has claimed its turn.
+    claimed: BTreeSet<HostName>,
+    /// The hosts must have the latest records before the next order is sent.
+    has_urgent_records: bool,
     /// By step, host, and whether it is the undo.
     retries: BTreeMap<(usize, HostName, bool), RetryState>,
     /// Snapshots that the run itself took, by path on this machine: read before they are restored.
@@ -250,6 +269,10 @@ impl<W: World> Executor<W> {
     ) -> Self {
         Self {
             since_ms: world.now_ms(),
+            started_ms: None,
+            copies: HostCopies::new(world.clone(), &plan, ledger.text()),
+            claimed: BTreeSet::new(),
+            has_urgent_records: false,
             world,
             ledger,
             plan: Arc::new(plan),
@@ -261,11 +284,22 @@ impl<W: World> Executor<W> {
         }
     }
 
+    /// Makes this a later process of the run with these records.
+    fn after(mut self, records: &[Record]) -> Self {
+        self.started_ms = records.first().map(|record| record.at_ms);
+        self
+    }
+
     /// Records events, then applies them.
     fn record(&mut self, events: Vec<Event>) -> Result<(), RunError> {
         let at_ms = self.world.now_ms();
         self.ledger.append(&events, at_ms)?;
+        self.copies.follow(self.ledger.text());
         for event in events {
+            self.has_urgent_records |= matches!(
+                event,
+                Event::IrreversiblePassed | Event::RollbackStarted { .. }
+            );
             self.state.apply(&event);
             // The run continues even if no one listens.
             let _ = self.options.events.send((at_ms, event));
@@ -285,10 +319,14 @@ impl<W: World> Executor<W> {
         };
         let refusal = match holder {
             Some(holder) => Some(RunEnd::Locked { holder }),
-            None if self.needs_no_locks(undo.as_deref()) => None,
-            None => self.take_locks().await?,
+            None => {
+                self.begin_turn(!self.needs_no_locks(undo.as_deref()))
+                    .await?
+            }
         };
         let end = match refusal {
+            // The journal still belongs to an earlier turn, which may be going on elsewhere.
+            Some(end) if self.started_ms.is_some() => return Ok(self.end_unrecorded(end)),
             Some(end) => end,
             None => self.proceed(undo).await?,
         };
@@ -484,11 +522,27 @@ impl<W: World> Executor<W> {
 
     async fn finish(mut self, end: RunEnd) -> Result<FinishedRun, RunError> {
         self.record_final_quorum().await?;
-        self.release_after(&end).await?;
+        let end = self.release_after(end).await?;
         self.record(vec![Event::RunEnded { end: end.clone() }])?;
+        self.copies.flush(&self.summary_line()).await;
         Ok(FinishedRun {
             end,
             state: self.state,
         })
+    }
+
+    fn end_unrecorded(self, end: RunEnd) -> FinishedRun {
+        let event = Event::RunEnded { end: end.clone() };
+        let _ = self.options.events.send((self.world.now_ms(), event));
+        FinishedRun {
+            end,
+            state: self.state,
+        }
+    }
+
+    /// The run as it stands, for the hosts' histories.
+    fn summary_line(&self) -> String {
+        let summary = self.state.summary(self.started_ms.unwrap_or(self.since_ms));
+        serde_json::to_string(&summary).unwrap_or_default()
     }
 }

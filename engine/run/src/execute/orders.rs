@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use runbook_model::action::{Action, Outcome, ServiceState};
 use runbook_model::event::Event;
+use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use runbook_model::plan::PlanStep;
 use tokio::task::{JoinError, JoinSet};
@@ -14,7 +15,7 @@ use super::{Executor, RunError};
 use crate::state::WorkPhase;
 use crate::stop::Stop;
 use crate::undo::undo_actions;
-use crate::world::{Order, World};
+use crate::world::{JournalUpdate, Order, World};
 
 /// An order for a host, and whether to send it.
 pub(super) struct Task {
@@ -67,6 +68,7 @@ impl<W: World> Executor<W> {
             undo,
             actions,
             timeout_ms,
+            journal: JournalUpdate::default(),
         };
         Some(Task {
             host: host.clone(),
@@ -87,7 +89,8 @@ impl<W: World> Executor<W> {
         let mut in_flight: BTreeMap<HostName, Order> = BTreeMap::new();
         let mut ends = BTreeMap::new();
         loop {
-            self.start_tasks(&mut waiting, &mut running, &mut in_flight)?;
+            self.start_tasks(&mut waiting, &mut running, &mut in_flight)
+                .await?;
             if running.is_empty() {
                 return Ok(ends);
             }
@@ -101,6 +104,11 @@ impl<W: World> Executor<W> {
                 joined = running.join_next() => {
                     let Some(result) = joined.map(unwrap_panic) else { continue };
                     if let Some(order) = in_flight.remove(&result.host) {
+                        if let OrderEnd::Unreachable(error) | OrderEnd::Unanswered(error) = &result.end
+                            && error.is_unreachable()
+                        {
+                            self.copies.note_silence(&result.host);
+                        }
                         self.record_result(&order, &result)?;
                         ends.insert(result.host, result.end);
                     }
@@ -118,7 +126,7 @@ impl<W: World> Executor<W> {
     }
 
     /// Starts as many orders as allowed, after recording their intents together.
-    fn start_tasks(
+    async fn start_tasks(
         &mut self,
         waiting: &mut VecDeque<Task>,
         running: &mut JoinSet<OrderResult>,
@@ -145,15 +153,45 @@ impl<W: World> Executor<W> {
         }
         let sent = starting.iter().filter(|task| task.mode == Mode::Send);
         let intents: Vec<_> = sent.map(|task| intent(&task.host, &task.order)).collect();
+        let mut refusal = None;
         if !intents.is_empty() {
             self.record(intents)?;
+            refusal = self.share_intents(&starting).await;
         }
-        for Task { host, order, mode } in starting {
+        for Task {
+            host,
+            mut order,
+            mode,
+        } in starting
+        {
+            order.journal = self.copies.update_for(&host);
             in_flight.insert(host.clone(), order.clone());
             let (world, events) = (self.world.clone(), self.options.events.clone());
-            running.spawn(deliver(world, host, order, mode, events));
+            match refusal.clone().filter(|_| mode == Mode::Send) {
+                None => running.spawn(deliver(world, host, order, mode, events)),
+                Some(refusal) => running.spawn(std::future::ready(OrderResult {
+                    host,
+                    end: OrderEnd::Unreachable(refusal),
+                    took_ms: 0,
+                })),
+            };
         }
         Ok(())
+    }
+
+    /// Makes sure that whoever takes the run over will know of these orders. Usually each order takes
+    /// the records to its own host, so no one has to wait. Returns a host's refusal.
+    async fn share_intents(&mut self, tasks: &[Task]) -> Option<HostError> {
+        let carries_records = |task: &Task| {
+            self.copies.is_keeper(&task.host) && task.order.actions.iter().all(Action::is_on_host)
+        };
+        if !tasks.iter().all(carries_records) || self.has_urgent_records {
+            self.has_urgent_records = false;
+            return self.copies.flush("").await;
+        }
+        let hosts: Vec<_> = tasks.iter().map(|task| &task.host).collect();
+        self.copies.send_to_others(&hosts);
+        None
     }
 
     /// Whether the order starts a member in a static pod. Unlike a unit, that doesn't wait for quorum.

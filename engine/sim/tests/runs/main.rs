@@ -25,4 +25,5 @@ mod rolling;
 mod saved_plan;
 mod scenario;
 mod stop;
+mod takeover;
 mod undo_on_failure;

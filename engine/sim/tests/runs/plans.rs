@@ -282,6 +282,7 @@ pub fn run_setup() -> RunSetup {
         plan_digest: None,
         connections: None,
         ask_step: None,
+        overrides: [].into(),
     };
     RunSetup {
         options,

@@ -47,6 +47,7 @@ pub struct MemberConnection {
     certificate: Option<CertificateInfo>,
     recorder: StreamRecorder,
     credentials: Arc<Credentials>,
+    deadline: Instant,
 }
 
 impl std::fmt::Debug for MemberConnection {
@@ -106,7 +107,13 @@ impl MemberConnection {
             recorder,
             credentials: Arc::clone(credentials),
             endpoint,
+            deadline,
         })
+    }
+
+    /// When the time ends that was allowed for connecting.
+    pub(crate) const fn deadline(&self) -> Instant {
+        self.deadline
     }
 
     /// The client for this member's API.

@@ -25,7 +25,8 @@ const NO_REVISION: i64 = i64::MAX;
 const HASHED_PER_SECOND: u64 = 20 << 20;
 
 /// Reads status, member list, alarms and, if asked, HashKV from one member alone: nothing here goes
-/// through raft. Returns within the query's limit and the time for hashing, whatever the member does.
+/// through raft. Once its host is reached, returns within the query's limit and the time for hashing,
+/// whatever the member does.
 pub async fn member_probe<F: Forward>(
     routes: &Routes<F>,
     spec: &MemberSpec,
@@ -36,9 +37,8 @@ pub async fn member_probe<F: Forward>(
         0 => DEFAULT_LIMIT,
         ms => Duration::from_millis(ms),
     };
-    let deadline = Instant::now() + limit;
     let error = match routes.connect(spec, credentials, limit).await {
-        Ok(connection) => match read_member(&connection, query, deadline).await {
+        Ok(connection) => match read_member(&connection, query, connection.deadline()).await {
             Ok(mut status) => {
                 status.certificate_issued = issued_serial(spec);
                 return MemberProbe::Serving(Box::new(status));

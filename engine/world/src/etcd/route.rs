@@ -19,7 +19,7 @@ use super::connection::{MemberConnection, Stream, open_tcp};
 use super::credentials::Credentials;
 use super::endpoint::ClientEndpoint;
 use super::error::ConnectError;
-use crate::transport::PipeError;
+use crate::transport::{PipeError, SilentHosts};
 
 /// Time for a direct connection before SSH is tried, but never more than a third of the caller's
 /// limit.
@@ -33,6 +33,16 @@ const PIPES_BEFORE_GIVING_UP: u8 = 2;
 pub trait Forward: Send + Sync {
     /// Whether the host is reached over SSH. If not, the other methods are never called.
     fn is_remote(&self, host: &HostName) -> bool;
+
+    /// Waits until the host's SSH connection is up.
+    fn log_in(&self, _: &HostName) -> impl Future<Output = Result<(), HostError>> + Send {
+        async { Ok(()) }
+    }
+
+    /// The hosts that have just timed out, if anyone keeps track of them.
+    fn silent_hosts(&self) -> Option<&SilentHosts> {
+        None
+    }
 
     /// Returns a Unix socket on the control host that leads to `address`:`port` as seen from the
     /// host. Repeated calls return the same socket while it works.
@@ -108,7 +118,8 @@ impl<F: Forward> Routes<F> {
         }
     }
 
-    /// Connects to a member by the first route that reaches it.
+    /// Connects to a member by the first route that reaches it. The time for logging in to its host
+    /// doesn't count against `limit`: that says nothing about the member.
     pub async fn connect(
         &self,
         spec: &MemberSpec,
@@ -120,6 +131,10 @@ impl<F: Forward> Routes<F> {
             credentials,
             deadline: Instant::now() + limit,
         };
+        let silent_hosts = self.forward.silent_hosts();
+        if let Some(detail) = silent_hosts.and_then(|hosts| hosts.member_error(&spec.host)) {
+            return Err(ConnectError::new(SilentCause::Timeout, detail));
+        }
         if !self.forward.is_remote(&spec.host) {
             let stream = open_tcp(spec, attempt.deadline).await?;
             return attempt.establish(stream, Route::Direct).await;
@@ -138,12 +153,15 @@ impl<F: Forward> Routes<F> {
             Ok(stream) => return attempt.establish(stream, Route::Direct).await,
             Err(error) => error,
         };
+        let is_slow = direct_error.cause == SilentCause::Timeout;
         let connected = self.through_ssh(&attempt).await;
         // If a host is down, SSH adds nothing to the error of the direct connection.
         if connected.as_ref().is_err_and(is_host_unreachable) {
+            if let Some(hosts) = silent_hosts.filter(|_| is_slow) {
+                hosts.add_member(&spec.host, &direct_error.detail);
+            }
             return Err(direct_error);
         }
-        let is_slow = direct_error.cause == SilentCause::Timeout;
         self.experience(&spec.host, |e| e.skips_direct = is_slow);
         connected
     }
@@ -154,7 +172,13 @@ impl<F: Forward> Routes<F> {
     }
 
     async fn through_ssh(&self, attempt: &Attempt<'_>) -> Result<MemberConnection, ConnectError> {
-        let host = &attempt.spec.host;
+        let (host, began) = (&attempt.spec.host, Instant::now());
+        let logged_in = self.forward.log_in(host).await;
+        logged_in.map_err(|e| ConnectError::new(SilentCause::HostUnreachable, e.to_string()))?;
+        let attempt = &Attempt {
+            deadline: attempt.deadline + began.elapsed(),
+            ..*attempt
+        };
         if self.experience(host, |e| e.pipes) < PIPES_BEFORE_GIVING_UP {
             match self.forwarded(attempt).await {
                 Err(error) if error.cause == SilentCause::NoRoute => {}

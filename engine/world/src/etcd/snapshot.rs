@@ -30,6 +30,8 @@ const BUFFER_SIZE: usize = 1 << 20;
 /// What a [`Manifest`] says about the cluster, other than what the member reports.
 #[derive(Clone, Debug, Default)]
 pub struct SourceCluster {
+    /// Its name in backups; none: the member's name for it.
+    pub name: Option<String>,
     /// Addresses of its hosts.
     pub hosts: Vec<String>,
     pub inventory: Option<String>,
@@ -37,6 +39,12 @@ pub struct SourceCluster {
     pub has_v2_keys: bool,
     /// The ids of the clusters that restores made on its hosts, in hex.
     pub restored_ids: Vec<String>,
+}
+
+impl SourceCluster {
+    fn name_of(&self, spec: &MemberSpec) -> String {
+        self.name.as_ref().unwrap_or(&spec.cluster).clone()
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -275,7 +283,7 @@ async fn store(
     let manifest = Manifest {
         format: Manifest::format(),
         run: destination.run.to_owned(),
-        cluster: spec.cluster.clone(),
+        cluster: source.name_of(spec),
         hosts: source.hosts.clone(),
         inventory: source.inventory.clone(),
         machines: source.machines.clone(),
@@ -314,7 +322,7 @@ async fn open_store(
         return Ok(None);
     };
     let cluster = Cluster {
-        name: spec.cluster.clone(),
+        name: destination.source.name_of(spec),
         hosts: destination.source.hosts.clone(),
         inventory: destination.source.inventory.clone(),
     };

@@ -32,6 +32,11 @@ pub fn send_data(
     program(context, &call)
 }
 
+/// A program that sends a file that a run has uploaded, as if it were a database.
+pub fn send_upload(context: &ProgramContext<'_>, path: &str) -> Result<String, BadValue> {
+    program(context, &["send_upload".to_owned(), normalize_path(path)?])
+}
+
 /// A program that sends the database with all sound entries of the log applied.
 pub fn replay(
     context: &ProgramContext<'_>,

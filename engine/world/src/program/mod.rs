@@ -11,6 +11,7 @@
 //! | `probe` | the program that reads a host |
 //! | `answers`, `api_server`, `clock` | turn a probe's frames into facts |
 //! | `disk` | the programs that send a member's data |
+//! | `lock` | the programs for locks, and for the hosts' journals and histories |
 //! | `names` | checks paths and names |
 
 mod action;
@@ -18,6 +19,7 @@ mod answers;
 mod api_server;
 mod clock;
 mod disk;
+mod lock;
 mod names;
 mod order;
 mod probe;
@@ -25,7 +27,8 @@ mod rehearse;
 
 pub(crate) use answers::parse_lock;
 pub use answers::{KnownTools, ProbeAnswers};
-pub use disk::{replay, send_data};
+pub use disk::{replay, send_data, send_upload};
+pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
 pub use order::{
     FileUpload, ForwardOrder, OrderPart, PartKey, RebootMode, SMALL_UPLOAD, UploadStep, check,
@@ -36,10 +39,12 @@ pub use probe::probe;
 mod tests;
 
 use runbook_model::format::Format;
+use runbook_run::world::JournalUpdate;
 
 use crate::quote::{NulByte, word};
 
 const PRELUDE: &str = include_str!("sh/prelude.sh");
+const MEMBER: &str = include_str!("sh/member.sh");
 const LOCK: &str = include_str!("sh/lock.sh");
 
 /// What every program needs to know.
@@ -55,6 +60,12 @@ pub struct ProgramContext<'a> {
     pub host: &'a str,
     /// The run, empty for none.
     pub run: &'a str,
+    /// The data directory of the cluster's member on the host, empty for none.
+    pub data_dir: &'a str,
+    /// Whether the host is the control host.
+    pub is_local: bool,
+    /// What a program stores before it relies on the lock.
+    pub journal: Option<&'a JournalUpdate>,
 }
 
 impl ProgramContext<'_> {
@@ -70,30 +81,32 @@ impl ProgramContext<'_> {
             Format::HOST_RECORDS.newest,
         ))
     }
+
+    /// `member.sh` with its variables.
+    fn member_library(&self) -> Result<String, NulByte> {
+        let data_dir = word(self.data_dir)?;
+        let is_local = if self.is_local { "1" } else { "" };
+        Ok(format!(
+            "{MEMBER}DATA_DIR={data_dir}\nRESOLVED=\nIS_LOCAL={is_local}\n"
+        ))
+    }
+
+    /// `lock.sh` with its variables.
+    fn lock_library(&self) -> Result<String, NulByte> {
+        let none = JournalUpdate::default();
+        let journal = self.journal.unwrap_or(&none);
+        Ok(format!(
+            "{LOCK}TURN={}\nOFFSET={}\nRECORDS={}\nSUMMARY={}\n",
+            journal.turn,
+            journal.offset,
+            word(&journal.text)?,
+            word(&journal.summary)?
+        ))
+    }
 }
 
 /// Wraps a program in a function. A shell runs a program while it reads it; wrapped, it runs
 /// completely, or not at all if the connection breaks while it is sent.
 fn wrap_program(body: &str) -> String {
     format!("main() {{\n{body}\n}}\nmain\n")
-}
-
-/// A program that takes the cluster's lock. Answers `locked`, `fenced` with the existing lock,
-/// `newer` with the format of the host's records, or `error`.
-pub fn take_lock(context: &ProgramContext<'_>, json: &str) -> Result<String, NulByte> {
-    let body = format!(
-        "{PRELUDE}{LOCK}{}state\ntake_lock {}\nframe end",
-        context.assignments()?,
-        word(json)?
-    );
-    Ok(wrap_program(&body))
-}
-
-/// A program that releases the cluster's lock if this run holds it.
-pub fn release_lock(context: &ProgramContext<'_>) -> Result<String, NulByte> {
-    let body = format!(
-        "{PRELUDE}{LOCK}{}state\nrelease_lock\nframe end",
-        context.assignments()?
-    );
-    Ok(wrap_program(&body))
 }

@@ -4,7 +4,7 @@ use runbook_model::action::{Access, Action, FileContent};
 
 use super::action::{FILES, access_words, compile, compile_file_action};
 use super::names::{BadValue, check_name, normalize_path};
-use super::{LOCK, PRELUDE, ProgramContext, wrap_program};
+use super::{PRELUDE, ProgramContext, wrap_program};
 use crate::quote::{NulByte, word, words};
 
 const ACTION: &str = include_str!("sh/action.sh");
@@ -168,8 +168,9 @@ pub fn reboot(
         RebootMode::Start { control_boot_id } => words(["start", control_boot_id])?,
     };
     let (assignments, key) = (context.assignments()?, key.assignments()?);
+    let lock = context.lock_library()?;
     Ok(wrap_program(&format!(
-        "{PRELUDE}{LOCK}{REBOOT}{assignments}{key}I={at}\nreboot_host {arguments}"
+        "{PRELUDE}{lock}{REBOOT}{assignments}{key}I={at}\nreboot_host {arguments}"
     )))
 }
 
@@ -184,6 +185,7 @@ pub fn detached(
     let first = actions.first().map_or(0, |(at, _)| *at);
     let assignments = context.assignments().map_err(|e| (first, e.into()))?;
     let key = key.assignments().map_err(|e| (first, e.into()))?;
+    let lock = context.lock_library().map_err(|e| (first, e.into()))?;
     let mut libraries: Vec<&str> = Vec::new();
     let (mut bodies, mut calls) = (String::new(), String::new());
     // Files that are written by the same call.
@@ -220,7 +222,7 @@ pub fn detached(
     );
     let program = word(&program).map_err(|e| (first, e.into()))?;
     Ok(wrap_program(&format!(
-        "{PRELUDE}{LOCK}{RUNNING}{LAUNCH}{assignments}{key}PROGRAM={program}\nlaunch"
+        "{PRELUDE}{lock}{RUNNING}{LAUNCH}{assignments}{key}PROGRAM={program}\nlaunch"
     )))
 }
 
@@ -267,7 +269,8 @@ pub fn uploads(
     let first = steps.first().map_or(0, UploadStep::index);
     let assignments = context.assignments().map_err(|e| (first, e.into()))?;
     let key = key.assignments().map_err(|e| (first, e.into()))?;
-    let mut body = format!("{PRELUDE}{LOCK}{ACTION}{FILES}{RUNNING}{UPLOAD}{assignments}{key}");
+    let lock = context.lock_library().map_err(|e| (first, e.into()))?;
+    let mut body = format!("{PRELUDE}{lock}{ACTION}{FILES}{RUNNING}{UPLOAD}{assignments}{key}");
     let mut calls = String::new();
     for step in steps {
         let index = step.index();

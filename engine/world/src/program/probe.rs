@@ -26,7 +26,7 @@ const V2_STORE: &str = include_str!("sh/v2_store.sh");
 
 /// The fixed parts of the program.
 #[cfg(test)]
-pub(super) const SOURCES: [&str; 3] = [PRELUDE, PROBE, V2_STORE];
+pub(super) const SOURCES: [&str; 4] = [PRELUDE, PROBE, V2_STORE, super::MEMBER];
 
 /// Time for one connection attempt in seconds, which allows for one lost packet. All attempts run
 /// at the same time.
@@ -113,6 +113,7 @@ pub fn probe(
         calls.push_str(&compile_evidence(query)?);
     }
     if request.cluster.is_some() {
+        calls.push_str(&context.member_library()?);
         calls.push_str("held_lock\n");
     }
     calls.push_str(&compile_connects(&request.endpoints)?);

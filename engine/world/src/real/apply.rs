@@ -6,15 +6,16 @@ use std::time::Duration;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_run::world::{Order, Progress, World};
+use runbook_run::world::{JournalUpdate, Order, Progress, World};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use super::delivery::ProgramKind;
+use super::lock::LockTarget;
 use super::receipt::HostReceipt;
 use super::world::RealWorld;
 use crate::frame;
-use crate::program::{self, ForwardOrder, OrderPart, PartKey, ProgramContext};
+use crate::program::{self, ForwardOrder, LockCommand, OrderPart, PartKey, ProgramContext};
 
 /// Time for a write to succeed and to be readable on every member.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
@@ -70,12 +71,36 @@ impl World for RealWorld {
         host: &HostName,
         cluster: &str,
         lock: &LockFacts,
+        journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
-        self.take_lock(host, cluster, lock).await
+        self.take_lock(host, cluster, lock, journal).await
     }
 
-    async fn unlock(&self, host: &HostName, cluster: &str, run: &str) -> Result<(), HostError> {
-        self.release_lock(host, cluster, run).await
+    async fn keep_journal(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+        journal: &JournalUpdate,
+    ) -> Result<(), HostError> {
+        let target = LockTarget { host, cluster, run };
+        self.change_lock(target, LockCommand::Touch, journal).await
+    }
+
+    async fn unlock(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+        turn: u32,
+    ) -> Result<(), HostError> {
+        let journal = JournalUpdate {
+            turn,
+            ..JournalUpdate::default()
+        };
+        let target = LockTarget { host, cluster, run };
+        self.change_lock(target, LockCommand::Release, &journal)
+            .await
     }
 
     async fn write_probe(&self, members: &[MemberSpec]) -> Result<String, String> {
@@ -158,12 +183,10 @@ impl OrderExecutor<'_> {
     }
 
     pub(super) fn context<'a>(&'a self, nonce: &'a str) -> ProgramContext<'a> {
+        let Order { cluster, run, .. } = self.order;
         ProgramContext {
-            nonce,
-            state_root: self.world.state.settings.host_state_root.as_deref(),
-            cluster: &self.order.cluster,
-            host: self.host.as_str(),
-            run: &self.order.run,
+            journal: Some(&self.order.journal),
+            ..self.world.context(nonce, self.host, cluster, run)
         }
     }
 

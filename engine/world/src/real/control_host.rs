@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use runbook_model::action::{Action, Outcome};
-use runbook_model::facts::{HostError, ProbeRequest};
+use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
-use runbook_pki::{PkiError, PkiSpec, ensure, import_ca, reinstate, rotate};
+use runbook_pki::{PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate};
 use runbook_run::ChangeTarget;
-use runbook_run::world::{Observe, Progress};
+use runbook_run::world::{Order, Progress, World as _};
 use tokio::time::timeout_at;
 
 use super::apply::OrderExecutor;
@@ -51,20 +51,17 @@ impl OrderExecutor<'_> {
         })
     }
 
-    /// Checks that this run still holds the cluster's lock. Programs on hosts do this themselves.
+    /// Checks that this process still holds the cluster's lock. Programs on hosts do this themselves.
     async fn check_lock(&self) -> Result<(), HostError> {
-        let request = ProbeRequest {
-            cluster: Some(self.order.cluster.clone()),
-            ..ProbeRequest::default()
-        };
-        let lock = self.world.probe(self.host, &request).await?.lock;
-        if lock.as_ref().is_some_and(|l| l.run == self.order.run) {
-            return Ok(());
-        }
-        Err(HostError::Fenced {
-            host: self.host.clone(),
-            lock,
-        })
+        let Order {
+            cluster,
+            run,
+            journal,
+            ..
+        } = self.order;
+        self.world
+            .keep_journal(self.host, cluster, run, journal)
+            .await
     }
 
     /// A snapshot that this run has already saved is reused; an incomplete one is taken again.
@@ -123,11 +120,26 @@ fn failed(reason: String) -> Outcome {
 
 async fn update_certificates(action: Action) -> Outcome {
     // Generating keys takes a while.
-    match tokio::task::spawn_blocking(move || update_pki(&action)).await {
+    match tokio::task::spawn_blocking(move || update_and_hide(&action)).await {
         Ok(Ok(changed)) => Outcome::Done { changed },
         Ok(Err(error)) => failed(format!("{error}: {}", error.help())),
         Err(error) => failed(error.to_string()),
     }
+}
+
+/// Even an update that fails may have written keys.
+fn update_and_hide(action: &Action) -> Result<bool, PkiError> {
+    let changed = update_pki(action);
+    if let Action::IssueCertificates { dir, aside, .. }
+    | Action::RotateCa { dir, aside, .. }
+    | Action::ReinstateCertificates { dir, aside, .. } = action
+        && !matches!(changed, Ok(false))
+    {
+        let mut dirs = [Path::new(dir)].into_iter().chain(backup_dir(aside));
+        let hidden = dirs.try_for_each(hide_from_git);
+        return changed.and_then(|changed| hidden.map(|()| changed));
+    }
+    changed
 }
 
 /// Returns whether any file changed.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use runbook_backups::TemporaryFile;
 use runbook_model::diagnosis::last_words;
-use runbook_model::host::MemberSpec;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
 use runbook_snapshot::{Allow, Wal, WalReader, verify};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -38,6 +38,17 @@ impl RealWorld {
         let compile =
             |context: &ProgramContext<'_>| program::send_data(context, spec, with_database);
         self.receive(spec, "", idle, compile).await
+    }
+
+    /// Fetches a file that a run has uploaded to a host.
+    ///
+    /// # Errors
+    /// If it can't be read there, or stored here.
+    pub async fn fetch_upload(&self, host: &HostName, path: &str) -> Result<TemporaryFile, String> {
+        let idle = Duration::from_secs(self.state.settings.probe_timeout_s);
+        let compile = |context: &ProgramContext<'_>| program::send_upload(context, path);
+        let (file, _) = self.receive_files(host, "", idle, compile).await?;
+        file.ok_or_else(|| "the host sent no file".to_owned())
     }
 
     /// The member's database with every write that can be saved from its log, and that log.
@@ -80,29 +91,7 @@ impl RealWorld {
         idle: Duration,
         compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
     ) -> Result<Disk, String> {
-        let link = self.state.link(&spec.host).map_err(text)?;
-        let nonce = frame::nonce().map_err(text)?;
-        let context = ProgramContext {
-            nonce: &nonce,
-            state_root: None,
-            cluster: &spec.cluster,
-            host: spec.host.as_str(),
-            run,
-        };
-        // In a shell of its own, which ends when the channel is dropped before the zeros of the log.
-        let started = link.run_with_input(&compile(&context).map_err(text)?).await;
-        let mut channel = started.map_err(|error| match error {
-            LinkError::NotSent(error) => error.to_string(),
-            LinkError::Lost(detail) => detail,
-        })?;
-        let output = BufReader::with_capacity(CHUNK_BYTES, &mut channel.output);
-        let (database, wal) = Files {
-            output,
-            nonce: &nonce,
-            idle,
-        }
-        .read()
-        .await?;
+        let (database, wal) = self.receive_files(&spec.host, run, idle, compile).await?;
         let examined = match database.as_ref().map(TemporaryFile::path) {
             Some(path) => Some(
                 tokio::task::spawn_blocking(|| examine(path))
@@ -120,6 +109,31 @@ impl RealWorld {
             database,
             wal,
         })
+    }
+
+    async fn receive_files(
+        &self,
+        host: &HostName,
+        run: &str,
+        idle: Duration,
+        compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
+    ) -> Result<(Option<TemporaryFile>, Option<Wal>), String> {
+        let link = self.state.link(host).map_err(text)?;
+        let nonce = frame::nonce().map_err(text)?;
+        let context = self.context(&nonce, host, "", run);
+        // In a shell of its own, which ends when the channel is dropped before the zeros of the log.
+        let started = link.run_with_input(&compile(&context).map_err(text)?).await;
+        let mut channel = started.map_err(|error| match error {
+            LinkError::NotSent(error) => error.to_string(),
+            LinkError::Lost(detail) => detail,
+        })?;
+        let output = BufReader::with_capacity(CHUNK_BYTES, &mut channel.output);
+        let files = Files {
+            output,
+            nonce: &nonce,
+            idle,
+        };
+        files.read().await
     }
 }
 

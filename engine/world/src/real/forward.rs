@@ -13,6 +13,7 @@ use tokio::time::timeout;
 
 use super::world::RealWorldState;
 use crate::etcd::{Forward, PipeError, Stream};
+use crate::transport::SilentHosts;
 
 /// Time for the ssh master to set up a forward.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -63,6 +64,14 @@ impl SshForwarder {
 impl Forward for SshForwarder {
     fn is_remote(&self, host: &HostName) -> bool {
         self.state.link(host).is_ok_and(|link| !link.is_local())
+    }
+
+    async fn log_in(&self, host: &HostName) -> Result<(), HostError> {
+        self.state.link(host)?.connect().await
+    }
+
+    fn silent_hosts(&self) -> Option<&SilentHosts> {
+        Some(&self.state.settings.silent_hosts)
     }
 
     async fn pipe(

@@ -1,18 +1,41 @@
-//! The cluster's lock on a host.
+//! The cluster's lock on a host, and the journals and the history that are kept with it.
 
 use std::time::Duration;
 
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Format;
+use runbook_model::history::RunSummary;
 use runbook_model::host::HostName;
+use runbook_run::world::{JournalUpdate, KeptJournal, KeptRun};
 use tokio::time::timeout;
 
 use super::receipt::connection_error;
 use super::world::RealWorld;
 use crate::frame::{self, Frame, FrameReader};
-use crate::program::{self, ProgramContext};
-use crate::quote::NulByte;
+use crate::program::{self, LockCommand, ProgramContext, parse_lock};
+use crate::text::escape_line;
 use crate::transport::LinkError;
+
+/// Bytes of one answer. Journals of several turns, each with large files in its plan, fit.
+const ANSWER_LIMIT: usize = 256 << 20;
+
+/// A run's lock on a host.
+#[derive(Clone, Copy, Debug)]
+pub struct LockTarget<'a> {
+    pub host: &'a HostName,
+    pub cluster: &'a str,
+    pub run: &'a str,
+}
+
+/// What [`RealWorld::break_lock`] found on a host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BrokenLock {
+    pub was_held: bool,
+    /// The lock of another run, which stays.
+    pub other: Option<LockFacts>,
+    /// The run's files that are still there, escaped.
+    pub left: Vec<String>,
+}
 
 impl RealWorld {
     pub(super) async fn take_lock(
@@ -20,105 +43,208 @@ impl RealWorld {
         host: &HostName,
         cluster: &str,
         lock: &LockFacts,
+        journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
+        self.state.settings.silent_hosts.begin_run();
         let json = serde_json::to_string(lock).unwrap_or_default();
-        let frame = self
-            .run_lock_program(host, cluster, &lock.run, |context| {
-                program::take_lock(context, &json)
-            })
-            .await?;
-        match frame.tag() {
-            "locked" => Ok(Ok(())),
-            "fenced" => match program::parse_lock(&frame.text()) {
-                Some(held) => Ok(Err(held)),
-                None => Err(HostError::Garbled {
-                    host: host.clone(),
-                    detail: "its lock can't be read".to_owned(),
-                }),
-            },
-            _ => Err(HostError::Garbled {
-                host: host.clone(),
-                detail: crate::text::escape_line(&frame.payload),
-            }),
+        let (run, command) = (&lock.run, LockCommand::Take(&json));
+        let target = LockTarget { host, cluster, run };
+        match self.change_lock(target, command, journal).await {
+            Err(HostError::Fenced { lock, .. }) => lock
+                .map(Err)
+                .ok_or_else(|| garbled(host, "its lock can't be read")),
+            answer => answer.map(Ok),
         }
     }
 
-    pub(super) async fn release_lock(
+    pub(super) async fn change_lock(
         &self,
-        host: &HostName,
-        cluster: &str,
-        run: &str,
+        target: LockTarget<'_>,
+        command: LockCommand<'_>,
+        journal: &JournalUpdate,
     ) -> Result<(), HostError> {
-        self.run_lock_program(host, cluster, run, program::release_lock)
-            .await
-            .map(|_| ())
+        let frames = self.run_lock_program(target, command, journal).await?;
+        let first = frames.first();
+        match first.map(Frame::tag) {
+            Some("locked" | "unlocked") => Ok(()),
+            Some("fenced") => Err(HostError::Fenced {
+                host: target.host.clone(),
+                lock: first.and_then(|frame| parse_lock(&frame.text())),
+            }),
+            _ => Err(garbled(target.host, "it said nothing about its lock")),
+        }
     }
 
-    /// Runs a program that answers with a single frame. Running it twice does no harm, so it's
-    /// retried after a lost connection.
-    async fn run_lock_program(
+    /// Releases a run's lock on a host whatever its turn, and notes that in the history. `paths` are
+    /// files that the run may have left there.
+    ///
+    /// # Errors
+    /// If the host doesn't answer, or a newer release keeps its records there.
+    pub async fn break_lock(
+        &self,
+        target: LockTarget<'_>,
+        summary: &RunSummary,
+        paths: &[String],
+    ) -> Result<BrokenLock, HostError> {
+        let journal = JournalUpdate {
+            summary: serde_json::to_string(summary).unwrap_or_default(),
+            ..JournalUpdate::default()
+        };
+        let command = LockCommand::Break(paths);
+        let mut broken = BrokenLock::default();
+        for frame in self.run_lock_program(target, command, &journal).await? {
+            match frame.tag() {
+                "unlocked" => broken.was_held = true,
+                "fenced" => broken.other = parse_lock(&frame.text()),
+                "left" => broken.left.push(escape_line(&frame.payload)),
+                _ => {}
+            }
+        }
+        broken.left.sort();
+        broken.left.dedup();
+        Ok(broken)
+    }
+
+    pub(super) async fn read_run(
         &self,
         host: &HostName,
         cluster: &str,
         run: &str,
-        compile: impl Fn(&ProgramContext<'_>) -> Result<String, NulByte>,
-    ) -> Result<Frame, HostError> {
-        let link = self.state.link(host)?;
-        let limit_s = self.state.settings.probe_timeout_s;
-        let garbled = |detail: String| HostError::Garbled {
-            host: host.clone(),
-            detail,
-        };
-        let attempt = async || {
-            let nonce = frame::nonce().map_err(|e| garbled(e.to_string()))?;
-            let context = ProgramContext {
-                nonce: &nonce,
-                state_root: self.state.settings.host_state_root.as_deref(),
-                cluster,
-                host: host.as_str(),
-                run,
-            };
-            let program = compile(&context).map_err(|e| garbled(e.to_string()))?;
-            let mut channel = match link.run(&program).await {
-                Ok(channel) => channel,
-                Err(LinkError::NotSent(error)) => return Err(error),
-                Err(LinkError::Lost(detail)) => return Err(garbled(detail)),
-            };
-            let mut frames = FrameReader::new(&mut channel.output, &nonce);
-            let answer = frames.next().await;
-            let noise = frames.noise();
-            drop(frames);
-            match answer {
-                Some(answer) => {
-                    link.release(channel);
-                    unless_newer(host, answer)
+    ) -> Result<KeptRun, HostError> {
+        let (target, none) = (LockTarget { host, cluster, run }, JournalUpdate::default());
+        let frames = self.run_lock_program(target, LockCommand::ShowRun, &none);
+        let frames = frames.await?;
+        let mut kept = KeptRun::default();
+        for frame in &frames {
+            let number = frame.number(0).and_then(|n| i64::try_from(n).ok());
+            match (frame.tag(), number) {
+                ("now", Some(now_s)) => kept.now_s = now_s,
+                ("lock", Some(touched_s)) => {
+                    kept.lock = parse_lock(&frame.text());
+                    kept.touched_s = kept.touched_s.max(touched_s);
                 }
-                None => Err(connection_error(host, &mut channel, &noise).await),
+                ("turn", Some(turn)) => kept.turn = kept.turn.max(u32::try_from(turn).ok()),
+                _ => {}
             }
-        };
+        }
+        kept.journals = files(frames);
+        Ok(kept)
+    }
+
+    /// The lines of the member's history, oldest first, and how many lines can't be read.
+    ///
+    /// # Errors
+    /// If the host doesn't answer, or a newer release keeps its records there.
+    pub async fn history(
+        &self,
+        host: &HostName,
+        cluster: &str,
+    ) -> Result<(Vec<RunSummary>, usize), HostError> {
+        let (run, none) = ("", JournalUpdate::default());
+        let target = LockTarget { host, cluster, run };
+        let frames = self.run_lock_program(target, LockCommand::ShowHistory, &none);
+        let files = files(frames.await?);
+        let lines = files.iter().flat_map(|f| f.text.split(|b| *b == b'\n'));
+        let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
+        let read = lines.iter().map(|line| serde_json::from_slice(line));
+        let summaries: Vec<RunSummary> = read.flatten().collect();
+        let unreadable = lines.len() - summaries.len();
+        Ok((summaries, unreadable))
+    }
+
+    /// Running one of these programs twice does no harm, so it's retried after a lost connection.
+    async fn run_lock_program(
+        &self,
+        target: LockTarget<'_>,
+        command: LockCommand<'_>,
+        journal: &JournalUpdate,
+    ) -> Result<Vec<Frame>, HostError> {
+        let limit_s = self.state.settings.probe_timeout_s;
         let with_retry = async {
-            match attempt().await {
-                Err(HostError::Garbled { .. }) => attempt().await,
+            match self.run_once(target, command, journal).await {
+                Err(HostError::Garbled { .. }) => self.run_once(target, command, journal).await,
                 answer => answer,
             }
         };
-        match timeout(Duration::from_secs(limit_s), with_retry).await {
-            Ok(answer) => answer,
-            Err(_) => Err(HostError::Timeout {
-                host: host.clone(),
-                limit_s,
-            }),
+        let answer = timeout(Duration::from_secs(limit_s), Box::pin(with_retry)).await;
+        let frames = answer.map_err(|_| HostError::Timeout {
+            host: target.host.clone(),
+            limit_s,
+        })??;
+        frames.iter().try_for_each(|f| check(target.host, f))?;
+        Ok(frames)
+    }
+
+    async fn run_once(
+        &self,
+        LockTarget { host, cluster, run }: LockTarget<'_>,
+        command: LockCommand<'_>,
+        journal: &JournalUpdate,
+    ) -> Result<Vec<Frame>, HostError> {
+        let link = self.state.link(host)?;
+        let nonce = frame::nonce().map_err(|e| garbled(host, e))?;
+        let context = ProgramContext {
+            journal: Some(journal),
+            ..self.context(&nonce, host, cluster, run)
+        };
+        let program = program::lock(&context, command).map_err(|e| garbled(host, e))?;
+        let mut channel = match link.run(&program).await {
+            Ok(channel) => channel,
+            Err(LinkError::NotSent(error)) => return Err(error),
+            Err(LinkError::Lost(detail)) => return Err(garbled(host, detail)),
+        };
+        let mut reader = FrameReader::new(&mut channel.output, &nonce);
+        let (mut frames, mut bytes) = (Vec::new(), 0);
+        while let Some(frame) = reader.next().await {
+            if frame.tag() == "end" {
+                drop(reader);
+                link.release(channel);
+                return Ok(frames);
+            }
+            bytes += frame.payload.len() + size_of::<Frame>();
+            if bytes > ANSWER_LIMIT {
+                return Err(garbled(host, "its records of runs are too large"));
+            }
+            frames.push(frame);
         }
+        let noise = reader.noise();
+        drop(reader);
+        Err(connection_error(host, &mut channel, &noise).await)
     }
 }
 
-fn unless_newer(host: &HostName, answer: Frame) -> Result<Frame, HostError> {
-    let format = answer.number(0).filter(|_| answer.tag() == "newer");
-    match Format::HOST_RECORDS.check(format.unwrap_or(1) as u64) {
-        Ok(()) => Ok(answer),
-        Err(newer) => Err(HostError::NewerRecords {
-            host: host.clone(),
-            detail: newer.to_string(),
-        }),
+fn garbled(host: &HostName, detail: impl ToString) -> HostError {
+    HostError::Garbled {
+        host: host.clone(),
+        detail: detail.to_string(),
     }
+}
+
+/// Fails for the frames that any of the programs may end with.
+fn check(host: &HostName, frame: &Frame) -> Result<(), HostError> {
+    if frame.tag() == "error" {
+        return Err(garbled(host, escape_line(&frame.payload)));
+    }
+    let format = frame.number(0).filter(|_| frame.tag() == "newer");
+    let checked = Format::HOST_RECORDS.check(format.unwrap_or(1) as u64);
+    checked.map_err(|newer| HostError::NewerRecords {
+        host: host.clone(),
+        detail: newer.to_string(),
+    })
+}
+
+/// Joins the pieces of each file.
+fn files(frames: Vec<Frame>) -> Vec<KeptJournal> {
+    let mut files: Vec<KeptJournal> = Vec::new();
+    for frame in frames {
+        match (frame.tag(), files.last_mut()) {
+            ("file", _) => files.push(KeptJournal {
+                path: escape_line(&frame.payload),
+                text: Vec::new(),
+            }),
+            ("piece", Some(file)) => file.text.extend(frame.payload),
+            _ => {}
+        }
+    }
+    files
 }

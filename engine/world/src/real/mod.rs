@@ -11,6 +11,7 @@
 //! | `control_host` | actions that run on the control host |
 //! | `receipt`, `receipt_collector` | what a host reports about a part |
 //! | `receipt_lookup` | finds out the outcome of an earlier order |
+//! | `lock` | the lock, and the journals and the history on a host |
 //! | `client_certificate` | uses a client certificate from a member's host |
 //! | `observe`, `snapshot` | probes of hosts, members and snapshot files |
 
@@ -32,4 +33,5 @@ mod source_cluster;
 mod upload;
 mod world;
 
+pub use lock::{BrokenLock, LockTarget};
 pub use world::RealWorld;

@@ -10,14 +10,14 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::program::TIME_LIMIT_S;
 use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
-use runbook_run::world::Observe;
+use runbook_run::world::{KeptRun, Observe};
 use tokio::time::timeout;
 
 use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
 use super::world::RealWorld;
 use crate::frame::{self, FrameReader};
-use crate::program::{self, ProbeAnswers, ProgramContext};
+use crate::program::{self, ProbeAnswers};
 use crate::transport::{Link, LinkError};
 
 impl Observe for RealWorld {
@@ -106,6 +106,15 @@ impl Observe for RealWorld {
             })
     }
 
+    async fn kept_run(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+    ) -> Result<KeptRun, HostError> {
+        self.read_run(host, cluster, run).await
+    }
+
     fn now_ms(&self) -> i64 {
         now_ms()
     }
@@ -154,13 +163,8 @@ impl RealWorld {
             .cloned()
             .unwrap_or_default();
         let nonce = frame::nonce().map_err(|e| garbled(e.to_string()))?;
-        let context = ProgramContext {
-            nonce: &nonce,
-            state_root: self.state.settings.host_state_root.as_deref(),
-            cluster: request.cluster.as_deref().unwrap_or(""),
-            host: host.as_str(),
-            run: "",
-        };
+        let cluster = request.cluster.as_deref().unwrap_or("");
+        let context = self.context(&nonce, host, cluster, "");
         let program =
             program::probe(&context, request, &known_tools).map_err(|e| garbled(e.to_string()))?;
         // Connect first, so that connecting doesn't count as a clock difference.

@@ -43,6 +43,7 @@ impl RealWorld {
         let seen = self.state.seen_members.0.lock();
         let seen = seen.unwrap_or_else(PoisonError::into_inner);
         let mut source = SourceCluster {
+            name: settings.backup_names.get(&spec.cluster).cloned(),
             inventory: settings.inventory.clone(),
             ..SourceCluster::default()
         };

@@ -14,7 +14,7 @@ use super::forward::SshForwarder;
 use super::snapshot::UnpackedSnapshots;
 use super::source_cluster::SeenMembers;
 use crate::etcd::Members;
-use crate::program::KnownTools;
+use crate::program::{KnownTools, ProgramContext};
 use crate::settings::WorldSettings;
 use crate::transport::Link;
 
@@ -115,6 +115,27 @@ impl RealWorld {
 
     pub fn settings(&self) -> &WorldSettings {
         &self.state.settings
+    }
+
+    /// The context of a program on a host. `cluster` and `run` may be empty.
+    pub(super) fn context<'a>(
+        &'a self,
+        nonce: &'a str,
+        host: &'a HostName,
+        cluster: &'a str,
+        run: &'a str,
+    ) -> ProgramContext<'a> {
+        let member = self.specs.get(host).filter(|spec| spec.cluster == cluster);
+        ProgramContext {
+            nonce,
+            state_root: self.state.settings.host_state_root.as_deref(),
+            cluster,
+            host: host.as_str(),
+            run,
+            data_dir: member.map_or("", |spec| &spec.data_dir),
+            is_local: self.state.link(host).is_ok_and(|link| link.is_local()),
+            journal: None,
+        }
     }
 
     /// The same connections, with other members: those that were found on the hosts.

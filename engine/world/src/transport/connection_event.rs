@@ -31,6 +31,8 @@ pub enum ConnectionEvent {
         /// Counted from 1.
         attempt: u32,
     },
+    /// ssh still hasn't connected.
+    Slow,
     /// ssh connected and logged in.
     Connected { took_ms: u64 },
     /// Starts a shell through sudo.
@@ -52,6 +54,7 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEvent::Starting { words, attempt } => {
                 write!(f, "again, attempt {attempt}: {}", words.join(" "))
             }
+            ConnectionEvent::Slow => f.write_str("still waiting for ssh to connect"),
             ConnectionEvent::Connected { took_ms } => {
                 write!(f, "connected in {}", duration(*took_ms))
             }

@@ -26,6 +26,8 @@ const MAX_SESSIONS: usize = 8;
 const OPEN_LIMIT: Duration = Duration::from_secs(20);
 /// Pause before sshd is asked again for a session that it refused.
 const SESSION_PAUSE: Duration = Duration::from_millis(50);
+/// After this long, a login is worth mentioning, and one that fails isn't tried again at once.
+const SLOW_LOGIN: Duration = Duration::from_millis(2_500);
 /// How long a refused login stands for further attempts. Repeated ones get the operator banned.
 const REFUSAL_STANDS: Duration = Duration::from_secs(10);
 
@@ -114,14 +116,36 @@ impl Link {
         {
             return Err(error);
         }
+        if let Some(error) = self.settings.silent_hosts.error(&self.host) {
+            return Err(error);
+        }
         let _fork = self.forks.acquire().await;
-        let attached = master::attach(&self.host, &self.connection, &self.settings).await;
+        let attached = self.attach().await;
         if let Err(error @ HostError::LoginRefused { .. }) = &attached {
             *refusal() = Some((Instant::now(), error.clone()));
         }
         let session = Arc::new(attached?);
         *current = Some(Arc::clone(&session));
         Ok(session)
+    }
+
+    /// Logs in. Reports if that is slow, and remembers if it was in vain.
+    async fn attach(&self) -> Result<Session, HostError> {
+        let silent_hosts = &self.settings.silent_hosts;
+        let mut attaching = Box::pin(master::attach(&self.host, &self.connection, &self.settings));
+        if let Ok(attached) = timeout(SLOW_LOGIN, &mut attaching).await {
+            return attached;
+        }
+        // A run shows what it is waiting for.
+        if !silent_hosts.is_running() {
+            self.settings
+                .log_connection(&self.host, || ConnectionEvent::Slow);
+        }
+        let attached = attaching.await;
+        if let Some(error) = attached.as_ref().err().filter(|e| e.is_unreachable()) {
+            silent_hosts.add(&self.host, error.clone());
+        }
+        attached
     }
 
     /// A session whose master has just answered.

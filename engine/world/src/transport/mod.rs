@@ -10,6 +10,7 @@ mod connection_event;
 mod link;
 mod master;
 mod pipe;
+mod silent_hosts;
 mod ssh_failure;
 
 pub use channel::ChannelOutput;
@@ -20,3 +21,4 @@ pub use connection_event::ConnectionEvent;
 pub use link::{Link, LinkError, sudo_error};
 pub use master::prepare_socket_dir;
 pub use pipe::PipeError;
+pub use silent_hosts::SilentHosts;

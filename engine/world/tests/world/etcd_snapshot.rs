@@ -30,6 +30,7 @@ static NO_KEYS: BackupKeys = BackupKeys {
 };
 
 static NO_SOURCE: SourceCluster = SourceCluster {
+    name: None,
     hosts: Vec::new(),
     inventory: None,
     machines: Vec::new(),
@@ -330,11 +331,11 @@ async fn stores_one_backup_per_run() {
     let save = async |spec, to| members.save_snapshot(spec, to, &mut |_, _| {}).await;
     let first = save(&spec, to).await.unwrap();
     assert!(first.changed);
-    assert_eq!(names(&store), [first.manifest.id()]);
+    assert_eq!(names(&store), [".gitignore", &first.manifest.id()]);
     let again = save(&spec, to).await.unwrap();
     assert!(!again.changed);
     assert_eq!(again.manifest, first.manifest);
-    assert_eq!(names(&store), [first.manifest.id()]);
+    assert_eq!(names(&store), [".gitignore", &first.manifest.id()]);
 
     let other = MemberSpec {
         cluster: "other".to_owned(),
@@ -342,7 +343,7 @@ async fn stores_one_backup_per_run() {
     };
     let refused = save(&other, to).await.unwrap_err();
     assert!(matches!(refused, SaveError::Store(_)), "{refused}");
-    assert_eq!(names(&store), [first.manifest.id()]);
+    assert_eq!(names(&store), [".gitignore", &first.manifest.id()]);
 }
 
 #[tokio::test]

@@ -354,7 +354,7 @@ async fn f34_rejects_hostile_addresses() {
     );
     let refused = lab
         .world
-        .lock(&lab.host, "c", &hosts::lock_facts("r"))
+        .lock(&lab.host, "c", &hosts::lock_facts("r"), &Default::default())
         .await;
     assert!(refused.is_err());
 }

@@ -1,17 +1,22 @@
 //! `runbook exec`.
 
+mod checkout;
 mod format;
 mod saved_plan;
 mod single_use;
 mod start_at;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clap::Args;
+use runbook_model::history::UnfinishedRun;
 use runbook_model::plan::PlanItem;
+use runbook_plan::PlanFile;
 use runbook_report::plan::{human, preamble, refused, summarize};
 use runbook_report::review::Footer;
 use runbook_report::run::Verbosity;
+use runbook_report::text::escape;
 use runbook_run::{RunOptions, execute};
 
 use super::CommandResult;
@@ -22,7 +27,7 @@ use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
 use crate::operator::{ask_steps, check_can_ask_steps, confirm_with};
-use crate::output::{print_json, print_plan};
+use crate::output::{print_json, print_plan, print_unfinished};
 use crate::plan_file;
 use crate::planning::{Inputs, unreachable_failure};
 use crate::progress::ProgressOptions;
@@ -31,8 +36,6 @@ use crate::reconnect::connection_record;
 use crate::runbooks::parameters;
 use crate::runner::{self, run_with_progress};
 use crate::stored_runs::runs_dir;
-use runbook_report::text::escape;
-use runbook_run::{describe_holder, lock_hosts};
 
 pub use format::ExecFormat;
 
@@ -117,13 +120,14 @@ fn list_hosts(args: &RunbookArgs, environment: &Environment) -> CommandResult {
     Ok(exit::OK)
 }
 
-/// Shows or runs a plan. `saved` is the digest of its file if it was saved.
+/// Shows or runs a plan, which may be that of a file.
 pub(super) async fn show_or_run(
     args: &ExecArgs,
     planned: PlannedRun,
-    saved: Option<&str>,
+    saved: Option<&PlanFile>,
     environment: &Environment,
 ) -> CommandResult {
+    let unfinished = planned.unfinished_run(&args.common).await;
     if args.dry_run {
         let footer = dry_run_footer(args, &planned, saved)?;
         print_plan(
@@ -134,7 +138,10 @@ pub(super) async fn show_or_run(
             environment,
         )?;
         start_at::check(&planned.plan, args.start_at_step.as_deref())?;
-        return dry_run_result(&planned);
+        return dry_run_result(&planned, unfinished, environment);
+    }
+    if let Some(run) = &unfinished {
+        print_unfinished(run, environment);
     }
     let code = exit_code(&planned);
     if code != exit::OK {
@@ -159,23 +166,28 @@ pub(super) async fn show_or_run(
         );
     }
     // Boxed because the compiler fails on futures nested more deeply.
-    Box::pin(start_run(args, planned, saved, environment)).await
+    let digest = saved.map(|file| file.digest.as_str());
+    Box::pin(start_run(args, planned, digest, environment)).await
 }
 
 /// How the run would end before it changes anything.
-fn dry_run_result(planned: &PlannedRun) -> CommandResult {
-    let PlannedRun { plan, view, .. } = planned;
+fn dry_run_result(
+    planned: &PlannedRun,
+    unfinished: Option<UnfinishedRun>,
+    environment: &Environment,
+) -> CommandResult {
     let code = exit_code(planned);
-    let takes_lock = plan.converged.is_none() && !plan.is_backup();
-    let hosts = lock_hosts(plan).into_iter().filter(|_| takes_lock);
-    let mut locks = hosts.filter_map(|host| Some((view.facts(&host)?.lock.clone()?, host)));
-    let Some((lock, host)) = locks.next() else {
+    let Some(run) = unfinished else {
         return Ok(code);
     };
+    if run.lock.is_none() || planned.plan.converged.is_some() {
+        print_unfinished(&run, environment);
+        return Ok(code);
+    }
     Err(Failure::with_message(
         if code == exit::OK { exit::LOCKED } else { code },
-        escape(&format!("`{host}` is locked by {}", describe_holder(&lock))),
-        "wait for that run; if it has died, resume it, roll it back or unlock it on the machine that started it".to_owned(),
+        escape(&format!("the cluster is {}", run.describe())),
+        escape(&run.advice()),
     ))
 }
 
@@ -183,17 +195,22 @@ fn dry_run_result(planned: &PlannedRun) -> CommandResult {
 fn dry_run_footer(
     args: &ExecArgs,
     planned: &PlannedRun,
-    saved: Option<&str>,
+    saved: Option<&PlanFile>,
 ) -> Result<Footer, Failure> {
-    let Some(digest) = saved else {
-        return Ok(footer(&args.common, &planned.plan));
+    let inventory = &args.common.inventory;
+    let Some(PlanFile { saved, digest }) = saved else {
+        return Ok(Footer {
+            origin: planned.origin(inventory, None),
+            ..footer(&args.common, &planned.plan)
+        });
     };
     // For a saved plan, only secrets are passed again.
     let secrets: Vec<String> = parameters(&args.common.extra)?.into_keys().collect();
     let asks = args.common.connection.ask_become_pass;
     Ok(Footer {
         command: exec_saved(&args.common.runbook, digest, &secrets, asks),
-        digest: Some(digest.to_owned()),
+        digest: Some(digest.clone()),
+        origin: planned.origin(inventory, Some((&saved.operator, saved.made_s))),
     })
 }
 
@@ -249,6 +266,7 @@ pub(super) async fn start_run(
                 plan_digest: saved,
                 connections: Some(Box::new(connection)),
                 ask_step: ask_steps(args.step, progress),
+                overrides: BTreeMap::new(),
             };
             execute(world, Box::new(journal), plan, options)
         },

@@ -10,12 +10,13 @@ use runbook_model::view::View;
 use runbook_plan::{
     Drift, DriftLocation, Files as _, Observer, PlanFile, PlannedCluster, PlanningError,
     PreparedRequest, collect_facts, control_facts, detect_drift, detect_drift_across_versions,
-    diff_facts, diff_inventory, diff_resources, diff_sources, plan_cluster, source_file,
-    source_text_diff, supply_secrets, upload_digests,
+    diff_facts, diff_inventory, diff_resources, diff_sources, keep_earlier_choices, plan_cluster,
+    source_file, source_text_diff, supply_secrets, upload_digests,
 };
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 
+use super::checkout::in_this_checkout;
 use super::single_use::check_unused;
 use super::{ExecArgs, show_or_run};
 use crate::args::RunbookArgs;
@@ -37,6 +38,12 @@ use crate::version;
 
 pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> CommandResult {
     check_file(args, file, environment)?;
+    let moved = in_this_checkout(&file.saved, &args.common.inventory.inventory);
+    let is_moved = moved.is_some();
+    let file = &PlanFile {
+        saved: moved.unwrap_or_else(|| file.saved.clone()),
+        digest: file.digest.clone(),
+    };
     let args = &with_saved_inputs(args, &file.saved)?;
     if args.list_hosts {
         print_json(&serde_json::json!(file.saved.plan.targets))?;
@@ -45,6 +52,7 @@ pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Comma
     let check = DriftCheck {
         file: &args.common.runbook,
         saved: &file.saved,
+        is_moved,
         environment,
     };
     let runbook = &RunbookArgs {
@@ -61,7 +69,7 @@ pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Comma
     inputs.use_found(&file.saved.plan.members);
     runner::block_on(async {
         let planned = check.plan(runbook, &inputs).await?;
-        show_or_run(args, planned, Some(&file.digest), environment).await
+        show_or_run(args, planned, Some(file), environment).await
     })
 }
 
@@ -152,8 +160,9 @@ impl Observer for SavedHosts<'_> {
         let access = self.real.connect(prepared)?;
         let drift = self.check.local_drift(self.inputs, prepared, &access).await;
         self.check.refuse(drift)?;
-        let view = self.real.observe_with(access, prepared).await;
+        let mut view = self.real.observe_with(access, prepared).await;
         self.check.check_reachable(&view)?;
+        keep_earlier_choices(&mut view, self.check.saved);
         Ok(view)
     }
 }
@@ -163,6 +172,8 @@ struct DriftCheck<'a> {
     /// Path of the plan file.
     file: &'a str,
     saved: &'a SavedPlan,
+    /// The plan was made in another checkout.
+    is_moved: bool,
     environment: &'a Environment,
 }
 
@@ -236,6 +247,13 @@ impl DriftCheck<'_> {
             });
         }
         self.refuse(detect_drift(before, (&seen, &now)))?;
+        if self.is_moved {
+            return Ok(PlannedRun {
+                plan: now,
+                view,
+                access,
+            });
+        }
         let mut plan = saved.plan.clone();
         supply_secrets(&mut plan, 0, &inputs.arguments, &inputs.inventory)
             .map_err(|error| Failure::new(exit::STALE, error))?;
@@ -295,7 +313,10 @@ impl DriftCheck<'_> {
     }
 
     /// Fails if there are differences.
-    fn refuse(&self, found: Vec<Drift>) -> Result<(), Failure> {
+    fn refuse(&self, mut found: Vec<Drift>) -> Result<(), Failure> {
+        if self.is_moved || self.saved.operator != self.environment.operator {
+            found.retain(|drift| !drift.is_about_login());
+        }
         if found.is_empty() {
             return Ok(());
         }

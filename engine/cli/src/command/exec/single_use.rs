@@ -40,8 +40,10 @@ pub(super) async fn mark_used(
                 plan.run,
                 hosts.join(", ")
             ),
-            "a plan can run only once: `runbook runs` there shows the result; make a new plan for the remaining changes"
-                .to_owned(),
+            format!(
+                "a plan can run only once: `runbook show {} -i INV` shows the result; make a new plan for the remaining changes",
+                plan.run
+            ),
         ));
     }
     let by = PlanUse {

@@ -12,7 +12,7 @@ use crate::args::{PlanFormat, RunbookArgs};
 use crate::command_line::footer;
 use crate::environment::Environment;
 use crate::exit;
-use crate::output::print_plan;
+use crate::output::{print_plan, print_unfinished};
 use crate::plan_file;
 use crate::planning::Inputs;
 use crate::real_hosts::{exit_code, make_plan};
@@ -115,9 +115,13 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, environment: &Environment) -> Co
             )?),
             None => None,
         };
-        let footer = saved
+        let mut footer = saved
             .as_ref()
             .map_or_else(|| footer(runbook, &planned.plan), save::SavedFile::footer);
+        let now = saved
+            .as_ref()
+            .map(|_| (&*environment.operator, planned.view.now));
+        footer.origin = planned.origin(&runbook.inventory, now);
         print_plan(
             &planned.plan,
             args.format,
@@ -126,7 +130,10 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, environment: &Environment) -> Co
             environment,
         )?;
         if let Some(saved) = &saved {
-            saved.print_summary(environment);
+            saved.print_summary(&footer.origin, environment);
+        }
+        if let Some(run) = planned.unfinished_run(runbook).await {
+            print_unfinished(&run, environment);
         }
         let code = exit_code(&planned);
         let mut steps = planned.plan.steps();

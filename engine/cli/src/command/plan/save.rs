@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use runbook_model::saved_plan::{PlanRequest, SavedPlan};
 use runbook_plan::{Files as _, collect_facts, saved_arguments, write_plan_file};
-use runbook_report::review::Footer;
+use runbook_report::review::{Footer, LabeledValue};
+use runbook_report::text::escape;
 use runbook_text::file::replace;
 use runbook_text::literal::duration;
 
@@ -69,12 +70,15 @@ impl SavedFile {
         Footer {
             command: self.command.clone(),
             digest: Some(self.digest.clone()),
+            origin: Vec::new(),
         }
     }
 
-    pub(super) fn print_summary(&self, environment: &Environment) {
+    pub(super) fn print_summary(&self, origin: &[LabeledValue], environment: &Environment) {
+        let line = |fact: &LabeledValue| format!("  {}: {}\n", fact.label, escape(&fact.value));
         eprintln!(
-            "\n{} {}, valid until {}\n  digest  {}\n  run it  {}",
+            "\n{}{} {}, valid until {}\n  digest  {}\n  run it  {}",
+            origin.iter().map(line).collect::<String>(),
             environment.stderr.good("Saved"),
             self.file.display(),
             timestamp(self.expires_s),

@@ -28,7 +28,20 @@ pub(super) fn are_used(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
     // After `convert`, only the certificates themselves show it.
     let mut serving = context.observed.cluster.serving();
     let serves_one = serving.any(|(host, status)| *host == spec.host && status.has_other_ca);
-    let has_one = serves_one || are_installed(context.observed, spec);
+    // So do the certificates of a CA whose key is lost, while that CA is being replaced.
+    let lacks_key = !context
+        .call
+        .run
+        .files
+        .exists(&layout.ca().key.display().to_string());
+    let next_key = layout.next_key();
+    let is_rotating = is_created(context, &next_key)
+        || context
+            .call
+            .run
+            .files
+            .exists(&next_key.display().to_string());
+    let has_one = serves_one || are_installed(context.observed, spec) || lacks_key && is_rotating;
     !is_stored && (has_one || !SettingsOwner::of(spec).is_ours() && !is_missing(context, spec))
 }
 
@@ -186,10 +199,10 @@ fn are_foreign(cas: &[CertificateInfo]) -> bool {
     !cas.is_empty() && cas.iter().all(|ca| ca.has_other_ca)
 }
 
-/// The CA file on the member's host, if it's another tool's and this machine has none.
+/// The CA file on the member's host, if this machine has none.
 pub(super) fn ca_to_import<'a>(view: &'a View, spec: &MemberSpec) -> Option<&'a String> {
     installed(view, spec, "ca.crt")
-        .filter(|pem| stored_ca(spec).is_none() && are_foreign(&inspect_all(pem)))
+        .filter(|pem| stored_ca(spec).is_none() && !inspect_all(pem).is_empty())
 }
 
 /// Refuses to replace a CA that runbook didn't create, unless the members would keep working and the
@@ -200,6 +213,20 @@ pub(super) fn check_rotation(
 ) -> PlanResult<Vec<String>> {
     let ca = stored_ca(spec).or_else(|| ca_to_import(context.observed, spec).cloned());
     let cas = inspect_all(&ca.unwrap_or_default());
+    let key = Layout::new(&spec.control_pki_dir)
+        .ca()
+        .key
+        .display()
+        .to_string();
+    let is_key_lost = !cas.is_empty() && !context.call.run.files.exists(&key);
+    if !are_foreign(&cas) && is_key_lost {
+        for member in context.call.run.members {
+            check_ca_file(context, member, &cas)?;
+        }
+        return Ok(vec![format!(
+            "there is no {key}, so the CA is replaced without its key: certificates on other machines stop working when it is dropped"
+        )]);
+    }
     if !are_foreign(&cas) {
         // The CA on this machine may belong to another cluster.
         let mut members = context.call.run.members.iter();

@@ -211,7 +211,7 @@ fn check_no_ca_in_use(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResul
     Err(PlanErrorKind::Pki {
         dir: spec.control_pki_dir.clone(),
         detail: format!("`{}` trusts the CA in its {}, which isn't here", member.host, member.pki_file("ca.crt")),
-        help: "set `pki_dir` to the directory that the cluster was deployed with, or copy its ca.crt and ca.key into this one",
+        help: "set `pki_dir` to the directory that the cluster was deployed with, or copy its ca.crt and ca.key into this one. If they are lost, `rotate-ca.etcdrb` replaces the CA",
     }
     .into())
 }

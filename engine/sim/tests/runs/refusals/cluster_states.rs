@@ -84,11 +84,16 @@ pub fn host(number: usize) -> HostName {
 }
 
 fn inventory(hosts: usize) -> Inventory {
+    inventory_with(hosts, "etcd_install=present\n")
+}
+
+pub fn inventory_with(hosts: usize, variables: &str) -> Inventory {
     let mut text = "[etcd]\n".to_owned();
     for n in 1..=hosts {
         text += &format!("etcd{n} ansible_host=10.0.0.{n}\n");
     }
-    text += "\n[etcd:vars]\netcd_cluster=prod\npki_dir=/nonexistent/pki\netcd_install=present\n";
+    text += "\n[etcd:vars]\netcd_cluster=prod\npki_dir=/nonexistent/pki\n";
+    text += variables;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("prod.inv");
     std::fs::write(&file, text).unwrap();

@@ -153,6 +153,7 @@ pub async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
         plan_digest: None,
         connections: None,
         ask_step: None,
+        overrides: [].into(),
     };
     let journal = Box::new(MemoryJournal::new());
     execute(world.clone(), journal, plan, options)

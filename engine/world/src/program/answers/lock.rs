@@ -1,4 +1,17 @@
 use runbook_model::facts::LockFacts;
+use runbook_model::history::RunSummary;
+
+use super::ProbeAnswers;
+use crate::frame::Frame;
+
+impl ProbeAnswers<'_> {
+    /// A member has one of these for each name that inventories have given it.
+    pub(super) fn read_last_run(&mut self, frame: &Frame) {
+        let read = serde_json::from_slice::<Box<RunSummary>>(&frame.payload).ok();
+        let both = [self.facts.last_run.take(), read].into_iter().flatten();
+        self.facts.last_run = both.max_by_key(|summary| summary.started_ms);
+    }
+}
 
 /// Parses a lock file: the run on the first line, JSON after it. If the JSON is invalid, the run is
 /// still known.

@@ -152,6 +152,7 @@ impl<'a> ProbeAnswers<'a> {
             "unit-starts" => self.read_unit_starts(frame),
             "election" => self.read_election(frame),
             "lock" => self.facts.lock = parse_lock(&frame.text()),
+            "last-run" => self.read_last_run(frame),
             "end" => self.is_complete = true,
             _ => {}
         }

@@ -26,6 +26,11 @@ send_data() {
   frame end
 }
 
+send_upload() {
+  send database "$1"
+  frame end
+}
+
 # replay DATA_DIR WAL_DIR ETCD LAST_FILE LENGTH RECORD SECONDS: lets etcd apply the log to a copy of
 # the database, and sends that. The copy's log ends after LENGTH bytes of LAST_FILE with RECORD, which
 # is a format for printf. The member's own files don't change.

@@ -641,8 +641,15 @@ unlisted() {
 
 held_lock() {
   state
-  if [ -f "$S/lock" ] && [ -r "$S/lock" ]; then
+  if find_other_lock; then
     frame lock
-    head -c 65536 -- "$S/lock"
+    head -c 65536 -- "$OTHER"
   fi
+  for last in "$BOOKS"/*/*/last; do
+    if [ -f "$last" ] && [ -r "$last" ] && is_same_member "${last%/last}"; then
+      IFS= read -r summary <"$last"
+      frame last-run
+      printf '%s' "$summary"
+    fi
+  done
 }

@@ -5,6 +5,7 @@ mod archives;
 mod files;
 mod hostile_data;
 mod line;
+mod locks;
 mod orders;
 mod probe;
 mod receipts;

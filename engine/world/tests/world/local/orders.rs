@@ -19,21 +19,21 @@ async fn an_order_needs_its_runs_lock() {
     );
     assert_eq!(
         lab.world
-            .lock(&lab.host, "c", &lock_facts("r1"))
+            .lock(&lab.host, "c", &lock_facts("r1"), &Default::default())
             .await
             .unwrap(),
         Ok(())
     );
     assert_eq!(
         lab.world
-            .lock(&lab.host, "c", &lock_facts("r1"))
+            .lock(&lab.host, "c", &lock_facts("r1"), &Default::default())
             .await
             .unwrap(),
         Ok(())
     );
     assert_eq!(
         lab.world
-            .lock(&lab.host, "c", &lock_facts("r2"))
+            .lock(&lab.host, "c", &lock_facts("r2"), &Default::default())
             .await
             .unwrap(),
         Err(lock_facts("r1"))
@@ -44,7 +44,7 @@ async fn an_order_needs_its_runs_lock() {
     );
     assert!(!std::path::Path::new(&lab.path("x")).exists());
     assert_eq!(lab.apply(order("r1", write())).await.unwrap(), [done(true)]);
-    lab.world.unlock(&lab.host, "c", "r2").await.unwrap();
+    lab.world.unlock(&lab.host, "c", "r2", 0).await.unwrap();
     let facts = lab
         .world
         .probe(
@@ -57,10 +57,10 @@ async fn an_order_needs_its_runs_lock() {
         .await
         .unwrap();
     assert_eq!(facts.lock, Some(lock_facts("r1")));
-    lab.world.unlock(&lab.host, "c", "r1").await.unwrap();
+    lab.world.unlock(&lab.host, "c", "r1", 0).await.unwrap();
     assert_eq!(
         lab.world
-            .lock(&lab.host, "c", &lock_facts("r2"))
+            .lock(&lab.host, "c", &lock_facts("r2"), &Default::default())
             .await
             .unwrap(),
         Ok(())
@@ -80,7 +80,7 @@ async fn encodes_names_in_state_paths() {
     };
     assert_eq!(
         lab.world
-            .lock(&lab.host, &named.cluster, &lock)
+            .lock(&lab.host, &named.cluster, &lock, &Default::default())
             .await
             .unwrap(),
         Ok(())
@@ -252,18 +252,21 @@ async fn records_of_a_newer_release_stay_as_they_are() {
     let lab = Lab::local();
     let (first, second) = (lock_facts("r1"), lock_facts("r2"));
     lab.world
-        .lock(&lab.host, "c", &first)
+        .lock(&lab.host, "c", &first, &Default::default())
         .await
         .unwrap()
         .unwrap();
     let records = lab.world.settings().host_state_root.clone().unwrap();
     let format = format!("{records}/.format");
-    assert_eq!(std::fs::read_to_string(&format).unwrap(), "1\n");
-    std::fs::write(&format, "2\n").unwrap();
+    assert_eq!(std::fs::read_to_string(&format).unwrap(), "2\n");
+    std::fs::write(&format, "3\n").unwrap();
     let before = walk(&records);
     for error in [
-        lab.world.lock(&lab.host, "d", &second).await.unwrap_err(),
-        lab.world.unlock(&lab.host, "c", "r1").await.unwrap_err(),
+        lab.world
+            .lock(&lab.host, "d", &second, &Default::default())
+            .await
+            .unwrap_err(),
+        lab.world.unlock(&lab.host, "c", "r1", 0).await.unwrap_err(),
     ] {
         assert!(
             error.to_string().contains("written by a newer runbook"),

@@ -290,6 +290,7 @@ impl SimulatedCluster {
             undo: false,
             actions: vec![action],
             timeout_ms: 20_000,
+            journal: Default::default(),
         };
         let host = self.host(i);
         let lock = LockFacts {
@@ -299,7 +300,10 @@ impl SimulatedCluster {
         };
         let outcomes = self.runtime.block_on(async {
             let (progress, _) = tokio::sync::mpsc::unbounded_channel();
-            let locked = self.world.lock(&host, "test", &lock).await;
+            let locked = self
+                .world
+                .lock(&host, "test", &lock, &Default::default())
+                .await;
             locked.unwrap().unwrap();
             self.world.apply(&host, order, progress).await.unwrap()
         });

@@ -1,0 +1,205 @@
+//! The runs that the inventory's hosts know of, whichever machine started them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use runbook_backups::BackupKeys;
+use runbook_model::cluster::MemberQuery;
+use runbook_model::facts::HostError;
+use runbook_model::format::Newer;
+use runbook_model::history::RunSummary;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_report::text::escape;
+use runbook_run::{CopyError, RunsDir, Survey};
+use runbook_world::RealWorld;
+use tokio::task::JoinSet;
+
+use crate::args::{MEMBER_GROUP, RunHostsArgs};
+use crate::command_line::cluster_flags;
+use crate::environment::Environment;
+use crate::examination::{ExaminedCluster, observe_all};
+use crate::exit;
+use crate::failure::Failure;
+use crate::inventories::{self, connections, group_hosts, overrides};
+use crate::runner;
+use crate::stored_runs::no_run;
+
+impl RunHostsArgs {
+    fn cluster(&self) -> ExaminedCluster {
+        ExaminedCluster {
+            inventory: self.inventory_or_default(),
+            connection: self.connection.clone(),
+            group: self.group.as_deref().unwrap_or(MEMBER_GROUP).to_owned(),
+        }
+    }
+
+    /// The flags that make another command ask the same hosts.
+    pub fn flags(&self) -> String {
+        let group = self.group.as_deref().unwrap_or(MEMBER_GROUP);
+        cluster_flags(&self.inventory_or_default(), &self.connection, group)
+    }
+}
+
+/// The members' hosts, or all hosts if the inventory has no members.
+pub struct InventoryHosts {
+    pub world: Arc<RealWorld>,
+    pub hosts: Vec<HostName>,
+    pub cluster: String,
+}
+
+impl InventoryHosts {
+    /// No host is contacted yet.
+    pub fn new(args: &RunHostsArgs, environment: &Environment) -> Result<Self, Failure> {
+        let ExaminedCluster {
+            inventory: sources,
+            connection,
+            group,
+        } = args.cluster();
+        let inventory = inventories::read(&sources)?;
+        let (hosts, specs) = match (&args.group, inventory.hosts_of(&group)) {
+            (None, None) => (inventory.hosts().to_vec(), Vec::new()),
+            _ => (
+                group_hosts(&inventory, &group)?,
+                inventory
+                    .members_of(&group, &overrides(&connection))
+                    .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?,
+            ),
+        };
+        let cluster = specs.first().map_or(group, |spec| spec.cluster.clone());
+        // No member is asked, so no one has to enter its password.
+        let without_login = |spec: MemberSpec| {
+            let username = None;
+            (spec.host.clone(), MemberSpec { username, ..spec })
+        };
+        let world = runner::real_world(
+            connections(&inventory, &hosts, &connection)?,
+            specs.into_iter().map(without_login).collect(),
+            &connection,
+            &inventory,
+            BackupKeys::default(),
+            environment,
+        )?;
+        Ok(Self {
+            world,
+            hosts,
+            cluster,
+        })
+    }
+
+    pub async fn survey(&self, run: &str) -> Survey {
+        Survey::take(&self.world, self.hosts.clone(), &self.cluster, run).await
+    }
+}
+
+/// The ID of a run that isn't stored here. `last` is the newest one in the hosts' history.
+pub async fn resolve_run(
+    run: &str,
+    args: &RunHostsArgs,
+    runs: &RunsDir,
+    environment: &Environment,
+) -> Result<String, Failure> {
+    if args.inventory_or_default().sources().is_empty() {
+        return Err(no_run(run, runs));
+    }
+    if run != "last" {
+        return Ok(run.to_owned());
+    }
+    let newest = history(args, environment).await?.pop();
+    let help = "runs of earlier releases are only stored on the machine that started them";
+    let newest = newest.ok_or_else(|| {
+        Failure::input(
+            "neither this machine nor the hosts know of a run",
+            help.to_owned(),
+        )
+    })?;
+    runs.path(&newest.run).map_err(|e| Failure::journal(&e))?;
+    Ok(newest.run)
+}
+
+/// The runs in the histories of the members' hosts, oldest first. Warns about what is missing.
+pub async fn history(
+    args: &RunHostsArgs,
+    environment: &Environment,
+) -> Result<Vec<RunSummary>, Failure> {
+    // The hosts say where their members' data is, and that finds runs under other names.
+    let (view, world) = observe_all(&args.cluster(), MemberQuery::default(), environment).await?;
+    let mut tasks = JoinSet::new();
+    for spec in view.specs.into_values() {
+        let world = world.clone();
+        tasks.spawn(async move { (world.history(&spec.host, &spec.cluster).await, spec.host) });
+    }
+    let mut answers = tasks.join_all().await;
+    answers.sort_by(|(_, a), (_, b)| a.cmp(b));
+    if let [(Err(error), _), ..] = answers.as_slice()
+        && answers.iter().all(|(answer, _)| answer.is_err())
+    {
+        return Err(host_failure(error));
+    }
+    let warn =
+        |text: String| eprintln!("{} {}", environment.stderr.warn("warning:"), escape(&text));
+    let mut runs: BTreeMap<String, RunSummary> = BTreeMap::new();
+    for (answer, host) in answers {
+        let (lines, unreadable) = answer.unwrap_or_else(|error| {
+            warn(format!(
+                "runs that only one host knows of may be missing: {error}"
+            ));
+            (Vec::new(), 0)
+        });
+        if unreadable > 0 {
+            warn(format!(
+                "lines in the history on `{host}` that can't be read: {unreadable}"
+            ));
+        }
+        for line in lines {
+            if runs
+                .get(&line.run)
+                .is_none_or(|known| known.rank() <= line.rank())
+            {
+                runs.insert(line.run.clone(), line);
+            }
+        }
+    }
+    let mut runs: Vec<_> = runs.into_values().collect();
+    runs.sort_by_key(|run| run.started_ms);
+    Ok(runs)
+}
+
+pub fn host_failure(error: &HostError) -> Failure {
+    let code = match error {
+        HostError::NewerRecords { .. } => exit::BAD_INPUT,
+        _ => exit::UNREACHABLE,
+    };
+    Failure::with_message(code, error, error.help().to_owned())
+}
+
+/// Why no host has sent the run's journal.
+pub fn no_journal(survey: &Survey, args: &RunHostsArgs) -> Failure {
+    let (run, flags) = (&survey.run, args.flags());
+    if survey.answers().any(|(_, kept)| kept.lock.is_some()) {
+        return Failure::input(
+            format!("run `{run}` holds a lock, but the hosts have no journal of it"),
+            format!(
+                "runs of earlier releases can only be continued on the machine that started them; `runbook unlock {run}{flags}` gives the run up"
+            ),
+        );
+    }
+    match survey.errors().next() {
+        Some(error) => host_failure(error),
+        None => Failure::input(
+            format!("there is no journal of run `{run}`, neither here nor on the hosts"),
+            format!(
+                "`runbook runs{flags}` lists the hosts' runs. Hosts keep the last 20 journals, for the user that the run worked as"
+            ),
+        ),
+    }
+}
+
+pub fn copy_failure(error: &CopyError) -> Failure {
+    let help = match error {
+        CopyError::Newer(..) => Newer::HELP,
+        CopyError::Damaged { .. } | CopyError::Contradiction(..) => {
+            "nothing was changed. Find out who or what has changed the file, and move the wrong one out of its directory: the other hosts have copies"
+        }
+    };
+    Failure::input(escape(&error.to_string()), help.to_owned())
+}

@@ -1,0 +1,265 @@
+//! Prepares to continue a run, which may have been started on another machine.
+
+use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
+use runbook_model::event::{Event, Record};
+use runbook_model::facts::LockFacts;
+use runbook_model::plan::Plan;
+use runbook_report::plan::{host_list, remaining_steps};
+use runbook_report::style::Style;
+use runbook_report::text::escape;
+use runbook_run::world::Observe as _;
+use runbook_run::{Journal, JournalCopy, Ledger as _, RunState, RunsDir, Takeover, TakeoverError};
+
+use crate::args::{RunArgs, TakeoverOverride};
+use crate::environment::Environment;
+use crate::exit;
+use crate::failure::Failure;
+use crate::host_runs::{InventoryHosts, copy_failure, no_journal, resolve_run};
+use crate::operator::read_yes;
+use crate::reconnect::{Reconnection, reconnect};
+use crate::run_files::{FetchedFiles, RunFiles};
+use crate::stored_runs::{find_run, plan_of, runs_dir};
+
+/// A run as far as this machine knows it.
+pub struct StoredRun {
+    pub id: String,
+    /// Held open, so that a process of this run that is still alive here is noticed.
+    journal: Option<Journal>,
+    pub copy: Option<JournalCopy>,
+    /// Its plan came from the hosts, now or earlier.
+    pub is_adopted: bool,
+    /// Its last process ran on this machine.
+    pub is_own: bool,
+}
+
+impl StoredRun {
+    pub async fn open(args: &RunArgs, environment: &Environment) -> Result<Self, Failure> {
+        let runs = runs_dir(environment);
+        let Some(id) = find_run(&args.run, &runs)? else {
+            return Ok(Self {
+                id: resolve_run(&args.run, &args.hosts, &runs, environment).await?,
+                journal: None,
+                copy: None,
+                is_adopted: true,
+                is_own: false,
+            });
+        };
+        let (journal, records) = runs.open(&id).map_err(|e| Failure::journal(&e))?;
+        let adopted_turn = runs.adopted_turn(&id);
+        if adopted_turn.is_none() {
+            plan_of(&records)?;
+        }
+        let copy = JournalCopy::local(journal.text(), &records);
+        let state = &copy.state;
+        let is_own = *state.continued_by.last().unwrap_or(&state.operator) == environment.operator
+            && adopted_turn.is_none_or(|turn| state.turn > turn);
+        let is_started = !records.is_empty();
+        Ok(Self {
+            id,
+            journal: is_started.then_some(journal),
+            copy: is_started.then_some(copy),
+            is_adopted: adopted_turn.is_some(),
+            is_own,
+        })
+    }
+
+    pub fn takeover(&self, args: &RunArgs) -> Takeover<'_> {
+        Takeover {
+            local: self.copy.as_ref(),
+            is_own: self.is_own,
+            skips_dead_hosts: args.overrides.contains(&TakeoverOverride::AttestedDead),
+            skips_waiting: args.overrides.contains(&TakeoverOverride::TakeOver),
+        }
+    }
+
+    /// Any copy of the journal: it says which hosts to ask for the newest one.
+    async fn first_copy(
+        &self,
+        args: &RunArgs,
+        environment: &Environment,
+    ) -> Result<JournalCopy, Failure> {
+        if let Some(copy) = &self.copy {
+            return Ok(copy.clone());
+        }
+        let hosts = InventoryHosts::new(&args.hosts, environment)?;
+        let survey = hosts.survey(&self.id).await;
+        let newest = survey.newest(None).map_err(|error| copy_failure(&error))?;
+        newest.ok_or_else(|| no_journal(&survey, &args.hosts))
+    }
+
+    /// Makes `newest` the journal on this machine.
+    fn store(self, newest: &JournalCopy, runs: &RunsDir) -> Result<Journal, Failure> {
+        let stored = match self.journal {
+            Some(journal) if newest.origin.is_none() => Ok(journal),
+            Some(mut journal) => journal.adopt(&newest.text).map(|()| journal),
+            None => runs.adopt(&self.id, &newest.text, newest.state.turn),
+        };
+        stored.map_err(|error| Failure::journal(&error))
+    }
+}
+
+/// A run that this machine may continue.
+pub struct OpenRun {
+    pub journal: Journal,
+    /// Their plan names the files of this machine.
+    pub records: Vec<Record>,
+    pub hosts: Reconnection,
+    pub fetched: FetchedFiles,
+}
+
+/// Gets the newest journal, and everything that the rest of the run needs. No host is changed.
+pub async fn open_run(
+    args: &RunArgs,
+    is_rollback: bool,
+    environment: &Environment,
+) -> Result<OpenRun, Failure> {
+    let stored = StoredRun::open(args, environment).await?;
+    let first = stored.first_copy(args, environment).await?;
+    let mut plan = plan_of(&first.records)?;
+    let is_adopted = stored.is_adopted;
+    let hosts = reconnect(&plan, &first.state, &args.hosts, is_adopted, environment)?;
+    let takeover = stored.takeover(args);
+    let newest = takeover.newest_journal(&hosts.world, &plan, announce_wait);
+    let newest = newest
+        .await
+        .map_err(|e| takeover_failure(&e, &plan.run, args))?;
+    if newest.state.plan != first.state.plan {
+        let message = "the hosts have different plans for this run";
+        return Err(Failure::input(message, "nothing was changed".to_owned()));
+    }
+    let state = &newest.state;
+    let mut fetched = FetchedFiles::default();
+    // The executor explains why such a run can't go on.
+    let is_refused = match is_rollback {
+        true => state.points_of_no_return > 0,
+        false => state.is_over(),
+    };
+    if !is_refused {
+        let is_undone = is_rollback || state.rollback.is_some();
+        let files = RunFiles::new(state, &hosts, args, is_adopted, is_undone, environment);
+        fetched = files.find_all(&mut plan).await?;
+        if is_adopted {
+            check_credentials(&hosts, files.issues_certificates(&plan)).await?;
+        }
+        if stored.copy.is_none() {
+            ask_to_take_over(&plan, state, is_undone, args, environment)?;
+        }
+    }
+    let journal = stored.store(&newest, &runs_dir(environment))?;
+    let mut records = newest.records;
+    if let Some(Event::RunStarted { plan: stored, .. }) = records.first_mut().map(|r| &mut r.event)
+    {
+        **stored = plan;
+    }
+    Ok(OpenRun {
+        journal,
+        records,
+        hosts,
+        fetched,
+    })
+}
+
+pub fn announce_wait(lock: &LockFacts, seconds: u64) {
+    eprintln!(
+        "{} may still be at work: waiting up to {seconds} s for a sign of life",
+        escape(&lock.holder)
+    );
+}
+
+pub fn takeover_failure(error: &TakeoverError, run: &str, args: &RunArgs) -> Failure {
+    let (code, help) = match error {
+        TakeoverError::Copy(error) => return copy_failure(error),
+        TakeoverError::Unanswered(host) if host.is_unreachable() => (
+            exit::UNREACHABLE,
+            "if it is dead and stays off, add `--override attested-dead --reason TEXT`".to_owned(),
+        ),
+        TakeoverError::Unanswered(host) => (exit::UNREACHABLE, host.help().to_owned()),
+        TakeoverError::Unconfirmed(_) => (
+            exit::BAD_INPUT,
+            format!(
+                "continue it on the machine that started it, or give it up with `runbook unlock {run}{}`",
+                args.hosts.flags()
+            ),
+        ),
+        TakeoverError::AtWork(_) => (
+            exit::LOCKED,
+            "wait for it; to take it away from that process, add `--override take-over --reason TEXT`"
+                .to_owned(),
+        ),
+    };
+    Failure::with_message(code, escape(&error.to_string()), help)
+}
+
+/// Without a client certificate, the next guard would refuse, and that may start a rollback.
+async fn check_credentials(hosts: &Reconnection, will_be_issued: bool) -> Result<(), Failure> {
+    let Some(spec) = hosts.members.values().next().filter(|_| !will_be_issued) else {
+        return Ok(());
+    };
+    match hosts.world.member(spec, MemberQuery::default()).await {
+        MemberProbe::Silent {
+            cause: SilentCause::NoCertificate,
+            detail,
+        } => Err(Failure::input(
+            format!("this machine has no client certificate for the cluster: {detail}"),
+            "set `pki_dir` in the inventory, or `etcd_client_cert` and `etcd_client_key` for a certificate on the hosts. Nothing was changed".to_owned(),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The plan comes from the hosts, so the operator has to see what it will do.
+fn ask_to_take_over(
+    plan: &Plan,
+    state: &RunState,
+    is_undone: bool,
+    args: &RunArgs,
+    environment: &Environment,
+) -> Result<(), Failure> {
+    let style = environment.stderr;
+    let quorum = state.quorum.unwrap_or(plan.quorum_before);
+    let (heading, steps) = match is_undone {
+        true => ("This is undone", steps_to_undo(plan, state, style)),
+        false => (
+            "This is left to do",
+            remaining_steps(plan, state.cursor, quorum, style),
+        ),
+    };
+    let (runbook, operator) = (escape(&plan.runbook), escape(&state.operator));
+    eprintln!("{operator} started this {runbook} on another machine. {heading}:\n\n{steps}");
+    if args.yes {
+        return Ok(());
+    }
+    if !environment.can_ask {
+        return Err(Failure::with_message(
+            exit::USAGE,
+            "taking a run over needs confirmation, but there is no terminal to ask on",
+            "read the steps above, then pass --yes".to_owned(),
+        ));
+    }
+    eprint!("Take the run over? (y/N) ");
+    if read_yes() {
+        return Ok(());
+    }
+    let message = "the run wasn't taken over; nothing was changed";
+    Err(Failure::with_message(exit::REFUSED, message, None))
+}
+
+/// The steps that a rollback undoes, last first, with their hosts.
+fn steps_to_undo(plan: &Plan, state: &RunState, style: Style) -> String {
+    let mut out = String::new();
+    for (number, progress) in state.steps.iter().rev() {
+        let hosts = progress.hosts.iter();
+        let hosts = hosts.filter(|(_, host)| host.forward.may_have_changed() && !host.is_undone());
+        let hosts: Vec<_> = hosts.map(|(host, _)| host).collect();
+        if let Some(step) = plan.steps().find(|step| step.number == *number)
+            && !hosts.is_empty()
+        {
+            let title = style.bold(escape(&step.title));
+            out += &format!("{number:>3}. {title}  on {}\n", host_list(&hosts));
+        }
+    }
+    match out.is_empty() {
+        true => "  nothing: the run hasn't changed anything\n".to_owned(),
+        false => out,
+    }
+}

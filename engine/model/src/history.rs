@@ -1,0 +1,117 @@
+//! What hosts remember of runs, and how a run that hasn't finished is described.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::event::RunEnd;
+use crate::facts::LockFacts;
+use crate::units::age;
+
+/// Seconds between two touches of a lock by the run that holds it.
+pub const TOUCH_INTERVAL_S: u64 = 10;
+/// Seconds without a touch after which a run's process counts as gone.
+pub const SILENCE_LIMIT_S: u64 = 30;
+
+/// A run in one line of a host's history. A later line about the same run replaces an earlier one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunSummary {
+    pub run: String,
+    pub runbook: String,
+    pub cluster: String,
+    /// `user@host` of who started it.
+    pub operator: String,
+    /// Milliseconds since the epoch, by that operator's clock.
+    pub started_ms: i64,
+    /// Reasons by the name of the override.
+    pub overrides: BTreeMap<String, String>,
+    /// Who resumed it or rolled it back, in order.
+    pub continued_by: Vec<String>,
+    /// Such as `at step 6 of 10 (Restore)`.
+    pub position: String,
+    /// It has changed something, or may have, and was neither finished nor undone.
+    pub is_half_done: bool,
+    pub can_roll_back: bool,
+    /// None: it is running, or its process has died.
+    pub end: Option<RunEnd>,
+    /// Who gave it up with `runbook unlock`.
+    pub unlocked_by: Option<String>,
+}
+
+impl RunSummary {
+    /// Of two summaries of one run, the later one has the higher rank.
+    pub fn rank(&self) -> impl Ord + use<> {
+        let is_unlocked = self.unlocked_by.is_some();
+        (self.continued_by.len(), self.end.is_some(), is_unlocked)
+    }
+}
+
+/// A run that holds the cluster's lock, or has stopped halfway.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct UnfinishedRun {
+    pub run: String,
+    pub lock: Option<LockFacts>,
+    /// Seconds since its process last touched the lock, by the hosts' clocks. None if that is
+    /// unknown: earlier releases don't touch their locks.
+    pub silent_s: Option<u64>,
+    /// None if the hosts have no journal of it.
+    pub summary: Option<RunSummary>,
+    /// The flags that make another command reach the same hosts.
+    #[serde(skip)]
+    pub flags: String,
+}
+
+impl UnfinishedRun {
+    fn has_stopped(&self) -> bool {
+        self.summary.as_ref().is_some_and(|s| s.end.is_some())
+    }
+
+    /// Who, what, where and how long ago.
+    pub fn describe(&self) -> String {
+        let run = &self.run;
+        let Some(summary) = &self.summary else {
+            let lock = self.lock.as_ref();
+            let holder = lock.map(|lock| format!(" of {} since {}", lock.holder, lock.since));
+            return format!("locked by run {run}{}", holder.unwrap_or_default());
+        };
+        let operator = summary.continued_by.last().unwrap_or(&summary.operator);
+        let what = format!("the {} {run} of {operator}", summary.runbook);
+        let position = &summary.position;
+        match (&self.lock, self.silent_s) {
+            (None, _) => format!("{what} has stopped {position}"),
+            (Some(_), _) if self.has_stopped() => {
+                format!("locked by {what}, which has stopped {position}")
+            }
+            (Some(_), None) => format!("locked by {what}: {position}"),
+            (Some(_), Some(silent_s)) => {
+                let silence = age(i64::try_from(silent_s).unwrap_or(i64::MAX));
+                match silent_s < SILENCE_LIMIT_S {
+                    true => format!("locked by {what}: {position}, last heard from {silence} ago"),
+                    false => format!("locked by {what}: {position}, silent for {silence}"),
+                }
+            }
+        }
+    }
+
+    /// What to do about it.
+    pub fn advice(&self) -> String {
+        let command = |verb: &str| format!("`runbook {verb} {}{}`", self.run, self.flags);
+        let Some(summary) = &self.summary else {
+            return format!(
+                "wait for that run. If it has died, resume it or roll it back on the machine that started it, since the hosts have no journal of it; or give it up with {}",
+                command("unlock")
+            );
+        };
+        let is_silent = self.silent_s.is_some_and(|s| s >= SILENCE_LIMIT_S);
+        let mut text = match self.has_stopped() || is_silent {
+            true => String::new(),
+            false => "wait for that run; if it has died, ".to_owned(),
+        };
+        text += &format!("{} continues it", command("resume"));
+        if summary.can_roll_back {
+            text += &format!(", {} undoes it", command("rollback"));
+        }
+        text + &format!(", {} gives it up", command("unlock"))
+    }
+}

@@ -1,0 +1,88 @@
+//! The paths in a plan that are on the control host. On another machine, the files are elsewhere.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use runbook_model::action::Action;
+use runbook_model::guard::needs;
+use runbook_model::plan::{Plan, PlanItem, PlannedGuard};
+use serde_json::Value as Json;
+
+/// The snapshots that a guard reads.
+pub fn snapshot_paths(guard: &PlannedGuard, plan: &Plan) -> Vec<String> {
+    let needs = needs(&guard.guard, &plan.members);
+    needs.snapshots.into_keys().collect()
+}
+
+/// Every path on the control host that the plan's guards, actions and undo read or write.
+pub fn local_paths(plan: &Plan) -> BTreeSet<String> {
+    let of_guards = plan.guards().flat_map(|guard| snapshot_paths(guard, plan));
+    let mut paths: BTreeSet<_> = of_guards.collect();
+    for planned in plan.actions() {
+        for action in planned.undo.iter().chain([&planned.action]) {
+            let mut action = action.clone();
+            paths.extend(action_paths(&mut action).into_iter().map(std::mem::take));
+        }
+    }
+    paths.remove("");
+    paths
+}
+
+/// Replaces those of the [`local_paths`] that are in `moves`.
+///
+/// # Errors
+/// JSON can't represent a guard.
+pub fn move_paths(
+    plan: &mut Plan,
+    moves: &BTreeMap<String, String>,
+) -> Result<(), serde_json::Error> {
+    let mut guards: Vec<_> = plan.requires.iter_mut().collect();
+    let mut steps: Vec<_> = plan.failure_steps.iter_mut().collect();
+    for item in &mut plan.items {
+        match item {
+            PlanItem::Step(step) => steps.push(step),
+            PlanItem::Ensure(guard) => guards.push(guard),
+            _ => {}
+        }
+    }
+    for step in steps {
+        guards.extend(step.requires.iter_mut().chain(&mut step.ensures));
+        for planned in step.work.iter_mut().flat_map(|work| &mut work.actions) {
+            let actions = planned.undo.iter_mut().chain([&mut planned.action]);
+            for path in actions.flat_map(action_paths) {
+                move_path(path, moves);
+            }
+        }
+    }
+    for planned in guards {
+        if !needs(&planned.guard, &plan.members).snapshots.is_empty() {
+            let mut json = serde_json::to_value(&planned.guard)?;
+            for value in json
+                .as_object_mut()
+                .into_iter()
+                .flat_map(|f| f.values_mut())
+            {
+                if let Json::String(path) = value {
+                    move_path(path, moves);
+                }
+            }
+            planned.guard = serde_json::from_value(json)?;
+        }
+    }
+    Ok(())
+}
+
+fn move_path(path: &mut String, moves: &BTreeMap<String, String>) {
+    if let Some(moved) = moves.get(path) {
+        path.clone_from(moved);
+    }
+}
+
+fn action_paths(action: &mut Action) -> Vec<&mut String> {
+    match action {
+        Action::Upload { source: path, .. } | Action::SaveSnapshot { dest: path, .. } => vec![path],
+        Action::IssueCertificates { dir, aside, .. }
+        | Action::RotateCa { dir, aside, .. }
+        | Action::ReinstateCertificates { dir, aside, .. } => vec![dir, aside],
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,232 @@
+//! What the hosts keep of a run, and which copy of its journal is the newest.
+//!
+//! Each process of a run has a turn, and within a turn the journal only grows. So the newest copy is
+//! the longest one of the latest turn.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use runbook_model::event::Record;
+use runbook_model::facts::{HostError, LockFacts};
+use runbook_model::format::Newer;
+use runbook_model::history::UnfinishedRun;
+use runbook_model::host::HostName;
+use runbook_model::plan::Plan;
+use runbook_model::view::View;
+use tokio::task::JoinSet;
+
+use crate::journal::{JournalError, parse_copy};
+use crate::state::RunState;
+use crate::summary::summarize;
+use crate::world::{KeptJournal, KeptRun, Observe};
+
+/// A journal grows with the number of hosts, so sending it to all of them would be quadratic.
+const MAX_KEEPERS: usize = 9;
+
+/// The hosts that keep a copy of the journal: those of the members first.
+pub fn keepers(plan: &Plan) -> Vec<HostName> {
+    // On some hosts, a run only holds the lock of another cluster.
+    let locks = plan.locks_by_host().into_iter();
+    let own = locks.filter(|(_, clusters)| clusters.contains(plan.cluster.as_str()));
+    let mut hosts: Vec<_> = own.map(|(host, _)| host.clone()).collect();
+    hosts.sort_by_key(|host| !plan.members.contains_key(host));
+    hosts.truncate(MAX_KEEPERS);
+    hosts
+}
+
+/// A journal whose checksums are valid.
+#[derive(Clone, Debug, PartialEq)]
+pub struct JournalCopy {
+    pub text: String,
+    pub records: Vec<Record>,
+    pub state: RunState,
+    /// The host that it was read from, and its path there; none: this machine.
+    pub origin: Option<(HostName, String)>,
+}
+
+impl JournalCopy {
+    /// The journal on this machine.
+    pub fn local(text: &str, records: &[Record]) -> Self {
+        Self {
+            text: text.to_owned(),
+            records: records.to_vec(),
+            state: RunState::fold(records),
+            origin: None,
+        }
+    }
+
+    fn parse(run: &str, host: &HostName, kept: &KeptJournal) -> Result<Self, CopyError> {
+        let damaged = |what: String| CopyError::Damaged {
+            host: host.clone(),
+            path: kept.path.clone(),
+            what,
+        };
+        let records = parse_copy(run, &kept.text).map_err(|error| match error {
+            JournalError::Newer { newer, .. } => CopyError::Newer(host.clone(), newer),
+            JournalError::Corrupt { line, what, .. } => damaged(format!("line {line} {what}")),
+            _ => damaged("it belongs to another run".to_owned()),
+        })?;
+        let state = RunState::fold(&records);
+        if !kept.text.ends_with(b"\n") || state.plan.is_none() {
+            return Err(damaged("it is cut off".to_owned()));
+        }
+        Ok(Self {
+            text: String::from_utf8_lossy(&kept.text).into_owned(),
+            records,
+            state,
+            origin: Some((host.clone(), kept.path.clone())),
+        })
+    }
+
+    /// A newer copy has a higher rank.
+    pub fn rank(&self) -> (u32, usize) {
+        (self.state.turn, self.text.len())
+    }
+
+    /// Whether both can be copies of one journal. A process that was taken over may have written
+    /// records that the next one never saw, so copies of different turns only need the same plan.
+    fn agrees_with(&self, other: &Self) -> bool {
+        let mut pairs = self.text.lines().zip(other.text.lines());
+        match self.state.turn == other.state.turn {
+            true => pairs.all(|(a, b)| a == b),
+            false => pairs.next().is_none_or(|(a, b)| a == b),
+        }
+    }
+
+    fn place(&self) -> String {
+        match &self.origin {
+            Some((host, path)) => format!("{path} on `{host}`"),
+            None => "this machine".to_owned(),
+        }
+    }
+}
+
+/// Why the hosts' copies of a journal can't be trusted.
+#[derive(Debug, thiserror::Error)]
+pub enum CopyError {
+    #[error("the journal {path} on `{host}` was damaged or edited: {what}")]
+    Damaged {
+        host: HostName,
+        path: String,
+        what: String,
+    },
+    #[error("the journal on `{0}` was {1}")]
+    Newer(HostName, Newer),
+    #[error("two copies of the run's journal contradict each other: {0}, and {1}")]
+    Contradiction(String, String),
+}
+
+/// What hosts keep of one run.
+#[derive(Clone, Debug)]
+pub struct Survey {
+    pub cluster: String,
+    pub run: String,
+    pub hosts: BTreeMap<HostName, Result<KeptRun, HostError>>,
+}
+
+impl Survey {
+    /// Asks all hosts at once. Changes nothing.
+    pub async fn take<W: Observe>(
+        world: &Arc<W>,
+        hosts: impl IntoIterator<Item = HostName>,
+        cluster: &str,
+        run: &str,
+    ) -> Self {
+        let (cluster, run) = (cluster.to_owned(), run.to_owned());
+        let mut tasks = JoinSet::new();
+        for host in hosts {
+            let (world, cluster, run) = (world.clone(), cluster.clone(), run.clone());
+            tasks.spawn(async move {
+                let kept = world.kept_run(&host, &cluster, &run).await;
+                (host, kept)
+            });
+        }
+        let hosts = tasks.join_all().await.into_iter().collect();
+        Self {
+            cluster,
+            run,
+            hosts,
+        }
+    }
+
+    pub fn answers(&self) -> impl Iterator<Item = (&HostName, &KeptRun)> {
+        let hosts = self.hosts.iter();
+        hosts.filter_map(|(host, answer)| Some((host, answer.as_ref().ok()?)))
+    }
+
+    pub fn errors(&self) -> impl Iterator<Item = &HostError> {
+        self.hosts.values().filter_map(|kept| kept.as_ref().err())
+    }
+
+    /// The highest turn that was claimed on any host.
+    pub fn turn(&self) -> Option<u32> {
+        self.answers().filter_map(|(_, kept)| kept.turn).max()
+    }
+
+    /// The lock that was touched last, and how many seconds ago. Locks of earlier releases don't
+    /// count: they are never touched.
+    pub fn silence(&self) -> Option<(&LockFacts, u64)> {
+        let touched = self.answers().filter(|(_, kept)| kept.turn.is_some());
+        let silences = touched.filter_map(|(_, kept)| {
+            let silent_s = kept.now_s.saturating_sub(kept.touched_s).max(0);
+            Some((kept.lock.as_ref()?, silent_s.unsigned_abs()))
+        });
+        silences.min_by_key(|(_, silent_s)| *silent_s)
+    }
+
+    fn copies(&self) -> impl Iterator<Item = Result<JournalCopy, CopyError>> {
+        self.answers().flat_map(|(host, kept)| {
+            let journals = kept.journals.iter();
+            journals.map(|journal| JournalCopy::parse(&self.run, host, journal))
+        })
+    }
+
+    /// The newest of the hosts' copies and `local`.
+    ///
+    /// # Errors
+    /// If any copy is damaged, or two contradict each other.
+    pub fn newest(&self, local: Option<&JournalCopy>) -> Result<Option<JournalCopy>, CopyError> {
+        let mut copies: Vec<_> = self.copies().collect::<Result<_, _>>()?;
+        copies.extend(local.cloned());
+        for (at, copy) in copies.iter().enumerate() {
+            if let Some(other) = copies[..at].iter().find(|other| !other.agrees_with(copy)) {
+                return Err(CopyError::Contradiction(other.place(), copy.place()));
+            }
+        }
+        Ok(copies.into_iter().max_by_key(JournalCopy::rank))
+    }
+
+    /// Like [`Self::newest`], but leaves out copies that are damaged or contradict `local`.
+    pub fn newest_sound(&self, local: Option<&JournalCopy>) -> Option<JournalCopy> {
+        let sound = self.copies().flatten();
+        let sound = sound.filter(|copy| local.is_none_or(|local| local.agrees_with(copy)));
+        sound.chain(local.cloned()).max_by_key(JournalCopy::rank)
+    }
+}
+
+/// The run that holds a lock on one of the view's hosts, or else the last run if it has stopped
+/// halfway. The hosts are only asked if there is a lock.
+pub async fn unfinished_run<W: Observe>(world: &Arc<W>, view: &View) -> Option<UnfinishedRun> {
+    let hosts = view.hosts.keys();
+    let facts: Vec<_> = hosts.filter_map(|h| Some((h, view.facts(h)?))).collect();
+    let Some(lock) = facts.iter().find_map(|(_, facts)| facts.lock.as_ref()) else {
+        let last = facts.iter().filter_map(|(_, f)| f.last_run.as_deref());
+        let last = last.max_by_key(|last| (last.started_ms, last.rank()))?;
+        return (last.is_half_done && last.unlocked_by.is_none()).then(|| UnfinishedRun {
+            run: last.run.clone(),
+            summary: Some(last.clone()),
+            ..UnfinishedRun::default()
+        });
+    };
+    let cluster = view.specs.values().next().map(|spec| spec.cluster.as_str());
+    let hosts = facts.iter().map(|(host, _)| (*host).clone());
+    let survey = Survey::take(world, hosts, cluster.unwrap_or_default(), &lock.run).await;
+    let journal = survey.newest_sound(None);
+    Some(UnfinishedRun {
+        run: lock.run.clone(),
+        lock: Some(lock.clone()),
+        silent_s: survey.silence().map(|(_, silent_s)| silent_s),
+        summary: journal.and_then(|journal| summarize(&journal.records)),
+        flags: String::new(),
+    })
+}

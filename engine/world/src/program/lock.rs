@@ -1,0 +1,41 @@
+//! Compiles the programs for a host's lock, and for its journals and history.
+
+use super::{PRELUDE, ProgramContext, wrap_program};
+use crate::quote::{NulByte, words};
+
+const LOCKING: &str = include_str!("sh/locking.sh");
+
+/// What a program does. Any of them may answer `newer` with the format of the host's records, or
+/// `error`. `fenced` comes with the lock that is in the way.
+#[derive(Clone, Copy, Debug)]
+pub enum LockCommand<'a> {
+    /// Takes the lock with this JSON in it. Answers `locked` or `fenced`.
+    Take(&'a str),
+    /// Answers `locked` or `fenced`.
+    Touch,
+    /// Answers `unlocked` or `fenced`.
+    Release,
+    /// Answers `unlocked` for each lock, `fenced`, and `left` for each of these paths that exists.
+    Break(&'a [String]),
+    /// Answers `now`, `lock`, `turn`, and for each journal `file` and its `piece`s.
+    ShowRun,
+    /// Answers `file` and its `piece`s for each history.
+    ShowHistory,
+}
+
+pub fn lock(context: &ProgramContext<'_>, command: LockCommand<'_>) -> Result<String, NulByte> {
+    let call = match command {
+        LockCommand::Take(json) => words(["take_lock", json])?,
+        LockCommand::Touch => "touch_lock".to_owned(),
+        LockCommand::Release => "release_lock".to_owned(),
+        LockCommand::Break(paths) => format!("break_lock {}", words(paths)?),
+        LockCommand::ShowRun => "show_run".to_owned(),
+        LockCommand::ShowHistory => "show_history".to_owned(),
+    };
+    Ok(wrap_program(&format!(
+        "{PRELUDE}{}{}{LOCKING}{}state\n{call}\nframe end",
+        context.member_library()?,
+        context.lock_library()?,
+        context.assignments()?,
+    )))
+}
