@@ -136,7 +136,14 @@ pub async fn open_run(
     };
     if !is_refused {
         let is_undone = is_rollback || state.rollback.is_some();
-        let files = RunFiles::new(state, &hosts, args, is_adopted, is_undone, environment);
+        let files = RunFiles {
+            state,
+            hosts: &hosts,
+            args,
+            is_adopted,
+            is_undone,
+            environment,
+        };
         fetched = files.find_all(&mut plan).await?;
         if is_adopted {
             check_credentials(&hosts, files.issues_certificates(&plan)).await?;

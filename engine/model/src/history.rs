@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::RunEnd;
 use crate::facts::LockFacts;
+use crate::shell::quote;
 use crate::units::age;
 
 /// Seconds between two touches of a lock by the run that holds it.
@@ -96,7 +97,9 @@ impl UnfinishedRun {
 
     /// What to do about it.
     pub fn advice(&self) -> String {
-        let command = |verb: &str| format!("`runbook {verb} {}{}`", self.run, self.flags);
+        // The ID comes from a host.
+        let run = quote(&self.run);
+        let command = |verb: &str| format!("`runbook {verb} {run}{}`", self.flags);
         let Some(summary) = &self.summary else {
             return format!(
                 "wait for that run. If it has died, resume it or roll it back on the machine that started it, since the hosts have no journal of it; or give it up with {}",

@@ -132,12 +132,7 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             sha256,
             bin_dir,
             version,
-        } => {
-            for tool in ["etcd", "etcdctl", "etcdutl"] {
-                back_up(host, order, &format!("{bin_dir}/{tool}"));
-            }
-            install_archive(host, archive, sha256, bin_dir, version.as_deref())
-        }
+        } => install_archive(host, order, archive, sha256, bin_dir, version.as_deref()),
         Action::DaemonReload => Ok(false),
         Action::TrialRestore { tool, snapshot, .. } => data::trial_restore(host, tool, snapshot),
         Action::ArchiveDataDir { data_dir, aside } => data::archive_data_dir(host, data_dir, aside),
@@ -350,6 +345,7 @@ fn install_packages(host: &mut SimHost, packages: &[(String, Option<String>)]) -
 
 fn install_archive(
     host: &mut SimHost,
+    order: &Order,
     archive: &str,
     sha256: &str,
     bin_dir: &str,
@@ -363,6 +359,9 @@ fn install_archive(
         return Err(format!("`{archive}` is not the archive that was planned"));
     }
     let before = host.tools.clone();
+    for tool in ["etcd", "etcdctl", "etcdutl"] {
+        back_up(host, order, &format!("{bin_dir}/{tool}"));
+    }
     add_tools(host, bin_dir, version.unwrap_or("3.5.16"));
     Ok(host.tools != before)
 }

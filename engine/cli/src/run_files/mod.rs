@@ -33,36 +33,17 @@ use crate::{backups, exit};
 pub struct FetchedFiles(Vec<TemporaryFile>);
 
 pub struct RunFiles<'a> {
-    state: &'a RunState,
-    hosts: &'a Reconnection,
-    args: &'a RunArgs,
-    is_adopted: bool,
+    pub state: &'a RunState,
+    pub hosts: &'a Reconnection,
+    pub args: &'a RunArgs,
+    /// The plan came from the hosts.
+    pub is_adopted: bool,
     /// The run goes backward.
-    is_undone: bool,
-    environment: &'a Environment,
-    files: LocalFiles,
+    pub is_undone: bool,
+    pub environment: &'a Environment,
 }
 
-impl<'a> RunFiles<'a> {
-    pub fn new(
-        state: &'a RunState,
-        hosts: &'a Reconnection,
-        args: &'a RunArgs,
-        is_adopted: bool,
-        is_undone: bool,
-        environment: &'a Environment,
-    ) -> Self {
-        Self {
-            state,
-            hosts,
-            args,
-            is_adopted,
-            is_undone,
-            environment,
-            files: LocalFiles::default(),
-        }
-    }
-
+impl RunFiles<'_> {
     /// Makes the plan name the files of this machine.
     pub async fn find_all(&self, plan: &mut Plan) -> Result<FetchedFiles, Failure> {
         if self.is_adopted {
@@ -246,9 +227,11 @@ impl<'a> RunFiles<'a> {
                 .await
                 .refused
                 .is_empty(),
-            false => {
-                sha256.is_some_and(|hex| self.files.digest(path).is_ok_and(|d| d.sha256 == hex))
-            }
+            false => sha256.is_some_and(|hex| {
+                LocalFiles::default()
+                    .digest(path)
+                    .is_ok_and(|d| d.sha256 == hex)
+            }),
         }
     }
 }

@@ -91,7 +91,7 @@ fn can_be_taken_over_at_every_record(before: &Model, plan: &Plan) {
                 std::future::pending().await
             };
             let end = tokio::select! {
-                end = take_over(&world, plan, Takeover::default(), way) => end.expect(&case),
+                end = take_over(&world, plan, Takeover::default(), way) => end.unwrap_or_else(|e| panic!("{case}: {e}")),
                 end = waking => end,
             };
             if wakes_up {

@@ -38,6 +38,7 @@ take_lock() {
 prune_journals() {
   set -- "$S/journals"/*
   [ $# -ge 20 ] || return 0
+  # shellcheck disable=SC2012 # The names of runs are plain, and only `ls` sorts by time.
   ls -1t "$S/journals" | tail -n +20 | while IFS= read -r old; do
     case $old in */* | .* | '') continue ;; esac
     rm -rf -- "$S/journals/$old"

@@ -23,7 +23,7 @@ is_same_member() {
 # Sets OTHER to the lock of another run on this member, if there is one.
 find_other_lock() {
   for OTHER in "$S/lock" "$BOOKS"/*/*/lock; do
-    [ -f "$OTHER" ] && [ -r "$OTHER" ] || continue
+    if [ ! -f "$OTHER" ] || [ ! -r "$OTHER" ]; then continue; fi
     holder=
     IFS= read -r holder <"$OTHER"
     [ "$holder" != "$RUN" ] || continue
