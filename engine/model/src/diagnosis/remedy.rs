@@ -216,12 +216,7 @@ impl<'a> Situation<'a> {
                 .filter(|host| !view.specs[**host].former_addresses.is_empty()),
         );
         all.extend(self.replacements(&lost));
-        if self.has(Cause::Corrupt) && view.cluster.agreement(&[]) == Agreement::Same {
-            all.push(Remedy::new(
-                "recover-corrupt",
-                "clears the alarm: all members have the same data",
-            ));
-        }
+        all.extend(self.corrupt_alarm());
         all.extend(self.space());
         if !running.is_empty() {
             let effect = format!("moves {} to the inventory's peer URL", names(&running));
@@ -239,6 +234,16 @@ impl<'a> Situation<'a> {
             return Vec::from_iter(self.restore(OVER_LIVE));
         }
         all
+    }
+
+    fn corrupt_alarm(&self) -> Option<Remedy> {
+        let why = match self.view.cluster.agreement(&[]) {
+            Agreement::Same => "all members have the same data",
+            _ if self.view.quorum().voters == 1 => "there is no other member to compare with",
+            _ => return None,
+        };
+        let remedy = Remedy::new("recover-corrupt", format!("clears the alarm: {why}"));
+        self.has(Cause::Corrupt).then_some(remedy)
     }
 
     fn without_usable_data(&self) -> Vec<&'a HostName> {
