@@ -36,6 +36,8 @@ impl World for RealWorld {
             };
             return Ok(outcomes);
         }
+        // Only a new attempt shows that an order can't be delivered.
+        self.state.settings.silent_hosts.forget(host);
         let executor = OrderExecutor {
             world: self,
             host,

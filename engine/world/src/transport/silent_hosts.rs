@@ -70,6 +70,10 @@ impl SilentHosts {
         }
     }
 
+    pub(crate) fn forget(&self, host: &HostName) {
+        self.state().hosts.remove(host);
+    }
+
     /// From now on, hosts are tried again at once.
     pub fn begin_run(&self) {
         self.state().is_running = true;
