@@ -62,9 +62,23 @@ def stopped(cluster, host):
     cluster.stop(host)
 
 
+def inside_record(log):
+    """An offset in the data of a log's record. etcd takes a damaged length for a torn write, and repairs that."""
+    start = 0
+    while True:
+        header = int.from_bytes(log[start:start + 8], "little")
+        length, padding = header & (2**56 - 1), header >> 56 & 7
+        assert length, "the log has no record that is long enough"
+        if start > 200 and length >= 64:
+            return start + 8 + length - 20
+        start += 8 + length + padding
+
+
 def damaged_log(cluster, host):
     cluster.stop(host)
-    cluster.lab.on(host, f"printf XXXXXXXXXXXXXXXX | dd of=$(ls {DATA}/member/wal/*.wal | tail -n 1) bs=1 seek=700 conv=notrunc")
+    wal = f"$(ls {DATA}/member/wal/*.wal | tail -n 1)"
+    log = bytes.fromhex(cluster.lab.on(host, f"od -An -v -tx1 -N 16384 {wal}"))
+    cluster.lab.on(host, f"printf XXXXXXXXXXXXXXXX | dd of={wal} bs=1 seek={inside_record(log)} conv=notrunc")
     cluster.start(host)
 
 
