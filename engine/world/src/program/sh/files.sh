@@ -111,7 +111,11 @@ access() {
 make_dir() {
   [ -d "$1" ] && return
   case $1 in */*) make_dir_above "$1" ;; esac
-  must mkdir -- "$1"
+  if ! mkdir -- "$1" 2>/dev/null; then
+    # Another host of the run may be the same machine, and have been faster.
+    [ -d "$1" ] && return
+    must mkdir -- "$1"
+  fi
   label_dir "$1"
   printf '%s\n' "$(readlink -f -- "$1")" >>"$S/runs/$RUN/made"
   changed
