@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test whose setup fails should fail")]
 
 mod advice;
+mod ansible;
 mod backups;
 mod bad_input;
 mod capacity;

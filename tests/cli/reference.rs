@@ -54,6 +54,14 @@ fn generate(name: &str, sandbox: &Sandbox) -> String {
         "etcd-versions" => etcd_versions(),
         "kubernetes-versions" => kubernetes_versions(),
         "host-versions" => host_versions(),
+        "ansible-options" => options_table(&explained(name, sandbox)),
+        "ansible-templates" => {
+            let rows = explained(name, sandbox).into_iter();
+            table(
+                &["kind", "names"],
+                rows.map(|(kind, names)| vec![kind, names.trim().to_owned()]),
+            )
+        }
         _ => variables(name, sandbox),
     }
 }
@@ -383,6 +391,8 @@ fn every_inventory_variable_is_explained() {
 fn every_connection_variable_is_explained() {
     let source = read("engine/inventory/src/connection.rs");
     let known = words_after(&source, "\"ansible_").map(|name| format!("ansible_{name}"));
+    // A key in a variable is only reported, and `ansible_` is how all names start.
+    let known = known.filter(|name| !name.ends_with("private_key") && name != "ansible_");
     let mut explained = explained_names("connection-variables");
     explained.retain(|name| name.starts_with("ansible_"));
     assert_eq!(explained, known.collect());
@@ -395,7 +405,8 @@ fn every_environment_variable_is_explained() {
     let source: String = sources.into_values().collect();
     let readers = ["var(\"", "var_os(\"", "variable(\"", "env = \""];
     let names = readers.iter().flat_map(|call| words_after(&source, call));
-    let is_own = |name: &&str| !["HOME", "PATH"].contains(name) && !name.starts_with("ETCD_");
+    let is_own =
+        |name: &&str| !["HOME", "PATH", "DISPLAY"].contains(name) && !name.starts_with("ETCD_");
     let names = names.filter(|name| name.starts_with(char::is_uppercase));
     let mut names: BTreeSet<&str> = names.filter(is_own).collect();
     assert!(names.len() > 15, "{names:?}");

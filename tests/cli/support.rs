@@ -251,7 +251,7 @@ impl Sandbox {
         self.run(".", environment, args)
     }
 
-    fn command(&self, dir: &str, environment: &[(&str, &str)], args: &[&str]) -> Command {
+    pub fn command(&self, dir: &str, environment: &[(&str, &str)], args: &[&str]) -> Command {
         let mut command = isolated(env!("CARGO_BIN_EXE_runbook"));
         command
             .args(args)

@@ -9,6 +9,7 @@
 #   tests/setup/install.sh azure   npm, which installs the emulator of Azure Storage
 #   tests/setup/install.sh lab     the tools that boot hosts for tests/lab, and ssh
 #   tests/setup/install.sh pages   the browser for tests/pages
+#   tests/setup/install.sh ansible ansible-core, in its own venv; prints the directory with its commands
 #   tests/setup/install.sh bench   lab, and the other tools of the benchmarks (Ansible in its own venv)
 #   tests/setup/install.sh release build, and the tools of tests/release: Rust's musl targets, Zig, cargo-deb, cargo-generate-rpm
 #   tests/setup/install.sh all     all of these
@@ -212,11 +213,15 @@ need_lab() {
 
 need_pages() { install_packages chromium; }
 
+need_ansible() {
+  need_venv
+  install_ansible
+}
+
 need_bench() {
   need_lab
   install_packages rsync rclone zstd age etcd-client
-  need_venv
-  install_ansible
+  need_ansible
 }
 
 need_release() {
@@ -243,6 +248,7 @@ main() {
     azure) need_azure ;;
     lab) need_lab ;;
     pages) need_pages ;;
+    ansible) need_ansible && echo "$BENCH_VENV/bin" ;;
     bench) need_bench ;;
     release) need_release ;;
     all)

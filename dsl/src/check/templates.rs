@@ -55,6 +55,10 @@ impl Checker<'_> {
             }
         };
         let text = self.sources[source].text.clone();
+        if let Err(why) = runbook_text::template::check_size(&text) {
+            let error = minijinja::Error::new(minijinja::ErrorKind::SyntaxError, why);
+            return self.report_template_syntax(&error, source, &text, usage.span);
+        }
         let mut environment = minijinja::Environment::new();
         environment.set_debug(true);
         let names: BTreeSet<String> = match environment.template_from_named_str(name, &text) {

@@ -80,12 +80,13 @@ fn run_args(cluster: &ExaminedCluster, remedy: &Remedy, allowed: &Allowed) -> Ru
         .may_override
         .iter()
         .map(|(name, _)| (*name).to_owned());
+    let mut inventory = cluster.inventory.clone();
+    inventory.variables.extra.extend(remedy.arguments.clone());
     RunbookArgs {
         runbook: format!("{EMBEDDED}{}", remedy.runbook),
-        inventory: cluster.inventory.clone(),
+        inventory,
         group: Some(cluster.group.clone()).filter(|group| group != "etcd"),
         connection: cluster.connection.clone(),
-        extra: remedy.arguments.clone(),
         overrides: names
             .filter(|name| allowed.overrides.contains(name))
             .collect(),

@@ -1,8 +1,11 @@
 //! Arguments that several commands share.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
+
+use crate::ansible;
 
 /// Used if neither `-i` nor RUNBOOK_INVENTORY names an inventory.
 pub const DEFAULT_INVENTORY: &str = "/etc/runbook/inventory";
@@ -16,6 +19,7 @@ pub struct InventoryArgs {
     #[arg(
         short,
         long,
+        alias = "inventory-file",
         value_name = "INV",
         env = "RUNBOOK_INVENTORY",
         value_delimiter = '\u{1f}'
@@ -24,17 +28,61 @@ pub struct InventoryArgs {
     /// Only include hosts that match this pattern
     #[arg(short, long, value_name = "PATTERN")]
     pub limit: Option<String>,
+    #[command(flatten)]
+    pub variables: VariableArgs,
 }
 
 impl InventoryArgs {
-    /// The inventories to read: those that were given, or else the default one if it exists.
+    pub fn new(inventory: Vec<String>, variables: &VariableArgs) -> Self {
+        Self {
+            inventory,
+            limit: None,
+            variables: variables.clone(),
+        }
+    }
+
+    /// The inventories to read: those that were given, or else our default one if it exists, or else
+    /// Ansible's.
     pub fn sources(&self) -> Vec<String> {
+        if !self.inventory.is_empty() {
+            return self.inventory.clone();
+        }
         // One that this user can't see is reported when it's read.
-        if self.inventory.is_empty() && std::fs::exists(DEFAULT_INVENTORY).unwrap_or(true) {
+        if std::fs::exists(DEFAULT_INVENTORY).unwrap_or(true) {
             return vec![DEFAULT_INVENTORY.to_owned()];
         }
-        self.inventory.clone()
+        // So is an invalid `ansible.cfg`.
+        let context = ansible::context(&self.variables);
+        context
+            .map(|context| ansible::default_inventories(&context))
+            .unwrap_or_default()
     }
+}
+
+/// What gives the inventory's variables their values, besides its files.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct VariableArgs {
+    /// Parameter or variable; also JSON, or `@FILE` with YAML
+    #[arg(short = 'e', long = "extra-vars", value_name = "NAME=VALUE")]
+    pub extra: Vec<String>,
+    /// Ask for the vault password; see `explain ansible-options`
+    #[arg(short = 'J', long, alias = "ask-vault-password")]
+    pub ask_vault_pass: bool,
+    /// File or program with a vault password
+    #[arg(long, alias = "vault-pass-file", value_name = "FILE", hide = true)]
+    pub vault_password_file: Vec<String>,
+    /// Vault password: `LABEL@FILE` or `LABEL@prompt`
+    #[arg(long, value_name = "ID", hide = true)]
+    pub vault_id: Vec<String>,
+    /// Directory whose `group_vars` and `host_vars` are read instead of the current one's
+    #[arg(long, value_name = "DIR", hide = true)]
+    pub playbook_dir: Option<String>,
+    /// The working directory of the run or plan that this command continues.
+    #[arg(skip)]
+    pub directory: Option<PathBuf>,
+    /// Whether `-e` may set the parameters of a run that isn't known yet.
+    #[arg(skip)]
+    pub has_parameters: bool,
 }
 
 /// Connection options; each overrides the inventory.
@@ -44,8 +92,29 @@ pub struct ConnectionArgs {
     #[arg(short, long, value_name = "USER")]
     pub user: Option<String>,
     /// Private key file
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, alias = "key-file", value_name = "FILE")]
     pub private_key: Option<String>,
+    /// Ask for the SSH password
+    #[arg(short = 'k', long, hide = true)]
+    pub ask_pass: bool,
+    /// File or program with the SSH password
+    #[arg(
+        long,
+        alias = "conn-pass-file",
+        value_name = "FILE",
+        conflicts_with = "ask_pass",
+        hide = true
+    )]
+    pub connection_password_file: Option<PathBuf>,
+    /// Options for ssh, such as `-J bastion`
+    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = ssh_options, hide = true)]
+    pub ssh_common_args: Option<String>,
+    /// More options for ssh
+    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = ssh_options, hide = true)]
+    pub ssh_extra_args: Option<String>,
+    /// `local` works on this machine instead of logging in
+    #[arg(short = 'c', long = "connection", value_name = "TYPE", value_parser = ["ssh", "local"], hide = true)]
+    pub transport: Option<String>,
     /// Connection timeout in seconds
     #[arg(short = 'T', long, value_name = "SECONDS")]
     pub timeout: Option<u32>,
@@ -55,12 +124,34 @@ pub struct ConnectionArgs {
     /// Ask for the sudo password
     #[arg(short = 'K', long)]
     pub ask_become_pass: bool,
+    /// File or program with the sudo password
+    #[arg(
+        long,
+        alias = "become-pass-file",
+        value_name = "FILE",
+        conflicts_with = "ask_become_pass",
+        hide = true
+    )]
+    pub become_password_file: Option<PathBuf>,
+    /// User that sudo changes to
+    #[arg(long, value_name = "USER", hide = true)]
+    pub become_user: Option<String>,
+    /// Only sudo is supported
+    #[arg(long, value_name = "METHOD", value_parser = ["sudo"], hide = true)]
+    pub become_method: Option<String>,
     /// -v results, -vv also commands and durations, -vvv also connections
     #[arg(short, long, action = ArgAction::Count)]
     pub verbose: u8,
     /// Maximum number of hosts to work on at once
     #[arg(short, long, value_name = "N", default_value_t = 50)]
     pub forks: usize,
+}
+
+fn ssh_options(text: &str) -> Result<String, &'static str> {
+    let words = runbook_inventory::Overrides::split(text);
+    words
+        .map(|_| text.to_owned())
+        .ok_or("a quote in it isn't closed")
 }
 
 /// The runbook to plan or run, and everything that goes into its plan.
@@ -76,9 +167,6 @@ pub struct RunbookArgs {
     pub group: Option<String>,
     #[command(flatten)]
     pub connection: ConnectionArgs,
-    /// Parameter, or `@FILE` for a YAML or JSON file of parameters
-    #[arg(short = 'e', long = "extra-vars", value_name = "NAME=VALUE")]
-    pub extra: Vec<String>,
     /// Override a guard that allows it; requires --reason
     #[arg(long = "override", value_name = "NAME", requires = "reason")]
     pub overrides: Vec<String>,
@@ -103,6 +191,8 @@ pub struct RunHostsArgs {
     pub group: Option<String>,
     #[command(flatten)]
     pub connection: ConnectionArgs,
+    #[command(flatten)]
+    pub variables: VariableArgs,
 }
 
 impl RunHostsArgs {
@@ -110,13 +200,11 @@ impl RunHostsArgs {
     pub fn inventory_or_default(&self) -> InventoryArgs {
         let variable = std::env::var("RUNBOOK_INVENTORY").ok();
         let variable = variable.filter(|name| !name.is_empty());
-        InventoryArgs {
-            inventory: match self.inventory.as_slice() {
-                [] => variable.into_iter().collect(),
-                given => given.to_vec(),
-            },
-            limit: None,
-        }
+        let inventory = match self.inventory.as_slice() {
+            [] => variable.into_iter().collect(),
+            given => given.to_vec(),
+        };
+        InventoryArgs::new(inventory, &self.variables)
     }
 }
 

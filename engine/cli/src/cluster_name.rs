@@ -5,8 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use runbook_inventory::{
-    FileError, Inventory, InventoryFiles, InventorySpec, Overrides, PathKind, ScriptOutput,
-    StdFiles, load,
+    FileError, Inventory, InventoryFiles, InventorySpec, PathKind, ScriptOutput, StdFiles, load_in,
 };
 use runbook_model::backup_name::is_id;
 use runbook_model::host::MemberSpec;
@@ -119,13 +118,9 @@ struct Owner {
 
 impl Cluster {
     fn of(inventory: &Inventory) -> Option<Self> {
-        let overrides = Overrides::default();
-        let members = inventory.members_of(MEMBER_GROUP, &overrides).ok()?;
-        let connections = members
-            .iter()
-            .map(|m| inventory.connection(&m.host, &overrides));
+        let (members, hosts): (Vec<_>, _) = inventory.outline(MEMBER_GROUP).into_iter().unzip();
         Some(Self {
-            hosts: connections.flatten().map(|c| c.address).collect(),
+            hosts,
             inventory: inventory_paths(inventory),
             source: inventory.sources().first()?.canonicalize().ok()?,
             members: Some(members).filter(|members| !members.is_empty())?,
@@ -134,7 +129,14 @@ impl Cluster {
 
     fn read(path: &Path) -> Option<Self> {
         let spec = InventorySpec::new(path.to_str()?);
-        Self::of(&load(&[spec], &WithoutScripts(StdFiles::default())).ok()?)
+        Self::of(
+            &load_in(
+                &[spec],
+                &WithoutScripts(StdFiles::default()),
+                Default::default(),
+            )
+            .ok()?,
+        )
     }
 
     /// Whether they have no member in common. A file that only adds variables names its hosts without

@@ -1,15 +1,15 @@
 //! Command lines that messages suggest, quoted for a shell.
 
+use runbook_inventory::{inline_pairs, is_secret_name};
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::PlanRequest;
+use runbook_model::secret::MASK;
 pub use runbook_model::shell::quote as quoted;
 use runbook_report::review::Footer;
 use serde_json::Value as Json;
 
-use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunbookArgs};
+use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunbookArgs, VariableArgs};
 use crate::library::EMBEDDED;
-
-const MASK: &str = "********";
 
 /// The footer of a plan.
 pub fn footer(args: &RunbookArgs, plan: &Plan) -> Footer {
@@ -23,7 +23,11 @@ pub fn footer(args: &RunbookArgs, plan: &Plan) -> Footer {
 /// `runbook COMMAND RUNBOOK ...` with everything that goes into the plan, except for secrets.
 pub fn with_runbook(command: &str, args: &RunbookArgs, plan: &Plan) -> String {
     let mut words = format!("runbook {command} {}", quoted(&args.runbook));
-    words += &connection_flags(&args.inventory.inventory, &args.connection);
+    words += &connection_flags(
+        &args.inventory.inventory,
+        &args.inventory.variables,
+        &args.connection,
+    );
     let mut add = |flag: &str, value: &str| words += &format!(" {flag} {}", quoted(value));
     if let Some(group) = &args.group {
         add("--group", group);
@@ -31,8 +35,8 @@ pub fn with_runbook(command: &str, args: &RunbookArgs, plan: &Plan) -> String {
     if let Some(limit) = &args.inventory.limit {
         add("-l", limit);
     }
-    for given in &args.extra {
-        add("-e", &without_secret(given, plan));
+    for given in &args.inventory.variables.extra {
+        add("-e", &without_secrets(given, |name| is_secret(name, plan)));
     }
     for name in &args.overrides {
         add("--override", name);
@@ -43,15 +47,32 @@ pub fn with_runbook(command: &str, args: &RunbookArgs, plan: &Plan) -> String {
     words
 }
 
-/// `NAME=VALUE` as given; the value masked where the plan masks it. A file (`@FILE`) is named, not
-/// read.
-fn without_secret(given: &str, plan: &Plan) -> String {
-    match given.split_once('=') {
-        Some((name, _)) if !given.starts_with('@') && is_secret(name, plan) => {
-            format!("{name}={MASK}")
-        }
-        _ => given.to_owned(),
+/// The `-e` options as given, without secrets.
+pub fn extra_flags(variables: &VariableArgs, is_secret: impl Fn(&str) -> bool) -> String {
+    let flag = |given: &String| format!(" -e {}", quoted(&without_secrets(given, &is_secret)));
+    variables.extra.iter().map(flag).collect()
+}
+
+/// A value of `-e`, masked from its first secret on: a secret may look like further pairs. A file
+/// (`@FILE`) is named, not read.
+fn without_secrets(given: &str, is_secret: impl Fn(&str) -> bool) -> String {
+    let is_secret =
+        |name: &str| is_secret(name) || name.starts_with("ansible_") && is_secret_name(name);
+    let pairs = inline_pairs(given);
+    let Some((first, _)) = pairs.iter().find(|(name, _)| is_secret(name)) else {
+        return given.to_owned();
+    };
+    if !given.trim_start().starts_with('{') {
+        let before = given.find(&format!("{first}=")).unwrap_or(0);
+        return format!("{}{first}={MASK}", &given[..before]);
     }
+    let mask = |(name, value): (String, Json)| {
+        (
+            name.clone(),
+            if is_secret(&name) { MASK.into() } else { value },
+        )
+    };
+    Json::from_iter(pairs.into_iter().map(mask)).to_string()
 }
 
 /// Whether the plan masks this parameter.
@@ -66,7 +87,7 @@ pub fn cluster_flags(
     connection: &ConnectionArgs,
     group: &str,
 ) -> String {
-    let flags = connection_flags(&inventory.inventory, connection);
+    let flags = connection_flags(&inventory.inventory, &inventory.variables, connection);
     match group {
         MEMBER_GROUP => flags,
         group => format!("{flags} --group {}", quoted(group)),
@@ -74,7 +95,11 @@ pub fn cluster_flags(
 }
 
 /// Flags that make another command reach the same hosts in the same way, quoted for a shell.
-pub fn connection_flags(inventory: &[String], connection: &ConnectionArgs) -> String {
+pub fn connection_flags(
+    inventory: &[String],
+    variables: &VariableArgs,
+    connection: &ConnectionArgs,
+) -> String {
     let mut words: Vec<String> = Vec::new();
     for name in inventory {
         words.extend(["-i".to_owned(), quoted(name)]);
@@ -82,6 +107,8 @@ pub fn connection_flags(inventory: &[String], connection: &ConnectionArgs) -> St
     for (flag, value) in [
         ("-u", &connection.user),
         ("--private-key", &connection.private_key),
+        ("-c", &connection.transport),
+        ("--become-user", &connection.become_user),
     ] {
         if let Some(value) = value {
             words.extend([flag.to_owned(), quoted(value)]);
@@ -89,7 +116,47 @@ pub fn connection_flags(inventory: &[String], connection: &ConnectionArgs) -> St
     }
     words.extend(connection.r#become.then(|| "-b".to_owned()));
     words.extend(connection.ask_become_pass.then(|| "-K".to_owned()));
-    words.iter().map(|word| format!(" {word}")).collect()
+    let words = words.iter().map(|word| format!(" {word}"));
+    words
+        .chain([unstored_flags(variables, connection)])
+        .collect()
+}
+
+/// The flags that journals and saved plans don't keep, and that have to be passed again.
+pub fn unstored_flags(variables: &VariableArgs, connection: &ConnectionArgs) -> String {
+    let path = |file: &Option<std::path::PathBuf>| {
+        Vec::from_iter(file.iter().map(|f| f.display().to_string()))
+    };
+    let text = |value: &Option<String>| Vec::from_iter(value.clone());
+    let with_values = [
+        ("--ssh-common-args", text(&connection.ssh_common_args)),
+        ("--ssh-extra-args", text(&connection.ssh_extra_args)),
+        (
+            "--connection-password-file",
+            path(&connection.connection_password_file),
+        ),
+        (
+            "--become-password-file",
+            path(&connection.become_password_file),
+        ),
+        (
+            "--vault-password-file",
+            variables.vault_password_file.clone(),
+        ),
+        ("--vault-id", variables.vault_id.clone()),
+        ("--playbook-dir", text(&variables.playbook_dir)),
+    ];
+    let mut flags = String::new();
+    for (flag, values) in with_values {
+        flags.extend(
+            values
+                .iter()
+                .map(|value| format!(" {flag} {}", quoted(value))),
+        );
+    }
+    flags.extend(connection.ask_pass.then_some(" -k"));
+    flags.extend(variables.ask_vault_pass.then_some(" -J"));
+    flags
 }
 
 /// The command that makes the plan again.
@@ -118,6 +185,9 @@ pub fn plan_again(asked: &PlanRequest, file: &str) -> String {
         };
         flag("-e", &format!("{name}={text}"));
     }
+    if !asked.variables.is_empty() {
+        flag("-e", &Json::from_iter(asked.variables.clone()).to_string());
+    }
     for name in &asked.secrets {
         flag("-e", &format!("{name}=SECRET"));
     }
@@ -137,6 +207,8 @@ pub fn plan_again(asked: &PlanRequest, file: &str) -> String {
     for (name, value) in [
         ("-u", &asked.login.user),
         ("--private-key", &asked.login.private_key),
+        ("-c", &asked.login.transport),
+        ("--become-user", &asked.login.become_user),
     ] {
         if let Some(value) = value {
             flag(name, value);
@@ -149,15 +221,15 @@ pub fn plan_again(asked: &PlanRequest, file: &str) -> String {
 }
 
 /// `runbook exec FILE ...` for a saved plan. Secrets have to be passed again.
-pub fn exec_saved(file: &str, digest: &str, secrets: &[String], ask_become_pass: bool) -> String {
+pub fn exec_saved(file: &str, digest: &str, secrets: &[String], args: &RunbookArgs) -> String {
     let mut command = format!("runbook exec {} --digest {digest}", quoted(file));
     for name in secrets {
         command += &format!(" -e {name}=SECRET");
     }
-    if ask_become_pass {
+    if args.connection.ask_become_pass {
         command += " -K";
     }
-    command
+    command + &unstored_flags(&args.inventory.variables, &args.connection)
 }
 
 #[cfg(test)]

@@ -105,13 +105,18 @@ async fn offer_certificates(
     true
 }
 
+/// For `--yes`.
+pub fn allow_host_certificate(environment: &Environment) {
+    let _ = environment.may_use_host_certificate.set(true);
+}
+
 /// Asks once, however often a command looks at the cluster. Without a terminal, says what to set.
 fn may_use(host: &HostName, files: &CertificateFiles, environment: &Environment) -> bool {
     let (cert, key) = (escape(&files.cert), escape(&files.key));
     *environment.may_use_host_certificate.get_or_init(|| {
         if !environment.can_ask {
             eprintln!(
-                "This machine has no client certificate for the cluster, but {host} has one. To use it, set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
+                "This machine has no client certificate for the cluster, but {host} has one. To use it, pass --yes to `status`, `adopt` or `exec`, or set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
             );
             return false;
         }

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use runbook_report::style::Style;
-use runbook_world::SilentHosts;
 use runbook_world::etcd::CredentialFiles;
+use runbook_world::{KnownLogins, SilentHosts};
 use secrecy::SecretString;
 
 #[derive(Clone, Debug)]
@@ -36,6 +36,7 @@ pub struct Environment {
     pub may_use_host_certificate: Arc<OnceLock<bool>>,
     /// Shared by all connections of the command.
     pub silent_hosts: SilentHosts,
+    pub known_logins: KnownLogins,
     /// The etcd user from ETCDCTL_USER, which may contain the password after a colon.
     pub etcd_user: Option<String>,
     /// ETCDCTL_PASSWORD, or the password in ETCDCTL_USER.
@@ -102,6 +103,7 @@ impl Environment {
             printed: Arc::default(),
             may_use_host_certificate: Arc::default(),
             silent_hosts: SilentHosts::default(),
+            known_logins: KnownLogins::default(),
             etcd_user,
             etcd_password: etcd_password.map(SecretString::from),
         }

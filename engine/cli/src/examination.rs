@@ -20,7 +20,7 @@ use runbook_run::{gather_evidence, observe, unfinished_run};
 use runbook_world::RealWorld;
 
 use crate::args::{ConnectionArgs, InventoryArgs};
-use crate::command_line::cluster_flags;
+use crate::command_line::{cluster_flags, extra_flags};
 use crate::discovery::Discovery;
 use crate::environment::Environment;
 use crate::exit;
@@ -28,7 +28,7 @@ use crate::failure::Failure;
 use crate::inventories::{
     connections, group_hosts, is_list, matching_hosts, overrides, print_advice, read,
 };
-use crate::{backup_status, backups, runner};
+use crate::{backup_status, backups, host_facts, runner};
 
 /// A member hashes a database of this many bytes in a few milliseconds.
 const QUICK_HASH_BYTES: u64 = 16 << 20;
@@ -47,7 +47,8 @@ pub struct ExaminedCluster {
 impl ExaminedCluster {
     /// The flags that make another command work on the same cluster.
     pub fn flags(&self) -> String {
-        cluster_flags(&self.inventory, &self.connection, &self.group)
+        let flags = cluster_flags(&self.inventory, &self.connection, &self.group);
+        flags + &extra_flags(&self.inventory.variables, |_| false)
     }
 }
 
@@ -131,7 +132,8 @@ pub async fn observe_all(
 ) -> Result<(View, Arc<RealWorld>), Failure> {
     let mut inventory = read(&args.inventory)?;
     let hosts = chosen_hosts(args, &inventory)?;
-    print_advice(&inventory, &hosts, environment);
+    host_facts::gather_for_members(&mut inventory, &args.group, &args.connection, environment)?;
+    print_advice(&inventory, &hosts, &args.connection, environment);
     let (mut view, world) = observe_members(args, &mut inventory, query, environment).await?;
     view.is_partial =
         is_list(&args.inventory) || hosts.len() < group_hosts(&inventory, &args.group)?.len();

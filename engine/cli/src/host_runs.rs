@@ -10,6 +10,7 @@ use runbook_model::format::Newer;
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_report::text::escape;
+use runbook_run::world::KeptRun;
 use runbook_run::{CopyError, RunsDir, Survey};
 use runbook_world::RealWorld;
 use tokio::task::JoinSet;
@@ -49,7 +50,7 @@ pub struct InventoryHosts {
 
 impl InventoryHosts {
     /// No host is contacted yet.
-    pub fn new(args: &RunHostsArgs, environment: &Environment) -> Result<Self, Failure> {
+    fn new(args: &RunHostsArgs, environment: &Environment) -> Result<Self, Failure> {
         let ExaminedCluster {
             inventory: sources,
             connection,
@@ -83,6 +84,50 @@ impl InventoryHosts {
             world,
             hosts,
             cluster,
+        })
+    }
+
+    /// The hosts that may know a run, and what they know. A runbook can also work on hosts that
+    /// aren't members, so those are asked if no member has heard of the run.
+    pub async fn of_run(
+        run: &str,
+        args: &RunHostsArgs,
+        environment: &Environment,
+    ) -> Result<(Self, Survey), Failure> {
+        let members = Self::new(args, environment)?;
+        let survey = members.survey(run).await;
+        let knows = |kept: &KeptRun| kept.lock.is_some() || !kept.journals.is_empty();
+        if survey.errors().next().is_some() || survey.answers().any(|(_, kept)| knows(kept)) {
+            return Ok((members, survey));
+        }
+        let inventory = inventories::read(&args.inventory_or_default())?;
+        let (connection, overrides) = (&args.connection, overrides(&args.connection));
+        let others = inventory
+            .hosts()
+            .iter()
+            .filter(|host| !members.hosts.contains(host));
+        let reachable: BTreeMap<_, _> = others
+            .filter_map(|host| Some((host.clone(), inventory.connection(host, &overrides).ok()?)))
+            .collect();
+        let mut others = Self {
+            hosts: reachable.keys().cloned().collect(),
+            world: runner::real_world(
+                reachable,
+                BTreeMap::new(),
+                connection,
+                &inventory,
+                BackupKeys::default(),
+                environment,
+            )?,
+            cluster: members.cluster.clone(),
+        };
+        let mut found = others.survey(run).await;
+        found.hosts.retain(|_, kept| kept.as_ref().is_ok_and(knows));
+        others.hosts = found.hosts.keys().cloned().collect();
+        Ok(if others.hosts.is_empty() {
+            (members, survey)
+        } else {
+            (others, found)
         })
     }
 

@@ -1,13 +1,20 @@
 //! Reads inventories, and applies the connection flags of the command line.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
-use runbook_inventory::{Defaults, Inventory, InventorySpec, Overrides, StdFiles, load};
-use runbook_model::host::{Connection, HostName};
+use runbook_dsl::catalogue::Type;
+use runbook_dsl::checked::CheckedRunbook;
+use runbook_inventory::{
+    Arguments, Defaults, Errors, Inventory, InventorySpec, Overrides, Parameters, Problem,
+    ProblemKind, StdFiles, load_in,
+};
+use runbook_model::host::{Connection, HostName, Transport};
 use runbook_plan::Files as _;
 use runbook_report::text::escape;
 
+use crate::ansible;
 use crate::args::{ConnectionArgs, DEFAULT_INVENTORY, InventoryArgs, RunbookArgs};
 use crate::cluster_name::own_name;
 use crate::environment::Environment;
@@ -18,7 +25,38 @@ use crate::output::print_warnings;
 use crate::places::Places;
 
 pub fn read(args: &InventoryArgs) -> Result<Inventory, Failure> {
-    let sources = args.sources();
+    let unknown = args.variables.has_parameters.then(Parameters::new);
+    Ok(read_with(args, unknown.as_ref())?.0)
+}
+
+/// Also returns what `-e` has set. `parameters` are those of the runbook, if there is one.
+pub fn read_with(
+    args: &InventoryArgs,
+    parameters: Option<&Parameters>,
+) -> Result<(Inventory, Arguments), Failure> {
+    let mut inventory = load_once(args)?;
+    inventory.set_defaults(Defaults {
+        cluster: own_name(&inventory),
+        pki_root: Places::of_members(&inventory).and_then(Places::unusual_pki),
+    });
+    let arguments =
+        inventory.add_extra_vars(&args.variables.extra, parameters, &StdFiles::default());
+    Ok((inventory, arguments.map_err(failure)?))
+}
+
+/// A command reads its inventory for each plan, but scripts and plugins can be slow.
+fn load_once(args: &InventoryArgs) -> Result<Inventory, Failure> {
+    static KNOWN: Mutex<Vec<(Vec<String>, Inventory)>> = Mutex::new(Vec::new());
+    let (context, sources) = (ansible::context(&args.variables)?, args.sources());
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_same = |(names, inventory): &&(_, Inventory)| {
+        *names == sources && std::ptr::eq(inventory.context(), &*context)
+    };
+    if let Some((_, inventory)) = known.iter().find(is_same) {
+        return Ok(inventory.clone());
+    }
+    // They may be the reason for whatever fails next.
+    print_notes(context.config.warnings());
     if sources.is_empty() {
         return Err(Failure::with_message(
             exit::USAGE,
@@ -26,24 +64,46 @@ pub fn read(args: &InventoryArgs) -> Result<Inventory, Failure> {
             "pass `-i prod.inv`, or set RUNBOOK_INVENTORY; to write one for a running cluster: `runbook adopt ADDRESS -o prod.inv`".to_owned(),
         ));
     }
+    if let Some(setting) = context
+        .config
+        .get("inventory")
+        .filter(|_| args.inventory.is_empty() && sources == [DEFAULT_INVENTORY])
+    {
+        print_note(&format!(
+            "{}: ignored: {DEFAULT_INVENTORY} comes first; choose with -i",
+            setting.location
+        ));
+    }
     let specs: Vec<_> = sources.iter().map(InventorySpec::new).collect();
-    let mut inventory = load(&specs, &StdFiles::default())
-        .map_err(|errors| Failure::all(exit::BAD_INPUT, errors.into_problems()))?;
-    inventory.set_defaults(Defaults {
-        cluster: own_name(&inventory),
-        pki_root: Places::of_members(&inventory).and_then(Places::unusual_pki),
-    });
+    let inventory = load_in(&specs, &StdFiles::default(), context).map_err(failure)?;
+    print_notes(inventory.warnings());
+    known.push((sources, inventory.clone()));
     Ok(inventory)
 }
 
+pub fn failure(errors: Errors) -> Failure {
+    let is_usage =
+        |problem: &Problem| matches!(*problem.kind, ProblemKind::ExtraWithoutValue { .. });
+    let code = match errors.problems().iter().all(is_usage) {
+        true => exit::USAGE,
+        false => exit::BAD_INPUT,
+    };
+    Failure::all(code, errors.into_problems())
+}
+
 /// Reads the inventories of a runbook, with the group of its members.
-pub fn read_for_runbook(args: &RunbookArgs) -> Result<Inventory, Failure> {
-    let mut inventory = read(&args.inventory)?;
+pub fn read_for_runbook(
+    args: &RunbookArgs,
+    runbook: &CheckedRunbook,
+) -> Result<(Inventory, Arguments), Failure> {
+    let parameters = runbook.parameters().iter();
+    let parameters = parameters.map(|p| (p.name.value.clone(), *p.ty.item() == Type::Secret));
+    let (mut inventory, arguments) = read_with(&args.inventory, Some(&parameters.collect()))?;
     if let Some(group) = &args.group {
         group_hosts(&inventory, group)?;
         inventory.set_member_group(group);
     }
-    Ok(inventory)
+    Ok((inventory, arguments))
 }
 
 /// The hosts of the group that `--group` names.
@@ -84,12 +144,37 @@ pub fn absolute_key(key: &str) -> String {
 }
 
 /// Shows warnings about the inventory and these hosts, each once.
-pub fn print_advice(inventory: &Inventory, hosts: &[HostName], environment: &Environment) {
-    let advice = inventory.warnings_for(hosts);
+pub fn print_advice(
+    inventory: &Inventory,
+    hosts: &[HostName],
+    args: &ConnectionArgs,
+    environment: &Environment,
+) {
+    let mut advice = inventory.warnings_for(hosts, &overrides(args));
+    print_notes(&advice);
+    advice.retain(|problem| problem.as_note().is_none());
     print_warnings(
         advice.iter().map(|w| w as &dyn miette::Diagnostic),
         environment,
     );
+}
+
+/// Shows the warnings that need only a line.
+pub fn print_notes(warnings: &[Problem]) {
+    warnings
+        .iter()
+        .filter_map(Problem::as_note)
+        .for_each(|note| print_note(&note));
+}
+
+fn print_note(note: &str) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if PRINTED
+        .lock()
+        .is_ok_and(|mut printed| printed.insert(note.to_owned()))
+    {
+        eprintln!("warning: {}", escape(note));
+    }
 }
 
 /// The hosts that match `--limit`.
@@ -107,11 +192,17 @@ pub fn matching_hosts(
 
 pub fn overrides(args: &ConnectionArgs) -> Overrides {
     Overrides {
+        transport: args.transport.as_deref().map(|name| match name {
+            "local" => Transport::Local,
+            _ => Transport::Ssh,
+        }),
+        ssh_common_args: args.ssh_common_args.as_deref().and_then(Overrides::split),
+        ssh_extra_args: args.ssh_extra_args.as_deref().and_then(Overrides::split),
         user: args.user.clone(),
         private_key_file: args.private_key.clone(),
         connect_timeout_s: args.timeout,
         r#become: args.r#become,
-        become_user: None,
+        become_user: args.become_user.clone(),
     }
 }
 
@@ -129,9 +220,5 @@ pub fn connections<'a>(
             Err(errors) => problems.extend(errors.into_problems()),
         }
     }
-    if problems.is_empty() {
-        Ok(connections)
-    } else {
-        Err(Failure::all(exit::BAD_INPUT, problems))
-    }
+    Errors::unless_empty(problems, connections).map_err(failure)
 }

@@ -4,7 +4,8 @@
 //! modules are what several commands share:
 //!
 //! - `library`, `runbooks` and `inventories` find and read the inputs. `cluster_name` and `places`
-//!   say what a cluster is called and where its files are, if the inventory doesn't.
+//!   say what a cluster is called and where its files are, if the inventory doesn't. `ansible`,
+//!   `host_facts` and `passwords` add what an Ansible repository keeps outside of it.
 //! - `planning` gathers them for the planner, which asks `real_hosts` or `observation` about hosts
 //!   and `local_files` about files; `plan_file` reads saved plans.
 //! - `runner` connects to the hosts and runs a plan; `progress` shows it, `operator` asks
@@ -15,7 +16,20 @@
 //! - `failure` and `exit` are the errors and exit codes that users see.
 //! - `topics` describes variables and exit codes, for `explain` and the manual.
 
+// The standard macros panic if the stream is closed, as after `2>&1 | head`. That would end a run
+// halfway, so these replace them in all modules.
+macro_rules! eprint {
+    ($($format:tt)*) => {
+        drop(std::io::Write::write_fmt(&mut std::io::stderr(), format_args!($($format)*)))
+    };
+}
+macro_rules! eprintln {
+    () => { eprint!("\n") };
+    ($($format:tt)*) => { eprint!("{}\n", format_args!($($format)*)) };
+}
+
 mod advice;
+mod ansible;
 mod args;
 mod backup_status;
 mod backups;
@@ -27,6 +41,7 @@ mod environment;
 mod examination;
 mod exit;
 mod failure;
+mod host_facts;
 mod host_runs;
 mod inventories;
 mod library;
@@ -34,6 +49,7 @@ mod local_files;
 mod observation;
 mod operator;
 mod output;
+mod passwords;
 mod places;
 mod plan_file;
 mod planning;
@@ -54,6 +70,7 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 use clap::error::{ContextKind, ContextValue};
+use runbook_world::{ASKPASS_VARIABLE, relay_question};
 
 use crate::command::Cli;
 use crate::environment::Environment;
@@ -76,7 +93,13 @@ Add `-u USER --become` to log in as another user, with sudo.
 `runbook --help` lists all commands.
 ";
 
+/// Errors that are shown of one failure. The others usually have the same cause.
+const MAX_REPORTS: usize = 20;
+
 fn main() -> ExitCode {
+    if let Some(socket) = std::env::var_os(ASKPASS_VARIABLE) {
+        return answer_ssh(socket.as_ref());
+    }
     if std::env::args_os().len() == 1 {
         eprint!("{FIRST_STEPS}");
         return ExitCode::from(exit::USAGE);
@@ -84,7 +107,7 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            match suggest_exec(&error) {
+            match suggest_exec(&error).or_else(|| suggest_option(&error)) {
                 Some(tip) => eprintln!("error: {tip}"),
                 None => drop(error.print()),
             }
@@ -99,12 +122,37 @@ fn main() -> ExitCode {
     match command::run(&cli.command, &environment) {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
-            for report in &failure.reports {
+            for report in failure.reports.iter().take(MAX_REPORTS) {
                 eprint!("{}", failure::render(report.as_ref(), environment.stderr));
+            }
+            if let more @ 1.. = failure.reports.len().saturating_sub(MAX_REPORTS) {
+                eprintln!("errors that aren't shown: {more}");
             }
             ExitCode::from(failure.code)
         }
     }
+}
+
+/// ssh has started this process to ask for a password.
+fn answer_ssh(socket: &std::path::Path) -> ExitCode {
+    let question = std::env::args_os().nth(1).unwrap_or_default();
+    let answer = relay_question(socket, &question.to_string_lossy());
+    match answer.and_then(|answer| std::io::Write::write_all(&mut std::io::stdout(), &answer)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(_) => ExitCode::FAILURE,
+    }
+}
+
+/// A suggestion for an option that only Ansible has.
+fn suggest_option(error: &clap::Error) -> Option<String> {
+    let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) else {
+        return None;
+    };
+    let option = option.split('=').next()?;
+    Some(format!(
+        "there is no `{option}`: {}",
+        ansible::instead_of(option)?
+    ))
 }
 
 /// A suggestion for an unknown command. Often it's the name of a runbook.

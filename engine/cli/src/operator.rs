@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use runbook_model::plan::PlanStep;
+use runbook_model::secret::SecretText;
 use runbook_report::run::step_question;
 use runbook_run::{AskStep, Confirm};
 use secrecy::SecretString;
@@ -99,15 +100,28 @@ pub fn ask_secret(
             help.to_owned(),
         ));
     }
-    // `status` and `repair` connect again for each plan.
-    static ANSWERS: Mutex<BTreeMap<String, SecretString>> = Mutex::new(BTreeMap::new());
+    let answer = try_ask_secret(prompt).ok_or_else(|| {
+        Failure::with_message(
+            exit::USAGE,
+            "the password can't be read from the terminal",
+            help.to_owned(),
+        )
+    })?;
+    Ok(SecretString::from(answer.expose()))
+}
+
+/// Asks each question only once: `status` and `repair` connect again for each plan. None without a
+/// terminal.
+pub fn try_ask_secret(prompt: &str) -> Option<SecretText> {
+    static ANSWERS: Mutex<BTreeMap<String, SecretText>> = Mutex::new(BTreeMap::new());
     let mut answers = ANSWERS.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(answer) = answers.get(prompt) {
-        return Ok(answer.clone());
+    if !answers.contains_key(prompt) && can_ask() {
+        answers.insert(
+            prompt.to_owned(),
+            SecretText::new(read_hidden(prompt).ok()?),
+        );
     }
-    let answer = SecretString::from(read_hidden(prompt)?);
-    answers.insert(prompt.to_owned(), answer.clone());
-    Ok(answer)
+    answers.get(prompt).cloned()
 }
 
 /// Asks for the passphrase of a private key; none without a terminal.

@@ -1,34 +1,39 @@
 //! Gathers the inputs of a run for the planner, and turns its errors into failures.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use runbook_backups::is_url;
 use runbook_dsl::catalogue::Type;
-use runbook_dsl::checked::CheckedRunbook;
-use runbook_inventory::{Inventory, Overrides};
+use runbook_dsl::checked::{CheckedRunbook, Parameter};
+use runbook_inventory::{Arguments, Inventory, Overrides};
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::{SnapshotFacts, View};
-use runbook_plan::{PlanningError, PreparedRequest, Request, WITHOUT_HASH_OVERRIDE, prepare};
+use runbook_plan::{
+    PlanErrorKind, PlanningError, PreparedRequest, Request, WITHOUT_HASH_OVERRIDE, prepare,
+};
 use runbook_run::world::Observe as _;
 use runbook_world::RealWorld;
 
-use crate::args::RunbookArgs;
+use crate::args::{MEMBER_GROUP, RunbookArgs};
 use crate::backups;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::host_facts;
 use crate::inventories;
 use crate::local_files::LocalFiles;
-use crate::runbooks::{parameters, read};
+use crate::runbooks::read;
 
 /// The inputs of a run, read and checked.
 pub struct Inputs {
     pub checked: CheckedRunbook,
     pub inventory: Inventory,
     pub arguments: BTreeMap<String, serde_json::Value>,
+    /// What else `-e` has set.
+    pub extra: Arguments,
     pub overrides: BTreeMap<String, String>,
     connection: Overrides,
     limit: Option<String>,
@@ -37,10 +42,50 @@ pub struct Inputs {
 }
 
 impl Inputs {
+    /// Contacts hosts if the inventory's templates need their facts.
     pub fn read(args: &RunbookArgs, dry: bool, environment: &Environment) -> Result<Self, Failure> {
+        let mut inputs = Self::read_offline(args, dry, environment)?;
+        let (connection, inventory) = (&args.connection, &mut inputs.inventory);
+        let group = inventory.resolve_group(MEMBER_GROUP).to_owned();
+        host_facts::gather_for_members(inventory, &group, connection, environment)?;
+        loop {
+            let hosts = inputs.facts_for_parameters();
+            if !host_facts::gather(&mut inputs.inventory, &hosts, connection, environment)? {
+                return Ok(inputs);
+            }
+        }
+    }
+
+    /// The hosts whose facts the runbook's parameters still need.
+    fn facts_for_parameters(&self) -> BTreeSet<HostName> {
+        let needs_facts = |parameter: &Parameter| {
+            let mut values = self
+                .inventory
+                .hosts()
+                .iter()
+                .map(|h| self.inventory.value(h, &parameter.name.value));
+            values.any(|value| value.is_err_and(|problem| problem.kind.missing_facts().is_some()))
+        };
+        if !self.checked.parameters().iter().any(needs_facts) {
+            return BTreeSet::new();
+        }
+        // Only the planner knows which hosts the runbook is for.
+        let errors = prepare(&self.request()).err().unwrap_or_default();
+        let missing = errors.iter().filter_map(|error| match error.kind() {
+            PlanErrorKind::Inventory(problem) => problem.kind.missing_facts(),
+            _ => None,
+        });
+        missing.flatten().cloned().collect()
+    }
+
+    pub fn read_offline(
+        args: &RunbookArgs,
+        dry: bool,
+        environment: &Environment,
+    ) -> Result<Self, Failure> {
         let checked = read(&args.runbook, environment)?;
         let reason = args.reason.clone().unwrap_or_default();
-        let inventory = inventories::read_for_runbook(args)?;
+        let (inventory, mut extra) = inventories::read_for_runbook(args, &checked)?;
         let uses_backups = checked
             .parameters()
             .iter()
@@ -62,7 +107,8 @@ impl Inputs {
                 run_id(checked.name())
             },
             inventory,
-            arguments: parameters(&args.extra)?,
+            arguments: std::mem::take(&mut extra.parameters),
+            extra,
             overrides: args
                 .overrides
                 .iter()

@@ -189,7 +189,8 @@ impl ViewState {
             }
             Renderer::Jsonl => {
                 if let Ok(line) = json_line(at_ms, event) {
-                    println!("{line}");
+                    // The run goes on even if no one reads its events.
+                    let _ = crate::output::print(&format!("{line}\n"));
                 }
             }
         }

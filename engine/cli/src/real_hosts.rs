@@ -1,8 +1,10 @@
 //! Plans for the inventory's real hosts.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use runbook_inventory::Arguments;
 use runbook_model::history::UnfinishedRun;
 use runbook_model::host::{Connection, HostName, MemberSpec};
 use runbook_model::plan::Plan;
@@ -15,6 +17,7 @@ use runbook_report::text::escape;
 use runbook_run::{refusal, unfinished_run};
 use runbook_world::RealWorld;
 
+use crate::ansible::directory_in_use;
 use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunbookArgs};
 use crate::command_line::cluster_flags;
 use crate::discovery::Discovery;
@@ -45,8 +48,11 @@ impl PlannedRun {
         addresses.dedup();
         let id = self.view.cluster.main_cluster_id();
         let saved = saved.map(|(operator, at_s)| format!("by {operator} at {}", time(at_s)));
+        let variables = self.access.extra.variables.iter();
+        let variables = variables.map(|(name, value)| format!("{name}={value}"));
         let facts = [
             ("inventory", inventory.sources().join(", ")),
+            ("variables", Vec::from_iter(variables).join(", ")),
             ("addresses", addresses.join(", ")),
             (
                 "cluster id",
@@ -96,6 +102,10 @@ pub struct HostAccess {
     pub members: BTreeMap<HostName, MemberSpec>,
     pub world: Arc<RealWorld>,
     pub group: String,
+    /// The inventory variables of `-e`.
+    pub extra: Arguments,
+    /// See [`directory_in_use`].
+    pub directory: Option<PathBuf>,
 }
 
 pub struct RealHosts<'a> {
@@ -128,7 +138,7 @@ impl<'a> RealHosts<'a> {
     pub fn connect(&self, prepared: &PreparedRequest<'_>) -> Result<HostAccess, Failure> {
         let inventory = &self.inputs.inventory;
         let hosts: Vec<_> = prepared.hosts().cloned().collect();
-        inventories::print_advice(inventory, &hosts, self.environment);
+        inventories::print_advice(inventory, &hosts, self.args, self.environment);
         let connections = connections(inventory, &hosts, self.args)?;
         let members = members(prepared);
         let world = runner::real_world(
@@ -144,6 +154,8 @@ impl<'a> RealHosts<'a> {
             members,
             world,
             group: prepared.group().to_owned(),
+            extra: self.inputs.extra.clone(),
+            directory: directory_in_use(inventory),
         })
     }
 
@@ -182,7 +194,25 @@ impl Observer for RealHosts<'_> {
                 access
             }
         };
-        Ok(self.observe_with(access, prepared).await)
+        let view = self.observe_with(access, prepared).await;
+        // Such a member's variables have their defaults, and the plan would change the wrong thing.
+        for host in view.specs.keys().filter(|host| view.facts(host).is_some()) {
+            if let Some(other) = self
+                .inputs
+                .inventory
+                .missing_facts(host, prepared.group())
+                .first()
+            {
+                return Err(Failure::with_message(
+                    exit::UNREACHABLE,
+                    format!(
+                        "the variables of `{host}` need the facts of `{other}`, which couldn't be read; nothing was changed"
+                    ),
+                    "try again, or set these variables with -e".to_owned(),
+                ));
+            }
+        }
+        Ok(view)
     }
 
     async fn discover(&mut self, view: &View) -> Option<BTreeMap<HostName, MemberSpec>> {

@@ -4,67 +4,149 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use runbook_inventory::Inventory;
-use runbook_model::host::{Connection, HostName, MemberSpec};
+use runbook_inventory::{Arguments, Inventory};
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::{Login, RunConnections};
 use runbook_plan::{Drift, connection_properties, diff_connections};
+use runbook_report::text::escape;
 use runbook_run::RunState;
 use runbook_world::RealWorld;
+use serde_json::Value as Json;
 
-use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunHostsArgs, RunbookArgs};
+use crate::args::{
+    ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunHostsArgs, RunbookArgs, VariableArgs,
+};
 use crate::backups;
-use crate::command_line::quoted;
+use crate::command_line::{is_secret, quoted};
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::host_facts;
 use crate::inventories::{self, absolute_inventory};
 use crate::plan_file::format_drift;
+use crate::real_hosts::HostAccess;
 use crate::runner;
 
 /// The connection settings that the journal records. Passwords aren't stored: they are asked for or
 /// read from the inventory again.
-pub fn connection_record(
-    args: &RunbookArgs,
-    group: &str,
-    connections: &BTreeMap<HostName, Connection>,
-) -> RunConnections {
+pub fn connection_record(args: &RunbookArgs, access: &HostAccess) -> RunConnections {
     let inventory = args.inventory.sources().into_iter();
-    let hosts = connections.iter();
+    let hosts = access.connections.iter();
     RunConnections {
         inventory: inventory.map(|name| absolute_inventory(&name)).collect(),
-        group: group.to_owned(),
-        login: login_flags(&args.connection),
+        group: access.group.clone(),
+        login: login_flags(args, access),
         hosts: hosts
             .map(|(host, connection)| (host.clone(), connection_properties(connection)))
             .collect(),
+        variables: access.extra.variables.clone(),
     }
 }
 
 /// The connection flags, with absolute paths.
-pub fn login_flags(args: &ConnectionArgs) -> Login {
-    let key = args.private_key.as_deref();
+pub fn login_flags(args: &RunbookArgs, access: &HostAccess) -> Login {
+    let connection = &args.connection;
+    let key = connection.private_key.as_deref();
     Login {
-        user: args.user.clone(),
+        user: connection.user.clone(),
         private_key: key.map(inventories::absolute_key),
-        r#become: args.r#become,
-        ask_become_pass: args.ask_become_pass,
+        r#become: connection.r#become,
+        ask_become_pass: connection.ask_become_pass,
+        become_user: connection.become_user.clone(),
+        transport: connection.transport.clone(),
+        directory: access
+            .directory
+            .as_ref()
+            .map(|dir| dir.display().to_string()),
+        not_stored: not_stored(connection, &args.inventory.variables, &access.extra),
     }
 }
 
-/// Fills in missing flags from the recorded ones. A key that isn't on this machine is left out.
-pub fn apply_saved_login(connection: &mut ConnectionArgs, login: &Login) {
+/// The options that decide where a connection leads, but whose values aren't stored.
+fn not_stored(
+    connection: &ConnectionArgs,
+    variables: &VariableArgs,
+    extra: &Arguments,
+) -> Vec<String> {
+    let flags = [
+        ("--ssh-common-args", &connection.ssh_common_args),
+        ("--ssh-extra-args", &connection.ssh_extra_args),
+        ("--playbook-dir", &variables.playbook_dir),
+    ];
+    let flags = flags.iter().filter(|(_, value)| value.is_some());
+    let secrets = extra
+        .secret_variables
+        .iter()
+        .map(|name| format!("-e {name}"));
+    flags
+        .map(|(flag, _)| (*flag).to_owned())
+        .chain(secrets)
+        .collect()
+}
+
+/// Fails unless the options that weren't stored are given again.
+pub fn check_given_again(
+    login: &Login,
+    connection: &ConnectionArgs,
+    variables: &VariableArgs,
+    extra: &Arguments,
+) -> Result<(), Failure> {
+    let given = not_stored(connection, variables, extra);
+    match login
+        .not_stored
+        .iter()
+        .find(|option| !given.contains(option))
+    {
+        Some(option) => Err(Failure::with_message(
+            exit::USAGE,
+            format!(
+                "it was planned with `{}`, whose value isn't stored",
+                escape(option)
+            ),
+            "pass that option again".to_owned(),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Fills in missing flags from the recorded ones. What isn't on this machine is left out.
+pub fn apply_saved_login(
+    connection: &mut ConnectionArgs,
+    variables: &mut VariableArgs,
+    login: &Login,
+) {
     connection.user = connection.user.take().or_else(|| login.user.clone());
     let key = connection.private_key.take();
     let is_here = |key: &String| key.starts_with('~') || Path::new(key).exists();
     connection.private_key = key.or_else(|| login.private_key.clone().filter(is_here));
     connection.r#become |= login.r#become;
+    connection.become_user = connection
+        .become_user
+        .take()
+        .or_else(|| login.become_user.clone());
+    connection.transport = connection
+        .transport
+        .take()
+        .or_else(|| login.transport.clone());
+    variables.directory = login.directory.clone().filter(is_here).map(Into::into);
+}
+
+/// Puts recorded values of `-e` before those that are given now.
+pub fn apply_saved_variables(variables: &mut VariableArgs, saved: &BTreeMap<String, Json>) {
+    if !saved.is_empty() {
+        variables
+            .extra
+            .insert(0, Json::from_iter(saved.clone()).to_string());
+    }
 }
 
 /// How this machine reaches the hosts of a run.
 pub struct Reconnection {
     pub world: Arc<RealWorld>,
     pub inventory: Inventory,
+    /// The parameters that `-e` has set.
+    pub arguments: BTreeMap<String, Json>,
     /// The names of that inventory.
     pub sources: Vec<String>,
     /// The group of the members.
@@ -74,8 +156,8 @@ pub struct Reconnection {
 }
 
 /// Reads the run's inventory again. One passed with -i overrides the recorded one, and may differ
-/// from it. If the journal `is_adopted` from the hosts, no path in it is used. No host is contacted
-/// yet.
+/// from it. If the journal `is_adopted` from the hosts, no path or variable in it is used. No host is
+/// changed.
 pub fn reconnect(
     plan: &Plan,
     state: &RunState,
@@ -93,17 +175,33 @@ pub fn reconnect(
         None => return Err(inventory_not_recorded(id)),
     }
     if let Some(recorded) = recorded.filter(|_| !is_adopted) {
-        apply_saved_login(&mut connection, &recorded.login);
-        if recorded.login.ask_become_pass && !connection.ask_become_pass {
+        apply_saved_login(&mut connection, &mut inventory.variables, &recorded.login);
+        apply_saved_variables(&mut inventory.variables, &recorded.variables);
+        if recorded.login.ask_become_pass
+            && !connection.ask_become_pass
+            && connection.become_password_file.is_none()
+        {
             check_can_ask_password(environment)?;
             connection.ask_become_pass = true;
         }
     }
-    let inventory_now = inventories::read(&inventory)?;
+    let parameters = plan
+        .parameters
+        .iter()
+        .map(|p| (p.name.clone(), is_secret(&p.name, plan)));
+    let (mut inventory_now, extra) =
+        inventories::read_with(&inventory, Some(&parameters.collect()))?;
+    inventories::print_notes(inventory_now.warnings());
+    if let Some(recorded) = recorded.filter(|_| !is_adopted && args.inventory.is_empty()) {
+        check_given_again(&recorded.login, &connection, &inventory.variables, &extra)?;
+    }
     let hosts = plan.members.keys().chain(plan.targets.values().flatten());
     let connections = inventories::connections(&inventory_now, hosts, &connection)?;
     let group = args.group.as_deref().or(recorded.map(|r| r.group.as_str()));
     let group = group.unwrap_or(MEMBER_GROUP).to_owned();
+    if !plan.members.is_empty() {
+        host_facts::gather_for_members(&mut inventory_now, &group, &connection, environment)?;
+    }
     let current = current_members(&inventory_now, plan, &group, &connection)?;
     let members = with_local_files(&plan.members, &current, is_adopted);
     if let Some(recorded) = recorded {
@@ -127,6 +225,7 @@ pub fn reconnect(
     Ok(Reconnection {
         world,
         inventory: inventory_now,
+        arguments: extra.parameters,
         sources: inventory.sources(),
         group,
         members,
@@ -207,7 +306,7 @@ fn check_can_ask_password(environment: &Environment) -> Result<(), Failure> {
     Err(Failure::with_message(
         exit::USAGE,
         "the run was started with -K, but there is no terminal to ask for the sudo password on",
-        "run this in a terminal: the journal doesn't store passwords".to_owned(),
+        "run this in a terminal, or pass --become-password-file: the journal doesn't store passwords".to_owned(),
     ))
 }
 

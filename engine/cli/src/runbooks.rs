@@ -1,11 +1,9 @@
-//! Finds and checks runbooks, and reads their parameters.
+//! Finds and checks runbooks.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use runbook_dsl::checked::{CheckedFile, CheckedRunbook, SourceText};
 use runbook_dsl::{Diagnostic, Loader, LoaderError};
-use serde_json::Value;
 
 use crate::environment::Environment;
 use crate::exit;
@@ -125,45 +123,4 @@ pub fn read(name: &str, environment: &Environment) -> Result<CheckedRunbook, Fai
         environment,
     );
     Ok(checked)
-}
-
-/// The values of `-e NAME=VALUE` and `-e @FILE`. Later ones win.
-pub fn parameters(given: &[String]) -> Result<BTreeMap<String, Value>, Failure> {
-    let mut values = BTreeMap::new();
-    for text in given {
-        if let Some(file) = text.strip_prefix('@') {
-            values.extend(parameter_file(file)?);
-        } else if let Some((name, value)) = text.split_once('=') {
-            values.insert(name.trim().to_owned(), Value::String(value.to_owned()));
-        } else {
-            return Err(Failure::with_message(
-                exit::USAGE,
-                format!("`-e {text}` has no value"),
-                "write `-e NAME=VALUE`, or `-e @FILE` to read parameters from a YAML or JSON file"
-                    .to_owned(),
-            ));
-        }
-    }
-    Ok(values)
-}
-
-fn parameter_file(file: &str) -> Result<BTreeMap<String, Value>, Failure> {
-    let text = std::fs::read_to_string(file)
-        .map_err(|error| Failure::input(format!("cannot read `{file}`: {error}"), None))?;
-    let wrong = |why: String| {
-        Failure::input(
-            format!("`{file}` isn't a parameter file: {why}"),
-            "it must be a YAML or JSON mapping of names to values".to_owned(),
-        )
-    };
-    match runbook_inventory::parse_yaml_as_written(&text) {
-        Ok(Value::Object(values)) => Ok(values.into_iter().collect()),
-        Ok(Value::Null) => Ok(BTreeMap::new()),
-        Ok(_) => Err(wrong("it isn't a mapping".to_owned())),
-        Err(error) => {
-            let before = text.get(..error.span.start).unwrap_or_default();
-            let line = before.matches('\n').count() + 1;
-            Err(wrong(format!("line {line}: {}", error.reason)))
-        }
-    }
 }

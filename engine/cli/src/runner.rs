@@ -24,7 +24,8 @@ use crate::command::CommandResult;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::operator::ask_secret;
+use crate::operator::{ask_secret, try_ask_secret};
+use crate::passwords::passwords;
 use crate::progress::{ProgressOptions, ProgressView};
 
 /// How long abandoned blocking tasks get to finish.
@@ -58,14 +59,15 @@ pub fn real_world(
     {
         check_ssh(environment)?;
     }
-    let become_passwords = connections
-        .iter()
-        .filter(|(_, connection)| connection.r#become.is_some())
-        .filter_map(|(host, _)| Some((host.clone(), inventory.become_password(host)?)))
-        .collect();
     let etcd_user = etcd_user(&members, environment)?;
+    let passwords = passwords(&connections, inventory, args, environment)?;
     let mut settings = WorldSettings::new(connections, environment.control_dir());
-    settings.become_passwords = become_passwords;
+    settings.passwords = passwords;
+    settings.askpass_program = std::env::current_exe().ok();
+    settings.ask_operator = crate::terminal::can_ask().then_some(try_ask_secret);
+    settings.ssh_dir =
+        Some(inventory.context().process.directory.clone()).filter(|dir| dir.is_dir());
+    settings.known_logins = environment.known_logins.clone();
     settings.forks = args.forks;
     settings.ciphers = preferred_cipher(&environment.home);
     settings.tools_file = Some(environment.state_dir.join("tools.json"));
@@ -85,10 +87,6 @@ pub fn real_world(
             eprintln!("{}", escape(&format!("{host}: {event}")));
         }
     }));
-    if args.ask_become_pass {
-        let help = "run without -K, and allow passwordless sudo for this user";
-        settings.become_password = Some(ask_secret("sudo password: ", help, environment)?);
-    }
     Ok(Arc::new(RealWorld::new(settings)))
 }
 

@@ -81,8 +81,7 @@ impl StoredRun {
         if let Some(copy) = &self.copy {
             return Ok(copy.clone());
         }
-        let hosts = InventoryHosts::new(&args.hosts, environment)?;
-        let survey = hosts.survey(&self.id).await;
+        let (_, survey) = InventoryHosts::of_run(&self.id, &args.hosts, environment).await?;
         let newest = survey.newest(None).map_err(|error| copy_failure(&error))?;
         newest.ok_or_else(|| no_journal(&survey, &args.hosts))
     }

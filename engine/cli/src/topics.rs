@@ -6,9 +6,11 @@ use runbook_report::text::wrap;
 /// Names, separated by commas, and what they mean. The meaning may end with `Default: ...`.
 type Entry = (&'static str, &'static str);
 
-const TOPICS: [(&str, &[Entry]); 4] = [
+const TOPICS: [(&str, &[Entry]); 6] = [
     ("inventory-variables", INVENTORY_VARIABLES),
     ("connection-variables", CONNECTION_VARIABLES),
+    ("ansible-options", ANSIBLE_OPTIONS),
+    ("ansible-templates", TEMPLATE_WORDS),
     ("environment-variables", ENVIRONMENT_VARIABLES),
     ("exit-codes", EXIT_CODES),
 ];
@@ -180,10 +182,37 @@ const CONNECTION_VARIABLES: &[Entry] = &[
         "File with the SSH key; `--private-key` overrides it. Default: from ssh's configuration.",
     ),
     (
-        "ansible_ssh_common_args, ssh_common_args",
+        "ansible_ssh_private_key_passphrase, ansible_private_key_passphrase",
+        "The key's passphrase. Default: ask on the terminal.",
+    ),
+    (
+        "ansible_ssh_password, ansible_ssh_pass, ansible_password",
+        "Password to log in with; `-k` overrides it.",
+    ),
+    (
+        "ansible_ssh_args",
         "Options for ssh, such as `-J bastion`. Quotes work as in a shell, but nothing is expanded.",
     ),
-    ("ansible_ssh_extra_args", "More options for ssh."),
+    (
+        "ansible_ssh_common_args, ssh_common_args",
+        "More options for ssh; `--ssh-common-args` overrides it.",
+    ),
+    (
+        "ansible_ssh_extra_args",
+        "More options for ssh; `--ssh-extra-args` overrides it.",
+    ),
+    (
+        "ansible_ssh_host_key_checking, ansible_host_key_checking",
+        "With `false`, ssh accepts a host whose key isn't known. Default: `true`.",
+    ),
+    (
+        "ansible_ssh_executable",
+        "The program to run instead of ssh. Default: `ssh`.",
+    ),
+    (
+        "ansible_ssh_pkcs11_provider",
+        "Library for a smart card, whose PIN is the password.",
+    ),
     (
         "ansible_ssh_timeout, ansible_timeout",
         "Seconds to wait for a connection; `-T` overrides it. Default: 10.",
@@ -193,24 +222,95 @@ const CONNECTION_VARIABLES: &[Entry] = &[
         "Whether to run commands with sudo; `-b` turns it on. Default: `false`.",
     ),
     (
-        "ansible_become_user, become_user",
-        "User that sudo changes to. Default: `root`.",
+        "ansible_sudo_user, ansible_become_user, become_user",
+        "User that sudo changes to; `--become-user` overrides it. Default: `root`.",
     ),
     (
         "ansible_become_method, become_method",
-        "Only `sudo` is supported. Default: `sudo`.",
+        "Only `sudo` is supported, which may be sudo-rs. Default: `sudo`.",
     ),
-    ("ansible_become_flags", "Options for sudo."),
     (
-        "ansible_become_password, ansible_become_pass, ansible_sudo_pass",
-        "Password for sudo. It's plain text, so it gets a warning: prefer `-K`, which asks for it.",
+        "ansible_sudo_exe, ansible_become_exe",
+        "A program with sudo's options. Default: `sudo`.",
+    ),
+    (
+        "ansible_sudo_flags, ansible_become_flags",
+        "Options for sudo.",
+    ),
+    (
+        "ansible_sudo_pass, ansible_become_pass, ansible_become_password",
+        "Password for sudo; `-K` overrides it.",
+    ),
+];
+
+/// `--help` has no room for these.
+const ANSIBLE_OPTIONS: &[Entry] = &[
+    (
+        "--vault-password-file",
+        "File or program with a vault password.",
+    ),
+    (
+        "--vault-id",
+        "A vault password, as `LABEL@FILE` or `LABEL@prompt`.",
+    ),
+    (
+        "--playbook-dir",
+        "Directory whose `group_vars` and `host_vars` are read instead of the working directory's.",
+    ),
+    ("-k, --ask-pass", "Ask for the SSH password."),
+    (
+        "--connection-password-file",
+        "File or program with the SSH password.",
+    ),
+    ("--key-file", "The same as `--private-key`."),
+    (
+        "--ssh-common-args, --ssh-extra-args",
+        "Options for ssh, such as `-J bastion`.",
+    ),
+    (
+        "-c, --connection",
+        "`ssh`, or `local` to work on this machine.",
+    ),
+    ("--become-user", "User that sudo changes to."),
+    ("--become-method", "Only `sudo` is supported."),
+    (
+        "--become-password-file",
+        "File or program with the sudo password.",
+    ),
+    (
+        "--syntax-check",
+        "With `exec`, the same as `runbook check`.",
+    ),
+];
+
+/// What the templates in an inventory can use, besides its variables.
+const TEMPLATE_WORDS: &[Entry] = &[
+    (
+        "special variables",
+        "`hostvars`, `groups`, `group_names`, `inventory_hostname`, `inventory_hostname_short`, `inventory_dir`, `inventory_file`, `playbook_dir`, `ansible_config_file` and `omit`.",
+    ),
+    (
+        "lookups",
+        "`env`, `file` and `vars`, with `lookup` or `query`.",
+    ),
+    (
+        "filters of Jinja",
+        "Those that minijinja has, such as `default`, `int`, `join`, `lower`, `map`, `replace`, `select` and `split`; also Python's common methods of texts and mappings.",
+    ),
+    (
+        "filters of Ansible",
+        "`b64decode`, `b64encode`, `basename`, `bool`, `combine`, `dict2items`, `difference`, `dirname`, `expanduser`, `extract`, `flatten`, `from_json`, `intersect`, `mandatory`, `path_join`, `quote`, `regex_escape`, `regex_findall`, `regex_replace`, `regex_search`, `ternary`, `to_json` and `union`; the tests `match`, `regex` and `search`.",
+    ),
+    (
+        "host facts",
+        "With `ansible_` before them, or in `ansible_facts`: `hostname`, `nodename`, `fqdn`, `domain`, `architecture`, `machine`, `kernel`, `distribution`, `distribution_version`, `distribution_major_version`, `os_family`, `default_ipv4`, `default_ipv6`, `all_ipv4_addresses`, `all_ipv6_addresses`, and the addresses of interfaces, as in `eth0.ipv4.address`.",
     ),
 ];
 
 const ENVIRONMENT_VARIABLES: &[Entry] = &[
     (
         "RUNBOOK_INVENTORY",
-        "The inventory, if there is no `-i`. `resume`, `rollback`, `unlock` and `adopt` ignore it. Default: `/etc/runbook/inventory`.",
+        "The inventory, if there is no `-i`. `resume`, `rollback`, `unlock` and `adopt` ignore it. Default: `/etc/runbook/inventory` if it exists, or else Ansible's inventory.",
     ),
     (
         "RUNBOOK_PATH",

@@ -41,4 +41,24 @@ pub trait InventoryFiles {
     fn run_script(&self, path: &Path, args: &[&str]) -> Result<ScriptOutput, FileError>;
     /// Relative paths start at the working directory.
     fn absolute(&self, path: &Path) -> PathBuf;
+
+    fn is_world_writable(&self, _path: &Path) -> bool {
+        false
+    }
+
+    /// Runs `ansible-inventory` in a directory. None if it isn't installed.
+    fn run_ansible_inventory(
+        &self,
+        _arguments: &[String],
+        _environment: &[(&str, &str)],
+        _directory: &Path,
+    ) -> Option<Result<ScriptOutput, FileError>> {
+        None
+    }
+}
+
+/// Whether a file is a binary or a script with `#!`. A data file that merely has the executable bit
+/// is read, never run.
+pub(crate) fn is_program(content: &[u8]) -> bool {
+    content.starts_with(b"#!") || content.starts_with(b"\x7fELF")
 }

@@ -1,30 +1,47 @@
 //! A parsed inventory: hosts, groups, and each host's variables with their origins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use indexmap::{IndexMap, IndexSet};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::secret::SecretText;
 
-use crate::load::{Group, Host, InventoryBuilder};
-use crate::problem::{Location, Problem};
+use crate::context::Context;
+use crate::facts::Facts;
+use crate::load::{Group, Host, InventoryBuilder, VarsFile};
+use crate::problem::{Errors, Location, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::text::printable;
 use crate::value::{Origin, Var, Vars};
+use crate::vault::VaultError;
 
-/// Hosts, groups and variables, merged from all sources.
+/// Hosts, groups and variables, merged from all sources. Clones share what is large.
 #[derive(Clone, Debug)]
 pub struct Inventory {
-    pub(crate) groups: IndexMap<String, Group>,
-    pub(crate) hosts: IndexMap<String, Host>,
+    pub(crate) groups: Arc<IndexMap<String, Group>>,
+    pub(crate) hosts: Arc<IndexMap<String, Host>>,
     /// In Ansible's order.
-    host_names: Vec<HostName>,
-    warnings: Vec<Problem>,
+    host_names: Arc<[HostName]>,
+    pub(crate) warnings: Arc<Vec<Problem>>,
     /// The group that runbooks call [`MEMBER_GROUP`], if it has a different name.
     member_group: Option<String>,
     pub(crate) installed: BTreeMap<HostName, MemberSpec>,
     sources: Vec<PathBuf>,
     pub(crate) defaults: Defaults,
+    pub(crate) context: Arc<Context>,
+    /// From `-e`.
+    pub(crate) extra: Arc<Vars>,
+    pub(crate) facts: Arc<BTreeMap<HostName, Facts>>,
+    /// Single values by their encrypted text: deriving a key is slow on purpose.
+    decrypted: Arc<Mutex<HashMap<String, Result<SecretText, VaultError>>>>,
+}
+
+/// Some of the variables of a host.
+enum VarsLayer<'a> {
+    Vars(&'a Vars),
+    File(&'a VarsFile),
 }
 
 /// Defaults that depend on what is next to the inventory.
@@ -53,22 +70,24 @@ pub struct Disagreement {
 }
 
 impl Inventory {
-    pub(crate) fn new(builder: InventoryBuilder, warnings: Vec<Problem>) -> Self {
-        let InventoryBuilder {
-            groups,
-            hosts,
-            sources,
-            ..
-        } = builder;
+    pub(crate) fn new(
+        builder: InventoryBuilder,
+        warnings: Vec<Problem>,
+        context: Arc<Context>,
+    ) -> Self {
         let mut inventory = Self {
-            groups,
-            hosts,
-            host_names: Vec::new(),
-            warnings,
+            groups: Arc::new(builder.groups),
+            hosts: Arc::new(builder.hosts),
+            host_names: Arc::default(),
+            warnings: Arc::new(warnings),
             member_group: None,
             installed: BTreeMap::new(),
-            sources,
+            sources: builder.sources,
             defaults: Defaults::default(),
+            context,
+            extra: Arc::default(),
+            facts: Arc::default(),
+            decrypted: Arc::default(),
         };
         inventory.host_names = inventory
             .hosts_below("all")
@@ -76,6 +95,14 @@ impl Inventory {
             .map(HostName::new)
             .collect();
         inventory
+    }
+
+    pub fn context(&self) -> &Context {
+        &self.context
+    }
+
+    pub fn set_facts(&mut self, host: HostName, facts: Facts) {
+        Arc::make_mut(&mut self.facts).insert(host, facts);
     }
 
     /// Makes `etcd` in runbooks refer to this group.
@@ -172,48 +199,90 @@ impl Inventory {
         &self.warnings
     }
 
-    /// One variable of a host, after precedence.
+    /// One variable of a host, after precedence, as it was written. See [`Inventory::value`].
     pub fn var(&self, host: &HostName, name: &str) -> Option<&Var> {
-        let mut found = None;
-        self.for_each_layer(host, |vars| found = vars.get(name).or(found));
-        found
+        let mut layers = self.layers(host).into_iter().rev();
+        layers.find_map(|layer| self.open(layer).ok()?.get(name))
     }
 
     /// All variables of a host, after precedence.
     pub fn vars(&self, host: &HostName) -> BTreeMap<&str, &Var> {
-        let mut merged = BTreeMap::new();
-        self.for_each_layer(host, |vars| {
-            merged.extend(vars.iter().map(|(k, v)| (k.as_str(), v)))
-        });
-        merged
+        let layers = self.layers(host).into_iter();
+        let vars = layers.filter_map(|layer| self.open(layer).ok()).flatten();
+        vars.map(|(name, var)| (name.as_str(), var)).collect()
     }
 
-    /// Visits a host's variables in Ansible's order of precedence, the lowest first: groups by
-    /// depth, priority and name; `group_vars` of `all`; `group_vars` of other groups, source by
-    /// source; the host's own; `host_vars`.
-    fn for_each_layer<'a>(&'a self, host: &HostName, mut visit: impl FnMut(&'a Vars)) {
+    /// The variables of all groups, hosts and files.
+    pub(crate) fn all_vars(&self) -> impl Iterator<Item = &Vars> {
+        let (groups, hosts) = (self.groups.values(), self.hosts.values());
+        let files = groups.clone().flat_map(|g| g.files.iter().flatten());
+        let files = files.chain(hosts.clone().flat_map(|h| &h.files));
+        let own = groups.map(|g| &g.vars).chain(hosts.map(|h| &h.vars));
+        own.chain([&*self.extra])
+            .chain(files.filter_map(|file| file.vars(&self.context.vaults).ok()))
+    }
+
+    /// A host's variables in Ansible's order of precedence, the lowest first: groups by depth,
+    /// priority and name; `group_vars` of `all`; `group_vars` of other groups, directory by
+    /// directory; the host's own; `host_vars`; `-e`.
+    fn layers(&self, host: &HostName) -> Vec<VarsLayer<'_>> {
         let Some(host) = self.hosts.get(host.as_str()) else {
-            return;
+            return Vec::new();
         };
         let groups: Vec<&Group> = host
             .groups
             .iter()
             .filter_map(|g| self.groups.get(g))
             .collect();
-        groups.iter().for_each(|g| visit(&g.vars));
+        let mut layers: Vec<_> = groups.iter().map(|g| VarsLayer::Vars(&g.vars)).collect();
         // `all` is first in the host's groups.
         let (all, others) = groups.split_at(groups.len().min(1));
         for groups in [all, others] {
-            let sources = groups.iter().map(|g| g.file_vars.len()).max().unwrap_or(0);
-            for source in 0..sources {
-                groups
-                    .iter()
-                    .filter_map(|g| g.file_vars.get(source))
-                    .for_each(&mut visit);
+            for dir in 0..groups.iter().map(|g| g.files.len()).max().unwrap_or(0) {
+                let files = groups.iter().filter_map(|g| g.files.get(dir)).flatten();
+                layers.extend(files.map(|file| VarsLayer::File(file)));
             }
         }
-        visit(&host.vars);
-        host.file_vars.iter().for_each(&mut visit);
+        layers.push(VarsLayer::Vars(&host.vars));
+        layers.extend(host.files.iter().map(|file| VarsLayer::File(file)));
+        layers.push(VarsLayer::Vars(&self.extra));
+        layers
+    }
+
+    fn open<'a>(&self, layer: VarsLayer<'a>) -> Result<&'a Vars, &'a Problem> {
+        match layer {
+            VarsLayer::Vars(vars) => Ok(vars),
+            VarsLayer::File(file) => file.vars(&self.context.vaults),
+        }
+    }
+
+    /// The host's vaults that can't be opened, and the errors in its other files.
+    pub(crate) fn file_problems(&self, host: &HostName) -> (Vec<Problem>, Vec<Problem>) {
+        let layers = self.layers(host).into_iter();
+        let problems = layers.filter_map(|layer| self.open(layer).err().cloned());
+        problems.partition(|problem| matches!(*problem.kind, ProblemKind::Vault { .. }))
+    }
+
+    /// # Errors
+    /// A file in `group_vars` or `host_vars` for one of these hosts is invalid.
+    pub fn check_files(&self, hosts: &[HostName]) -> Result<(), Errors> {
+        let problems = hosts.iter().flat_map(|host| self.file_problems(host).1);
+        Errors::unless_empty(problems.collect(), ())
+    }
+
+    /// Says which of the host's vaults can't be opened, why, and what to do.
+    pub fn closed_vault(&self, host: &HostName) -> Option<String> {
+        self.file_problems(host).0.first().map(Problem::with_help)
+    }
+
+    pub(crate) fn decrypt(&self, text: &str) -> Result<String, VaultError> {
+        let mut known = self
+            .decrypted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let open = || self.context.vaults.open_text(text).map(SecretText::new);
+        let result = known.entry(text.to_owned()).or_insert_with(open).clone();
+        result.map(|plain| plain.expose().to_owned())
     }
 
     /// Variables of a host that two unrelated groups set differently, and that nothing closer to
@@ -255,10 +324,9 @@ impl Inventory {
     /// The value that the group itself sets: `group_vars` override the inventory.
     fn group_var(&self, group: &str, name: &str) -> Option<&Var> {
         let g = self.groups.get(group)?;
-        g.file_vars
-            .iter()
-            .rev()
-            .find_map(|v| v.get(name))
+        let mut files = g.files.iter().flatten().rev();
+        files
+            .find_map(|file| file.vars(&self.context.vaults).ok()?.get(name))
             .or_else(|| g.vars.get(name))
     }
 

@@ -8,13 +8,17 @@
 //! - which etcd member runs on it ([`Inventory::members_of`], from `etcd_*` variables).
 //!
 //! Errors and warnings are [`Problem`]s: a [`ProblemKind`] and its [`Location`] in the text.
-//! Values are data: templates in them are never evaluated.
+//! [`Inventory::value`] evaluates a variable's templates and opens its vaults, once it's needed.
+//! [`Context`] has what else decides: `ansible.cfg`, the environment, vault passwords.
 //!
 //! To read the code, start with `load/source.rs`, then `load/builder.rs` and `inventory.rs`. The
-//! parsers of each format are in `syntax/`. Only [`StdFiles`] touches the machine; everything else
-//! uses the trait [`InventoryFiles`].
+//! parsers of each format are in `syntax/`. Only [`StdFiles`] touches the machine.
 
+mod config;
 mod connection;
+mod context;
+mod extra;
+mod facts;
 mod files;
 mod inventory;
 mod load;
@@ -25,19 +29,26 @@ mod problem_kind;
 mod render;
 mod std_files;
 mod syntax;
+mod template;
 mod text;
 mod value;
 mod var_reader;
+mod vault;
 
+pub use config::AnsibleConfig;
 pub use connection::Overrides;
+pub use context::{Context, Process};
+pub use extra::{Arguments, Parameters, inline_pairs};
+pub use facts::{FACTS_PROGRAM, Facts};
 pub use files::{FileError, InventoryFiles, PathKind, ScriptOutput};
 pub use inventory::{Defaults, Disagreement, Inventory};
-pub use load::{InventorySpec, load};
+pub use load::{InventorySpec, load, load_in};
 pub use member::{BackupSettings, VARIABLES};
 pub use pattern::{PatternError, matches_glob};
 pub use problem::{Errors, InputText, Location, Problem};
 pub use problem_kind::{ProblemKind, RangeError};
 pub use render::{Secrets, VarLine, graph, list_json, vars};
 pub use std_files::StdFiles;
-pub use syntax::yaml::{YamlError, parse_yaml, parse_yaml_as_written};
-pub use value::{Layer, Origin, Var};
+pub use syntax::yaml::{YamlError, parse_yaml};
+pub use value::{Layer, Origin, Secrecy, Var, is_secret_name};
+pub use vault::{VaultError, VaultId, Vaults};

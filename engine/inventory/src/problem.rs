@@ -14,10 +14,15 @@ use runbook_text::invisible::is_invisible;
 use crate::problem_kind::ProblemKind;
 use crate::value::is_secret_name;
 
+/// Bytes of an input that a message quotes at most.
+const QUOTE_LIMIT: usize = 2_000;
+
 /// A text that was read, with the name that messages use for it.
 pub struct InputText {
     name: String,
     text: String,
+    /// It comes from a vault, so no part of it is ever shown.
+    is_decrypted: bool,
     redacted: OnceLock<String>,
     line_starts: OnceLock<Vec<usize>>,
 }
@@ -25,12 +30,21 @@ pub struct InputText {
 impl InputText {
     /// `name` is a path, or `SCRIPT --list`.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Arc<Self> {
+        Self::of(name.into(), text.into(), false)
+    }
+
+    pub(crate) fn of(name: String, text: String, is_decrypted: bool) -> Arc<Self> {
         Arc::new(Self {
-            name: name.into(),
-            text: text.into(),
+            name,
+            text,
+            is_decrypted,
             redacted: OnceLock::new(),
             line_starts: OnceLock::new(),
         })
+    }
+
+    pub(crate) fn with_name(&self, name: String) -> Arc<Self> {
+        Self::of(name, self.text.clone(), self.is_decrypted)
     }
 
     pub fn text(&self) -> &str {
@@ -260,6 +274,22 @@ impl Location {
     fn has_text(&self) -> bool {
         !self.input.text.is_empty()
     }
+
+    pub(crate) fn is_decrypted(&self) -> bool {
+        self.input.is_decrypted
+    }
+
+    /// Whether a message can show its line. A line that is very long would bury the message.
+    fn can_be_quoted(&self) -> bool {
+        let starts = self.input.line_starts();
+        let line = self.line();
+        let start = starts[line.saturating_sub(2)];
+        let end = starts
+            .get(line + 1)
+            .copied()
+            .unwrap_or(self.input.text.len());
+        self.has_text() && !self.is_decrypted() && end.max(self.span.end) - start <= QUOTE_LIMIT
+    }
 }
 
 impl fmt::Display for Location {
@@ -300,6 +330,41 @@ impl Problem {
             location,
         }
     }
+
+    /// For the errors of parsers, which may quote what they read.
+    pub(crate) fn without_decrypted_text(self) -> Self {
+        let kind = match self.kind.is_warning() {
+            _ if !self.location.is_decrypted() => return self,
+            true => ProblemKind::Ignored {
+                reason: "`ansible-vault view` shows the line".to_owned(),
+            },
+            false => ProblemKind::InVault,
+        };
+        Self::new(kind, self.location)
+    }
+
+    /// A warning that needs no more than a line, as that line.
+    pub fn as_note(&self) -> Option<String> {
+        self.kind.is_note().then(|| self.with_help())
+    }
+
+    /// The place, the message and the help in one line.
+    pub(crate) fn with_help(&self) -> String {
+        let help = self
+            .kind
+            .help()
+            .map(|help| format!("; {help}"))
+            .unwrap_or_default();
+        format!("{}: {}{help}", self.location, self.kind)
+    }
+
+    /// The same as a warning, for something that the command can do without.
+    pub(crate) fn into_warning(self) -> Self {
+        if self.kind.is_warning() {
+            return self;
+        }
+        Self::new(ProblemKind::Unused(self.kind), self.location)
+    }
 }
 
 impl fmt::Display for Problem {
@@ -308,10 +373,10 @@ impl fmt::Display for Problem {
             *self.kind,
             ProblemKind::NotFound { .. } | ProblemKind::EmptyDirectory { .. }
         );
-        if self.location.has_text() || includes_path {
+        if self.location.can_be_quoted() || includes_path {
             fmt::Display::fmt(&self.kind, f)
         } else {
-            write!(f, "{}: {}", self.location.file(), self.kind)
+            write!(f, "{}: {}", self.location, self.kind)
         }
     }
 }
@@ -342,12 +407,12 @@ impl Diagnostic for Problem {
 
     fn source_code(&self) -> Option<&dyn SourceCode> {
         self.location
-            .has_text()
+            .can_be_quoted()
             .then_some(&*self.location.input as &dyn SourceCode)
     }
 
     fn labels(&self) -> Option<Box<dyn Iterator<Item = LabeledSpan> + '_>> {
-        if !self.location.has_text() {
+        if !self.location.can_be_quoted() {
             return None;
         }
         let label = self.kind.label();
@@ -366,7 +431,7 @@ impl Errors {
         if problems.is_empty() {
             Ok(ok)
         } else {
-            Err(Errors(problems))
+            Err(Errors(without_duplicates(problems)))
         }
     }
 
@@ -405,4 +470,13 @@ impl Diagnostic for Errors {
     fn related<'a>(&'a self) -> Option<Box<dyn Iterator<Item = &'a dyn Diagnostic> + 'a>> {
         Some(Box::new(self.0.iter().map(|p| p as &dyn Diagnostic)))
     }
+}
+
+/// A problem with a group's variable is reported once, not once per host.
+pub(crate) fn without_duplicates(problems: Vec<Problem>) -> Vec<Problem> {
+    let mut seen = std::collections::HashSet::new();
+    problems
+        .into_iter()
+        .filter(|p| seen.insert((p.kind.to_string(), p.location.to_string())))
+        .collect()
 }

@@ -1,5 +1,11 @@
 //! Every error and warning about an inventory, with its message, code and help.
 
+use std::collections::BTreeSet;
+
+use runbook_model::host::HostName;
+
+use crate::vault::VaultError;
+
 /// Why a range such as `[1:3]` is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RangeError {
@@ -50,6 +56,25 @@ pub enum ProblemKind {
     },
     #[error("the inventory script {reason}")]
     Script { reason: String, stderr: String },
+    #[error("it needs `ansible-inventory`, which isn't installed")]
+    NeedsAnsible,
+    #[error("Ansible doesn't accept this file: {reason}")]
+    Config { reason: &'static str },
+    // vaults
+    #[error("{what} is encrypted, and {error}")]
+    Vault { what: String, error: VaultError },
+    #[error("the decrypted text has an error here")]
+    InVault,
+    #[error("`{name}` comes from a vault, but plans and journals would show it")]
+    SecretShown { name: String },
+    // -e
+    #[error("`{text}` has no value")]
+    ExtraWithoutValue { text: String },
+    #[error("`{name}` isn't a variable that runbook or the inventory uses")]
+    UnknownExtra {
+        name: String,
+        suggestion: Option<String>,
+    },
     // INI
     #[error("Ansible does not accept this section header")]
     BadSection,
@@ -70,6 +95,8 @@ pub enum ProblemKind {
     Range { range: String, error: RangeError },
     #[error("`{name}` is not a host name: {reason}")]
     HostName { name: String, reason: &'static str },
+    #[error("the inventory has more than 100000 hosts")]
+    TooManyHosts,
     // groups
     #[error("group `{child}` is not defined")]
     UndefinedChild {
@@ -103,8 +130,25 @@ pub enum ProblemKind {
         expected: String,
         found: Option<String>,
     },
-    #[error("`{name}` is a template, which runbook doesn't evaluate")]
-    Template { name: String },
+    #[error("`{name}` can't be evaluated: {reason}")]
+    Template {
+        name: String,
+        reason: String,
+        help: String,
+    },
+    #[error("`{name}` uses {}, which is undefined", quoted_or(.missing, "a value"))]
+    Undefined {
+        name: String,
+        missing: Option<String>,
+        suggestion: Option<String>,
+        /// A vault that could define it, and why it's closed.
+        vault: Option<String>,
+    },
+    #[error("`{name}` needs the facts of {}, which aren't known", list(.hosts))]
+    NeedsFacts {
+        name: String,
+        hosts: BTreeSet<HostName>,
+    },
     #[error("`{name}` can't be used {purpose}: {reason}")]
     Unsafe {
         name: String,
@@ -159,8 +203,15 @@ pub enum ProblemKind {
     IgnoredPort { host: String },
     #[error("the inventory script wrote to standard error")]
     ScriptStderr { stderr: String },
-    #[error("`{name}` is ignored: runbook logs in with SSH keys only")]
-    UnusedPassword { name: String },
+    #[error("ignored: {reason}")]
+    Ignored { reason: String },
+    /// An error in something that the command can do without.
+    #[error("not used: {0}")]
+    Unused(Box<ProblemKind>),
+    #[error("`{name}` isn't used, because {flag} overrides it; Ansible would use the variable")]
+    Overridden { name: String, flag: &'static str },
+    #[error("`{name}` comes from a vault, but plans and journals have to show it")]
+    Revealed { name: String },
     #[error("the file is named like YAML, but contains INI")]
     IniInYaml,
 }
@@ -181,7 +232,7 @@ impl ProblemKind {
             Self::TrailingBackslash => "open_escape",
             Self::NotKeyValue { .. } => "not_key_value",
             Self::NotGroupName => "group_name",
-            Self::Range { .. } => "range",
+            Self::Range { .. } | Self::TooManyHosts => "range",
             Self::HostName { .. } => "host_name",
             Self::UndefinedChild { .. } => "undefined_child",
             Self::UndefinedVars { .. } => "undefined_group",
@@ -205,7 +256,15 @@ impl ProblemKind {
             Self::UnknownVariable { .. } => "unknown_variable",
             Self::IgnoredPort { .. } => "ignored_port",
             Self::ScriptStderr { .. } => "script_noise",
-            Self::UnusedPassword { .. } => "unused_password",
+            Self::NeedsAnsible => "needs_ansible",
+            Self::Config { .. } => "ansible_cfg",
+            Self::Vault { .. } | Self::InVault => "vault",
+            Self::SecretShown { .. } | Self::Revealed { .. } => "secret_shown",
+            Self::ExtraWithoutValue { .. } | Self::UnknownExtra { .. } => "extra_vars",
+            Self::Undefined { .. } => "undefined",
+            Self::NeedsFacts { .. } => "facts",
+            Self::Ignored { .. } | Self::Unused(_) => "ignored",
+            Self::Overridden { .. } => "overridden",
             Self::IniInYaml => "ini_in_yaml",
         }
     }
@@ -222,9 +281,28 @@ impl ProblemKind {
                 | Self::UnknownVariable { .. }
                 | Self::IgnoredPort { .. }
                 | Self::ScriptStderr { .. }
-                | Self::UnusedPassword { .. }
                 | Self::IniInYaml
+        ) || self.is_note()
+    }
+
+    /// Whether it's a warning that is shown in one line.
+    pub(crate) fn is_note(&self) -> bool {
+        matches!(
+            self,
+            Self::Ignored { .. }
+                | Self::Unused(_)
+                | Self::Overridden { .. }
+                | Self::Revealed { .. }
         )
+    }
+
+    /// The hosts whose facts would solve it.
+    pub fn missing_facts(&self) -> Option<&BTreeSet<HostName>> {
+        match self {
+            Self::NeedsFacts { hosts, .. } => Some(hosts),
+            Self::Unused(kind) => kind.missing_facts(),
+            _ => None,
+        }
     }
 
     /// The label next to the underlined text.
@@ -234,7 +312,6 @@ impl ProblemKind {
             Self::UndefinedChild { .. } | Self::UndefinedVars { .. } => "no such group",
             Self::Cycle { .. } => "already an ancestor",
             Self::TruncatedValue { .. } => "ignored from here on",
-            Self::Template { .. } => "kept as text",
             Self::Clash { .. } | Self::DuplicateKey { .. } => "again here",
             _ => "here",
         })
@@ -290,7 +367,7 @@ impl ProblemKind {
             Self::Value {
                 found: Some(found), ..
             } => return Some(format!("it is `{found}`")),
-            Self::Template { .. } => "write the value itself",
+            Self::Template { help, .. } => help,
             Self::Missing { name, .. } => {
                 return Some(format!("set `{name}` for the group or the host"));
             }
@@ -299,9 +376,8 @@ impl ProblemKind {
             Self::Differs { .. } => "set it for the whole group",
             Self::TruncatedValue { .. } => "put the value in quotes to keep the `#`",
             Self::PlainPassword { .. } => {
-                "remove it from the inventory: use an SSH key, and passwordless sudo or -K"
+                "encrypt it with `ansible-vault encrypt_string`, or remove it and pass -k or -K"
             }
-            Self::UnusedPassword { .. } => "set up an SSH key and remove the variable",
             Self::GroupNamedLikeHost { .. } => {
                 "Ansible then applies the host's variables to the whole group; rename one of them"
             }
@@ -311,10 +387,53 @@ impl ProblemKind {
             }
             Self::UnknownVariable { suggestion, .. } => return did_you_mean(suggestion),
             Self::IniInYaml => "rename the file to `.ini`",
+            _ => return self.help_with_ansible(),
+        };
+        Some(text.to_owned())
+    }
+
+    /// The help for vaults, templates, plugins and `-e`.
+    fn help_with_ansible(&self) -> Option<String> {
+        let text = match self {
+            Self::NeedsAnsible => {
+                "install ansible-core, or pass a file with the output of `ansible-inventory --list` to -i"
+            }
+            Self::Vault { error, .. } => error.help(),
+            Self::InVault => "`ansible-vault edit` opens the file",
+            Self::SecretShown { .. } => {
+                "only parameters of the type `secret` are hidden; keep other values outside of vaults, or pass them with `-e NAME=VALUE`"
+            }
+            Self::ExtraWithoutValue { .. } => {
+                "write `-e NAME=VALUE`, or `-e @FILE` to read values from a YAML or JSON file"
+            }
+            Self::UnknownExtra { suggestion, .. } => {
+                let usage = "`runbook explain inventory-variables` lists runbook's own";
+                return did_you_mean(suggestion).or(Some(usage.into()));
+            }
+            Self::Undefined {
+                vault: Some(vault), ..
+            } => {
+                return Some(format!("it may be in a vault: {vault}"));
+            }
+            Self::Undefined { suggestion, .. } => {
+                let usage = "set it in the inventory or with -e; the variables of roles and plays aren't read";
+                return did_you_mean(suggestion).or(Some(usage.into()));
+            }
+            Self::NeedsFacts { .. } => "facts come from hosts that the command can log in to",
+            Self::Unused(kind) => return kind.help(),
             _ => return None,
         };
         Some(text.to_owned())
     }
+}
+
+fn quoted_or(name: &Option<String>, otherwise: &str) -> String {
+    name.as_ref()
+        .map_or(otherwise.to_owned(), |name| format!("`{name}`"))
+}
+
+fn list(hosts: &BTreeSet<HostName>) -> String {
+    Vec::from_iter(hosts.iter().map(|host| format!("`{host}`"))).join(", ")
 }
 
 fn did_you_mean(suggestion: &Option<String>) -> Option<String> {

@@ -2,10 +2,12 @@
 
 use indexmap::IndexSet;
 use runbook_model::host::HostName;
+use runbook_model::secret::MASK;
 use serde_json::{Map, Value, json};
 
+use crate::connection;
 use crate::inventory::Inventory;
-use crate::value::is_login_secret;
+use crate::value::{Secrecy, VAULT_KEY, Var, is_secret_name, marked};
 
 /// Variables that Ansible leaves out of its own listing.
 const INTERNAL: [&str; 31] = [
@@ -42,7 +44,8 @@ const INTERNAL: [&str; 31] = [
     "role_names",
 ];
 
-/// Whether passwords for login and sudo are shown. Ansible always shows them.
+/// Whether secrets are shown: what comes from a vault, private keys, and variables with names such
+/// as `db_password`. Ansible always shows them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Secrets {
     /// Printed as `********`.
@@ -53,12 +56,32 @@ pub enum Secrets {
 
 impl Secrets {
     /// The value as it is printed.
-    fn render(self, name: &str, value: &Value) -> Value {
-        if self == Secrets::Masked && is_login_secret(name) && !value.is_null() {
-            json!("********")
-        } else {
-            value.clone()
+    fn render(self, name: &str, var: &Var) -> Value {
+        match self {
+            Self::Shown => var.value.clone(),
+            Self::Masked if var.secrecy != Secrecy::Public => json!(MASK),
+            Self::Masked => masked(name, &var.value),
         }
+    }
+}
+
+fn masked(name: &str, value: &Value) -> Value {
+    match value {
+        Value::Null | Value::Bool(_) => value.clone(),
+        _ if is_secret_name(name) || marked(value, VAULT_KEY).is_some() => json!(MASK),
+        Value::String(text)
+            if ["PRIVATE KEY-----", "AGE-SECRET-KEY-"]
+                .iter()
+                .any(|key| text.contains(key)) =>
+        {
+            json!(MASK)
+        }
+        Value::Array(items) => items.iter().map(|item| masked("", item)).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(k, v)| (k.clone(), masked(k, v)))
+            .collect(),
+        other => other.clone(),
     }
 }
 
@@ -80,7 +103,7 @@ pub fn list_json(inventory: &Inventory, limit: Option<&[HostName]>, secrets: Sec
             .vars(host)
             .into_iter()
             .filter(|(name, _)| !INTERNAL.contains(name))
-            .map(|(name, var)| (name.to_owned(), secrets.render(name, &var.value)))
+            .map(|(name, var)| (name.to_owned(), secrets.render(name, var)))
             .collect();
         if !vars.is_empty() {
             hostvars.insert(host.to_string(), Value::Object(vars));
@@ -90,7 +113,7 @@ pub fn list_json(inventory: &Inventory, limit: Option<&[HostName]>, secrets: Sec
         "_meta".into(),
         json!({ "hostvars": hostvars, "profile": "inventory_legacy" }),
     );
-    for (name, group) in &inventory.groups {
+    for (name, group) in inventory.groups.iter() {
         let mut body = Map::new();
         let hosts: Vec<&String> = group
             .hosts
@@ -150,21 +173,39 @@ fn graph_line(text: &str, depth: usize, out: &mut String) {
 #[derive(Clone, Debug, PartialEq)]
 pub struct VarLine {
     pub name: String,
-    /// Passwords are masked unless [`Secrets::Shown`] was given.
+    /// Secrets are masked unless [`Secrets::Shown`] was given.
     pub value: Value,
     /// `FILE:LINE:COLUMN (group `x`)`.
     pub origin: String,
+    /// Why the value is shown as it was written, if it can't be evaluated.
+    pub problem: Option<String>,
 }
 
-/// All variables of a host, sorted by name.
+/// All variables of a host, evaluated and sorted by name. Ansible's settings are among them, unless
+/// a variable overrides them.
 pub fn vars(inventory: &Inventory, host: &HostName, secrets: Secrets) -> Vec<VarLine> {
-    inventory
-        .vars(host)
-        .into_iter()
-        .map(|(name, var)| VarLine {
+    let mut vars = inventory.vars(host);
+    for (name, var) in &inventory.context.config.defaults {
+        if !connection::aliases(name).any(|alias| vars.contains_key(alias)) {
+            vars.insert(name, var);
+        }
+    }
+    let line = |(name, var): (&str, &Var)| {
+        let evaluated = inventory.value(host, name);
+        let shown = evaluated
+            .as_ref()
+            .ok()
+            .and_then(Option::as_ref)
+            .unwrap_or(var);
+        VarLine {
             name: name.to_owned(),
-            value: secrets.render(name, &var.value),
+            value: secrets.render(name, shown),
             origin: var.origin.to_string(),
-        })
-        .collect()
+            problem: evaluated
+                .as_ref()
+                .err()
+                .map(|problem| problem.kind.to_string()),
+        }
+    };
+    vars.into_iter().map(line).collect()
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::files::{FileError, InventoryFiles, PathKind, ScriptOutput};
+use crate::files::{FileError, InventoryFiles, PathKind, ScriptOutput, is_program};
 
 /// The files of this machine.
 #[derive(Clone, Debug)]
@@ -37,7 +37,11 @@ impl InventoryFiles for StdFiles {
     }
 
     fn read(&self, path: &Path) -> Result<Vec<u8>, FileError> {
-        self.read_to_limit(std::fs::File::open(path)?)
+        let file = std::fs::File::open(path)?;
+        if file.metadata()?.len() > self.size_limit {
+            return Err(self.too_large());
+        }
+        self.read_to_limit(file)
     }
 
     fn list_dir(&self, path: &Path) -> Result<Vec<String>, FileError> {
@@ -53,12 +57,58 @@ impl InventoryFiles for StdFiles {
     }
 
     fn run_script(&self, path: &Path, args: &[&str]) -> Result<ScriptOutput, FileError> {
-        let mut child = Command::new(self.absolute(path))
-            .args(args)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()?;
+        let mut command = Command::new(self.absolute(path));
+        self.finish(piped(command.args(args)).spawn()?)
+    }
+
+    fn is_world_writable(&self, path: &Path) -> bool {
+        std::fs::metadata(path).is_ok_and(|m| m.permissions().mode() & 0o002 != 0)
+    }
+
+    fn run_ansible_inventory(
+        &self,
+        arguments: &[String],
+        environment: &[(&str, &str)],
+        directory: &Path,
+    ) -> Option<Result<ScriptOutput, FileError>> {
+        let mut command = Command::new("ansible-inventory");
+        command.args(arguments).envs(environment.iter().copied());
+        match piped(command.current_dir(directory)).spawn() {
+            Ok(child) => Some(self.finish(child)),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+            Err(error) => Some(Err(error.into())),
+        }
+    }
+
+    fn absolute(&self, path: &Path) -> PathBuf {
+        std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf())
+    }
+}
+
+impl StdFiles {
+    /// The password in a file, or the one that it prints if it's a program. A program may ask for
+    /// something on the terminal.
+    ///
+    /// # Errors
+    /// There is no password.
+    pub fn read_password(&self, path: &Path, arguments: &[&str]) -> Result<Vec<u8>, FileError> {
+        let mut bytes = self.read(path)?;
+        if self.is_executable(path) && is_program(&bytes) {
+            let mut command = Command::new(self.absolute(path));
+            let output = self.finish(command.args(arguments).stdout(Stdio::piped()).spawn()?)?;
+            if output.status != Some(0) {
+                return Err(FileError("the program failed".to_owned()));
+            }
+            bytes = output.stdout;
+        }
+        match bytes.trim_ascii() {
+            [] => Err(FileError("the password is empty".to_owned())),
+            password => Ok(password.to_vec()),
+        }
+    }
+
+    /// Collects a program's output until it exits, up to the time limit.
+    fn finish(&self, mut child: Child) -> Result<ScriptOutput, FileError> {
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
         let (sender, receiver) = std::sync::mpsc::channel();
         for (index, pipe) in [(0, stdout.map(boxed)), (1, stderr.map(boxed))] {
@@ -93,17 +143,11 @@ impl InventoryFiles for StdFiles {
         })
     }
 
-    fn absolute(&self, path: &Path) -> PathBuf {
-        std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf())
-    }
-}
-
-impl StdFiles {
     fn read_to_limit(&self, from: impl Read) -> Result<Vec<u8>, FileError> {
         let mut bytes = Vec::new();
         from.take(self.size_limit + 1).read_to_end(&mut bytes)?;
         if bytes.len() as u64 > self.size_limit {
-            return Err(FileError(format!("larger than {} bytes", self.size_limit)));
+            return Err(self.too_large());
         }
         Ok(bytes)
     }
@@ -125,12 +169,23 @@ impl StdFiles {
         }
     }
 
+    fn too_large(&self) -> FileError {
+        FileError(format!("larger than {} bytes", self.size_limit))
+    }
+
     fn timed_out(&self) -> FileError {
         FileError(format!(
             "timed out after {} s",
             self.script_limit.as_secs_f32()
         ))
     }
+}
+
+fn piped(command: &mut Command) -> &mut Command {
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
 }
 
 fn boxed(pipe: impl Read + Send + 'static) -> Box<dyn Read + Send> {

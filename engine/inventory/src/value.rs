@@ -1,13 +1,20 @@
 //! Variables and where they were written.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::problem::Location;
+
+/// An encrypted value is an object with only this key, as in the output of `ansible-inventory`.
+pub const VAULT_KEY: &str = "__ansible_vault";
+/// The same for text that only looks like a template.
+pub const UNSAFE_KEY: &str = "__ansible_unsafe";
 
 /// Where a variable can be set. Later layers override earlier ones; within `Group` and `GroupFile`,
 /// Ansible's group order decides.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Layer {
+    /// `ansible.cfg`, or `ANSIBLE_*` in the environment.
+    Config,
     /// `[GROUP:vars]`, a YAML group's `vars`, a script's `vars`.
     Group(String),
     /// A file of `group_vars/GROUP`.
@@ -16,6 +23,8 @@ pub enum Layer {
     Host,
     /// A file of `host_vars/HOST`.
     HostFile,
+    /// `-e`.
+    Extra,
 }
 
 impl Layer {
@@ -23,7 +32,7 @@ impl Layer {
     pub fn group(&self) -> Option<&str> {
         match self {
             Layer::Group(g) | Layer::GroupFile(g) => Some(g),
-            Layer::Host | Layer::HostFile => None,
+            Layer::Config | Layer::Host | Layer::HostFile | Layer::Extra => None,
         }
     }
 }
@@ -64,21 +73,61 @@ impl From<Value> for VarValue {
     }
 }
 
+impl VarValue {
+    /// The value with nothing in it that counts as a template.
+    pub fn into_data(mut self) -> Self {
+        mark_unsafe(&mut self.typed);
+        self
+    }
+}
+
+/// How well a value has to be hidden.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Secrecy {
+    #[default]
+    Public,
+    /// It was made from a variable whose name suggests a secret.
+    Likely,
+    /// It was decrypted, or made from something that was.
+    Vault,
+}
+
 /// One variable. `Debug` never shows its value.
 #[derive(Clone, PartialEq)]
 pub struct Var {
-    /// Typed as Ansible types it; templates stay text.
+    /// Typed as Ansible types it. Only [`crate::Inventory::value`] evaluates templates.
     pub value: Value,
     written: Option<Value>,
+    /// The value with its marks, if it has a template or something encrypted in it.
+    pub(crate) unevaluated: Option<Value>,
+    pub secrecy: Secrecy,
     pub origin: Origin,
 }
 
 impl Var {
     pub(crate) fn new(value: VarValue, origin: Origin) -> Self {
+        let is_decrypted = origin.location.is_decrypted();
         Self {
-            value: value.typed,
-            written: value.written,
+            unevaluated: needs_evaluation(&value.typed).then(|| value.typed.clone()),
+            value: without_marks(value.typed),
+            written: value.written.map(without_marks),
+            secrecy: if is_decrypted {
+                Secrecy::Vault
+            } else {
+                Secrecy::Public
+            },
             origin,
+        }
+    }
+
+    /// The same variable with the result of its templates.
+    pub(crate) fn evaluated(&self, value: Value, secrecy: Secrecy) -> Self {
+        Self {
+            value,
+            written: None,
+            unevaluated: None,
+            secrecy,
+            origin: self.origin.clone(),
         }
     }
 
@@ -99,25 +148,73 @@ impl std::fmt::Debug for Var {
 /// Variables in the order in which they were first written.
 pub type Vars = indexmap::IndexMap<String, Var>;
 
+/// Whether Ansible would evaluate the text as a Jinja template.
+pub fn is_template(text: &str) -> bool {
+    ["{{", "{%", "{#"].iter().any(|m| text.contains(m))
+}
+
+/// The text of a value that is marked with this key.
+pub fn marked<'a>(value: &'a Value, key: &str) -> Option<&'a str> {
+    value
+        .as_object()
+        .filter(|o| o.len() == 1)?
+        .get(key)?
+        .as_str()
+}
+
+/// Marks all texts in a value that look like templates.
+pub fn mark_unsafe(value: &mut Value) {
+    match value {
+        Value::String(text) if is_template(text) => *value = json!({ UNSAFE_KEY: text }),
+        _ if marked(value, UNSAFE_KEY).is_some() => {}
+        Value::Array(items) => items.iter_mut().for_each(mark_unsafe),
+        Value::Object(fields) => fields.values_mut().for_each(mark_unsafe),
+        _ => {}
+    }
+}
+
+pub fn without_marks(value: Value) -> Value {
+    if let Some(text) = marked(&value, UNSAFE_KEY) {
+        return text.into();
+    }
+    match value {
+        Value::Array(items) => items.into_iter().map(without_marks).collect(),
+        Value::Object(fields) => {
+            let fields = fields.into_iter();
+            fields.map(|(k, v)| (k, without_marks(v))).collect()
+        }
+        other => other,
+    }
+}
+
+fn needs_evaluation(value: &Value) -> bool {
+    match value {
+        Value::String(text) => is_template(text),
+        _ if marked(value, UNSAFE_KEY).is_some() => false,
+        Value::Array(items) => items.iter().any(needs_evaluation),
+        Value::Object(fields) => {
+            fields.contains_key(VAULT_KEY) || fields.values().any(needs_evaluation)
+        }
+        _ => false,
+    }
+}
+
 /// Whether a variable of this name usually holds a secret.
 pub fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    [
+    let words = [
         "password",
         "passwd",
         "passphrase",
         "secret",
         "token",
         "private_key_content",
-    ]
-    .iter()
-    .any(|w| name.contains(w))
-        || name.ends_with("_pass")
-        || name == "pass"
-}
-
-/// Whether this is one of Ansible's login or sudo passwords, which are only printed on request.
-pub fn is_login_secret(name: &str) -> bool {
-    name.starts_with("ansible_")
-        && (name.ends_with("_pass") || name.ends_with("password") || name.ends_with("passphrase"))
+    ];
+    let is_about_secret = ["_file", "_path", "_dir", "ask_pass", "ask_vault_pass"];
+    let is_secret = words.iter().any(|w| name.contains(w))
+        || ["_pass", "_private_key"]
+            .iter()
+            .any(|end| name.ends_with(end))
+        || name == "pass";
+    is_secret && !is_about_secret.iter().any(|end| name.ends_with(end))
 }

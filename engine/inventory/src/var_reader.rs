@@ -6,11 +6,12 @@ use runbook_text::literal;
 use serde_json::Value;
 
 use crate::inventory::Inventory;
+use crate::member::FOREIGN_VARIABLES;
 use crate::problem::{Location, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::syntax::words::split;
 use crate::text::printable;
-use crate::value::{Var, is_secret_name};
+use crate::value::{Secrecy, Var, is_secret_name};
 
 /// Reads a host's variables one by one and collects errors in `problems`.
 ///
@@ -20,13 +21,14 @@ pub struct VarReader<'a> {
     pub inventory: &'a Inventory,
     pub host: &'a HostName,
     pub problems: Vec<Problem>,
+    is_for_member: bool,
 }
 
 /// A variable whose value is text.
 pub struct TextVar<'a> {
     pub text: String,
     pub name: &'a str,
-    pub var: &'a Var,
+    pub var: Var,
 }
 
 impl<'a> VarReader<'a> {
@@ -35,24 +37,65 @@ impl<'a> VarReader<'a> {
             inventory,
             host,
             problems: Vec::new(),
+            is_for_member: false,
         }
     }
 
-    /// The first of several names that is set for the host. Empty and null values count as not set.
-    pub fn find(&self, names: &[&'a str]) -> Option<(&'a str, &'a Var)> {
-        let is_set =
-            |v: &Var| !v.value.is_null() && v.value.as_str().is_none_or(|s| !s.trim().is_empty());
-        names.iter().find_map(|name| {
-            let var = self.inventory.var(self.host, name)?;
-            is_set(var).then_some((*name, var))
-        })
+    /// For the variables of a member. What they don't say is found on its host.
+    pub fn for_member(inventory: &'a Inventory, host: &'a HostName) -> Self {
+        Self {
+            is_for_member: true,
+            ..Self::new(inventory, host)
+        }
+    }
+
+    /// The first of several names that is set for the host, or else in Ansible's settings. Empty and
+    /// null values count as not set, but an empty one overrides the settings.
+    pub fn find(&mut self, names: &[&'a str]) -> Option<(&'a str, Var)> {
+        let is_empty = |v: &Var| v.value.as_str().is_some_and(|s| s.trim().is_empty());
+        let mut is_cleared = false;
+        for name in names {
+            match self.inventory.value(self.host, name) {
+                Ok(Some(var)) if is_empty(&var) => is_cleared = true,
+                Ok(Some(var)) if !var.value.is_null() => {
+                    if self.is_for_member && var.secrecy == Secrecy::Vault && *name != "etcd_extra"
+                    {
+                        let name = (*name).to_owned();
+                        self.report(ProblemKind::Revealed { name }, &var.origin.location);
+                    }
+                    return Some((name, var));
+                }
+                Ok(_) => {}
+                Err(problem) if self.can_do_without(name, &problem) => {
+                    self.problems.push(problem.into_warning());
+                }
+                Err(problem) => {
+                    self.problems.push(problem);
+                    return None;
+                }
+            }
+        }
+        let defaults = &self.inventory.context.config.defaults;
+        let mut defaults = names
+            .iter()
+            .filter_map(|name| Some((*name, defaults.get(*name)?.clone())));
+        defaults.find(|(_, var)| !is_cleared && !is_empty(var))
+    }
+
+    /// A host that is down has no facts, and kubespray's variables often use the defaults of its
+    /// roles. Neither must keep anyone from looking at the cluster.
+    fn can_do_without(&self, name: &str, problem: &Problem) -> bool {
+        let is_kubesprays =
+            FOREIGN_VARIABLES.contains(&name) || matches!(name, "etcd_address" | "etcd_data_dir");
+        self.is_for_member
+            && (problem.kind.missing_facts().is_some()
+                || is_kubesprays && self.inventory.is_kubespray(self.host))
     }
 
     /// Where the first of several names that is set was written; `default` if none is.
-    pub fn location_of(&self, names: &[&'a str], default: &Location) -> Location {
+    pub fn location_of(&mut self, names: &[&'a str], default: &Location) -> Location {
         self.find(names)
-            .map_or(default, |(_, var)| &var.origin.location)
-            .clone()
+            .map_or_else(|| default.clone(), |(_, var)| var.origin.location)
     }
 
     pub fn report(&mut self, kind: ProblemKind, location: &Location) {
@@ -67,31 +110,31 @@ impl<'a> VarReader<'a> {
         let kind = ProblemKind::Value {
             name: name.to_owned(),
             expected: expected.into(),
-            found: (!is_secret_name(name)).then(|| printable(&text)),
+            found: (!is_secret_name(name) && var.secrecy == Secrecy::Public)
+                .then(|| printable(&text)),
         };
         self.report(kind, &var.origin.location);
     }
 
-    fn report_template(&mut self, name: &str, var: &Var) {
-        let name = name.to_owned();
-        self.report(ProblemKind::Template { name }, &var.origin.location);
-    }
-
-    /// Text without control characters. A number is read as its digits.
-    pub fn text(&mut self, names: &[&'a str]) -> Option<TextVar<'a>> {
+    /// Any text. A number is read as its digits.
+    pub fn any_text(&mut self, names: &[&'a str]) -> Option<TextVar<'a>> {
         let (name, var) = self.find(names)?;
-        let text = match &var.value {
-            Value::String(s) => s.clone(),
-            Value::Number(n) => n.to_string(),
+        let text = match (&var.value, var.written()) {
+            (Value::String(s), _) => s.clone(),
+            // A password such as `0123` or `no` is text.
+            (_, Value::String(s)) if is_secret_name(name) => s.clone(),
+            (Value::Number(n), _) => n.to_string(),
             _ => {
-                self.report_invalid(name, "text", var);
+                self.report_invalid(name, "text", &var);
                 return None;
             }
         };
-        if is_template(&text) {
-            self.report_template(name, var);
-            return None;
-        }
+        Some(TextVar { text, name, var })
+    }
+
+    /// Text without control characters.
+    pub fn text(&mut self, names: &[&'a str]) -> Option<TextVar<'a>> {
+        let TextVar { text, name, var } = self.any_text(names)?;
         if text.chars().any(char::is_control) {
             let kind = ProblemKind::Unsafe {
                 name: name.to_owned(),
@@ -132,16 +175,12 @@ impl<'a> VarReader<'a> {
         let (name, var) = self.find(names)?;
         let number = match &var.value {
             Value::Number(n) => n.as_u64(),
-            Value::String(s) if is_template(s) => {
-                self.report_template(name, var);
-                return None;
-            }
             Value::String(s) => parse(s.trim()),
             _ => None,
         };
         let valid = number.filter(|n| range.contains(n));
         if valid.is_none() {
-            self.report_invalid(name, expected, var);
+            self.report_invalid(name, expected, &var);
         }
         valid
     }
@@ -162,19 +201,11 @@ impl<'a> VarReader<'a> {
                 Some(0.0) => Some(false),
                 _ => None,
             },
-            Value::String(s) if is_template(s) => {
-                self.report_template(name, var);
-                return None;
-            }
-            Value::String(s) => match s.trim().to_lowercase().as_str() {
-                "yes" | "y" | "on" | "true" | "t" | "1" | "1.0" => Some(true),
-                "no" | "n" | "off" | "false" | "f" | "0" | "0.0" => Some(false),
-                _ => None,
-            },
+            Value::String(s) => parse_bool(s),
             _ => None,
         };
         if value.is_none() {
-            self.report_invalid(name, "`true` or `false`", var);
+            self.report_invalid(name, "`true` or `false`", &var);
         }
         value
     }
@@ -185,7 +216,7 @@ impl<'a> VarReader<'a> {
         let found = choices.iter().find(|(word, _)| *word == text);
         if found.is_none() {
             let words: Vec<String> = choices.iter().map(|(w, _)| format!("`{w}`")).collect();
-            self.report_invalid(name, format!("one of {}", words.join(", ")), var);
+            self.report_invalid(name, format!("one of {}", words.join(", ")), &var);
         }
         found.map(|(_, value)| *value)
     }
@@ -212,22 +243,26 @@ impl<'a> VarReader<'a> {
 
     /// Splits text into words like a shell, without expanding anything.
     pub fn words(&mut self, names: &[&'a str]) -> Vec<String> {
-        let Some(TextVar { text, name, var }) = self.text(names) else {
+        let Some(TextVar { text, name, var }) = self.any_text(names) else {
             return Vec::new();
         };
         match split(&text, false) {
-            Ok(words) => words.words.into_iter().map(|w| w.text).collect(),
-            Err(_) => {
-                self.report_invalid(name, "text whose quotes are closed", var);
+            Ok(words) if !text.contains('\0') => words.words.into_iter().map(|w| w.text).collect(),
+            _ => {
+                self.report_invalid(name, "text whose quotes are closed", &var);
                 Vec::new()
             }
         }
     }
 }
 
-/// Whether Ansible would evaluate the value as a Jinja template. runbook never does.
-pub fn is_template(text: &str) -> bool {
-    ["{{", "{%", "{#"].iter().any(|m| text.contains(m))
+/// Any of Ansible's spellings.
+pub fn parse_bool(text: &str) -> Option<bool> {
+    match text.trim().to_lowercase().as_str() {
+        "yes" | "y" | "on" | "true" | "t" | "1" | "1.0" => Some(true),
+        "no" | "n" | "off" | "false" | "f" | "0" | "0.0" => Some(false),
+        _ => None,
+    }
 }
 
 /// Why a text can't be used as a name, if it can't.

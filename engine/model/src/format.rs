@@ -27,7 +27,7 @@ impl Format {
         newest: 2,
     };
     /// The document around a saved plan.
-    pub const SAVED_PLAN: Self = Self::of_file(1);
+    pub const SAVED_PLAN: Self = Self::of_file(2);
     pub const JOURNAL: Self = Self::of_file(2);
     /// A backup's manifest, and the record of pruned backups.
     pub const MANIFEST: Self = Self::of_file(1);

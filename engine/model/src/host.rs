@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::secret::{MASK, SecretText};
 use crate::version::Version;
 
 /// Unless the inventory or the host says otherwise.
@@ -60,13 +61,53 @@ pub struct Connection {
     pub user: Option<String>,
     /// `ansible_ssh_private_key_file`.
     pub private_key_file: Option<String>,
-    /// `ansible_ssh_common_args`, then `ansible_ssh_extra_args`, split into words as a shell would,
-    /// never expanded.
+    /// `ansible_ssh_args`, `ansible_ssh_common_args`, then `ansible_ssh_extra_args`, split into
+    /// words as a shell would, never expanded.
     pub ssh_args: Vec<String>,
     /// Seconds to wait for the connection (`ansible_ssh_timeout`, `-T`).
     pub connect_timeout_s: Option<u32>,
     /// How to become another user; none if `ansible_become` is false.
     pub r#become: Option<Become>,
+    /// `ansible_ssh_executable`, if it isn't `ssh`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ssh_program: Option<String>,
+    /// The texts in these settings that come from a vault.
+    #[serde(skip)]
+    pub secrets: Vec<SecretText>,
+}
+
+impl Connection {
+    /// Hides this connection's secrets in a text.
+    pub fn mask(&self, text: &str) -> String {
+        let secrets = self.secrets.iter();
+        secrets.fold(text.to_owned(), |text, s| text.replace(s.expose(), MASK))
+    }
+
+    /// The connection as plans and journals may describe it. Its address is never hidden.
+    pub fn masked(&self) -> Self {
+        let mask = |text: &String| self.mask(text);
+        Self {
+            user: self.user.as_ref().map(mask),
+            private_key_file: self.private_key_file.as_ref().map(mask),
+            ssh_args: self.ssh_args.iter().map(mask).collect(),
+            r#become: self.r#become.as_ref().map(|sudo| Become {
+                user: mask(&sudo.user),
+                ..sudo.clone()
+            }),
+            ..self.clone()
+        }
+    }
+}
+
+/// The secrets that a login and sudo may ask for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Passwords {
+    pub login: Option<SecretText>,
+    /// For the private key.
+    pub passphrase: Option<SecretText>,
+    pub sudo: Option<SecretText>,
+    /// Why the inventory may have more than it gave, such as a vault that can't be opened.
+    pub missing: Option<String>,
 }
 
 /// Privilege escalation by sudo.
@@ -76,6 +117,9 @@ pub struct Become {
     pub user: String,
     /// `ansible_become_flags`, split into words; none by default.
     pub flags: Vec<String>,
+    /// `ansible_become_exe` split into words, if it isn't `sudo`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub program: Vec<String>,
 }
 
 /// Who starts and stops etcd on a host.

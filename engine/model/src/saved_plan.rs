@@ -55,6 +55,9 @@ pub struct PlanRequest {
     pub group: Option<String>,
     /// `-e`, paths from the root; never of `secret` parameters.
     pub arguments: BTreeMap<String, Json>,
+    /// The inventory variables that `-e` set, except for secrets.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub variables: BTreeMap<String, Json>,
     /// Names of `secret` parameters that were set: they must be given again.
     pub secrets: Vec<String>,
     /// `--override`: reason by name.
@@ -75,6 +78,9 @@ pub struct RunConnections {
     pub login: Login,
     /// The inventory's connection settings, by host.
     pub hosts: BTreeMap<HostName, Properties>,
+    /// The inventory variables that `-e` set, except for secrets.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub variables: BTreeMap<String, Json>,
 }
 
 /// Connection options of the command line; they override the inventory.
@@ -89,6 +95,30 @@ pub struct Login {
     pub r#become: bool,
     /// `-K`: ask for sudo's password.
     pub ask_become_pass: bool,
+    /// `--become-user`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub become_user: Option<String>,
+    /// `-c`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transport: Option<String>,
+    /// The working directory, if its `ansible.cfg`, `group_vars` or `host_vars` were read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<String>,
+    /// Options whose values may contain secrets, and so have to be passed again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_stored: Vec<String>,
+}
+
+impl SavedPlan {
+    /// The oldest version that can express it.
+    pub fn version(&self) -> u32 {
+        let login = &self.asked.login;
+        let texts = [&login.become_user, &login.transport, &login.directory];
+        let needs_2 = texts.iter().any(|text| text.is_some())
+            || !login.not_stored.is_empty()
+            || !self.asked.variables.is_empty();
+        if needs_2 { 2 } else { 1 }
+    }
 }
 
 /// What a plan depended on.

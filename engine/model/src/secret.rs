@@ -9,6 +9,9 @@ use serde_json::{Map, Value as Json};
 /// Bytes that a file with secrets may have.
 pub const SIZE_LIMIT: u64 = 64 * 1024;
 
+/// What is shown instead of a secret.
+pub const MASK: &str = "********";
+
 /// Text that can't be serialized, and that `Debug` doesn't show.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SecretText(String);
@@ -25,7 +28,7 @@ impl SecretText {
 
 impl fmt::Debug for SecretText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("********")
+        f.write_str(MASK)
     }
 }
 

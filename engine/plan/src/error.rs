@@ -40,6 +40,8 @@ pub enum PlanErrorKind {
         doc: String,
         /// How to set it, such as `-e snapshot=FILE`.
         example: String,
+        /// A vault that could have it, and why it's closed.
+        vault: Option<String>,
     },
     /// A value is not of its parameter's type.
     #[error("`{name}` is {value}, which is not {expected} ({from})")]
@@ -357,8 +359,16 @@ impl PlanErrorKind {
             PlanErrorKind::MissingParameter { doc, example, .. } if doc.is_empty() => {
                 format!("set it with {example}")
             }
-            PlanErrorKind::MissingParameter { doc, example, .. } => {
-                format!("{doc}. Set it with {example}")
+            PlanErrorKind::MissingParameter {
+                doc,
+                example,
+                vault,
+                ..
+            } => {
+                let vault = vault
+                    .iter()
+                    .map(|vault| format!(". It may be in a vault: {vault}"));
+                format!("{doc}. Set it with {example}{}", String::from_iter(vault))
             }
             PlanErrorKind::GroupsDisagree { name, .. } => {
                 format!(

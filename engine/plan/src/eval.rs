@@ -108,6 +108,9 @@ fn eval_name(scope: &EvalScope<'_>, name: &str) -> PlanResult<Value> {
     })
 }
 
+/// Bytes of a text with values in it.
+const TEXT_LIMIT: usize = 16 << 20;
+
 fn eval_text(scope: &EvalScope<'_>, parts: &[TextPart]) -> PlanResult<Value> {
     let mut out = String::new();
     for part in parts {
@@ -123,6 +126,11 @@ fn eval_text(scope: &EvalScope<'_>, parts: &[TextPart]) -> PlanResult<Value> {
                     return Err(SpannedError::from(error).at(node.span));
                 }
                 value => match value.text() {
+                    Some(text) if out.len() + text.len() > TEXT_LIMIT => {
+                        return Err(
+                            expression_error("this text is longer than 16 MiB").at(node.span)
+                        );
+                    }
                     Some(text) => out.push_str(&text),
                     None => {
                         return Err(expression_error(

@@ -135,6 +135,7 @@ fn inventory_digest(
 ) -> String {
     let mut connections = connections.clone();
     for connection in connections.values_mut() {
+        *connection = connection.masked();
         connection.connect_timeout_s = None;
     }
     let text = serde_json::to_string(&(&connections, members)).unwrap_or_default();
@@ -177,6 +178,7 @@ fn unreachable_host(error: &HostError) -> Resources {
 /// How a host is reached. ssh options may contain confidential text, so they only count in the
 /// inventory's digest.
 pub fn connection_properties(connection: &Connection) -> Properties {
+    let connection = connection.masked();
     let become_user = connection.r#become.as_ref().map(|b| b.user.clone());
     let or_none = |text: Option<String>| text.unwrap_or_else(|| "not set".to_owned());
     to_properties([

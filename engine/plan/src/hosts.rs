@@ -69,7 +69,7 @@ pub(crate) fn check_in_group(
         .into());
     }
     let has_member_name = |host: &&HostName| {
-        let own = inventory.var(host, "etcd_name");
+        let own = inventory.value(host, "etcd_name").ok().flatten();
         own.is_some_and(|var| var.value.as_str() == Some(name))
     };
     let suggestion = match hosts.iter().find(has_member_name) {

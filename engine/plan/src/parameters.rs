@@ -6,6 +6,7 @@ use std::path::Path;
 
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::Parameter;
+use runbook_inventory::{Problem, ProblemKind, Secrecy};
 use runbook_model::backup_name::{Wanted, is_url};
 use runbook_model::host::HostName;
 use runbook_model::plan;
@@ -68,7 +69,8 @@ pub(crate) fn with_inventory(
             Ok(found) if found.is_empty() => {
                 // An invalid default was already reported.
                 if parameter.default.is_none() && !parameters.common.contains_key(name) {
-                    problems.push(missing_parameter(parameter));
+                    let vault = hosts.iter().find_map(|h| request.inventory.closed_vault(h));
+                    problems.push(missing_parameter(parameter, vault));
                 }
             }
             Ok(found) => parameters.set_for_hosts(name, found, hosts),
@@ -298,10 +300,16 @@ fn from_inventory(
 ) -> PlanResult<Vec<HostValue>> {
     let name = &parameter.name.value;
     let mut found = Vec::new();
-    for host in hosts {
-        let Some(var) = request.inventory.var(host, name) else {
-            continue;
-        };
+    let of_inventory = |problem| PlanErrorKind::Inventory(Box::new(problem));
+    for (host, var) in request
+        .inventory
+        .values(hosts, name)
+        .map_err(of_inventory)?
+    {
+        if var.secrecy == Secrecy::Vault && !is_secret(&parameter.ty) {
+            let kind = ProblemKind::SecretShown { name: name.clone() };
+            return Err(of_inventory(Problem::new(kind, var.origin.location)).into());
+        }
         if let Some(clash) = request
             .inventory
             .disagreements(host)
@@ -328,12 +336,13 @@ fn from_inventory(
     Ok(found)
 }
 
-fn missing_parameter(parameter: &Parameter) -> SpannedError {
+fn missing_parameter(parameter: &Parameter, vault: Option<String>) -> SpannedError {
     let name = &parameter.name.value;
     SpannedError::from(PlanErrorKind::MissingParameter {
         name: name.clone(),
         doc: parameter.doc.clone(),
         example: format!("-e {name}={}", placeholder(&parameter.ty)),
+        vault,
     })
     .at(parameter.name.span)
 }

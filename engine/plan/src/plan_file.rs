@@ -63,7 +63,7 @@ pub fn write_plan_file(saved: &SavedPlan) -> Result<(String, String), serde_json
     let digest = digest(&content);
     let document = Document {
         what: SAVED_PLAN_KIND.to_owned(),
-        version: Format::SAVED_PLAN.newest,
+        version: saved.version(),
         sha256: digest.clone(),
         content,
     };

@@ -69,6 +69,12 @@ pub enum SecretError {
     #[error("the run needs the secret `{0}`, which is never stored")]
     #[diagnostic(help("pass it again: -e @FILE, or -e {0}=SECRET"))]
     Missing(String),
+    #[error("the run needs the secret `{name}`, which is never stored")]
+    #[diagnostic(help("it may be in a vault: {vault}"))]
+    InVault { name: String, vault: String },
+    #[error(transparent)]
+    #[diagnostic(transparent)]
+    Inventory(runbook_inventory::Problem),
     #[error("the secret `{0}` isn't the one that the run was planned with")]
     #[diagnostic(help(
         "pass the same value; to use another one, roll this run back and start a new one"
@@ -131,9 +137,7 @@ impl SecretSource<'_> {
         let mut secrets = BTreeMap::new();
         for (name, planned) in &file.secrets {
             let parameter = &planned.parameter;
-            let secret = self
-                .find(parameter, host)
-                .ok_or_else(|| SecretError::Missing(parameter.clone()))?;
+            let secret = self.find(parameter, host)?;
             if secret.describe(self.cluster) != *planned {
                 return Err(SecretError::Different(parameter.clone()));
             }
@@ -143,22 +147,31 @@ impl SecretSource<'_> {
             .map_err(|error| SecretError::Template(error.kind.to_string()))
     }
 
-    fn find(&mut self, name: &str, host: &HostName) -> Option<Secret> {
-        let value = match self.arguments.get(name) {
-            Some(raw) => read_value(name, raw, &Type::Secret),
-            None => read_value(
-                name,
-                self.inventory.var(host, name)?.written(),
-                &Type::Secret,
-            ),
+    fn find(&mut self, name: &str, host: &HostName) -> Result<Secret, SecretError> {
+        let raw = match self.arguments.get(name) {
+            Some(raw) => Some(raw.clone()),
+            None => {
+                let var = self
+                    .inventory
+                    .value(host, name)
+                    .map_err(SecretError::Inventory)?;
+                var.map(|var| var.written().clone())
+            }
         };
-        let Value::Secret(secret) = value? else {
-            return None;
+        let Some(Value::Secret(secret)) = raw.and_then(|raw| read_value(name, &raw, &Type::Secret))
+        else {
+            return Err(match self.inventory.closed_vault(host) {
+                Some(vault) => SecretError::InVault {
+                    name: name.to_owned(),
+                    vault,
+                },
+                None => SecretError::Missing(name.to_owned()),
+            });
         };
         if let Some(known) = self.known.iter().find(|known| **known == secret) {
-            return Some(known.clone());
+            return Ok(known.clone());
         }
         self.known.push(secret.clone());
-        Some(secret)
+        Ok(secret)
     }
 }

@@ -3,7 +3,9 @@
 //! - [`literal`] parses the literals of the runbook language.
 //! - [`invisible`] recognizes characters that a reader can't see.
 //! - [`mod@file`] replaces files atomically.
+//! - [`template`] limits the size of Jinja expressions.
 
 pub mod file;
 pub mod invisible;
 pub mod literal;
+pub mod template;

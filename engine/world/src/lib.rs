@@ -27,5 +27,6 @@ mod transport;
 pub use real::{BrokenLock, LockTarget, RealWorld};
 pub use settings::{ConnectionLogger, WorldSettings};
 pub use transport::{
-    BadConnection, ConnectionEvent, SilentHosts, preferred_cipher, prepare_socket_dir,
+    ASKPASS_VARIABLE, BadConnection, ConnectionEvent, KnownLogins, SilentHosts, preferred_cipher,
+    prepare_socket_dir, relay_question,
 };

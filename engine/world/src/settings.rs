@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use runbook_backups::BackupKeys;
-use runbook_model::host::{Connection, HostName, MemberSpec};
-use secrecy::SecretString;
+use runbook_model::host::{Connection, HostName, MemberSpec, Passwords};
+use runbook_model::secret::SecretText;
 
 use crate::etcd::{CredentialFiles, EtcdUser};
-use crate::transport::{ConnectionEvent, SilentHosts};
+use crate::transport::{ConnectionEvent, KnownLogins, SilentHosts};
 
 type LogFn = dyn Fn(&HostName, &ConnectionEvent) + Send + Sync;
 
@@ -45,10 +45,14 @@ pub struct WorldSettings {
     pub backup_names: BTreeMap<String, String>,
     /// The etcd user to log in as instead of the inventory's.
     pub etcd_user: Option<EtcdUser>,
-    /// Sudo passwords of individual hosts.
-    pub become_passwords: BTreeMap<HostName, SecretString>,
-    /// Sudo password of all other hosts, if they need one.
-    pub become_password: Option<SecretString>,
+    pub passwords: BTreeMap<HostName, Passwords>,
+    /// The program that ssh starts for its questions: see [`crate::relay_question`]. Without one,
+    /// only keys without a passphrase and those of an agent work.
+    pub askpass_program: Option<PathBuf>,
+    /// Asks on the terminal with this prompt, if there is one.
+    pub ask_operator: Option<fn(&str) -> Option<SecretText>>,
+    /// Where relative paths in ssh's arguments start. Default: the working directory.
+    pub ssh_dir: Option<PathBuf>,
     /// Directory on the control host for ssh's control sockets; created with mode 0700. Keep it
     /// short: a socket path is limited to 108 bytes.
     pub control_state_dir: PathBuf,
@@ -77,13 +81,16 @@ pub struct WorldSettings {
     pub keep_alive_s: u32,
     pub connection_logger: Option<ConnectionLogger>,
     pub silent_hosts: SilentHosts,
+    pub known_logins: KnownLogins,
 }
 
 impl WorldSettings {
-    pub(crate) fn sudo_password(&self, host: &HostName) -> Option<&SecretString> {
-        self.become_passwords
-            .get(host)
-            .or(self.become_password.as_ref())
+    pub(crate) fn sudo_password(&self, host: &HostName) -> Option<&SecretText> {
+        self.passwords.get(host)?.sudo.as_ref()
+    }
+
+    pub(crate) fn missing_secrets(&self, host: &HostName) -> Option<&str> {
+        self.passwords.get(host)?.missing.as_deref()
     }
 
     /// Calls `event` only if there is a logger.
@@ -103,8 +110,10 @@ impl WorldSettings {
             inventory: None,
             backup_names: BTreeMap::new(),
             etcd_user: None,
-            become_passwords: BTreeMap::new(),
-            become_password: None,
+            passwords: BTreeMap::new(),
+            askpass_program: None,
+            ask_operator: None,
+            ssh_dir: None,
             control_state_dir,
             ciphers: None,
             tools_file: None,
@@ -117,6 +126,7 @@ impl WorldSettings {
             keep_alive_s: 60,
             connection_logger: None,
             silent_hosts: SilentHosts::default(),
+            known_logins: KnownLogins::default(),
         }
     }
 }

@@ -33,6 +33,18 @@ fn lab(arguments: &[&str]) -> String {
     String::from_utf8(out.stdout).unwrap().trim().to_owned()
 }
 
+fn set_sudo_password(settings: &mut runbook_world::WorldSettings, password: &str) {
+    let passwords = runbook_model::host::Passwords {
+        sudo: Some(runbook_model::secret::SecretText::new(password.to_owned())),
+        ..Default::default()
+    };
+    let hosts = settings.connections.keys();
+    settings.passwords = hosts
+        .map(|host| (host.clone(), passwords.clone()))
+        .collect();
+    settings.known_logins = runbook_world::KnownLogins::default();
+}
+
 fn connection(user: &str) -> Connection {
     let known = lab(&["path", "known_hosts"]);
     let option = |o: String| ["-o".to_owned(), o];
@@ -48,6 +60,7 @@ fn connection(user: &str) -> Connection {
         r#become: Some(Become {
             user: "root".into(),
             flags: vec![],
+            program: vec![],
         }),
         ..Connection::default()
     }
@@ -134,9 +147,7 @@ async fn f13_detects_that_sudo_needs_a_password() {
 #[tokio::test]
 async fn sends_the_sudo_password_only_on_stdin() {
     let mut lab = host("nopass", "password");
-    lab.update_settings(|settings| {
-        settings.become_password = Some("lab-password".to_owned().into())
-    });
+    lab.update_settings(|settings| set_sudo_password(settings, "lab-password"));
     let lab = lab.locked("r1").await;
     let facts = lab
         .world
@@ -158,7 +169,7 @@ async fn sends_the_sudo_password_only_on_stdin() {
 #[tokio::test]
 async fn reports_a_wrong_password() {
     let mut lab = host("nopass", "wrong");
-    lab.update_settings(|settings| settings.become_password = Some("wrong".to_owned().into()));
+    lab.update_settings(|settings| set_sudo_password(settings, "wrong"));
     let refused = lab.world.probe(&lab.host, &ProbeRequest::default()).await;
     assert!(
         matches!(&refused, Err(HostError::Sudo { detail, .. }) if detail.contains("wrong")),

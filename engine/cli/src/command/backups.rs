@@ -11,7 +11,7 @@ use runbook_report::text::escape;
 use serde_json::json;
 
 use super::CommandResult;
-use crate::args::{ConnectionArgs, Format, InventoryArgs};
+use crate::args::{ConnectionArgs, Format, InventoryArgs, VariableArgs};
 use crate::backups::of_group;
 use crate::environment::Environment;
 use crate::exit;
@@ -56,6 +56,8 @@ pub struct ClusterArgs {
     /// Inventory group of the members
     #[arg(long, value_name = "GROUP", default_value = "etcd")]
     pub group: String,
+    #[command(flatten)]
+    pub variables: VariableArgs,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -128,10 +130,7 @@ impl From<BackupError> for Failure {
 }
 
 fn open(args: &ClusterArgs) -> Result<(Backups, BackupSettings), Failure> {
-    let given = InventoryArgs {
-        inventory: args.inventory.clone(),
-        limit: None,
-    };
+    let given = InventoryArgs::new(args.inventory.clone(), &args.variables);
     let inventory = read(&given)?;
     group_hosts(&inventory, &args.group)?;
     let connection = ConnectionArgs::default();

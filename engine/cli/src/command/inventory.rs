@@ -10,7 +10,7 @@ use super::CommandResult;
 use crate::args::{Format, InventoryArgs};
 use crate::environment::Environment;
 use crate::exit;
-use crate::inventories::{matching_hosts, print_advice, read};
+use crate::inventories::{failure, matching_hosts, print_advice, read};
 use crate::output::{print, print_json};
 
 #[derive(Debug, Subcommand)]
@@ -30,7 +30,7 @@ pub struct InventoryShow {
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
-    /// Show login and sudo passwords instead of masking them
+    /// Show passwords and values from vaults instead of masking them
     #[arg(long)]
     pub show_secrets: bool,
 }
@@ -41,7 +41,8 @@ pub fn run(command: &InventoryCommand, environment: &Environment) -> CommandResu
     | InventoryCommand::Hosts(args)) = command;
     let inventory = read(&args.inventory)?;
     let chosen = matching_hosts(&inventory, args.inventory.limit.as_deref())?;
-    print_advice(&inventory, &chosen, environment);
+    inventory.check_files(&chosen).map_err(failure)?;
+    print_advice(&inventory, &chosen, &Default::default(), environment);
     let names: Vec<&str> = chosen.iter().map(HostName::as_str).collect();
     match (command, args.format) {
         (InventoryCommand::Hosts(InventoryShow { .. }), Format::Table) => {

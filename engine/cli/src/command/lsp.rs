@@ -23,10 +23,7 @@ pub struct LspArgs {
 }
 
 pub fn run(args: &LspArgs) -> CommandResult {
-    let inventory = InventoryArgs {
-        inventory: args.inventory.clone(),
-        limit: None,
-    };
+    let inventory = InventoryArgs::new(args.inventory.clone(), &Default::default());
     let settings = Settings {
         loader: |dir| Box::new(FileLoader(dir.map(Path::to_path_buf))),
         program: std::env::current_exe()?,
@@ -47,7 +44,11 @@ fn groups(args: &InventoryArgs) -> Result<BTreeMap<String, Vec<String>>, Failure
     if args.sources().is_empty() {
         return Ok(BTreeMap::new());
     }
-    let inventory = inventories::read(args)?;
+    let inventory = match inventories::read(args) {
+        // An editor must work in any Ansible repository.
+        Err(_) if args.inventory.is_empty() => return Ok(BTreeMap::new()),
+        inventory => inventory?,
+    };
     let with_hosts = |group: &str| {
         let hosts = inventory.hosts_of(group).unwrap_or_default();
         (

@@ -82,7 +82,11 @@ pub fn run(args: &MonitorArgs, environment: &Environment) -> CommandResult {
     let inventory = read(&args.inventory)?;
     let spec = MonitoringSpec {
         groups: groups(args, &inventory, environment)?,
-        inventory_flags: connection_flags(&args.inventory.sources(), &ConnectionArgs::default()),
+        inventory_flags: connection_flags(
+            &args.inventory.sources(),
+            &Default::default(),
+            &ConnectionArgs::default(),
+        ),
         tls: TlsFiles {
             ca: args.ca.clone(),
             cert: args.cert.clone(),
@@ -133,7 +137,7 @@ fn groups(
         .iter()
         .flat_map(|(_, specs)| specs.iter().map(|s| s.host.clone()))
         .collect();
-    print_advice(inventory, &hosts, environment);
+    print_advice(inventory, &hosts, &ConnectionArgs::default(), environment);
     Ok(groups)
 }
 

@@ -20,7 +20,7 @@ use runbook_run::RunState;
 use super::CommandResult;
 use super::exec::{ExecArgs, ExecFormat, show_or_run};
 use super::{rollback, unlock};
-use crate::args::{ProgressFormat, RunArgs, RunHostsArgs, RunbookArgs};
+use crate::args::{ProgressFormat, RunArgs, RunHostsArgs, RunbookArgs, VariableArgs};
 use crate::command_line::{connection_flags, quoted};
 use crate::environment::Environment;
 use crate::exit;
@@ -120,6 +120,7 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
             dry_run: args.dry_run,
             yes: true,
             list_hosts: false,
+            syntax_check: false,
             digest: None,
             format: ExecFormat::Human,
             step: false,
@@ -139,7 +140,11 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
 }
 
 fn nothing_to_rehearse(runbook: &str, args: &RunbookArgs) -> Failure {
-    let again = connection_flags(&args.inventory.inventory, &args.connection);
+    let again = connection_flags(
+        &args.inventory.inventory,
+        &args.inventory.variables,
+        &args.connection,
+    );
     Failure::input(
         format!("`{runbook}` has nothing to rehearse: it doesn't restore a data directory"),
         format!(
@@ -229,7 +234,11 @@ fn remove_and_report(
         );
         let code = remove_leftovers(args, run, &records, environment)?;
         if code != exit::OK {
-            let again = connection_flags(&args.common.inventory.inventory, &args.common.connection);
+            let again = connection_flags(
+                &args.common.inventory.inventory,
+                &args.common.inventory.variables,
+                &args.common.connection,
+            );
             eprintln!(
                 "not everything could be removed; try again with `runbook rehearse --clean{again}`"
             );
@@ -256,7 +265,7 @@ fn needs_cleaning(records: &[Record]) -> bool {
 
 /// `--clean`: for every cluster whose members are in the inventory.
 fn clean(args: &RehearseArgs, environment: &Environment) -> CommandResult {
-    let inventory = inventories::read(&args.common.inventory)?;
+    let inventory = inventories::read_with(&args.common.inventory, Some(&Default::default()))?.0;
     let hosts: BTreeSet<&HostName> = inventory.hosts().iter().collect();
     let in_inventory = |plan: &Plan| plan.members.keys().all(|host| hosts.contains(host));
     if clean_up(args, environment, in_inventory)? == 0 {
@@ -313,6 +322,10 @@ fn remove_leftovers(
     let run_args = RunArgs {
         run: run.to_owned(),
         hosts: RunHostsArgs {
+            variables: VariableArgs {
+                extra: Vec::new(),
+                ..args.common.inventory.variables.clone()
+            },
             inventory: args.common.inventory.inventory.clone(),
             group: args.common.group.clone(),
             connection: args.common.connection.clone(),

@@ -15,6 +15,7 @@ use super::CommandResult;
 use super::exec::{ExecArgs, ExecFormat, start_run};
 use crate::advice::{Allowed, PlannedRemedy, plan_remedy};
 use crate::args::Format;
+use crate::discovery::allow_host_certificate;
 use crate::environment::Environment;
 use crate::examination::{Examination, ExaminedCluster, examine};
 use crate::exit;
@@ -65,6 +66,9 @@ const OVERRIDES: [&str; 6] = [
 ];
 
 pub fn run(args: &RepairArgs, environment: &Environment) -> CommandResult {
+    if args.yes {
+        allow_host_certificate(environment);
+    }
     let mut repair = Repair {
         args,
         environment,
@@ -236,6 +240,7 @@ impl Repair<'_> {
             step: false,
             start_at_step: None,
             list_hosts: false,
+            syntax_check: false,
             digest: None,
             output: None,
             quiet: self.args.quiet,

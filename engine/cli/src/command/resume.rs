@@ -1,7 +1,7 @@
 //! `runbook resume`, and what it has in common with `runbook rollback`.
 
 use clap::Args;
-use runbook_inventory::Inventory;
+use runbook_inventory::inline_pairs;
 use runbook_model::event::{Event, Record};
 use runbook_plan::supply_secrets;
 use runbook_report::rehearsal::{rehearsal_times, table};
@@ -18,7 +18,7 @@ use crate::failure::Failure;
 use crate::operator::{ask_steps, check_can_ask_steps, confirm_with};
 use crate::output::print;
 use crate::progress::ProgressOptions;
-use crate::runbooks::parameters;
+use crate::reconnect::Reconnection;
 use crate::runner::{self, run_with_progress};
 use crate::stored_runs::{plan_of, runs_dir, unreadable};
 use crate::takeover::{OpenRun, open_run};
@@ -27,9 +27,6 @@ use crate::takeover::{OpenRun, open_run};
 pub struct ResumeArgs {
     #[command(flatten)]
     pub run: RunArgs,
-    /// Secret that the run was started with, or `@FILE` for a YAML or JSON file with it
-    #[arg(short = 'e', long = "extra-vars", value_name = "NAME=VALUE")]
-    pub extra: Vec<String>,
     /// Repeat actions whose outcome the hosts can't report (as after a power failure)
     #[arg(long)]
     pub repeat_unknown: bool,
@@ -42,25 +39,18 @@ pub fn run(args: &ResumeArgs, environment: &Environment) -> CommandResult {
     let repeat = args.repeat_unknown;
     let step = args.step;
     check_can_ask_steps(step, environment)?;
-    continue_run(
-        &args.run,
-        environment,
-        Continuation::Resume {
-            repeat,
-            step,
-            extra: &args.extra,
-        },
-    )
+    let mut run = args.run.clone();
+    run.hosts.variables.has_parameters = true;
+    continue_run(&run, environment, Continuation::Resume { repeat, step })
 }
 
 /// What to do with an interrupted run.
 #[derive(Clone, Copy)]
-pub(super) enum Continuation<'a> {
+pub(super) enum Continuation {
     /// `repeat` repeats actions with an unknown outcome, `step` asks before each step.
     Resume {
         repeat: bool,
         step: bool,
-        extra: &'a [String],
     },
     Rollback,
 }
@@ -69,14 +59,14 @@ pub(super) enum Continuation<'a> {
 pub(super) fn continue_run(
     args: &RunArgs,
     environment: &Environment,
-    continuation: Continuation<'_>,
+    continuation: Continuation,
 ) -> CommandResult {
     runner::block_on(Box::pin(async {
         let is_rollback = matches!(continuation, Continuation::Rollback);
         let mut run = open_run(args, is_rollback, environment).await?;
         let plan = plan_of(&run.records)?;
-        if let Continuation::Resume { extra, .. } = continuation {
-            add_secrets(&mut run.records, extra, &run.hosts.inventory)?;
+        if !is_rollback {
+            add_secrets(&mut run.records, &args.hosts.variables.extra, &run.hosts)?;
             unlock_keys(&plan, &run.hosts.world.settings().backup_keys)?;
         }
         let code = carry_on(run, &plan.cluster, args, continuation, environment).await?;
@@ -93,7 +83,7 @@ async fn carry_on(
     run: OpenRun,
     cluster: &str,
     args: &RunArgs,
-    continuation: Continuation<'_>,
+    continuation: Continuation,
     environment: &Environment,
 ) -> CommandResult {
     let OpenRun {
@@ -106,10 +96,14 @@ async fn carry_on(
     let progress_options = ProgressOptions {
         format: args.progress_format(),
         verbosity: Verbosity::of(connection.verbose),
-        connection_flags: connection_flags(&args.hosts.inventory, connection),
+        connection_flags: connection_flags(
+            &args.hosts.inventory,
+            &args.hosts.variables,
+            connection,
+        ),
     };
     let (repeat_unknown, step) = match continuation {
-        Continuation::Resume { repeat, step, .. } => (repeat, step),
+        Continuation::Resume { repeat, step } => (repeat, step),
         Continuation::Rollback => (false, false),
     };
     let (records, world, journal) = (&records, hosts.world, Box::new(journal));
@@ -144,17 +138,18 @@ async fn carry_on(
 fn add_secrets(
     records: &mut [Record],
     extra: &[String],
-    inventory: &Inventory,
+    hosts: &Reconnection,
 ) -> Result<(), Failure> {
     let state = RunState::fold(&*records);
     let Some(Event::RunStarted { plan, .. }) = records.first_mut().map(|r| &mut r.event) else {
         return Ok(());
     };
     // The file that the run was started with may have other parameters, too.
-    let named = extra.iter().filter(|text| !text.starts_with('@'));
-    if let Some((name, _)) = named
-        .filter_map(|text| text.split_once('='))
-        .find(|(name, _)| !is_secret(name, plan))
+    let mut named = extra
+        .iter()
+        .filter_map(|text| inline_pairs(text).into_iter().next());
+    if let Some((name, _)) =
+        named.find(|(name, _)| hosts.arguments.contains_key(name) && !is_secret(name, plan))
     {
         return Err(Failure::with_message(
             exit::USAGE,
@@ -165,6 +160,6 @@ fn add_secrets(
     if state.rollback.is_some() {
         return Ok(());
     }
-    supply_secrets(plan, state.cursor, &parameters(extra)?, inventory)
+    supply_secrets(plan, state.cursor, &hosts.arguments, &hosts.inventory)
         .map_err(|error| Failure::new(exit::BAD_INPUT, error))
 }

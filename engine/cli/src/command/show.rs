@@ -48,7 +48,11 @@ pub fn run(args: &ShowArgs, environment: &Environment) -> CommandResult {
         let review = review_run(&records).ok_or_else(no_plan)?;
         let command = format!(
             "runbook show {run}{} --format json",
-            connection_flags(&args.hosts.inventory, &args.hosts.connection)
+            connection_flags(
+                &args.hosts.inventory,
+                &args.hosts.variables,
+                &args.hosts.connection
+            )
         );
         let footer = Footer {
             origin: Vec::new(),
@@ -92,9 +96,7 @@ async fn read(
     if let Some(records) = local.clone().filter(|_| args.hosts.inventory.is_empty()) {
         return Ok((run, records));
     }
-    let survey = InventoryHosts::new(&args.hosts, environment)?
-        .survey(&run)
-        .await;
+    let (_, survey) = InventoryHosts::of_run(&run, &args.hosts, environment).await?;
     let of_hosts = survey.newest(None).map_err(|error| copy_failure(&error))?;
     let copies = of_hosts.map(|copy| copy.records).into_iter().chain(local);
     let newest = copies.max_by_key(|records| (RunState::fold(records).turn, records.len()));

@@ -11,6 +11,7 @@ use runbook_report::status::{table, to_json};
 
 use super::CommandResult;
 use crate::advice::advise;
+use crate::discovery::allow_host_certificate;
 use crate::environment::Environment;
 use crate::examination::{Examination, ExaminedCluster, examine};
 use crate::exit;
@@ -24,6 +25,9 @@ pub struct StatusArgs {
     /// Also compare large databases, read all logs, and try the paths between members
     #[arg(long)]
     pub deep: bool,
+    /// Use a client certificate from a member's host without asking
+    #[arg(short, long)]
+    pub yes: bool,
     /// Output format
     #[arg(short = 'w', long, value_enum, default_value_t = StatusFormat::Table)]
     pub format: StatusFormat,
@@ -42,6 +46,9 @@ pub enum StatusFormat {
 
 /// Exits with 0 if the cluster has quorum, 3 if not, 4 if too few members could be checked.
 pub fn run(args: &StatusArgs, environment: &Environment) -> CommandResult {
+    if args.yes {
+        allow_host_certificate(environment);
+    }
     runner::block_on(async {
         let examination = examine(&args.cluster, args.deep, environment).await?;
         show(args, &examination, environment).await

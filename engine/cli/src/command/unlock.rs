@@ -66,8 +66,8 @@ async fn hosts_of(
     if let Some(copy) = &stored.copy {
         return of_journal(copy);
     }
-    let hosts = InventoryHosts::new(&args.hosts, environment)?;
-    let copy = hosts.survey(&stored.id).await.newest_sound(None);
+    let (hosts, survey) = InventoryHosts::of_run(&stored.id, &args.hosts, environment).await?;
+    let copy = survey.newest_sound(None);
     // This inventory may have other names for the run's hosts.
     let found: Option<Result<_, Failure>> = copy.as_ref().map(of_journal);
     let found = found.and_then(Result::ok);

@@ -11,7 +11,7 @@ use crate::args::InventoryArgs;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::inventories::read;
+use crate::inventories::{failure, print_notes, read};
 use crate::output::print;
 
 #[derive(Args, Clone, Debug)]
@@ -20,7 +20,7 @@ pub struct VarsArgs {
     pub host: String,
     #[command(flatten)]
     pub inventory: InventoryArgs,
-    /// Show login and sudo passwords instead of masking them
+    /// Show passwords and values from vaults instead of masking them
     #[arg(long)]
     pub show_secrets: bool,
 }
@@ -38,16 +38,20 @@ pub fn run(args: &VarsArgs, environment: &Environment) -> CommandResult {
             help,
         ));
     }
+    let hosts = std::slice::from_ref(&host);
+    inventory.check_files(hosts).map_err(failure)?;
+    print_notes(&inventory.warnings_for(hosts, &Default::default()));
     let lines = vars(&inventory, &host, secrets(args.show_secrets));
     if lines.is_empty() {
         eprintln!("`{}` has no variables", escape(&args.host));
     }
     for line in lines {
+        let problem = String::from_iter(line.problem.map(|problem| format!("; {problem}")));
         print(&format!(
             "{} = {}  {}\n",
-            line.name,
+            escape(&line.name),
             line.value,
-            environment.stdout.dim(line.origin)
+            environment.stdout.dim(escape(&(line.origin + &problem)))
         ))?;
     }
     Ok(exit::OK)

@@ -1,14 +1,18 @@
 //! Collects groups and hosts while the sources are read.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use indexmap::{IndexMap, IndexSet};
 use serde_json::Value;
 
+use super::vars_files::VarsFile;
 use crate::problem::{Location, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::text::printable;
 use crate::value::{Layer, Origin, Var, VarValue, Vars};
+
+pub const MAX_HOSTS: usize = 100_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct Group {
@@ -17,8 +21,8 @@ pub struct Group {
     pub parents: IndexSet<String>,
     /// Set in inventories.
     pub vars: Vars,
-    /// Set in `group_vars`, by source: `file_vars[0]` are from the directory next to the first one.
-    pub file_vars: Vec<Vars>,
+    /// Its files in each `group_vars`: `files[0]` are from the directory next to the first source.
+    pub files: Vec<Vec<Arc<VarsFile>>>,
     /// Length of the longest path from `all`.
     pub depth: usize,
     pub priority: i64,
@@ -29,9 +33,11 @@ pub struct Host {
     pub location: Location,
     /// Absolute directory of the source in which the host first appears.
     pub dir: PathBuf,
+    /// Absolute path of that source, unless it's a list of hosts.
+    pub file: Option<Arc<Path>>,
     pub vars: Vars,
-    /// Set in `host_vars`, by source.
-    pub file_vars: Vec<Vars>,
+    /// Its files in all `host_vars`; later ones win.
+    pub files: Vec<Arc<VarsFile>>,
     /// All its groups, including inherited ones, in order of precedence; `all` first.
     pub groups: Vec<String>,
 }
@@ -46,6 +52,7 @@ pub struct InventoryBuilder {
     pub sources: Vec<PathBuf>,
     /// Absolute directory of the source that is being read.
     pub dir: PathBuf,
+    pub file: Option<Arc<Path>>,
 }
 
 impl Default for InventoryBuilder {
@@ -56,6 +63,7 @@ impl Default for InventoryBuilder {
             problems: Vec::new(),
             sources: Vec::new(),
             dir: PathBuf::new(),
+            file: None,
         };
         builder.add_group("all");
         builder.add_group("ungrouped");
@@ -67,6 +75,12 @@ impl Default for InventoryBuilder {
 impl InventoryBuilder {
     pub fn report(&mut self, kind: ProblemKind, location: Location) {
         self.problems.push(Problem::new(kind, location));
+    }
+
+    /// Whether it has reported that there are too many hosts. Reading more is pointless then.
+    pub fn is_full(&self) -> bool {
+        let last = self.problems.last();
+        last.is_some_and(|problem| *problem.kind == ProblemKind::TooManyHosts)
     }
 
     /// Returns the group. Creates it if it's new.
@@ -102,6 +116,12 @@ impl InventoryBuilder {
             );
             return;
         }
+        if self.is_full() {
+            return;
+        }
+        if self.hosts.len() == MAX_HOSTS && !self.hosts.contains_key(name) {
+            return self.report(ProblemKind::TooManyHosts, location.clone());
+        }
         if let Some(host) = self.hosts.get(name) {
             let is_same = |v: &Var| v.value.as_u64() == port;
             if port.is_some() && !host.vars.get("ansible_port").is_some_and(is_same) {
@@ -125,8 +145,9 @@ impl InventoryBuilder {
                 Host {
                     location: location.clone(),
                     dir: self.dir.clone(),
+                    file: self.file.clone(),
                     vars,
-                    file_vars: Vec::new(),
+                    files: Vec::new(),
                     groups: Vec::new(),
                 },
             );

@@ -1,5 +1,7 @@
-//! Executable inventories: what `SCRIPT --list` and `SCRIPT --host NAME` print.
+//! Inventories as JSON: what scripts print for `--list` and `--host NAME`, and what
+//! `ansible-inventory --list` prints.
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,11 +11,12 @@ use serde_json::Value;
 
 use super::builder::InventoryBuilder;
 use super::yaml_inventory::wrong_type;
-use crate::files::InventoryFiles;
+use crate::files::{FileError, InventoryFiles, ScriptOutput};
 use crate::problem::{InputText, Location, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::syntax::yaml::{self, Data, YamlNode};
 use crate::text::printable;
+use crate::value::{VarValue, without_marks};
 
 /// Runs a script, and adds the groups and hosts that it prints to the inventory.
 pub fn read(
@@ -21,66 +24,65 @@ pub fn read(
     files: &dyn InventoryFiles,
     builder: &mut InventoryBuilder,
 ) -> Result<(), Problem> {
-    let (input, root) = run(path, &["--list"], files, builder)?;
-    let Data::Map(groups) = &root.data else {
-        return Err(Problem::new(
-            wrong_type("an inventory script's output", "an object of groups", &root),
-            Location::whole(&input),
-        ));
+    let run = |args: &[&str], builder: &mut InventoryBuilder| {
+        let name = format!("{} {}", path.display(), args.join(" "));
+        let text = output_text(&name, files.run_script(path, args), builder)?;
+        // For `--host`, no output means no variables.
+        let is_empty = args[0] == "--host" && text.trim().is_empty();
+        let input = InputText::new(name, if is_empty { "{}".to_owned() } else { text });
+        parse(&input).map(|root| (input, root))
     };
-    let mut reader = ScriptReader {
-        input: &input,
-        builder,
-        hosts: IndexSet::new(),
-    };
-    let mut hostvars = None;
-    for (key, body) in groups {
-        if key.key() == "_meta" {
-            hostvars = Some(reader.hostvars(key, body)?);
-        } else {
-            reader.read_group(&key.key(), key, body);
-        }
-    }
-    let hosts = std::mem::take(&mut reader.hosts);
-    for host in &hosts {
-        match hostvars {
-            Some(hostvars) => {
-                if let Some((key, vars)) = hostvars.iter().find(|(k, _)| k.key() == *host) {
-                    reader.read_host_vars(host, key, vars);
-                }
-            }
-            None => {
-                let (input, root) = run(path, &["--host", host], files, reader.builder)?;
-                let mut reader = ScriptReader {
-                    input: &input,
-                    builder: reader.builder,
-                    hosts: IndexSet::new(),
-                };
-                reader.read_host_vars(host, &root, &root);
-            }
-        }
+    let (input, root) = run(&["--list"], builder)?;
+    for host in ScriptReader::new(&input, false, builder).read(&root)? {
+        let (input, root) = run(&["--host", &host], builder)?;
+        ScriptReader::new(&input, false, builder).read_host_vars(&host, &root, &root);
     }
     Ok(())
 }
 
-/// Runs the script and parses its output. For `--host`, no output means no variables.
-fn run(
-    path: &Path,
-    args: &[&str],
-    files: &dyn InventoryFiles,
+/// `has_vault`: Ansible decrypted a file, so any value may be a secret.
+pub fn read_output_of_ansible(
+    output: Result<ScriptOutput, FileError>,
+    has_vault: bool,
     builder: &mut InventoryBuilder,
-) -> Result<(Arc<InputText>, YamlNode), Problem> {
-    let name = format!("{} {}", path.display(), args.join(" "));
+) -> Result<(), Problem> {
+    let name = "ansible-inventory --list".to_owned();
+    let text = output_text(&name, output, builder)?;
+    let input = InputText::of(name, text, has_vault);
+    read_listing(&input, &parse(&input)?, builder)
+}
+
+/// None unless the text is the output of `ansible-inventory --list`.
+pub fn parse_listing(input: &Arc<InputText>) -> Option<YamlNode> {
+    let text = input.text();
+    let may_be = text.trim_start().starts_with('{') && text.contains("\"_meta\"");
+    let root = may_be.then(|| parse(input).ok())??;
+    root.get("_meta")?.get("hostvars")?;
+    Some(root)
+}
+
+/// Ansible marks the texts in its listing that aren't templates.
+pub fn read_listing(
+    input: &Arc<InputText>,
+    root: &YamlNode,
+    builder: &mut InventoryBuilder,
+) -> Result<(), Problem> {
+    ScriptReader::new(input, true, builder).read(root).map(drop)
+}
+
+fn output_text(
+    name: &str,
+    output: Result<ScriptOutput, FileError>,
+    builder: &mut InventoryBuilder,
+) -> Result<String, Problem> {
     let failed = |reason: String, stderr: &[u8]| {
         let kind = ProblemKind::Script {
             reason,
             stderr: last_lines(stderr),
         };
-        Problem::new(kind, Location::without_text(name.clone()))
+        Problem::new(kind, Location::without_text(name))
     };
-    let output = files
-        .run_script(path, args)
-        .map_err(|e| failed(format!("could not be run: {e}"), b""))?;
+    let output = output.map_err(|e| failed(format!("could not be run: {e}"), b""))?;
     let stderr = &output.stderr;
     match output.status {
         Some(0) => {}
@@ -91,26 +93,30 @@ fn run(
         let kind = ProblemKind::ScriptStderr {
             stderr: last_lines(stderr),
         };
-        builder.report(kind, Location::without_text(name.clone()));
+        builder.report(kind, Location::without_text(name));
     }
-    let Ok(text) = String::from_utf8(output.stdout) else {
-        let reason = "printed output that is not UTF-8 text";
-        return Err(failed(reason.into(), stderr));
-    };
-    let input = InputText::new(name, text);
-    if args[0] == "--host" && input.text().trim().is_empty() {
-        return Ok((input, YamlNode::new(0..0, Data::Map(Vec::new()))));
-    }
-    let value: Value = serde_json::from_str(input.text()).map_err(|error| {
+    String::from_utf8(output.stdout)
+        .map_err(|_| failed("printed output that is not UTF-8 text".into(), stderr))
+}
+
+fn parse(input: &Arc<InputText>) -> Result<YamlNode, Problem> {
+    serde_json::from_str::<serde::de::IgnoredAny>(input.text()).map_err(|error| {
         let start = byte_offset(input.text(), error.line(), error.column());
         let kind = ProblemKind::Json {
             reason: json_reason(&error),
         };
-        Problem::new(kind, Location::new(&input, start..start + 1))
+        Problem::new(kind, Location::new(input, start..start + 1))
     })?;
     // JSON is YAML, and the YAML parser keeps positions.
-    let root = yaml::parse(input.text()).map_or_else(|_| yaml::from_json(value), |d| d.root);
-    Ok((input, root))
+    yaml::parse(input.text())
+        .map(|document| document.root)
+        .map_err(|error| {
+            let reason = error.reason;
+            Problem::new(
+                ProblemKind::Json { reason },
+                Location::new(input, error.span),
+            )
+        })
 }
 
 /// The error without its position.
@@ -141,14 +147,73 @@ fn last_lines(stderr: &[u8]) -> String {
     last.into_iter().rev().collect::<Vec<_>>().join("\n")
 }
 
+/// Ansible marks names from plugins as unsafe, too.
+fn text_of(node: &YamlNode) -> Option<String> {
+    match without_marks(node.to_value()) {
+        Value::String(text) => Some(text),
+        _ => None,
+    }
+}
+
 struct ScriptReader<'a> {
     input: &'a Arc<InputText>,
     builder: &'a mut InventoryBuilder,
     /// All hosts of the groups read so far.
     hosts: IndexSet<String>,
+    /// A script's output is data: it may repeat what anyone wrote into a cloud's tags.
+    has_templates: bool,
 }
 
-impl ScriptReader<'_> {
+impl<'a> ScriptReader<'a> {
+    fn new(
+        input: &'a Arc<InputText>,
+        has_templates: bool,
+        builder: &'a mut InventoryBuilder,
+    ) -> Self {
+        Self {
+            input,
+            builder,
+            hosts: IndexSet::new(),
+            has_templates,
+        }
+    }
+
+    /// Returns the hosts whose variables have to be asked for.
+    fn read(mut self, root: &YamlNode) -> Result<IndexSet<String>, Problem> {
+        let Data::Map(groups) = &root.data else {
+            let kind = wrong_type("an inventory script's output", "an object of groups", root);
+            return Err(Problem::new(kind, Location::whole(self.input)));
+        };
+        let mut hostvars = None;
+        for (key, body) in groups {
+            if key.key() == "_meta" {
+                hostvars = Some(self.hostvars(key, body)?);
+            } else {
+                self.read_group(&key.key(), key, body);
+            }
+        }
+        let Some(hostvars) = hostvars else {
+            return Ok(self.hosts);
+        };
+        let by_host: HashMap<_, _> = hostvars
+            .iter()
+            .map(|entry| (entry.0.key(), entry))
+            .collect();
+        for host in std::mem::take(&mut self.hosts) {
+            if let Some((key, vars)) = by_host.get(&host) {
+                self.read_host_vars(&host, key, vars);
+            }
+        }
+        Ok(IndexSet::new())
+    }
+
+    fn value(&self, node: &YamlNode) -> VarValue {
+        match self.has_templates {
+            true => node.var_value(),
+            false => node.var_value().into_data(),
+        }
+    }
+
     fn location(&self, node: &YamlNode) -> Location {
         Location::new(self.input, node.span.clone())
     }
@@ -210,9 +275,9 @@ impl ScriptReader<'_> {
             return self.report_wrong_type(&what, "a list", hosts);
         };
         for item in items {
-            match &item.data {
-                Data::Scalar(Value::String(name)) => self.add_host(name, group, item),
-                _ => self.report_wrong_type(&format!("a host of group `{group}`"), "text", item),
+            match text_of(item) {
+                Some(name) => self.add_host(&name, group, item),
+                None => self.report_wrong_type(&format!("a host of group `{group}`"), "text", item),
             }
         }
     }
@@ -229,7 +294,7 @@ impl ScriptReader<'_> {
             return self.report_wrong_type(&what, "a list", children);
         };
         for item in items {
-            let Data::Scalar(Value::String(child)) = &item.data else {
+            let Some(child) = &text_of(item) else {
                 self.report_wrong_type(&format!("a child of group `{group}`"), "text", item);
                 continue;
             };
@@ -246,9 +311,9 @@ impl ScriptReader<'_> {
             return self.report_wrong_type(&what, "an object", node);
         };
         for (key, value) in entries {
-            let location = self.location(key);
+            let (value, location) = (self.value(value), self.location(key));
             self.builder
-                .set_group_var(group, &key.key(), value.var_value(), &location);
+                .set_group_var(group, &key.key(), value, &location);
         }
     }
 
@@ -259,9 +324,9 @@ impl ScriptReader<'_> {
             return self.report_wrong_type(&what, "an object", node);
         };
         for (key, value) in entries {
-            let location = self.location(key);
+            let (value, location) = (self.value(value), self.location(key));
             self.builder
-                .set_host_var(host, &key.key(), value.var_value(), &location);
+                .set_host_var(host, &key.key(), value, &location);
         }
     }
 }

@@ -4,8 +4,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::builder::InventoryBuilder;
-use super::{groups, ini_inventory, script, vars_files, yaml_inventory};
-use crate::files::{InventoryFiles, PathKind};
+use super::text::read_text;
+use super::walk::Walk;
+use super::{groups, ini_inventory, plugins, script, vars_files, yaml_inventory};
+use crate::context::{Context, join};
+use crate::files::{InventoryFiles, PathKind, is_program};
 use crate::inventory::{Inventory, MEMBER_GROUP};
 use crate::problem::{Errors, InputText, Location, Problem};
 use crate::problem_kind::ProblemKind;
@@ -26,53 +29,194 @@ impl InventorySpec {
     }
 }
 
-/// Maximum nesting of inventory directories.
-const MAX_DEPTH: usize = 16;
-/// Ansible skips files with these endings in a directory.
-const SKIPPED_ENDINGS: [&str; 12] = [
-    ".pyc", ".pyo", ".swp", ".bak", "~", ".rpm", ".md", ".txt", ".rst", ".orig", ".cfg", ".retry",
-];
+/// One file, or a list of hosts.
+struct Source {
+    path: PathBuf,
+    kind: SourceKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SourceKind {
+    List,
+    /// `-i` names it.
+    Named,
+    /// It's in a directory that `-i` names, and so may be anything.
+    Found,
+}
+
+/// Reads an inventory on its own, and checks all its files.
+pub fn load(specs: &[InventorySpec], files: &dyn InventoryFiles) -> Result<Inventory, Errors> {
+    let inventory = load_in(specs, files, Arc::default())?;
+    inventory.check_files(inventory.hosts())?;
+    Ok(inventory)
+}
 
 /// Reads all sources in order; later ones add to and override earlier ones. Then reads the
-/// `group_vars` and `host_vars` next to them. Reports all errors, not only the first.
-pub fn load(specs: &[InventorySpec], files: &dyn InventoryFiles) -> Result<Inventory, Errors> {
+/// `group_vars` and `host_vars` next to them and in the playbook directory. Reports all errors, not
+/// only the first, but leaves those of `group_vars` and `host_vars` to [`Inventory::check_files`].
+pub fn load_in(
+    specs: &[InventorySpec],
+    files: &dyn InventoryFiles,
+    context: Arc<Context>,
+) -> Result<Inventory, Errors> {
     let mut builder = InventoryBuilder::default();
-    let mut vars_dirs: Vec<PathBuf> = Vec::new();
+    let (sources, mut vars_dirs) = find_sources(specs, files, &context, &mut builder);
+    read_sources(&sources, files, &context, &mut builder);
+    if vars_dirs.is_empty() {
+        // Nothing else says what these hosts are, and `status -i 10.0.0.11,` needs nothing else.
+        builder.group_all_hosts(MEMBER_GROUP);
+    }
+    let problems = std::mem::take(&mut builder.problems).into_iter();
+    let (mut warnings, errors): (Vec<_>, Vec<_>) = problems
+        .map(Problem::without_decrypted_text)
+        .partition(|p| p.kind.is_warning());
+    Errors::unless_empty(errors, ())?;
+    groups::finish(&mut builder);
+    if let Some(dir) = &context.playbook_dir
+        && vars_dirs
+            .last()
+            .is_none_or(|last| join(&files.absolute(&Path::new(".").join(last)), "") != *dir)
+    {
+        let short = dir.strip_prefix(files.absolute(Path::new(".")));
+        vars_dirs.push(short.unwrap_or(dir).to_owned());
+    }
+    for dir in &vars_dirs {
+        vars_files::read(dir, files, &mut builder);
+    }
+    warnings.append(&mut builder.problems);
+    Ok(Inventory::new(builder, warnings, context))
+}
+
+/// Also returns the directories in which `group_vars` and `host_vars` would be.
+fn find_sources(
+    specs: &[InventorySpec],
+    files: &dyn InventoryFiles,
+    context: &Context,
+    builder: &mut InventoryBuilder,
+) -> (Vec<Source>, Vec<PathBuf>) {
+    let walk = Walk::new(files, &context.config, &mut builder.problems);
+    let (mut sources, mut vars_dirs) = (Vec::new(), Vec::new());
     for spec in specs {
-        let path = Path::new(spec.as_str());
-        match files.kind(path) {
-            Some(kind) => {
-                vars_dirs.push(match kind {
-                    PathKind::Dir => path.to_path_buf(),
-                    PathKind::File => parent(path),
-                });
-                builder.dir = parent(&files.absolute(path));
-                builder.sources.push(files.absolute(path));
-                read_source(path, kind, 0, files, &mut builder);
+        let path = PathBuf::from(spec.as_str());
+        let kind = files.kind(&path);
+        builder.sources.extend(kind.map(|_| files.absolute(&path)));
+        let of_kind = |kind| move |path| Source { path, kind };
+        match kind {
+            Some(PathKind::Dir) => {
+                match walk.files_in(&path, 0) {
+                    Ok(found) => sources.extend(found.into_iter().map(of_kind(SourceKind::Found))),
+                    Err(problem) => builder.problems.push(problem),
+                }
+                vars_dirs.push(path);
             }
-            None if spec.as_str().contains(',') => read_list(spec.as_str(), files, &mut builder),
+            Some(PathKind::File) => {
+                vars_dirs.push(parent(&path));
+                sources.push(of_kind(SourceKind::Named)(path));
+            }
+            None if spec.as_str().contains(',') => sources.push(of_kind(SourceKind::List)(path)),
             None => {
                 let name = printable(spec.as_str());
                 let kind = ProblemKind::NotFound {
                     path: name.clone(),
-                    suggestion: similar_path(path, files),
+                    suggestion: similar_path(&path, files),
                 };
                 builder.report(kind, Location::without_text(name));
             }
         }
     }
-    if vars_dirs.is_empty() {
-        // Nothing else says what these hosts are, and `status -i 10.0.0.11,` needs nothing else.
-        builder.group_all_hosts(MEMBER_GROUP);
+    (sources, vars_dirs)
+}
+
+fn read_sources(
+    sources: &[Source],
+    files: &dyn InventoryFiles,
+    context: &Context,
+    builder: &mut InventoryBuilder,
+) {
+    let needs_ansible = |source: &&Source| plugins::needs_ansible(&source.path, files, context);
+    let for_ansible: Vec<&Path> = sources
+        .iter()
+        .filter(needs_ansible)
+        .map(|s| &*s.path)
+        .collect();
+    let enter = |path: &Path, builder: &mut InventoryBuilder| {
+        let path = files.absolute(path);
+        (builder.dir, builder.file) = (parent(&path), Some(path.into()));
+    };
+    if let Some(first) = for_ansible.first() {
+        enter(first, builder);
+        let is_meant =
+            |s: &&Source| for_ansible.contains(&&*s.path) || !is_stray(s, files, context);
+        let paths: Vec<_> = sources
+            .iter()
+            .filter(is_meant)
+            .map(|s| s.path.clone())
+            .collect();
+        if let Some(result) = plugins::read(&paths, files, context, builder) {
+            return builder.problems.extend(result.err());
+        }
     }
-    groups::finish(&mut builder);
-    for (index, dir) in vars_dirs.iter().enumerate() {
-        vars_files::read(dir, index, files, &mut builder);
+    let mut skipped = Vec::new();
+    for source in sources {
+        let path = &source.path;
+        enter(path, builder);
+        let result = match source.kind {
+            SourceKind::List => {
+                read_list(&path.to_string_lossy(), files, builder);
+                Ok(())
+            }
+            _ if for_ansible.contains(&&**path) => Err(plugins::without_ansible(path)),
+            _ if is_stray(source, files, context) => {
+                let reason = "it isn't an inventory".to_owned();
+                let location = Location::without_text(path.display().to_string());
+                Err(Problem::new(ProblemKind::Ignored { reason }, location))
+            }
+            _ => read_file(path, files, context, builder),
+        };
+        let Err(problem) = result else { continue };
+        match *problem.kind {
+            ProblemKind::NeedsAnsible | ProblemKind::Vault { .. }
+                if source.kind == SourceKind::Found =>
+            {
+                skipped.push(problem);
+            }
+            _ => builder.problems.push(problem),
+        }
     }
-    let (warnings, errors): (Vec<_>, Vec<_>) = std::mem::take(&mut builder.problems)
-        .into_iter()
-        .partition(|p| p.kind.is_warning());
-    Errors::unless_empty(errors, ()).map(|()| Inventory::new(builder, warnings))
+    // If nothing else is left, or something else is wrong, the skipped files may be the reason.
+    let is_enough =
+        !builder.hosts.is_empty() && builder.problems.iter().all(|p| p.kind.is_warning());
+    let skipped = skipped.into_iter();
+    builder
+        .problems
+        .extend(skipped.map(|p| if is_enough { p.into_warning() } else { p }));
+}
+
+/// Whether a file in a directory can't be read as an inventory, and doesn't look like one either.
+/// An inventory with a typo must stay an error: its hosts would be missing.
+fn is_stray(source: &Source, files: &dyn InventoryFiles, context: &Context) -> bool {
+    if source.kind != SourceKind::Found {
+        return false;
+    }
+    let Ok(bytes) = files.read(&source.path) else {
+        return false;
+    };
+    let is_typical = |line: &str| {
+        let word = line.trim_start().trim_start_matches(['"', '{']);
+        line.starts_with('[')
+            || line.contains("ansible_")
+            || ["hosts", "children", "vars", "$ANSIBLE_VAULT"]
+                .iter()
+                .any(|w| word.starts_with(w))
+    };
+    if is_program(&bytes) && files.is_executable(&source.path)
+        || String::from_utf8_lossy(&bytes).lines().any(is_typical)
+    {
+        return false;
+    }
+    let mut trial = InventoryBuilder::default();
+    let result = read_file(&source.path, files, context, &mut trial);
+    result.is_err() || trial.problems.iter().any(|p| !p.kind.is_warning())
 }
 
 /// A path in the same directory with a similar name.
@@ -91,7 +235,7 @@ fn parent(path: &Path) -> PathBuf {
 
 /// `h1,h2:2222,`.
 fn read_list(list: &str, files: &dyn InventoryFiles, builder: &mut InventoryBuilder) {
-    builder.dir = files.absolute(Path::new("."));
+    (builder.dir, builder.file) = (files.absolute(Path::new(".")), None);
     let input = InputText::new("-i", list);
     let mut offset = 0;
     for part in list.split(',') {
@@ -112,179 +256,23 @@ fn read_list(list: &str, files: &dyn InventoryFiles, builder: &mut InventoryBuil
     }
 }
 
-fn read_source(
-    path: &Path,
-    kind: PathKind,
-    depth: usize,
-    files: &dyn InventoryFiles,
-    builder: &mut InventoryBuilder,
-) {
-    let result = match kind {
-        PathKind::Dir => read_dir(path, depth, files, builder),
-        PathKind::File => read_file(path, files, builder),
-    };
-    if let Err(problem) = result {
-        builder.problems.push(problem);
-    }
-}
-
-fn read_dir(
-    dir: &Path,
-    depth: usize,
-    files: &dyn InventoryFiles,
-    builder: &mut InventoryBuilder,
-) -> Result<(), Problem> {
-    let path = dir.display().to_string();
-    let problem = |kind| Problem::new(kind, Location::without_text(path.clone()));
-    let mut names = files.list_dir(dir).map_err(|error| {
-        problem(ProblemKind::Unreadable {
-            reason: error.to_string(),
-        })
-    })?;
-    if depth >= MAX_DEPTH {
-        return Err(problem(ProblemKind::Unreadable {
-            reason: "nested too deeply".into(),
-        }));
-    }
-    names.sort_unstable();
-    names.retain(|name| !is_skipped(name));
-    if names.is_empty() && depth == 0 {
-        return Err(problem(ProblemKind::EmptyDirectory { path: path.clone() }));
-    }
-    for name in names {
-        let path = dir.join(name);
-        let Some(kind) = files.kind(&path) else {
-            continue;
-        };
-        if is_own_data(&path, kind, files) {
-            continue;
-        }
-        builder.dir = parent(&files.absolute(&path));
-        read_source(&path, kind, depth + 1, files, builder);
-    }
-    Ok(())
-}
-
-/// By default, certificates and backups are kept next to the inventory, and so within its directory.
-fn is_own_data(path: &Path, kind: PathKind, files: &dyn InventoryFiles) -> bool {
-    let is_backup_file = |name: &String| name.starts_with("snapshot.db");
-    let is_backup_name = |name: &str| name.starts_with("pruned-") || name.contains("Z-r");
-    match kind {
-        PathKind::File => files.read(path).is_ok_and(|bytes| is_key_file(&bytes)),
-        PathKind::Dir => {
-            path.file_name()
-                .and_then(|name| name.to_str())
-                .is_some_and(is_backup_name)
-                && files.list_dir(path).is_ok_and(|names| {
-                    names
-                        .iter()
-                        .any(|name| name == "manifest.json" || is_backup_file(name))
-                })
-        }
-    }
-}
-
-/// Whether it has keys or certificates, perhaps after a description. In YAML, they would be indented.
-fn is_key_file(bytes: &[u8]) -> bool {
-    let starts: [&[u8]; 3] = [b"-----BEGIN ", b"AGE-SECRET-KEY-", b"AGE-PLUGIN-"];
-    let mut lines = bytes.trim_ascii_start().split(|byte| *byte == b'\n');
-    !bytes.starts_with(b"#!") && lines.any(|line| starts.iter().any(|s| line.starts_with(s)))
-}
-
-fn is_skipped(name: &str) -> bool {
-    name.starts_with('.')
-        || matches!(name, "host_vars" | "group_vars" | "vars_plugins")
-        || SKIPPED_ENDINGS.iter().any(|ending| name.ends_with(ending))
-}
-
-/// Reads a text file. In comments of INI files, replaces bytes that aren't UTF-8.
-pub(super) fn read_text(
-    path: &Path,
-    files: &dyn InventoryFiles,
-) -> Result<Arc<InputText>, Problem> {
-    let name = path.display().to_string();
-    let problem = |kind| Problem::new(kind, Location::without_text(name.clone()));
-    let bytes = files.read(path).map_err(|error| {
-        problem(ProblemKind::Unreadable {
-            reason: error.to_string(),
-        })
-    })?;
-    if bytes.starts_with(b"$ANSIBLE_VAULT;") {
-        let instead = "decrypt the file with `ansible-vault decrypt`, or keep secrets out of the files that runbook reads";
-        return Err(problem(ProblemKind::Unsupported {
-            what: "files encrypted by ansible-vault",
-            instead,
-        }));
-    }
-    // Any other error would quote the key.
-    if is_key_file(&bytes) {
-        return Err(problem(ProblemKind::Unsupported {
-            what: "keys and certificates as inventories",
-            instead: "name the file that lists the hosts",
-        }));
-    }
-    match String::from_utf8(bytes) {
-        Ok(text) => Ok(InputText::new(name, without_bom(text))),
-        Err(error) => match replace_in_comments(error.as_bytes()) {
-            Some(text) => Ok(InputText::new(name, without_bom(text))),
-            None => {
-                let start = error.utf8_error().valid_up_to();
-                let input = InputText::new(name, String::from_utf8_lossy(error.as_bytes()));
-                // The replacement character has three bytes.
-                let location = Location::new(&input, start..start + 3);
-                Err(Problem::new(ProblemKind::NotUtf8, location))
-            }
-        },
-    }
-}
-
-fn without_bom(text: String) -> String {
-    match text.strip_prefix('\u{FEFF}') {
-        Some(rest) => rest.to_owned(),
-        None => text,
-    }
-}
-
-/// Replaces characters that aren't ASCII in comments that aren't UTF-8: old files have Latin-1
-/// there. `None` if other lines aren't UTF-8 either.
-fn replace_in_comments(bytes: &[u8]) -> Option<String> {
-    let mut text = String::with_capacity(bytes.len());
-    for line in bytes.split_inclusive(|b| *b == b'\n') {
-        match std::str::from_utf8(line) {
-            Ok(line) => text.push_str(line),
-            Err(_) if matches!(line.first(), Some(b'#' | b';')) => {
-                text.extend(
-                    line.iter()
-                        .map(|b| if b.is_ascii() { char::from(*b) } else { '?' }),
-                );
-            }
-            Err(_) => return None,
-        }
-    }
-    Some(text)
-}
-
 fn read_file(
     path: &Path,
     files: &dyn InventoryFiles,
+    context: &Context,
     builder: &mut InventoryBuilder,
 ) -> Result<(), Problem> {
-    if files.is_executable(path) && is_program(path, files) {
+    if files.is_executable(path) && files.read(path).is_ok_and(|bytes| is_program(&bytes)) {
         return script::read(path, files, builder);
     }
     let extension = path
         .extension()
         .map(|e| e.to_string_lossy().to_lowercase())
         .unwrap_or_default();
-    if extension == "toml" {
-        let kind = ProblemKind::Unsupported {
-            what: "TOML inventories",
-            instead: "write it as INI or YAML",
-        };
-        let location = Location::without_text(path.display().to_string());
-        return Err(Problem::new(kind, location));
+    let input = read_text(path, files, &context.vaults)?;
+    if let Some(listing) = script::parse_listing(&input) {
+        return script::read_listing(&input, &listing, builder);
     }
-    let input = read_text(path, files)?;
     let named_like_yaml = matches!(extension.as_str(), "yml" | "yaml" | "json");
     if !named_like_yaml && path.extension().is_some() {
         ini_inventory::read(&input, builder);
@@ -295,9 +283,6 @@ fn read_file(
     let Err(yaml_error) = yaml_inventory::read(&input, builder) else {
         return Ok(());
     };
-    if matches!(*yaml_error.kind, ProblemKind::Unsupported { .. }) {
-        return Err(yaml_error);
-    }
     *builder = before.clone();
     ini_inventory::read(&input, builder);
     let ini_failed = builder.problems[before.problems.len()..]
@@ -311,14 +296,6 @@ fn read_file(
         builder.report(ProblemKind::IniInYaml, Location::new(&input, 0..1));
     }
     Ok(())
-}
-
-/// Whether the file is a binary or a script with `#!`. A data file that merely has the executable
-/// bit is read, never run.
-fn is_program(path: &Path, files: &dyn InventoryFiles) -> bool {
-    files
-        .read(path)
-        .is_ok_and(|b| b.starts_with(b"#!") || b.starts_with(b"\x7fELF"))
 }
 
 fn looks_like_yaml(text: &str, named_like_yaml: bool) -> bool {

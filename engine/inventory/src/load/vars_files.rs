@@ -1,38 +1,79 @@
-//! The `group_vars/` and `host_vars/` files next to a source.
+//! The `group_vars/` and `host_vars/` files in a directory.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use super::builder::InventoryBuilder;
-use super::source::read_text;
+use super::text::{decode, read_bytes};
 use super::yaml_inventory::{value_span, wrong_type};
 use crate::files::{InventoryFiles, PathKind};
-use crate::problem::{Location, Problem};
+use crate::problem::{InputText, Location, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::syntax::yaml::{self, Data};
 use crate::value::{Layer, Origin, Var, Vars};
+use crate::vault::{Vaults, is_vault};
 
 const EXTENSIONS: [&str; 4] = ["", ".yml", ".yaml", ".json"];
 /// Maximum nesting of directories below `group_vars/GROUP` and `host_vars/HOST`.
 const MAX_DEPTH: usize = 16;
 
-/// Reads the variables of all groups and hosts from `dir`, the directory of the source with this
-/// index.
-pub fn read(dir: &Path, index: usize, files: &dyn InventoryFiles, builder: &mut InventoryBuilder) {
+/// A file of variables. Its errors only matter to the hosts that it's for.
+#[derive(Debug)]
+pub struct VarsFile {
+    path: PathBuf,
+    layer: Layer,
+    /// A vault is only opened once a variable of one of its hosts is needed.
+    vault: Vec<u8>,
+    vars: OnceLock<Result<Vars, Problem>>,
+}
+
+impl VarsFile {
+    fn read(
+        path: PathBuf,
+        layer: &Layer,
+        files: &dyn InventoryFiles,
+        warnings: &mut Vec<Problem>,
+    ) -> Self {
+        let (vault, vars) = match read_bytes(&path, files) {
+            Ok(bytes) if is_vault(&bytes) => (bytes, OnceLock::new()),
+            bytes => {
+                let input = bytes.and_then(|bytes| decode(&path, bytes, &Vaults::default()));
+                let vars = input.and_then(|input| parse_vars(&input, layer, warnings));
+                (Vec::new(), vars.into())
+            }
+        };
+        let layer = layer.clone();
+        Self {
+            path,
+            layer,
+            vault,
+            vars,
+        }
+    }
+
+    pub fn vars(&self, vaults: &Vaults) -> Result<&Vars, &Problem> {
+        let open = || {
+            let input = decode(&self.path, self.vault.clone(), vaults)?;
+            parse_vars(&input, &self.layer, &mut Vec::new())
+        };
+        self.vars.get_or_init(open).as_ref()
+    }
+}
+
+/// Reads the variables of all groups and hosts from `dir`. They override those of earlier calls.
+pub fn read(dir: &Path, files: &dyn InventoryFiles, builder: &mut InventoryBuilder) {
     let group_vars = VarsDir::open(dir.join("group_vars"), files);
-    let groups: Vec<String> = builder.groups.keys().cloned().collect();
-    for name in groups {
+    for (name, group) in &mut builder.groups {
         let layer = Layer::GroupFile(name.clone());
-        let vars = group_vars.read(&name, &layer, &mut builder.problems);
-        let file_vars = &mut builder.add_group(&name).file_vars;
-        file_vars.resize_with(index, Vars::new);
-        file_vars.push(vars);
+        group
+            .files
+            .push(group_vars.read(name, &layer, &mut builder.problems));
     }
     let host_vars = VarsDir::open(dir.join("host_vars"), files);
     for (name, host) in &mut builder.hosts {
-        let vars = host_vars.read(name, &Layer::HostFile, &mut builder.problems);
-        host.file_vars.resize_with(index, Vars::new);
-        host.file_vars.push(vars);
+        host.files
+            .extend(host_vars.read(name, &Layer::HostFile, &mut builder.problems));
     }
 }
 
@@ -59,18 +100,17 @@ impl<'a> VarsDir<'a> {
 
     /// Reads the first of NAME, NAME.yml, NAME.yaml and NAME.json that exists. If it's a directory,
     /// reads all files below it.
-    fn read(&self, name: &str, layer: &Layer, problems: &mut Vec<Problem>) -> Vars {
-        let mut vars = Vars::new();
+    fn read(&self, name: &str, layer: &Layer, warnings: &mut Vec<Problem>) -> Vec<Arc<VarsFile>> {
         // A name with a slash could point outside the directory.
-        if name.contains('/') || matches!(name, "." | "..") {
-            return vars;
+        if self.names.is_empty() || name.contains('/') || matches!(name, "." | "..") {
+            return Vec::new();
         }
         let Some(file_name) = EXTENSIONS
             .iter()
             .map(|extension| format!("{name}{extension}"))
             .find(|file_name| self.names.contains(file_name))
         else {
-            return vars;
+            return Vec::new();
         };
         let path = self.path.join(file_name);
         let mut paths = Vec::new();
@@ -78,12 +118,8 @@ impl<'a> VarsDir<'a> {
             Some(PathKind::Dir) => find_files(&path, 0, self.files, &mut paths),
             _ => paths.push(path),
         }
-        for path in paths {
-            if let Err(problem) = read_file(&path, layer, self.files, problems, &mut vars) {
-                problems.push(problem);
-            }
-        }
-        vars
+        let read = |path| Arc::new(VarsFile::read(path, layer, self.files, warnings));
+        paths.into_iter().map(read).collect()
     }
 }
 
@@ -108,40 +144,37 @@ fn find_files(dir: &Path, depth: usize, files: &dyn InventoryFiles, found: &mut 
     }
 }
 
-/// Adds the file's variables to `vars`, and its warnings to `warnings`.
-fn read_file(
-    path: &Path,
+/// Reads a YAML or JSON mapping of variables.
+pub fn parse_vars(
+    input: &Arc<InputText>,
     layer: &Layer,
-    files: &dyn InventoryFiles,
     warnings: &mut Vec<Problem>,
-    vars: &mut Vars,
-) -> Result<(), Problem> {
-    let input = read_text(path, files)?;
+) -> Result<Vars, Problem> {
     let document = yaml::parse(input.text()).map_err(|error| {
         let kind = ProblemKind::Yaml {
             reason: error.reason,
         };
-        Problem::new(kind, Location::new(&input, error.span))
+        Problem::new(kind, Location::new(input, error.span)).without_decrypted_text()
     })?;
     let root = &document.root;
     let entries = match &root.data {
         Data::Map(entries) => entries,
-        _ if root.is_falsy() => return Ok(()),
+        _ if root.is_falsy() => return Ok(Vars::new()),
         _ => {
             let kind = wrong_type("a variables file", "a mapping", root);
-            return Err(Problem::new(kind, Location::new(&input, root.span.clone())));
+            return Err(Problem::new(kind, Location::new(input, root.span.clone())));
         }
     };
     warnings.extend(document.duplicate_keys.iter().map(|(span, key)| {
         let kind = ProblemKind::DuplicateKey { key: key.clone() };
-        Problem::new(kind, Location::new(&input, span.clone()))
+        Problem::new(kind, Location::new(input, span.clone()))
     }));
-    for (key, value) in entries {
+    let vars = entries.iter().map(|(key, value)| {
         let origin = Origin {
             layer: layer.clone(),
-            location: Location::new(&input, value_span(key, value)),
+            location: Location::new(input, value_span(key, value)),
         };
-        vars.insert(key.key(), Var::new(value.var_value(), origin));
-    }
-    Ok(())
+        (key.key(), Var::new(value.var_value(), origin))
+    });
+    Ok(vars.collect())
 }

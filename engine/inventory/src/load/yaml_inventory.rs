@@ -32,15 +32,6 @@ pub fn read(input: &Arc<InputText>, builder: &mut InventoryBuilder) -> Result<()
             return Err(Problem::new(kind, Location::new(input, root.span.clone())));
         }
     };
-    if let Some((key, value)) = groups.iter().find(|(k, _)| k.key() == "plugin")
-        && !value.is_falsy()
-    {
-        let kind = ProblemKind::Unsupported {
-            what: "inventory plugins",
-            instead: "run `ansible-inventory -i FILE --list > hosts.json` and use a script that prints it",
-        };
-        return Err(Problem::new(kind, Location::new(input, key.span.clone())));
-    }
     for (span, key) in document.duplicate_keys {
         builder.report(
             ProblemKind::DuplicateKey { key },
@@ -157,6 +148,9 @@ impl YamlReader<'_> {
 
     /// `name` may be a range of hosts.
     fn read_host(&mut self, group: &str, name: &YamlNode, vars: &YamlNode) {
+        if self.builder.is_full() {
+            return;
+        }
         let location = self.location(name);
         let Data::Scalar(Value::String(text)) = &name.data else {
             return self

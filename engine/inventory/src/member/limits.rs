@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use crate::var_reader::is_template;
-
 /// Environment variables that runbook itself sets, so `etcd_extra` can't.
 const RESERVED_VARIABLES: [&str; 8] = [
     "ETCD_NAME",
@@ -64,8 +62,6 @@ pub(super) fn invalid_extra(name: &str, value: Option<&str>) -> Option<&'static 
         Some("runbook sets it itself")
     } else if value.is_some_and(|v| v.chars().any(char::is_control)) {
         Some("its value contains a newline or another control character")
-    } else if value.is_some_and(is_template) {
-        Some("its value is a template, which runbook doesn't evaluate")
     } else {
         None
     }

@@ -6,11 +6,11 @@ mod reader;
 
 use std::collections::{BTreeSet, HashMap};
 
-use runbook_model::host::{Connection, HostName, MemberSpec, Transport};
+use runbook_model::host::{HostName, MemberSpec, Transport};
 
 use crate::connection::Overrides;
-use crate::inventory::{Inventory, unknown_host};
-use crate::problem::{Errors, Location, Problem};
+use crate::inventory::{Inventory, MEMBER_GROUP, unknown_host};
+use crate::problem::{Errors, Location, Problem, without_duplicates};
 use crate::problem_kind::ProblemKind;
 use crate::text::{nearest, printable};
 use crate::var_reader::VarReader;
@@ -56,6 +56,9 @@ pub const VARIABLES: [&str; 34] = [
     "pki_dir",
 ];
 
+/// kubespray's variables for a member's name and address.
+pub(crate) const FOREIGN_VARIABLES: [&str; 3] = ["etcd_member_name", "access_ip", "ip"];
+
 impl Inventory {
     /// The member on a host, for the cluster of `group`. The error lists every invalid variable.
     pub fn member_spec(
@@ -64,47 +67,85 @@ impl Inventory {
         group: &str,
         overrides: &Overrides,
     ) -> Result<MemberSpec, Errors> {
-        let Some(location) = self.location_of(host) else {
-            return Err(unknown_host(host).into());
-        };
-        let (connection, mut problems) = match self.connection(host, overrides) {
-            Ok(connection) => (connection, Vec::new()),
-            // Read the member's own variables anyway, to report all errors at once.
-            Err(errors) => (self.placeholder_connection(host), errors.into_problems()),
-        };
+        let (spec, problems) = self
+            .read_member(host, group, overrides)
+            .ok_or_else(|| unknown_host(host))?;
+        let errors = problems.into_iter().filter(|p| !p.kind.is_warning());
+        let installed = self.installed.get(host).cloned();
+        Errors::unless_empty(errors.collect(), installed.unwrap_or(spec))
+    }
+
+    /// The member as far as it can be read, with errors and warnings.
+    fn read_member(
+        &self,
+        host: &HostName,
+        group: &str,
+        overrides: &Overrides,
+    ) -> Option<(MemberSpec, Vec<Problem>)> {
+        let host_location = self.location_of(host)?;
+        let (connection, mut problems) = self.read_connection(host, overrides)?;
         let mut reader = MemberReader {
-            vars: VarReader::new(self, host),
-            host_location: location,
+            vars: VarReader::for_member(self, host),
+            host_location,
             is_local: connection.transport == Transport::Local,
         };
         let spec = reader.read(group, &connection);
         problems.extend(reader.vars.problems);
-        let installed = self.installed.get(host).cloned();
-        Errors::unless_empty(problems, installed.unwrap_or(spec))
+        Some((spec, problems))
     }
 
-    /// A valid placeholder for an invalid connection.
-    fn placeholder_connection(&self, host: &HostName) -> Connection {
-        let is_local = self
-            .var(host, "ansible_connection")
-            .is_some_and(|v| v.value == "local");
-        let transport = if is_local {
-            Transport::Local
-        } else {
-            Transport::Ssh
+    /// The members of a group and the addresses of their hosts, with defaults for whatever can't be
+    /// read. That is enough to tell clusters apart, even without a vault's password.
+    pub fn outline(&self, group: &str) -> Vec<(MemberSpec, String)> {
+        let overrides = Overrides::default();
+        let read = |host: &HostName| {
+            let (spec, _) = self.read_member(host, group, &overrides)?;
+            Some((spec, self.read_connection(host, &overrides)?.0.address))
         };
-        Connection {
-            transport,
-            address: "unknown".into(),
-            ..Connection::default()
-        }
+        self.hosts_of(group)
+            .iter()
+            .flatten()
+            .filter_map(read)
+            .collect()
+    }
+
+    /// The hosts whose facts the variables of a member need, and that aren't known.
+    pub fn missing_facts(&self, host: &HostName, group: &str) -> BTreeSet<HostName> {
+        let member = self.read_member(host, group, &Overrides::default());
+        let problems = member.iter().flat_map(|(_, problems)| problems);
+        problems
+            .filter_map(|problem| problem.kind.missing_facts())
+            .flatten()
+            .cloned()
+            .collect()
     }
 
     /// Warnings from the sources, and about the connections and members of these hosts, without
     /// duplicates.
-    pub fn warnings_for(&self, hosts: &[HostName]) -> Vec<Problem> {
+    pub fn warnings_for(&self, hosts: &[HostName], overrides: &Overrides) -> Vec<Problem> {
         let mut warnings = self.warnings().to_vec();
+        let group = self.resolve_group(MEMBER_GROUP);
         for host in hosts {
+            warnings.extend(
+                self.file_problems(host)
+                    .0
+                    .into_iter()
+                    .map(Problem::into_warning),
+            );
+            let problems = match self.groups_of(host).any(|name| name == group) {
+                true => self
+                    .read_member(host, group, overrides)
+                    .map(|(_, problems)| problems),
+                false => self
+                    .read_connection(host, overrides)
+                    .map(|(_, problems)| problems),
+            };
+            warnings.extend(
+                problems
+                    .into_iter()
+                    .flatten()
+                    .filter(|p| p.kind.is_warning()),
+            );
             warnings.extend(self.connection_warnings(host));
             warnings.extend(self.member_warnings(host));
         }
@@ -118,9 +159,8 @@ impl Inventory {
         let mut groups = groups
             .filter(|name| *name == group || name.to_lowercase().contains("etcd"))
             .peekable();
-        let cluster = self
-            .var(host, "etcd_cluster")
-            .and_then(|v| v.value.as_str());
+        let cluster = self.value(host, "etcd_cluster").ok().flatten();
+        let cluster = cluster.as_ref().and_then(|v| v.value.as_str());
         match cluster.filter(|_| groups.peek().is_some()) {
             Some(name) => BTreeSet::from([name.to_owned()]),
             None => groups
@@ -150,9 +190,8 @@ impl Inventory {
                 Err(errors) => problems.extend(errors.into_problems()),
             }
         }
-        let mut unique = without_duplicates(problems);
-        unique.extend(self.find_clashes(&specs, overrides));
-        Errors::unless_empty(unique, specs)
+        problems.extend(self.find_clashes(&specs, overrides));
+        Errors::unless_empty(problems, specs)
     }
 
     fn find_clashes(&self, specs: &[MemberSpec], overrides: &Overrides) -> Vec<Problem> {
@@ -219,13 +258,4 @@ impl Inventory {
         });
         warnings.collect()
     }
-}
-
-/// A problem with a group's variable is reported once, not once per host.
-fn without_duplicates(problems: Vec<Problem>) -> Vec<Problem> {
-    let mut seen = std::collections::HashSet::new();
-    problems
-        .into_iter()
-        .filter(|p| seen.insert((p.kind.to_string(), p.location.to_string())))
-        .collect()
 }

@@ -1,6 +1,6 @@
 //! Reads a member's variables one by one.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
 use runbook_model::host::{
     Connection, DEFAULT_CLIENT_PORT, DEFAULT_DATA_DIR, DEFAULT_UNIT, Install, MemberSpec, Origins,
@@ -14,9 +14,11 @@ use super::limits::{
     PathPurpose, forbidden_path, invalid_extra, invalid_path, is_address_char, is_name_char,
     is_unit_char, is_version_char,
 };
+use crate::context::join;
 use crate::problem::Location;
 use crate::problem_kind::ProblemKind;
 use crate::text::printable;
+use crate::value::Secrecy;
 use crate::var_reader::{VarReader, invalid_word};
 
 struct ServiceSettings {
@@ -131,7 +133,9 @@ impl<'a> MemberReader<'a> {
     }
 
     fn origins(&self) -> Origins {
-        let found = VARIABLES.iter().filter_map(|name| self.vars.find(&[name]));
+        // Another reader, because the errors of variables that aren't needed don't count.
+        let mut vars = VarReader::new(self.vars.inventory, self.vars.host);
+        let found = VARIABLES.iter().filter_map(|name| vars.find(&[name]));
         Origins::new(found.map(|(name, var)| (name.to_owned(), var.origin.to_string())))
     }
 
@@ -295,12 +299,13 @@ impl<'a> MemberReader<'a> {
     }
 
     fn install(&mut self) -> Install {
-        let version = self
-            .vars
-            .word(&["etcd_version"], "as a package version", is_version_char);
         let methods = ["present", "package", "archive"].map(|method| (method, method));
         match self.vars.choice(&["etcd_install"], &methods) {
-            Some("package") => Install::Package { version },
+            Some("package") => Install::Package {
+                version: self
+                    .vars
+                    .word(&["etcd_version"], "as a package version", is_version_char),
+            },
             Some("archive") => {
                 let archive = self.archive();
                 Install::Archive {
@@ -344,6 +349,12 @@ impl<'a> MemberReader<'a> {
             return Vec::new();
         };
         let location = &var.origin.location;
+        if var.secrecy == Secrecy::Vault {
+            let name = "etcd_extra".to_owned();
+            self.vars
+                .report(ProblemKind::SecretShown { name }, location);
+            return Vec::new();
+        }
         let Some(variables) = parse_extra(&var.value) else {
             let kind = ProblemKind::Value {
                 name: "etcd_extra".into(),
@@ -392,19 +403,4 @@ fn parse_extra(value: &Value) -> Option<Vec<(String, Option<String>)>> {
             .collect(),
         _ => None,
     }
-}
-
-/// Joins two paths, and resolves `.` and `..` without looking at the file system.
-fn join(base: &Path, relative: &str) -> PathBuf {
-    let mut out = PathBuf::new();
-    for part in base.join(relative).components() {
-        match part {
-            Component::CurDir => {}
-            Component::ParentDir => {
-                out.pop();
-            }
-            other => out.push(other),
-        }
-    }
-    out
 }

@@ -11,6 +11,9 @@ use crate::problem_kind::ProblemKind;
 use crate::text::{nearest, printable};
 use crate::value::{VarValue, is_secret_name};
 
+/// A host counts once for each of its groups.
+const MAX_NAMES: usize = 1_000_000;
+
 #[derive(Clone, Debug, PartialEq)]
 pub enum IniStatement {
     /// `[name]`, `[name:children]`, `[name:vars]`.
@@ -54,6 +57,8 @@ pub struct IniFile {
     pub statements: Vec<IniStatement>,
     /// Errors and warnings.
     pub problems: Vec<(ProblemKind, Range<usize>)>,
+    /// How many names its ranges have expanded to.
+    names: usize,
 }
 
 pub fn parse(text: &str) -> IniFile {
@@ -96,6 +101,11 @@ pub fn parse(text: &str) -> IniFile {
         {
             ini.problems.push((ProblemKind::BadSection, span));
             continue;
+        }
+        if ini.names > MAX_NAMES {
+            ini.problems.push((ProblemKind::TooManyHosts, span));
+            ini.statements.clear();
+            break;
         }
         match section_kind {
             SectionKind::Hosts => parse_host_line(stripped, start, &mut ini),
@@ -191,6 +201,7 @@ fn parse_host_line(line: &str, start: usize, ini: &mut IniFile) {
             (Vec::new(), None)
         }
     };
+    ini.names += names.len();
     let mut vars: Vec<Assignment> = Vec::new();
     for word in &words.words[1..] {
         let word_span = start + word.span.start..start + word.span.end;

@@ -9,12 +9,10 @@ use granit_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
 use serde_json::{Map, Value};
 
 use super::yaml_scalar;
-use crate::value::VarValue;
+use crate::value::{VAULT_KEY, VarValue, mark_unsafe, without_marks};
 
 /// Maximum nesting of a document.
 const MAX_DEPTH: usize = 100;
-/// An encrypted value is an object with this key, as in Ansible's own listing.
-const VAULT_KEY: &str = "__ansible_vault";
 /// Maximum number of nodes of a document. Each use of an alias counts.
 const MAX_NODES: usize = 1_000_000;
 
@@ -25,6 +23,8 @@ pub struct YamlNode {
     pub data: Data,
     /// The original text of a scalar that isn't read as text.
     written: Option<String>,
+    /// Tagged `!unsafe`: nothing in it is a template.
+    is_unsafe: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -43,6 +43,7 @@ impl YamlNode {
             span,
             data,
             written: None,
+            is_unsafe: false,
         }
     }
 
@@ -57,9 +58,9 @@ impl YamlNode {
         }
     }
 
-    /// The node as JSON.
+    /// The node as JSON, with marks around unsafe text.
     pub fn to_value(&self) -> Value {
-        match &self.data {
+        let mut value = match &self.data {
             Data::Scalar(v) => v.clone(),
             Data::List(items) => Value::Array(items.iter().map(|i| i.to_value()).collect()),
             Data::Map(entries) => Value::Object(
@@ -68,7 +69,11 @@ impl YamlNode {
                     .map(|(k, v)| (k.key(), v.to_value()))
                     .collect::<Map<_, _>>(),
             ),
+        };
+        if self.is_unsafe {
+            mark_unsafe(&mut value);
         }
+        value
     }
 
     /// The node as a variable's value.
@@ -154,16 +159,7 @@ pub struct YamlError {
 /// # Errors
 /// The text isn't exactly one document, is nested too deeply, or expands to too many nodes.
 pub fn parse_yaml(text: &str) -> Result<Value, YamlError> {
-    parse(text).map(|document| document.root.to_value())
-}
-
-/// Like [`parse_yaml`], with numbers and booleans as they were written, for callers that know the
-/// expected type.
-///
-/// # Errors
-/// See [`parse_yaml`].
-pub fn parse_yaml_as_written(text: &str) -> Result<Value, YamlError> {
-    parse(text).map(|document| document.root.to_value_as_written())
+    parse(text).map(|document| without_marks(document.root.to_value()))
 }
 
 pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
@@ -252,6 +248,7 @@ struct OpenCollection {
     is_map: bool,
     /// `!!set`: a mapping whose keys are the items.
     is_set: bool,
+    is_unsafe: bool,
     /// The items of a list; keys and values of a mapping in turn.
     items: Vec<Rc<YamlNode>>,
 }
@@ -280,6 +277,7 @@ impl YamlBuilder<'_> {
                 };
                 let node = YamlNode {
                     written: (!is_unchanged).then(|| text.into_owned()),
+                    is_unsafe: self.is_unsafe(tag.as_deref()),
                     ..scalar(value, span)
                 };
                 self.add(node, anchor)
@@ -303,6 +301,11 @@ impl YamlBuilder<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    fn is_unsafe(&self, tag: Option<&Tag>) -> bool {
+        tag.is_some_and(|tag| tag_name(tag) == "!unsafe")
+            || self.stack.last().is_some_and(|open| open.is_unsafe)
     }
 
     /// Counts nodes, and fails if there are too many.
@@ -330,6 +333,7 @@ impl YamlBuilder<'_> {
                 span,
             });
         }
+        let is_unsafe = self.is_unsafe(tag);
         let tag = tag.map(tag_name);
         let is_supported = matches!(
             tag.as_deref(),
@@ -351,6 +355,7 @@ impl YamlBuilder<'_> {
             span: span.start..end,
             is_map,
             is_set: tag.as_deref() == Some("set"),
+            is_unsafe,
             items: Vec::new(),
         });
         Ok(())
@@ -520,7 +525,7 @@ mod tests {
     use serde_json::json;
 
     fn json_of(text: &str) -> Value {
-        parse(text).unwrap().root.to_value()
+        parse_yaml(text).unwrap()
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod cases;
 mod patterns;
 mod properties;
+mod repositories;
 mod scripts;
 mod shipped;
 mod support;

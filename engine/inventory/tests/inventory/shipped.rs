@@ -10,7 +10,7 @@ fn load_shipped(name: &str) -> (Inventory, Vec<MemberSpec>) {
     let inventory = load(&[InventorySpec::new(path)], &StdFiles::default())
         .unwrap_or_else(|e| panic!("{:?}", miette::Report::new(e)));
     assert_eq!(
-        inventory.warnings_for(inventory.hosts()),
+        inventory.warnings_for(inventory.hosts(), &Default::default()),
         [],
         "{name} has warnings"
     );

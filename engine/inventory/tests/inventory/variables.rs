@@ -103,7 +103,7 @@ fn refuses_hostile_connection_values() {
         ("h ansible_host='$(id)'", "unsafe"),
         ("h ansible_host=root@x", "unsafe"),
         ("h ansible_user=-x", "unsafe"),
-        ("h ansible_host='{{ x }}'", "template"),
+        ("h ansible_host='{{ x }}'", "undefined"),
         ("h ansible_host=\"['a']\"", "value"),
         ("h ansible_ssh_common_args=\"'x\"", "value"),
     ] {
@@ -211,7 +211,7 @@ fn reports_groups_that_disagree() {
 fn masks_passwords() {
     let inventory = read(
         "hosts.ini",
-        b"h ansible_password=hunter2 ansible_become_pass=hunter2 app_password=shown\n",
+        b"h ansible_password=hunter2 ansible_become_pass=hunter2 app_password=hunter2 app_user=shown\n",
     )
     .unwrap();
     let listed = list_json(&inventory, None, Secrets::Masked).to_string();
@@ -301,12 +301,11 @@ fn reports_each_warning_once() {
         b"[etcd]\ne[1:3]\n[etcd:vars]\nansible_become_password=x\netcd_dta_dir=/x\n",
     )
     .unwrap();
-    assert_eq!(inventory.warnings_for(inventory.hosts()).len(), 2);
-    let password = inventory.become_password(&host("e1"));
     assert_eq!(
-        password
-            .map(|p| secrecy::ExposeSecret::expose_secret(&p).to_owned())
-            .as_deref(),
-        Some("x")
+        inventory
+            .warnings_for(inventory.hosts(), &Overrides::default())
+            .len(),
+        2
     );
+    assert_eq!(inventory.passwords(&host("e1")).sudo.unwrap().expose(), "x");
 }

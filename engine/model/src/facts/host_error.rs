@@ -83,7 +83,7 @@ impl HostError {
                 "log in once with `ssh`, and compare the fingerprint with that on the host's console; if the host was rebuilt, first remove its old key with `ssh-keygen -R`"
             }
             HostError::LoginRefused { .. } => {
-                "check the user and key: ansible_user, ansible_ssh_private_key_file, -u, --private-key"
+                "check the user and key: ansible_user, ansible_ssh_private_key_file, -u, --private-key; -k asks for a password"
             }
             HostError::SudoPassword { .. } => {
                 "pass -K to enter it, or allow passwordless sudo for this user"

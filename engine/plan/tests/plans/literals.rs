@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::support::case::{MemoryFiles, RUN, check_runbook, inventory, plan_request};
 use crate::support::view;
 use proptest::prelude::*;
-use runbook_inventory::{Overrides, parse_yaml_as_written};
+use runbook_inventory::{Overrides, Parameters, StdFiles};
 use runbook_plan::{PlanError, Request};
 use serde_json::{Value as Json, json};
 
@@ -46,8 +46,20 @@ fn planned_value(
 const HOSTS: (&str, &str) = ("hosts.ini", "[etcd]\netcd1\n");
 
 fn value_in_file(text: &str) -> Option<Json> {
-    let read = parse_yaml_as_written(text).unwrap();
-    Some(read["value"].clone())
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+    let (given, known) = (
+        [format!("@{}", file.path().display())],
+        Parameters::from([("value".into(), false)]),
+    );
+    let hosts = runbook_inventory::load(
+        &[runbook_inventory::InventorySpec::new("etcd1,")],
+        &StdFiles::default(),
+    );
+    let read = hosts
+        .unwrap()
+        .add_extra_vars(&given, Some(&known), &StdFiles::default());
+    read.unwrap().parameters.remove("value")
 }
 
 /// A type, a literal of that type, and whether the runbook puts it in quotes.

@@ -141,7 +141,7 @@ impl OrderExecutor<'_> {
             }
         }
         drop(pieces);
-        let error = connection_error(link.host(), &mut channel, &noise.escaped()).await;
+        let error = connection_error(link, &mut channel, &noise.escaped()).await;
         let refused = matches!(
             error,
             HostError::SudoPassword { .. } | HostError::Sudo { .. }

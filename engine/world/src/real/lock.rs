@@ -160,12 +160,8 @@ impl RealWorld {
         journal: &JournalUpdate,
     ) -> Result<Vec<Frame>, HostError> {
         let limit_s = self.state.settings.probe_timeout_s;
-        let with_retry = async {
-            match self.run_once(target, command, journal).await {
-                Err(HostError::Garbled { .. }) => self.run_once(target, command, journal).await,
-                answer => answer,
-            }
-        };
+        let link = self.state.link(target.host)?;
+        let with_retry = link.with_retry(|| self.run_once(target, command, journal));
         let answer = timeout(Duration::from_secs(limit_s), Box::pin(with_retry)).await;
         let frames = answer.map_err(|_| HostError::Timeout {
             host: target.host.clone(),
@@ -209,7 +205,7 @@ impl RealWorld {
         }
         let noise = reader.noise();
         drop(reader);
-        Err(connection_error(host, &mut channel, &noise).await)
+        Err(connection_error(&link, &mut channel, &noise).await)
     }
 }
 

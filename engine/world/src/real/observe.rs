@@ -27,10 +27,7 @@ impl Observe for RealWorld {
         let limit_s = self.state.settings.probe_timeout_s + programs_s;
         // Probing twice does no harm, so it's retried after a lost connection.
         let with_retry = async {
-            let facts = match self.probe_once(&link, request).await {
-                Err(HostError::Garbled { .. }) => self.probe_once(&link, request).await,
-                answer => answer,
-            }?;
+            let facts = link.with_retry(|| self.probe_once(&link, request)).await?;
             match request.with_api_server_files(&facts) {
                 Some(request) => self.probe_once(&link, &request).await,
                 None => Ok(facts),
@@ -198,7 +195,7 @@ impl RealWorld {
         }
         let noise = frames.noise();
         drop(frames);
-        Err(connection_error(host, &mut channel, &noise).await)
+        Err(connection_error(link, &mut channel, &noise).await)
     }
 }
 

@@ -5,10 +5,9 @@ use std::ops::Range;
 
 use runbook_model::action::Outcome;
 use runbook_model::facts::HostError;
-use runbook_model::host::HostName;
 
 use crate::text::HeadTail;
-use crate::transport::{Channel, sudo_error};
+use crate::transport::{Channel, Link};
 
 /// Bytes of a failed action's output to show at each end.
 const OUTPUT_LIMIT: usize = 4096;
@@ -17,9 +16,9 @@ const OUTPUT_LIMIT: usize = 4096;
 const TEXT_LIMIT: usize = 65536;
 
 /// Explains why a stream ended before the last frame. `noise` is the output before the first one.
-pub async fn connection_error(host: &HostName, channel: &mut Channel, noise: &str) -> HostError {
+pub async fn connection_error(link: &Link, channel: &mut Channel, noise: &str) -> HostError {
     let errors = channel.error_text().await;
-    if let Some(error) = sudo_error(host, &errors) {
+    if let Some(error) = link.sudo_error(&errors) {
         return error;
     }
     let messages: Vec<&str> = [noise.trim(), errors.trim()]
@@ -32,7 +31,7 @@ pub async fn connection_error(host: &HostName, channel: &mut Channel, noise: &st
         crate::text::truncate(&messages.join("; "), 600)
     };
     HostError::Garbled {
-        host: host.clone(),
+        host: link.host().clone(),
         detail,
     }
 }

@@ -210,7 +210,10 @@ impl OrderExecutor<'_> {
         while !collector.receipt.complete {
             if next_head(&mut pieces, collector).await.is_none() {
                 drop(pieces);
-                let error = connection_error(self.host, &mut channel, "").await;
+                let error = match self.world.state.link(self.host) {
+                    Ok(link) => connection_error(&link, &mut channel, "").await,
+                    Err(error) => error,
+                };
                 let refused = matches!(
                     error,
                     HostError::SudoPassword { .. } | HostError::Sudo { .. }

@@ -29,13 +29,15 @@ pub enum ShellMode {
 }
 
 impl ShellMode {
+    /// Each variable has braces: `sudo -i` passes the text through a login shell, and escapes
+    /// everything for it but `$`.
     const fn bootstrap(self) -> &'static str {
         match self {
             Self::Programs => {
-                r#"WHO=$(id -u); while read -r n; do p=$(head -c "$n") && (eval "$p") </dev/null || exit; done"#
+                r#"WHO=$(id -u); while read -r n; do p=$(head -c "${n}") && (eval "${p}") </dev/null || exit; done"#
             }
             Self::ProgramWithInput => {
-                r#"WHO=$(id -u); read -r n && p=$(head -c "$n") && eval "$p""#
+                r#"WHO=$(id -u); read -r n && p=$(head -c "${n}") && eval "${p}""#
             }
         }
     }
@@ -48,24 +50,63 @@ pub fn shell_command(
     connection: &Connection,
     mode: ShellMode,
     prompt: Option<&str>,
+    with_terminal: bool,
 ) -> Vec<String> {
-    let mut words: Vec<String> = Vec::new();
-    if let Some(Become { user, flags }) = &connection.r#become {
-        words.extend(["/usr/bin/env", "LC_ALL=C", "sudo"].map(str::to_owned));
-        match prompt {
-            Some(prompt) => words.extend(["-S".to_owned(), "-p".to_owned(), prompt.to_owned()]),
-            None => words.push("-n".to_owned()),
-        }
-        words.extend(["-u".to_owned(), user.clone()]);
-        words.extend(flags.iter().cloned());
-        words.push("--".to_owned());
-    }
     let program = match prompt {
         Some(prompt) => format!("echo {prompt}; {}", mode.bootstrap()),
         None => mode.bootstrap().to_owned(),
     };
-    words.extend(["/bin/sh".to_owned(), "-c".to_owned(), program]);
+    let Some(sudo) = &connection.r#become else {
+        return vec!["/bin/sh".to_owned(), "-c".to_owned(), program];
+    };
+    let mut words = ["/usr/bin/env", "LC_ALL=C"].map(str::to_owned).to_vec();
+    let sudo = sudo_words(sudo, prompt);
+    if !with_terminal {
+        words.extend(sudo.into_iter().chain([program]));
+        return words;
+    }
+    // sudo only needs a controlling terminal. The data stays in pipes, which change no byte.
+    let sudo = sudo.join(" ");
+    words.extend([
+        "SHELL=/bin/sh".to_owned(),
+        format!("PROGRAM={program}"),
+        format!(r#"SUDO=exec {sudo} "$PROGRAM" <&3 >&4 2>&5 3<&- 4>&- 5>&-"#),
+        "/bin/sh".to_owned(),
+        "-c".to_owned(),
+        r#"exec script -qec "$SUDO" /dev/null 3<&0 4>&1 5>&2 </dev/null >/dev/null"#.to_owned(),
+    ]);
     words
+}
+
+/// Everything before the shell's program. [`check`] has found each word to be plain.
+fn sudo_words(sudo: &Become, prompt: Option<&str>) -> Vec<String> {
+    let mut words = sudo.program.clone();
+    if words.is_empty() {
+        words.push("sudo".to_owned());
+    }
+    match prompt {
+        Some(prompt) => words.extend(["-S", "-p", prompt].map(str::to_owned)),
+        None => words.push("-n".to_owned()),
+    }
+    words.extend(["-u".to_owned(), sudo.user.clone()]);
+    words.extend(
+        sudo.flags
+            .iter()
+            .filter_map(|flag| without_prompt_flags(flag)),
+    );
+    words.extend(["--", "/bin/sh", "-c"].map(str::to_owned));
+    words
+}
+
+/// Ansible's default is `-H -S -n`, so people repeat these. Whether sudo may ask is decided here.
+fn without_prompt_flags(flag: &str) -> Option<String> {
+    let is_switches = |letters: &&str| letters.chars().all(|c| "AEHPSikns".contains(c));
+    match flag.strip_prefix('-').filter(is_switches) {
+        Some(letters) => {
+            Some(format!("-{}", letters.replace(['n', 'S'], ""))).filter(|rest| rest != "-")
+        }
+        None => (!matches!(flag, "--non-interactive" | "--stdin")).then(|| flag.to_owned()),
+    }
 }
 
 /// Joins the words to a command line that sh, bash, csh, zsh and fish all read the same way:
@@ -101,7 +142,7 @@ pub fn check(connection: &Connection) -> Result<(), BadConnection> {
     }
     if let Some(escalation) = &connection.r#become {
         plain("become user", &escalation.user)?;
-        for flag in &escalation.flags {
+        for flag in escalation.program.iter().chain(&escalation.flags) {
             if !is_plain(flag) {
                 let value = crate::text::escape_line(flag.as_bytes());
                 return Err(BadConnection::NotAWord {
@@ -153,12 +194,14 @@ mod tests {
         let mut connection = connection_to("a");
         connection.r#become = Some(Become {
             user: "root".into(),
-            flags: vec!["-H".into()],
+            flags: vec!["-HSn".into(), "-n".into()],
+            program: Vec::new(),
         });
         assert_eq!(check(&connection), Ok(()));
         connection.r#become = Some(Become {
             user: "root;id".into(),
             flags: vec![],
+            program: Vec::new(),
         });
         assert!(check(&connection).is_err());
     }
@@ -170,22 +213,25 @@ mod tests {
             command_line(&shell_command(
                 &connection,
                 ShellMode::ProgramWithInput,
-                None
+                None,
+                false
             )),
-            r#"exec /bin/sh -c 'WHO=$(id -u); read -r n && p=$(head -c "$n") && eval "$p"'"#
+            r#"exec /bin/sh -c 'WHO=$(id -u); read -r n && p=$(head -c "${n}") && eval "${p}"'"#
         );
         connection.r#become = Some(Become {
             user: "root".into(),
-            flags: vec!["-H".into()],
+            flags: vec!["-HSn".into(), "-n".into()],
+            program: Vec::new(),
         });
         assert_eq!(
             command_line(&shell_command(
                 &connection,
                 ShellMode::Programs,
-                Some("abc")
+                Some("abc"),
+                false
             )),
             "exec /usr/bin/env LC_ALL=C sudo -S -p abc -u root -H -- /bin/sh -c \
-             'echo abc; WHO=$(id -u); while read -r n; do p=$(head -c \"$n\") && (eval \"$p\") </dev/null || exit; done'"
+             'echo abc; WHO=$(id -u); while read -r n; do p=$(head -c \"${n}\") && (eval \"${p}\") </dev/null || exit; done'"
         );
     }
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use openssh::Session;
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, HostName, Transport};
-use secrecy::{ExposeSecret, SecretString};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout};
@@ -16,7 +15,9 @@ use tokio::time::{Instant, timeout};
 use super::channel::{Channel, ChannelInput, ChannelOutput, ShellProcess, drain};
 use super::command::{ShellMode, check, command_line, shell_command};
 use super::connection_event::ConnectionEvent;
+use super::known_logins::KnownLogin;
 use super::master;
+use super::sudo::{NEEDS_TERMINAL, answer_prompt, sudo_error};
 use crate::settings::WorldSettings;
 
 /// sshd's default for MaxSessions is 10. Two are left for the user's own sessions. If sshd allows
@@ -49,6 +50,7 @@ pub struct Link {
     session: Mutex<Option<Arc<Session>>>,
     /// The last refused login, and when it was.
     refusal: std::sync::Mutex<Option<(Instant, HostError)>>,
+    known: Arc<KnownLogin>,
     session_permits: Arc<Semaphore>,
     /// Callers that wait for one of sshd's sessions.
     waiting: AtomicUsize,
@@ -70,6 +72,7 @@ impl Link {
         forks: Arc<Semaphore>,
     ) -> Self {
         Self {
+            known: settings.known_logins.of(&host),
             host,
             connection,
             settings,
@@ -120,7 +123,7 @@ impl Link {
             return Err(error);
         }
         let _fork = self.forks.acquire().await;
-        let attached = self.attach().await;
+        let attached = self.known.ssh.attempt(self.attach()).await;
         if let Err(error @ HostError::LoginRefused { .. }) = &attached {
             *refusal() = Some((Instant::now(), error.clone()));
         }
@@ -178,11 +181,7 @@ impl Link {
         while self.take_idle().is_some() {}
         if !self.is_local() {
             *self.session.lock().await = None;
-            master::stop(&master::MasterFiles::of(
-                &self.settings.control_state_dir,
-                &self.connection,
-            ))
-            .await;
+            master::stop(&master::MasterFiles::of(&self.settings, &self.connection)).await;
         }
     }
 
@@ -262,6 +261,7 @@ impl Link {
             &self.connection,
             mode,
             prompt.as_ref().map(|(nonce, _)| nonce.as_str()),
+            self.known.needs_terminal.load(Ordering::Relaxed),
         );
         let is_first = !self.logged_first_shell.swap(true, Ordering::Relaxed);
         if is_first && self.is_local() {
@@ -279,12 +279,14 @@ impl Link {
             self.settings.log_connection(&self.host, || event);
         }
         if let Some((nonce, password)) = &prompt {
-            let answered = timeout(
-                OPEN_LIMIT,
-                self.answer_password_prompt(&mut shell, nonce, password),
-            )
-            .await;
-            answered.map_err(|_| LinkError::NotSent(timed_out()))??;
+            let answering = answer_prompt(&self.host, &mut shell, nonce, password);
+            let answering = async {
+                timeout(OPEN_LIMIT, answering)
+                    .await
+                    .map_err(|_| timed_out())?
+            };
+            let answered = self.known.sudo_password.attempt(answering).await;
+            answered.map_err(LinkError::NotSent)?;
         }
         Ok(shell.into())
     }
@@ -296,9 +298,38 @@ impl Link {
             (&mut channel.output).take(4096).read_to_end(&mut rest),
         )
         .await;
-        match sudo_error(&self.host, &channel.error_text().await) {
+        match self.sudo_error(&channel.error_text().await) {
             Some(error) => LinkError::NotSent(error),
             None => LinkError::Lost(error.to_string()),
+        }
+    }
+
+    /// What a shell's error output says about sudo, if anything.
+    pub fn sudo_error(&self, errors: &str) -> Option<HostError> {
+        let missing = self.settings.missing_secrets(&self.host);
+        Some(match (sudo_error(&self.host, errors)?, missing) {
+            (HostError::SudoPassword { host }, Some(missing)) => {
+                let detail = format!("it needs a password, which -K asks for ({missing})");
+                HostError::Sudo { host, detail }
+            }
+            (error, _) => error,
+        })
+    }
+
+    /// Does something that may be repeated. Tries again after a lost connection, and with a terminal
+    /// if sudo wants one.
+    pub async fn with_retry<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, HostError>
+    where
+        F: Future<Output = Result<T, HostError>>,
+    {
+        let had_terminal = self.known.needs_terminal.load(Ordering::Relaxed);
+        match attempt().await {
+            Err(HostError::Garbled { .. }) => attempt().await,
+            Err(HostError::Sudo { detail, .. }) if detail == NEEDS_TERMINAL && !had_terminal => {
+                self.known.needs_terminal.store(true, Ordering::Relaxed);
+                attempt().await
+            }
+            answer => answer,
         }
     }
 
@@ -384,70 +415,12 @@ impl Link {
             });
         }
     }
-
-    /// Waits for sudo's prompt and answers it once, or waits for the shell if sudo doesn't ask.
-    async fn answer_password_prompt(
-        &self,
-        shell: &mut OpenShell,
-        nonce: &str,
-        password: &SecretString,
-    ) -> Result<(), LinkError> {
-        let mut answered = false;
-        let (mut output, mut errors) = (Vec::new(), Vec::new());
-        let (mut out_byte, mut err_chunk) = ([0_u8; 1], [0_u8; 512]);
-        let marker = format!("{nonce}\n");
-        loop {
-            tokio::select! {
-                n = shell.output.read(&mut out_byte) => match n {
-                    Ok(1..) => output.push(out_byte[0]),
-                    _ => return Err(self.sudo_failed(&errors)),
-                },
-                n = shell.errors.read(&mut err_chunk) => match n {
-                    Ok(n @ 1..) => errors.extend_from_slice(&err_chunk[..n]),
-                    _ => return Err(self.sudo_failed(&errors)),
-                },
-            }
-            if output.ends_with(marker.as_bytes()) {
-                return Ok(());
-            }
-            match (count(&errors, nonce.as_bytes()), answered) {
-                (0, _) | (1, true) => {}
-                (1, false) => {
-                    answered = true;
-                    let line = with_newline(password);
-                    let sent = shell.input.write_all(line.expose_secret().as_bytes()).await;
-                    sent.map_err(|_| self.sudo_failed(&errors))?;
-                    shell
-                        .input
-                        .flush()
-                        .await
-                        .map_err(|_| self.sudo_failed(&errors))?;
-                }
-                _ => {
-                    let detail = "the password is wrong".to_owned();
-                    return Err(LinkError::NotSent(HostError::Sudo {
-                        host: self.host.clone(),
-                        detail,
-                    }));
-                }
-            }
-        }
-    }
-
-    fn sudo_failed(&self, errors: &[u8]) -> LinkError {
-        let text = crate::text::escape(errors);
-        let error = sudo_error(&self.host, &text).unwrap_or_else(|| HostError::Sudo {
-            host: self.host.clone(),
-            detail: crate::text::truncate(text.trim(), 400),
-        });
-        LinkError::NotSent(error)
-    }
 }
 
-struct OpenShell {
-    input: ChannelInput,
-    output: ChannelOutput,
-    errors: ChannelOutput,
+pub(super) struct OpenShell {
+    pub input: ChannelInput,
+    pub output: ChannelOutput,
+    pub errors: ChannelOutput,
     process: ShellProcess,
     permit: Option<tokio::sync::OwnedSemaphorePermit>,
 }
@@ -497,51 +470,4 @@ async fn spawn_ssh(
         .stderr(openssh::Stdio::piped())
         .spawn()
         .await
-}
-
-fn with_newline(password: &SecretString) -> SecretString {
-    SecretString::from(format!("{}\n", password.expose_secret()))
-}
-
-fn count(haystack: &[u8], needle: &[u8]) -> usize {
-    haystack
-        .windows(needle.len())
-        .filter(|w| *w == needle)
-        .count()
-}
-
-/// Interprets sudo's error output. None if it isn't from sudo.
-pub fn sudo_error(host: &HostName, errors: &str) -> Option<HostError> {
-    let password_needed = [
-        "a password is required",
-        "a terminal is required",
-        "no password was provided",
-        "no askpass program",
-        // sudo-rs
-        "interactive authentication is required",
-    ];
-    let last = errors.lines().rev().find(|l| l.contains("sudo"))?;
-    if password_needed.iter().any(|text| errors.contains(text)) {
-        return Some(HostError::SudoPassword { host: host.clone() });
-    }
-    let refused = [
-        "is not in the sudoers file",
-        "is not allowed to",
-        "may not run sudo",
-        "unknown user",
-        "not found",
-        "No such file",
-        "incorrect password",
-        "a password",
-        // sudo-rs
-        "I'm afraid I can't do that",
-        "incorrect authentication attempt",
-    ];
-    refused
-        .iter()
-        .any(|r| errors.contains(r))
-        .then(|| HostError::Sudo {
-            host: host.clone(),
-            detail: crate::text::truncate(last.trim(), 400),
-        })
 }

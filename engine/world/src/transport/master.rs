@@ -10,35 +10,34 @@ use openssh::Session;
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, HostName};
 use sha2::{Digest, Sha256};
-use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 
-use super::cipher::chooses_cipher;
 use super::command::BadConnection;
-use super::connection_event::{ConnectionEvent, mask_secrets};
-use super::ssh_failure::{SshFailure, classify, classify_proxy, proxy_failed};
+use super::connection_event::ConnectionEvent;
+use super::login::{Login, LoginEnd, needs_passphrase};
+use super::ssh_failure::SshFailure;
 use crate::settings::WorldSettings;
 
 /// How often to retry a connection that is dropped before authentication.
 const DROPPED_RETRIES: u32 = 8;
-/// Unanswered keepalives after which ssh gives up.
-const ALIVE_COUNT: u32 = 3;
-/// Bytes that are read of the messages of a jump host.
-const MESSAGES_LIMIT: u64 = 64 * 1024;
 
 /// The files of one master on the control host.
 #[derive(Clone, Debug)]
 pub struct MasterFiles {
     pub socket: PathBuf,
-    log: PathBuf,
+    pub log: PathBuf,
+    /// What a jump host or a proxy command prints.
+    pub proxy_log: PathBuf,
+    /// The socket for ssh's questions.
+    pub questions: PathBuf,
     lock: PathBuf,
 }
 
 impl MasterFiles {
     /// The name is a hash of everything that determines where and as whom we connect, so all
     /// commands of one operator use the same master.
-    pub fn of(dir: &Path, connection: &Connection) -> Self {
+    pub fn of(settings: &WorldSettings, connection: &Connection) -> Self {
         let Connection {
             transport,
             address,
@@ -48,15 +47,28 @@ impl MasterFiles {
             ssh_args,
             connect_timeout_s: _,
             r#become: _,
+            ssh_program,
+            secrets: _,
         } = connection;
         let mut hash = Sha256::new();
         hash.update(format!(
             "{transport:?}{address:?}{port:?}{user:?}{private_key_file:?}{ssh_args:?}"
         ));
+        // Two repositories may mean different hosts by `-F ssh.cfg node1`.
+        if ssh_program.is_some() || ssh_args.iter().any(|word| word.contains("-F")) {
+            let dir = settings
+                .ssh_dir
+                .clone()
+                .or_else(|| std::env::current_dir().ok());
+            hash.update(format!("{ssh_program:?}{dir:?}"));
+        }
+        let dir = &settings.control_state_dir;
         let name = hex::encode(&hash.finalize()[..8]);
         Self {
             socket: dir.join(&name),
             log: dir.join(format!("{name}.log")),
+            proxy_log: dir.join(format!("{name}.proxy")),
+            questions: dir.join(format!("{name}.ask")),
             lock: dir.join(format!("{name}.lock")),
         }
     }
@@ -95,7 +107,7 @@ pub async fn attach(
     connection: &Connection,
     settings: &WorldSettings,
 ) -> Result<Session, HostError> {
-    let files = MasterFiles::of(&settings.control_state_dir, connection);
+    let files = MasterFiles::of(settings, connection);
     let unreachable = |detail: String| HostError::Unreachable {
         host: host.clone(),
         detail,
@@ -123,7 +135,8 @@ pub async fn attach(
         settings.log_connection(host, reused);
         return Ok(session);
     }
-    start_master(host, connection, settings, &files).await?;
+    let started = start_master(host, connection, settings, &files).await;
+    started.map_err(|error| explain(error, host, connection, settings))?;
     connect_to_master(&files.socket)
         .await
         .ok_or_else(|| unreachable("the connection closed right after it was opened".to_owned()))
@@ -150,74 +163,47 @@ async fn start_master(
     settings: &WorldSettings,
     files: &MasterFiles,
 ) -> Result<(), HostError> {
-    let limit = u64::from(
-        connection
-            .connect_timeout_s
-            .unwrap_or(settings.connect_timeout_s)
-            .max(1),
-    );
+    let passwords = settings.passwords.get(host);
+    let can_answer = settings.askpass_program.is_some();
+    let mut login = Login {
+        host,
+        connection,
+        settings,
+        files,
+        is_interactive: can_answer
+            && passwords.is_some_and(|p| p.login.is_some() || p.passphrase.is_some()),
+        answered: Vec::new(),
+    };
     for attempt in 0.. {
-        let _ = fs::remove_file(&files.socket);
-        let _ = fs::remove_file(&files.log);
         let started = Instant::now();
-        let mut command = ssh_command(connection, settings, files, limit);
-        settings.log_connection(host, || ConnectionEvent::Starting {
-            words: masked_command_line(&command),
-            attempt: attempt + 1,
-        });
-        let mut ssh = command.spawn().map_err(|e| HostError::Unreachable {
-            host: host.clone(),
-            detail: format!("can't start `ssh`: {e}"),
-        })?;
-        // ConnectTimeout covers the connection and the banner, but not a jump host or a key
-        // exchange that hangs.
-        let status = match timeout(Duration::from_secs(limit + 10), ssh.wait()).await {
-            Ok(status) => status,
-            Err(_) => {
-                terminate(&mut ssh).await;
-                return Err(HostError::Timeout {
-                    host: host.clone(),
-                    limit_s: limit + 10,
-                });
-            }
-        };
-        if matches!(status, Ok(s) if s.success()) {
+        let LoginEnd::Failed(logs) = login.attempt(attempt).await? else {
             settings.log_connection(host, || ConnectionEvent::Connected {
                 took_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
             });
-            return Ok(());
-        }
-        let log = fs::read(&files.log)
-            .map(|b| String::from_utf8_lossy(&b).into_owned())
-            .unwrap_or_default();
-        let user = connection
-            .user
-            .as_deref()
-            .unwrap_or("the ssh configuration's user");
-        if attempt == 0
-            && proxy_failed(&log)
-            && let Some(error) = proxy_error(host, connection, settings, limit).await
-        {
-            return Err(error);
-        }
-        match classify(host, user, &log, known_fingerprint) {
+            break;
+        };
+        match logs.classify(host, login.user(), known_fingerprint) {
             SshFailure::Dropped if attempt < DROPPED_RETRIES => {
                 tokio::time::sleep(backoff(attempt)).await
             }
             SshFailure::Dropped => {
-                return Err(HostError::Unreachable {
-                    host: host.clone(),
-                    detail: crate::text::escape_line(log.as_bytes()),
-                });
+                let (host, detail) = (host.clone(), logs.last_lines());
+                return Err(HostError::Unreachable { host, detail });
             }
-            SshFailure::Final(error) if timed_out(&log) => {
-                let HostError::Unreachable { .. } = error else {
-                    return Err(error);
-                };
-                return Err(HostError::Timeout {
-                    host: host.clone(),
-                    limit_s: limit,
-                });
+            // The connection's time ran out while someone was typing for the jump host.
+            SshFailure::TimedOut if attempt == 0 && !login.answered.is_empty() => {}
+            SshFailure::TimedOut => {
+                let (host, limit_s) = (host.clone(), login.limit_s());
+                return Err(HostError::Timeout { host, limit_s });
+            }
+            SshFailure::Final(HostError::LoginRefused { host, user, .. })
+                if !login.is_interactive && logs.locked_key().is_some() =>
+            {
+                login.is_interactive = can_answer && settings.ask_operator.is_some();
+                if !login.is_interactive {
+                    let detail = needs_passphrase(&logs.locked_key().unwrap_or_default());
+                    return Err(HostError::LoginRefused { host, user, detail });
+                }
             }
             SshFailure::Final(error) => return Err(error),
         }
@@ -225,110 +211,26 @@ async fn start_master(
     Ok(())
 }
 
-/// Why a jump host or a proxy command failed; none if another attempt is worthwhile. A master
-/// discards their messages, so this connects once more without one.
-async fn proxy_error(
+/// Hides what comes from a vault, and adds what the inventory couldn't give.
+fn explain(
+    mut error: HostError,
     host: &HostName,
     connection: &Connection,
     settings: &WorldSettings,
-    limit_s: u64,
-) -> Option<HostError> {
-    let mut ssh = Command::new("ssh");
-    ssh.args(["-T", "-S", "none", "-o", "ControlPersist=no"]);
-    add_connection(&mut ssh, connection, settings, limit_s);
-    let mut ssh = ssh.arg("true").stderr(Stdio::piped()).spawn().ok()?;
-    let mut errors = ssh.stderr.take()?.take(MESSAGES_LIMIT);
-    let mut log = Vec::new();
-    let read = timeout(Duration::from_secs(limit_s), errors.read_to_end(&mut log));
-    let _ = read.await;
-    terminate(&mut ssh).await;
-    classify_proxy(host, &String::from_utf8_lossy(&log), known_fingerprint)
-}
-
-fn timed_out(log: &str) -> bool {
-    log.contains("Connection timed out") || log.contains("timed out during banner exchange")
-}
-
-fn ssh_command(
-    connection: &Connection,
-    settings: &WorldSettings,
-    files: &MasterFiles,
-    limit_s: u64,
-) -> Command {
-    let mut ssh = Command::new("ssh");
-    ssh.args(["-M", "-f", "-N", "-T", "-S"])
-        .arg(&files.socket)
-        .arg("-E")
-        .arg(&files.log)
-        .args(["-o", &format!("ControlPersist={}", settings.keep_alive_s)]);
-    add_connection(&mut ssh, connection, settings, limit_s);
-    ssh
-}
-
-/// Adds the options and the destination of a connection.
-fn add_connection(
-    ssh: &mut Command,
-    connection: &Connection,
-    settings: &WorldSettings,
-    limit_s: u64,
-) {
-    for option in [
-        "BatchMode=yes".to_owned(),
-        "LogLevel=INFO".to_owned(),
-        "RemoteCommand=none".to_owned(),
-        "ClearAllForwardings=yes".to_owned(),
-        format!("ServerAliveInterval={}", settings.alive_interval_s.max(1)),
-        format!("ServerAliveCountMax={ALIVE_COUNT}"),
-        format!("ConnectTimeout={limit_s}"),
-    ] {
-        ssh.args(["-o", &option]);
-    }
-    if let Some(ciphers) = settings.ciphers
-        && !chooses_cipher(&connection.ssh_args)
+) -> HostError {
+    if let HostError::Unreachable { detail, .. }
+    | HostError::HostKey { detail, .. }
+    | HostError::LoginRefused { detail, .. } = &mut error
     {
-        ssh.args(["-o", &format!("Ciphers={ciphers}")]);
+        *detail = connection.mask(detail);
     }
-    if let Some(port) = connection.port {
-        ssh.args(["-p", &port.to_string()]);
-    }
-    if let Some(user) = &connection.user {
-        ssh.args(["-l", user]);
-    }
-    if let Some(key) = &connection.private_key_file {
-        ssh.arg("-i").arg(key);
-    }
-    ssh.args(&connection.ssh_args)
-        .arg("--")
-        .arg(&connection.address);
-    // In its own process group, so that Ctrl-C doesn't reach it, and its proxy command can be ended
-    // with it.
-    ssh.stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .process_group(0)
-        .kill_on_drop(true);
-}
-
-fn masked_command_line(command: &Command) -> Vec<String> {
-    let command = command.as_std();
-    let words = std::iter::once(command.get_program()).chain(command.get_args());
-    mask_secrets(words.map(|word| word.to_string_lossy().into_owned()))
-}
-
-/// Ends an ssh process that hasn't connected, and its proxy command.
-async fn terminate(ssh: &mut tokio::process::Child) {
-    if let Some(group) = ssh
-        .id()
-        .and_then(|id| i32::try_from(id).ok())
-        .and_then(rustix::process::Pid::from_raw)
-    {
-        let _ = rustix::process::kill_process_group(group, rustix::process::Signal::TERM);
-        if timeout(Duration::from_secs(2), ssh.wait()).await.is_ok() {
-            return;
+    if let HostError::LoginRefused { user, detail, .. } = &mut error {
+        *user = connection.mask(user);
+        if let Some(missing) = settings.missing_secrets(host) {
+            *detail += &format!(" ({missing})");
         }
-        let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
     }
-    let _ = ssh.kill().await;
+    error
 }
 
 /// A random delay of up to 0.1 s at first and 1.6 s later, so that connections that were dropped

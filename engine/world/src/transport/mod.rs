@@ -3,22 +3,28 @@
 //! A [`Link`] is the connection to one host. It starts [`Channel`]s, each of which is one shell
 //! that runs programs.
 
+mod askpass;
 mod channel;
 mod cipher;
 mod command;
 mod connection_event;
+mod known_logins;
 mod link;
+mod login;
 mod master;
 mod pipe;
 mod silent_hosts;
 mod ssh_failure;
+mod sudo;
 
+pub use askpass::{ASKPASS_VARIABLE, relay_question};
 pub use channel::ChannelOutput;
 pub use channel::{Channel, ChannelInput};
 pub use cipher::preferred_cipher;
 pub use command::BadConnection;
 pub use connection_event::ConnectionEvent;
-pub use link::{Link, LinkError, sudo_error};
+pub use known_logins::KnownLogins;
+pub use link::{Link, LinkError};
 pub use master::prepare_socket_dir;
 pub use pipe::PipeError;
 pub use silent_hosts::SilentHosts;

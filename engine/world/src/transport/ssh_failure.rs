@@ -8,12 +8,116 @@ pub enum SshFailure {
     /// The server dropped the connection before authentication: too many connections at once
     /// (`MaxStartups`), or a restart. Worth a retry.
     Dropped,
+    TimedOut,
     Final(HostError),
 }
 
-/// Classifies a failure by ssh's log. `known_fingerprint` returns the fingerprint of the key on a
-/// line of a known_hosts file.
-pub fn classify(
+/// What `ssh -v` wrote.
+pub struct SshLogs {
+    /// The master's messages.
+    own: String,
+    /// Those of its jump host or proxy command.
+    proxy: String,
+    /// The master's lines for debugging.
+    debug: Vec<String>,
+    /// A proxy command that runs ssh has ended without a word, as with `-q`.
+    has_quiet_proxy: bool,
+}
+
+impl SshLogs {
+    pub fn new(own: &str, proxy: &str) -> Self {
+        let is_debug = |line: &&str| VERBOSE.iter().any(|start| line.starts_with(start));
+        let messages =
+            |log: &str| Vec::from_iter(log.lines().filter(|line| !is_debug(line))).join("\n");
+        let debug: Vec<String> = own.lines().filter(is_debug).map(str::to_owned).collect();
+        let runs_ssh =
+            |line: &String| line.contains("Executing proxy command") && line.contains("ssh ");
+        Self {
+            own: messages(own),
+            has_quiet_proxy: proxy.is_empty() && debug.iter().any(runs_ssh),
+            proxy: messages(proxy),
+            debug,
+        }
+    }
+
+    /// `known_fingerprint` returns the fingerprint of the key on a line of a known_hosts file.
+    pub fn classify(
+        &self,
+        host: &HostName,
+        user: &str,
+        known_fingerprint: impl Fn(&str, usize) -> Option<String> + Copy,
+    ) -> SshFailure {
+        let all = format!("{}\n{}", self.proxy, self.own);
+        if self.has_quiet_proxy && proxy_failed(&all) {
+            let detail =
+                "its proxy command ended without a message; without `-q`, it says why".to_owned();
+            return SshFailure::Final(HostError::Unreachable {
+                host: host.clone(),
+                detail,
+            });
+        }
+        if let Some(error) = classify_proxy(host, &all, known_fingerprint) {
+            return SshFailure::Final(error);
+        }
+        // ssh complains about its arguments before it opens its log.
+        let log = if self.own.is_empty() {
+            &self.proxy
+        } else {
+            &self.own
+        };
+        let has_timed_out = log.contains("Connection timed out")
+            || log.contains("timed out during banner exchange");
+        match classify(host, user, log, known_fingerprint) {
+            SshFailure::Final(HostError::Unreachable { .. }) if has_timed_out => {
+                SshFailure::TimedOut
+            }
+            failure => failure,
+        }
+    }
+
+    pub fn last_lines(&self) -> String {
+        last_lines(&self.own)
+    }
+
+    /// A key that the host would accept, but that ssh couldn't use without a passphrase.
+    pub fn locked_key(&self) -> Option<String> {
+        if self.own.contains("partial success") {
+            return None;
+        }
+        let lines = self.debug.iter().filter_map(|line| {
+            let (_, rest) = line
+                .split_once("Server accepts key: ")
+                .or_else(|| line.split_once("Trying private key: "))?;
+            rest.split_whitespace().next()
+        });
+        let locked = lines.into_iter().find(|key| is_encrypted(key));
+        locked.map(|key| crate::text::escape_line(key.as_bytes()))
+    }
+}
+
+/// How the lines start that only `-v` adds.
+const VERBOSE: [&str; 7] = [
+    "debug",
+    "OpenSSH_",
+    "Authenticated to ",
+    "Transferred: ",
+    "Bytes per second",
+    "Killed by signal",
+    "Warning: Permanently added",
+];
+
+fn is_encrypted(key_file: &str) -> bool {
+    // How a key in OpenSSH's format starts if its cipher is `none`.
+    const PLAIN: &str = "b3BlbnNzaC1rZXktdjEAAAAABG5vbmU";
+    // A relative path may start elsewhere. The host has accepted that key, so it exists.
+    let Ok(text) = std::fs::read_to_string(key_file) else {
+        return !key_file.starts_with('/') && key_file.contains('/');
+    };
+    text.contains("ENCRYPTED")
+        || text.contains("BEGIN OPENSSH PRIVATE KEY") && !text.contains(PLAIN)
+}
+
+fn classify(
     host: &HostName,
     user: &str,
     log: &str,
@@ -52,13 +156,13 @@ pub fn classify(
 }
 
 /// Whether the connection ended in a jump host or a proxy command. ssh has no address for those.
-pub fn proxy_failed(log: &str) -> bool {
+fn proxy_failed(log: &str) -> bool {
     log.contains("by UNKNOWN port 65535")
 }
 
 /// The failure that a jump host or a proxy command reported in ssh's error output, unless it only
 /// dropped the connection.
-pub fn classify_proxy(
+fn classify_proxy(
     host: &HostName,
     errors: &str,
     known_fingerprint: impl Fn(&str, usize) -> Option<String>,
@@ -69,7 +173,11 @@ pub fn classify_proxy(
     // The outer ssh adds only that the connection was closed.
     let own: Vec<_> = errors
         .lines()
-        .filter(|line| !proxy_failed(line) && !line.starts_with("kex_exchange_identification"))
+        .filter(|line| {
+            !line.is_empty()
+                && !proxy_failed(line)
+                && !line.starts_with("kex_exchange_identification")
+        })
         .collect();
     let is_dropped = |line: &&str| {
         line.starts_with("Connection closed by") || line.starts_with("Connection reset by")
@@ -211,6 +319,28 @@ mod tests {
         assert!(said(prohibited).unwrap().contains("prohibited"));
         assert_eq!(said(""), None);
         assert_eq!(said("Connection closed by 127.0.0.1 port 22\r\n"), None);
+    }
+
+    #[test]
+    fn a_quiet_jump_host_is_not_tried_again() {
+        let log = |proxy: &str| {
+            format!(
+                "debug1: Executing proxy command: exec {proxy}\nkex_exchange_identification: Connection closed by remote host\nConnection closed by UNKNOWN port 65535\n"
+            )
+        };
+        let failure = |own: &str, proxy| {
+            SshLogs::new(own, proxy).classify(&HostName::new("e1"), "ops", |_, _| None)
+        };
+        assert!(matches!(
+            failure(&log("ssh -q -W e1:22 jump"), ""),
+            SshFailure::Final(_)
+        ));
+        assert_eq!(failure(&log("nc e1 22"), ""), SshFailure::Dropped);
+        let logged_in = "Authenticated to jump ([::1]:22) using \"publickey\".\n";
+        assert_eq!(
+            failure(&log("ssh -v -W e1:22 jump"), logged_in),
+            SshFailure::Dropped
+        );
     }
 
     #[test]

@@ -12,7 +12,9 @@ use tokio::task::LocalSet;
 
 use super::CommandResult;
 use super::status::{self, StatusArgs, StatusFormat};
-use crate::args::{ConnectionArgs, InventoryArgs};
+use crate::ansible;
+use crate::args::{ConnectionArgs, InventoryArgs, VariableArgs};
+use crate::discovery::allow_host_certificate;
 use crate::environment::Environment;
 use crate::examination::{ExaminedCluster, observe_cluster};
 use crate::exit;
@@ -32,7 +34,7 @@ Then it shows the cluster's health, and which shipped runbooks would work now. C
 any host. If FILE exists, it isn't replaced: the differences are shown.")]
 pub struct AdoptArgs {
     /// Address of a member's host; the other members are found
-    #[arg(value_name = "ADDRESS", required_unless_present = "inventory")]
+    #[arg(value_name = "ADDRESS")]
     pub addresses: Vec<String>,
     // Not InventoryArgs: RUNBOOK_INVENTORY must not change what ADDRESS means.
     /// Your inventory; only what it lacks is written
@@ -46,23 +48,29 @@ pub struct AdoptArgs {
     pub out: Option<PathBuf>,
     #[command(flatten)]
     pub connection: ConnectionArgs,
+    #[command(flatten)]
+    pub variables: VariableArgs,
+    /// Use a client certificate from a member's host without asking
+    #[arg(short, long)]
+    pub yes: bool,
 }
 
 /// Exits like `runbook status` with the new inventory, or with 3 if an existing one differs.
 pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
     let status_of = |inventory: Vec<String>| StatusArgs {
         cluster: ExaminedCluster {
-            inventory: InventoryArgs {
-                inventory,
-                limit: None,
-            },
+            inventory: InventoryArgs::new(inventory, &args.variables),
             connection: args.connection.clone(),
             group: args.group.clone(),
         },
         deep: false,
+        yes: args.yes,
         format: StatusFormat::Table,
     };
-    let own = &args.inventory;
+    if args.yes {
+        allow_host_certificate(environment);
+    }
+    let own = &own_inventory(args)?;
     let known = match own.is_empty() {
         true => status_of(vec![format!("{},", args.addresses.join(","))]),
         false => status_of(own.clone()),
@@ -114,7 +122,10 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
     }
     // Shows that the inventory is enough.
     let code = status::run(&status_of(inventory.clone()), environment)?;
-    let connection = &args.connection;
+    let (connection, inventory) = (
+        &args.connection,
+        InventoryArgs::new(inventory, &args.variables),
+    );
     let plans = shipped_runbooks::plan_all(inventory, &view, &args.group, connection, environment);
     print(&format!(
         "\n{}",
@@ -128,6 +139,20 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         ))?;
     }
     Ok(code)
+}
+
+/// Empty if addresses are given. Without those and `-i`, it's the inventory of Ansible's settings.
+fn own_inventory(args: &AdoptArgs) -> Result<Vec<String>, Failure> {
+    if !args.inventory.is_empty() || !args.addresses.is_empty() {
+        return Ok(args.inventory.clone());
+    }
+    let context = ansible::context(&args.variables)?;
+    Some(ansible::default_inventories(&context))
+        .filter(|found| !found.is_empty())
+        .ok_or_else(|| {
+            let help = "pass the ADDRESS of a member's host, or your inventory with `-i INV`";
+            Failure::with_message(exit::USAGE, "no cluster given", help.to_owned())
+        })
 }
 
 fn compare(existing: &str, found: &str, file: &Path) -> CommandResult {

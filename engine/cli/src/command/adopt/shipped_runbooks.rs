@@ -34,16 +34,12 @@ enum Start {
 /// Plans every shipped runbook, and lists those that would start and why the others wouldn't.
 /// Changes nothing. Must run in a [`tokio::task::LocalSet`].
 pub async fn plan_all(
-    inventory: Vec<String>,
+    inventory: InventoryArgs,
     view: &View,
     group: &str,
     connection: &ConnectionArgs,
     environment: &Environment,
 ) -> Result<String, Failure> {
-    let inventory = InventoryArgs {
-        inventory,
-        limit: None,
-    };
     let written = inventories::read(&inventory)?;
     // A new inventory names hosts after their members, and the view after their addresses.
     let member =
@@ -61,12 +57,16 @@ pub async fn plan_all(
             && let Some(runbook) = names.next()
         {
             let name = runbook.name.trim_end_matches(".etcdrb");
+            let mut inventory = inventory.clone();
+            inventory
+                .variables
+                .extra
+                .extend(example(name, view, member));
             let args = RunbookArgs {
                 runbook: format!("{EMBEDDED}{}", runbook.name),
-                inventory: inventory.clone(),
+                inventory,
                 group: Some(group.to_owned()),
                 connection: connection.clone(),
-                extra: example(name, view, member).into_iter().collect(),
                 overrides: Vec::new(),
                 reason: None,
                 diff: false,

@@ -19,13 +19,15 @@ use runbook_report::run::Verbosity;
 use runbook_report::text::escape;
 use runbook_run::{RunOptions, execute};
 
-use super::CommandResult;
-use crate::args::{ProgressFormat, RunbookArgs};
+use super::{CommandResult, check};
+use crate::args::{Format, ProgressFormat, RunbookArgs};
 use crate::backup_status::record_attempt;
-use crate::command_line::{exec_saved, footer};
+use crate::command_line::{exec_saved, footer, unstored_flags};
+use crate::discovery::allow_host_certificate;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::inventories::print_advice;
 use crate::operator::{ask_steps, check_can_ask_steps, confirm_with};
 use crate::output::{print_json, print_plan, print_unfinished};
 use crate::plan_file;
@@ -33,7 +35,6 @@ use crate::planning::{Inputs, unreachable_failure};
 use crate::progress::ProgressOptions;
 use crate::real_hosts::{PlannedRun, exit_code, make_plan};
 use crate::reconnect::connection_record;
-use crate::runbooks::parameters;
 use crate::runner::{self, run_with_progress};
 use crate::stored_runs::runs_dir;
 
@@ -55,7 +56,7 @@ pub struct ExecArgs {
     /// Show the plan without changing anything
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
-    /// Don't ask for confirmation before irreversible steps
+    /// Don't ask about irreversible steps or a host's certificate
     #[arg(short, long)]
     pub yes: bool,
     /// Output format; markdown, json and html need -C
@@ -70,6 +71,9 @@ pub struct ExecArgs {
     /// List the hosts of each target and exit
     #[arg(long)]
     pub list_hosts: bool,
+    /// Same as `runbook check`
+    #[arg(long, hide = true)]
+    pub syntax_check: bool,
     /// Digest of the saved plan, as it was approved
     #[arg(long, value_name = "SHA256")]
     pub digest: Option<String>,
@@ -82,7 +86,20 @@ pub struct ExecArgs {
 }
 
 pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
+    if args.syntax_check {
+        let files = vec![args.common.runbook.clone()];
+        return check::run(
+            &check::CheckArgs {
+                files,
+                format: Format::Table,
+            },
+            environment,
+        );
+    }
     args.check_format()?;
+    if args.yes {
+        allow_host_certificate(environment);
+    }
     check_can_ask_steps(args.step, environment)?;
     if let Some(file) = plan_file::read_if_plan(&args.common.runbook)? {
         return saved_plan::run(args, &file, environment);
@@ -114,8 +131,10 @@ pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
 }
 
 fn list_hosts(args: &RunbookArgs, environment: &Environment) -> CommandResult {
-    let inputs = Inputs::read(args, true, environment)?;
+    let inputs = Inputs::read_offline(args, true, environment)?;
     let prepared = inputs.prepare()?;
+    let hosts = Vec::from_iter(prepared.hosts().cloned());
+    print_advice(&inputs.inventory, &hosts, &args.connection, environment);
     print_json(&serde_json::json!(prepared.targets()))?;
     Ok(exit::OK)
 }
@@ -129,7 +148,7 @@ pub(super) async fn show_or_run(
 ) -> CommandResult {
     let unfinished = planned.unfinished_run(&args.common).await;
     if args.dry_run {
-        let footer = dry_run_footer(args, &planned, saved)?;
+        let footer = dry_run_footer(args, &planned, saved);
         print_plan(
             &planned.plan,
             args.plan_format(),
@@ -192,26 +211,24 @@ fn dry_run_result(
 }
 
 /// The footer of a dry run: the command that runs it.
-fn dry_run_footer(
-    args: &ExecArgs,
-    planned: &PlannedRun,
-    saved: Option<&PlanFile>,
-) -> Result<Footer, Failure> {
+fn dry_run_footer(args: &ExecArgs, planned: &PlannedRun, saved: Option<&PlanFile>) -> Footer {
     let inventory = &args.common.inventory;
     let Some(PlanFile { saved, digest }) = saved else {
-        return Ok(Footer {
+        return Footer {
             origin: planned.origin(inventory, None),
             ..footer(&args.common, &planned.plan)
-        });
+        };
     };
-    // For a saved plan, only secrets are passed again.
-    let secrets: Vec<String> = parameters(&args.common.extra)?.into_keys().collect();
-    let asks = args.common.connection.ask_become_pass;
-    Ok(Footer {
-        command: exec_saved(&args.common.runbook, digest, &secrets, asks),
+    Footer {
+        command: exec_saved(
+            &args.common.runbook,
+            digest,
+            &saved.asked.secrets,
+            &args.common,
+        ),
         digest: Some(digest.clone()),
         origin: planned.origin(inventory, Some((&saved.operator, saved.made_s))),
-    })
+    }
 }
 
 pub(super) async fn start_run(
@@ -243,12 +260,12 @@ pub(super) async fn start_run(
         .create(&plan.run)
         .map_err(|error| Failure::journal(&error))?;
     let cluster = plan.cluster.clone();
-    let connection = connection_record(&args.common, &access.group, &access.connections);
+    let connection = connection_record(&args.common, &access);
     let progress_options = ProgressOptions {
         format: args.progress_format(),
         verbosity: Verbosity::of(args.common.connection.verbose),
         // The journal records how to reach the same hosts.
-        connection_flags: String::new(),
+        connection_flags: unstored_flags(&args.common.inventory.variables, &args.common.connection),
     };
     run_with_progress(
         progress_options,

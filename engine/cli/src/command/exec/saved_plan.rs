@@ -30,8 +30,7 @@ use crate::output::print_json;
 use crate::plan_file::{format_drift, timestamp};
 use crate::planning::{Inputs, unreachable_failure};
 use crate::real_hosts::{HostAccess, PlannedRun, RealHosts};
-use crate::reconnect::apply_saved_login;
-use crate::runbooks::parameters;
+use crate::reconnect::{apply_saved_login, apply_saved_variables, check_given_again};
 use crate::runner;
 use crate::stored_runs::runs_dir;
 use crate::version;
@@ -44,7 +43,7 @@ pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Comma
         saved: moved.unwrap_or_else(|| file.saved.clone()),
         digest: file.digest.clone(),
     };
-    let args = &with_saved_inputs(args, &file.saved)?;
+    let args = &with_saved_inputs(args, &file.saved, is_moved)?;
     if args.list_hosts {
         print_json(&serde_json::json!(file.saved.plan.targets))?;
         return Ok(exit::OK);
@@ -61,6 +60,7 @@ pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Comma
     };
     check.check_sources()?;
     let mut inputs = Inputs::read(runbook, true, environment)?;
+    check_secrets(&inputs, args, &file.saved)?;
     let secrets = inputs.arguments;
     inputs.arguments = file.saved.asked.arguments.clone();
     inputs.arguments.extend(secrets);
@@ -104,23 +104,54 @@ fn check_file(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Re
     Ok(())
 }
 
-/// The plan's inputs come from the file. The command line only adds secrets and connection flags.
-fn with_saved_inputs(args: &ExecArgs, saved: &SavedPlan) -> Result<ExecArgs, Failure> {
-    let asked = &saved.asked;
-    let fixed = |what: &str| {
-        Err(Failure::with_message(
-            exit::USAGE,
-            format!("a saved plan includes its own {what}"),
-            format!(
-                "to change that, {}",
-                plan_again(asked, &args.common.runbook)
-            ),
-        ))
-    };
-    let given = parameters(&args.common.extra)?;
+fn is_fixed(what: &str, args: &ExecArgs, saved: &SavedPlan) -> Failure {
+    Failure::with_message(
+        exit::USAGE,
+        format!("a saved plan includes its own {what}"),
+        format!(
+            "to change that, {}",
+            plan_again(&saved.asked, &args.common.runbook)
+        ),
+    )
+}
+
+/// `-e` has to give the plan's secrets, and no other parameter.
+fn check_secrets(inputs: &Inputs, args: &ExecArgs, saved: &SavedPlan) -> Result<(), Failure> {
+    let (given, asked) = (&inputs.arguments, &saved.asked);
     if let Some(name) = given.keys().find(|name| !asked.secrets.contains(name)) {
-        return fixed(&format!("parameters: omit `-e {name}=...`"));
+        return Err(is_fixed(
+            &format!("parameters: omit `-e {name}=...`"),
+            args,
+            saved,
+        ));
     }
+    if let Some(name) = asked.secrets.iter().find(|name| !given.contains_key(*name)) {
+        return Err(Failure::input(
+            format!("the plan needs the secret `{name}`, which isn't stored in the plan file"),
+            format!("pass it again: -e {name}=SECRET, or -e @FILE"),
+        ));
+    }
+    let RunbookArgs {
+        connection,
+        inventory,
+        ..
+    } = &args.common;
+    check_given_again(
+        &asked.login,
+        connection,
+        &inventory.variables,
+        &inputs.extra,
+    )
+}
+
+/// The plan's inputs come from the file. The command line only adds secrets and connection flags.
+fn with_saved_inputs(
+    args: &ExecArgs,
+    saved: &SavedPlan,
+    is_moved: bool,
+) -> Result<ExecArgs, Failure> {
+    let asked = &saved.asked;
+    let fixed = |what: &str| Err(is_fixed(what, args, saved));
     if args.common.inventory.limit.is_some() {
         return fixed("hosts: omit --limit");
     }
@@ -130,19 +161,19 @@ fn with_saved_inputs(args: &ExecArgs, saved: &SavedPlan) -> Result<ExecArgs, Fai
     if !args.common.overrides.is_empty() {
         return fixed("overrides: omit --override");
     }
-    if let Some(name) = asked.secrets.iter().find(|name| !given.contains_key(*name)) {
-        return Err(Failure::input(
-            format!("the plan needs the secret `{name}`, which isn't stored in the plan file"),
-            format!("pass it again: -e {name}=SECRET, or -e @FILE"),
-        ));
-    }
     let mut args = args.clone();
     if args.common.inventory.inventory.is_empty() {
         args.common.inventory.inventory.clone_from(&asked.inventory);
     }
     args.common.inventory.limit.clone_from(&asked.limit);
     args.common.group.clone_from(&asked.group);
-    apply_saved_login(&mut args.common.connection, &asked.login);
+    let variables = &mut args.common.inventory.variables;
+    apply_saved_login(&mut args.common.connection, variables, &asked.login);
+    apply_saved_variables(variables, &asked.variables);
+    if is_moved {
+        // This checkout has its own `ansible.cfg`.
+        variables.directory = None;
+    }
     Ok(args)
 }
 

@@ -116,7 +116,8 @@ pub(super) fn save(
             arguments: parameters.arguments,
             secrets: parameters.secrets,
             overrides: inputs.overrides.clone(),
-            login: login_flags(&args.connection),
+            login: login_flags(args, &planned.access),
+            variables: inputs.extra.variables.clone(),
         },
         facts: collect_facts(&planned.view, &planned.plan, &planned.access.connections),
         plan: planned.plan.clone(),
@@ -127,12 +128,7 @@ pub(super) fn save(
         Failure::input(format!("cannot write `{}`: {error}", file.display()), None)
     })?;
     let name = file.display().to_string();
-    let command = exec_saved(
-        &name,
-        &digest,
-        &saved.asked.secrets,
-        args.connection.ask_become_pass,
-    );
+    let command = exec_saved(&name, &digest, &saved.asked.secrets, args);
     Ok(SavedFile {
         file: file.to_owned(),
         digest,

@@ -5,13 +5,13 @@ mod unit_files;
 use std::path::Path;
 use std::process::Command;
 
-use clap::{Args, Parser as _};
+use clap::{Args, CommandFactory as _, Parser as _};
 use runbook_dsl::catalogue::Type;
+use runbook_inventory::{AnsibleConfig, inline_pairs, is_secret_name};
 use runbook_report::text::escape;
 use runbook_text::file::replace;
 
 use super::{Cli, CommandResult};
-use crate::args::RunbookArgs;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
@@ -70,9 +70,6 @@ fn add(
 ) -> CommandResult {
     let words = std::iter::once("runbook").chain(args.command.iter().map(String::as_str));
     let parsed = Cli::try_parse_from(words).map(|cli| cli.command);
-    if let Ok(super::Command::Exec(exec)) = &parsed {
-        check_secrets(&exec.common, environment)?;
-    }
     if let Err(error) = parsed {
         let text = error.to_string();
         // Of the command, after its own --help.
@@ -87,6 +84,7 @@ fn add(
             "write it as after `runbook`, such as `exec backup.etcdrb -i prod.inv`",
         ));
     }
+    check_secrets(&args.command, environment)?;
     let name = args.name.clone().unwrap_or_else(|| name_of(&args.command));
     check_name(&name)?;
     check_calendar(time).map_err(|why| {
@@ -96,15 +94,18 @@ fn add(
         )
     })?;
     let (program, dir) = (std::env::current_exe()?, std::env::current_dir()?);
-    // Without it, the command would use the default inventory, which may be another cluster's.
-    let inventory = std::env::var("RUNBOOK_INVENTORY").ok();
-    let service = unit_files::service(
-        &program,
-        &dir,
-        &args.command,
-        inventory.as_deref(),
-        manager.is_user,
-    );
+    // Without them, the command could work on another cluster, or log in differently.
+    let names = std::iter::once("RUNBOOK_INVENTORY").chain(AnsibleConfig::public_variables());
+    let variables: Vec<_> = names
+        .filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?)))
+        .collect();
+    let service = unit_files::service(&program, &dir, &args.command, &variables, manager.is_user)
+        .ok_or_else(|| {
+        usage(
+            "a unit can't name this directory, because of a character in its path",
+            "run this in another directory",
+        )
+    })?;
     let timer = unit_files::timer(time);
     let files = [
         (manager.service(&name), service),
@@ -155,17 +156,40 @@ fn add(
 }
 
 /// Refuses a secret on the command line: every user can read units.
-fn check_secrets(args: &RunbookArgs, environment: &Environment) -> Result<(), Failure> {
-    if args.extra.is_empty() {
-        return Ok(());
+fn check_secrets(command: &[String], environment: &Environment) -> Result<(), Failure> {
+    let words = std::iter::once("runbook").chain(command.iter().map(String::as_str));
+    let matches = Cli::command()
+        .try_get_matches_from(words)
+        .unwrap_or_default();
+    let mut matches = &matches;
+    while let Some((_, inner)) = matches.subcommand() {
+        matches = inner;
     }
-    let runbook = runbooks::read(&args.runbook, environment)?;
-    let is_secret = |name: &&str| {
-        let mut all = runbook.parameters().iter();
-        all.any(|p| p.name.value == *name && *p.ty.item() == Type::Secret)
+    let values = |name| {
+        matches
+            .try_get_many::<String>(name)
+            .ok()
+            .flatten()
+            .into_iter()
+            .flatten()
     };
-    let given = args.extra.iter().filter_map(|text| text.split_once('='));
-    match given.map(|(name, _)| name.trim()).find(is_secret) {
+    let given: Vec<_> = values("extra")
+        .flat_map(|text| inline_pairs(text))
+        .collect();
+    let runbook = values("runbook").next().filter(|_| !given.is_empty());
+    let runbook = runbook
+        .map(|name| runbooks::read(name, environment))
+        .transpose()?;
+    let is_secret = |name: &&String| {
+        let mut all = runbook.iter().flat_map(|runbook| runbook.parameters());
+        let parameter = all.find(|p| p.name.value == **name);
+        // `resume` only takes secrets.
+        parameter.map_or_else(
+            || is_secret_name(name) || command[0] == "resume",
+            |p| *p.ty.item() == Type::Secret,
+        )
+    };
+    match given.iter().map(|(name, _)| name).find(is_secret) {
         Some(name) => Err(usage(
             format!("`{name}` is a secret, and every user could read it in the unit"),
             "put it in a file that only you can read, and pass `-e @FILE`",
@@ -184,6 +208,9 @@ fn name_of(command: &[String]) -> String {
 }
 
 fn check_calendar(time: &str) -> Result<(), String> {
+    if time.contains(char::is_control) {
+        return Err("it has a control character".to_owned());
+    }
     let analysis = run_tool("systemd-analyze", &["calendar", "--", time])?;
     match analysis.contains("Next elapse: never") {
         true => Err("this time never comes, so the command would never run".to_owned()),

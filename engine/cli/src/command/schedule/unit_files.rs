@@ -54,26 +54,36 @@ pub fn is_own(path: &Path) -> bool {
     std::fs::read_to_string(path).is_ok_and(|text| text.starts_with(MARKER))
 }
 
-/// `program` and `dir` are absolute.
+/// `program` and `dir` are absolute; `variables` are `NAME=VALUE`. None if `dir` can't be written
+/// in a unit: its setting has no quotes.
 pub fn service(
     program: &Path,
     dir: &Path,
     arguments: &[String],
-    inventory: Option<&str>,
+    variables: &[String],
     is_user: bool,
-) -> String {
+) -> Option<String> {
+    let dir = dir
+        .to_str()
+        .filter(|dir| !dir.contains(char::is_control) && !dir.ends_with(['\\', ' ']))?;
+    let env = (!variables.is_empty()).then(|| "env".to_owned());
     let program = program.display().to_string();
-    let variable = inventory.map(|name| ["env".to_owned(), format!("RUNBOOK_INVENTORY={name}")]);
-    let words = variable.iter().flatten().chain([&program]).chain(arguments);
+    let words = env
+        .iter()
+        .chain(variables)
+        .chain([&program])
+        .chain(arguments);
     let command: Vec<String> = words.map(|word| quote(word)).collect();
+    // A backslash at the end of a line would join it with the next one.
+    let description = arguments.join(" ").replace(char::is_control, " ");
     // Without a user, systemd sets no HOME, where ssh and others look for keys.
     let user = if is_user { "" } else { "User=root\n" };
-    format!(
+    Some(format!(
         "{MARKER}[Unit]\nDescription=runbook {}\nWants=network-online.target\nAfter=network-online.target\n\n[Service]\nType=oneshot\n{user}WorkingDirectory={}\nExecStart={}\n",
-        arguments.join(" ").replace('%', "%%"),
-        dir.display().to_string().replace('%', "%%"),
+        description.trim_end_matches(['\\', ' ']).replace('%', "%%"),
+        dir.replace('%', "%%"),
         command.join(" "),
-    )
+    ))
 }
 
 pub fn timer(on_calendar: &str) -> String {
@@ -95,6 +105,7 @@ fn quote(word: &str) -> String {
         match c {
             '"' | '\\' => quoted.extend(['\\', c]),
             '%' | '$' => quoted.extend([c, c]),
+            c if c.is_ascii_control() => quoted += &format!("\\x{:02x}", u32::from(c)),
             c => quoted.push(c),
         }
     }
@@ -111,6 +122,7 @@ mod tests {
             ("*:0/30", "\"*:0/30\""),
             ("prod.inv", "prod.inv"),
             ("", "\"\""),
+            ("a\nUser=b", r#""a\x0aUser=b""#),
             ("a b$HOME 5% \"x\" \\", r#""a b$$HOME 5%% \"x\" \\""#),
         ];
         for (word, quoted) in cases {

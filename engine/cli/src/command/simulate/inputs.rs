@@ -14,7 +14,7 @@ use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
 use crate::inventories;
-use crate::runbooks::{parameters, read};
+use crate::runbooks::read;
 
 /// Fixed ID of simulated runs.
 const RUN: &str = "simulated";
@@ -32,10 +32,12 @@ pub(super) struct SimulationInputs {
 impl SimulationInputs {
     pub(super) fn read(args: &RunbookArgs, environment: &Environment) -> Result<Self, Failure> {
         let reason = args.reason.clone().unwrap_or_default();
+        let checked = read(&args.runbook, environment)?;
+        let (inventory, extra) = inventories::read_for_runbook(args, &checked)?;
         let mut inputs = Self {
-            checked: read(&args.runbook, environment)?,
-            inventory: inventories::read_for_runbook(args)?,
-            arguments: parameters(&args.extra)?,
+            checked,
+            inventory,
+            arguments: extra.parameters,
             overrides: args
                 .overrides
                 .iter()
