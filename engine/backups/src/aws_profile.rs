@@ -6,17 +6,30 @@ use std::path::{Path, PathBuf};
 
 use object_store::aws::AmazonS3ConfigKey as Setting;
 
+use crate::aws_login::ProgramLogin;
 use crate::error::BackupError;
 
 /// The settings of `AWS_PROFILE` (default: `default`) in `~/.aws/config` and `~/.aws/credentials`.
 #[derive(Default)]
-pub(crate) struct AwsProfile(BTreeMap<String, String>);
+pub(crate) struct AwsProfile {
+    /// None for the default.
+    name: Option<String>,
+    exists: bool,
+    settings: BTreeMap<String, String>,
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
 
 impl AwsProfile {
     pub(crate) fn load() -> Result<Self, BackupError> {
-        let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let name = variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
-        let mut profile = Self::default();
+        let named = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
+        let name = named.clone().unwrap_or_else(|| "default".to_owned());
+        let mut profile = Self {
+            name: named.filter(|name| name != "default"),
+            ..Self::default()
+        };
         for (file, place) in [
             ("AWS_CONFIG_FILE", ".aws/config"),
             ("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials"),
@@ -31,7 +44,58 @@ impl AwsProfile {
                 Err(error) => return Err(BackupError::file("read", &path, error)),
             }
         }
-        Ok(profile)
+        match profile.exists || !profile.is_named() {
+            true => Ok(profile),
+            // Or the backups would go to another account.
+            false => Err(BackupError::NoProfile(name)),
+        }
+    }
+
+    pub(crate) const fn is_named(&self) -> bool {
+        self.name.is_some()
+    }
+
+    /// Logs in, if the profile has another way than keys.
+    pub(crate) fn login(&self) -> Option<Result<ProgramLogin, BackupError>> {
+        let profile = self.name.as_deref().unwrap_or("default");
+        let needs_aws = |key: &&String| {
+            matches!(key.as_str(), "role_arn" | "login_session") || key.starts_with("sso_")
+        };
+        let (setting, command) = match self.settings.keys().find(needs_aws) {
+            Some(setting) => {
+                let words = [
+                    "aws",
+                    "configure",
+                    "export-credentials",
+                    "--format",
+                    "process",
+                    "--profile",
+                    profile,
+                ];
+                (setting, Some(words.map(str::to_owned).to_vec()))
+            }
+            None if self.settings.contains_key("aws_access_key_id") => return None,
+            None => {
+                let (setting, command) = self.settings.get_key_value("credential_process")?;
+                (setting, shlex::split(command))
+            }
+        };
+        let command = command.ok_or_else(|| "a quote in its command isn't closed".to_owned());
+        Some(
+            command
+                .and_then(ProgramLogin::start)
+                .map_err(|why| BackupError::ProfileLogin {
+                    profile: profile.to_owned(),
+                    setting: setting.clone(),
+                    why,
+                }),
+        )
+    }
+
+    pub(crate) fn wants_checksums(&self) -> bool {
+        let setting = || self.settings.get("request_checksum_calculation").cloned();
+        let when = variable("AWS_REQUEST_CHECKSUM_CALCULATION").or_else(setting);
+        !when.is_some_and(|when| when.eq_ignore_ascii_case("when_required"))
     }
 
     fn add(&mut self, text: &str, name: &str) {
@@ -40,13 +104,14 @@ impl AwsProfile {
             if let Some(section) = line.strip_prefix('[') {
                 let section = section.split(']').next().unwrap_or_default().trim();
                 let section = section.strip_prefix("profile ").unwrap_or(section);
-                is_in_profile = section.trim() == name;
+                is_in_profile = section.trim().trim_matches('"') == name;
+                self.exists |= is_in_profile;
             } else if is_in_profile
                 && !line.starts_with(['#', ';', ' ', '\t'])
                 && let Some((key, value)) = line.split_once('=')
             {
                 let key = key.trim().to_ascii_lowercase();
-                self.0.insert(key, value.trim().to_owned());
+                self.settings.insert(key, value.trim().to_owned());
             }
         }
     }
@@ -54,7 +119,7 @@ impl AwsProfile {
     /// The file with the CAs of servers, if it isn't the system's.
     pub(crate) fn ca_bundle(&self) -> Option<PathBuf> {
         let variable = std::env::var_os("AWS_CA_BUNDLE").filter(|path| !path.is_empty());
-        let setting = || self.0.get("ca_bundle").map(Into::into);
+        let setting = || self.settings.get("ca_bundle").map(Into::into);
         variable.map(PathBuf::from).or_else(setting)
     }
 
@@ -67,7 +132,7 @@ impl AwsProfile {
             ("endpoint_url", Setting::Endpoint),
         ];
         let known = known.into_iter();
-        known.filter_map(|(name, setting)| Some((setting, self.0.get(name)?.as_str())))
+        known.filter_map(|(name, setting)| Some((setting, self.settings.get(name)?.as_str())))
     }
 }
 

@@ -6,17 +6,18 @@ use std::path::{Path, PathBuf};
 
 use runbook_model::backup_name::is_id;
 use runbook_model::format::Newer;
-use runbook_snapshot::{Allow, parse_sha256, verify};
+use runbook_snapshot::{Allow, parse_sha256};
+use runbook_text::activity::Activity;
 use runbook_text::file::{dir_of, sync_dir_of};
 use tempfile::NamedTempFile;
 
 use crate::chain::ManifestLink;
+use crate::download::Download;
 use crate::error::BackupError;
 use crate::hashing_writer::HashingWriter;
 use crate::keys::BackupKeys;
 use crate::manifest::{Manifest, StoredFile};
-use crate::plain_snapshot::PlainSnapshot;
-use crate::private_copy::PrivateCopy;
+use crate::plain_snapshot::{PlainSnapshot, verify_snapshot};
 use crate::signature::Signers;
 use crate::store::{Store, is_url};
 
@@ -27,9 +28,13 @@ pub(crate) const NAMES: [&str; 2] = ["snapshot.db.zst", "snapshot.db.zst.age"];
 /// Written before the manifest, if there is a key for it.
 pub(crate) const SIGNATURE: &str = "manifest.json.sig";
 
+/// Reserves a backup's name in a bucket before a snapshot is sent in parts. Not every server can
+/// refuse to complete those if the name is taken.
+pub(crate) const CLAIM: &str = "claim";
+
 /// Whether a run writes this file before the manifest, so that it's left if the run is killed.
 pub(crate) fn is_written_first(file: &str) -> bool {
-    file == SIGNATURE || NAMES.contains(&file)
+    file == SIGNATURE || file == CLAIM || NAMES.contains(&file)
 }
 
 /// The name of the snapshot.
@@ -56,19 +61,29 @@ pub struct Backup {
 pub struct Unusable {
     pub id: String,
     pub why: String,
-    /// A later release wrote it, so it may be sound.
-    pub is_newer: bool,
+    /// Why it may be sound anyway.
+    pub doubt: Option<Doubt>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// A later release wrote it.
+    Newer,
+    /// It's in a tier such as Glacier.
+    Archived,
+    /// The server refuses to send it.
+    Refused,
 }
 
 impl Unusable {
     pub(crate) fn new(id: &str, why: String) -> Self {
-        let (id, is_newer) = (id.to_owned(), false);
-        Self { id, why, is_newer }
+        let (id, doubt) = (id.to_owned(), None);
+        Self { id, why, doubt }
     }
 
     pub(crate) fn newer(id: &str, newer: &Newer) -> Self {
         Self {
-            is_newer: true,
+            doubt: Some(Doubt::Newer),
             ..Self::new(id, format!("it was {newer}"))
         }
     }
@@ -79,14 +94,22 @@ impl Backup {
     pub(crate) fn read(
         store: &Store,
         id: &str,
+        keys: &BackupKeys,
+        signers: Option<&Signers>,
+    ) -> Result<Option<Self>, BackupError> {
+        keys.memory.backup(store, id, signers.is_some(), || {
+            Self::read_now(store, id, signers)
+        })
+    }
+
+    fn read_now(
+        store: &Store,
+        id: &str,
         signers: Option<&Signers>,
     ) -> Result<Option<Self>, BackupError> {
         let unusable = |why: String| BackupError::unusable(id, why);
-        let unreadable = |what: &str, error| match error {
-            BackupError::File { source, .. } => unusable(format!("{what} can't be read: {source}")),
-            // The server, not the backup, is the problem.
-            error => error,
-        };
+        let unreadable =
+            |what: &str, error: BackupError| error.about_backup(id, what).unwrap_or(error);
         let text = store.read(&format!("{id}/{MANIFEST}"));
         let Some(text) = text.map_err(|error| unreadable("its manifest", error))? else {
             return Ok(None);
@@ -146,7 +169,7 @@ impl Backup {
         else {
             return Ok(None);
         };
-        match Self::read(&Store::new(store), id, Signers::load(keys)?.as_ref())? {
+        match Self::read(&Store::new(store), id, keys, Signers::load(keys)?.as_ref())? {
             Some(backup) => Ok(Some(backup)),
             None => Err(BackupError::unusable(id, "it has no manifest".to_owned())),
         }
@@ -157,13 +180,20 @@ impl Backup {
     /// # Errors
     /// [`BackupError::Unusable`] if it has changed; others if it can't be read.
     pub fn verify(&self) -> Result<(), BackupError> {
+        let what = format!("`{}`", self.stored.name());
         if is_url(&self.path) {
-            return self.compare(&PrivateCopy::of(&self.path)?.sha256);
+            let copy = Download::of(&self.path).map_err(|error| match error {
+                BackupError::Bucket { .. } => error.about_backup(&self.id, &what).unwrap_or(error),
+                error => error,
+            })?;
+            return self.compare(&copy.sha256);
         }
         let mut hash = HashingWriter::new(io::sink());
-        let copied = File::open(&self.path).and_then(|mut file| io::copy(&mut file, &mut hash));
+        let activity = Activity::start("checking the backup", self.stored.size);
+        let copied =
+            File::open(&self.path).and_then(|file| io::copy(&mut activity.watch(file), &mut hash));
         copied.map_err(|error| {
-            let why = format!("`{}` can't be read: {error}", self.stored.name());
+            let why = format!("{what} can't be read: {error}");
             BackupError::unusable(&self.id, why)
         })?;
         self.compare(&hash.finish().sha256)
@@ -190,7 +220,8 @@ impl Backup {
             |error: &dyn std::fmt::Display| BackupError::unusable(&self.id, error.to_string());
         let plain = PlainSnapshot::open(&self.path, keys)?;
         let sha256 = parse_sha256(&self.manifest.sha256).map_err(|error| unusable(&error))?;
-        verify(plain.path(), Some(&sha256), Allow::default()).map_err(|error| unusable(&error))?;
+        verify_snapshot(plain.path(), Some(&sha256), Allow::default())
+            .map_err(|error| unusable(&error))?;
         Ok(())
     }
 
@@ -204,7 +235,8 @@ impl Backup {
         let save = || {
             let mut file = NamedTempFile::with_suffix_in(".part", dir_of(path))?;
             let mut hash = HashingWriter::new(file.as_file_mut());
-            io::copy(&mut File::open(plain.path())?, &mut hash)?;
+            let activity = Activity::start("writing the snapshot", self.manifest.size);
+            io::copy(&mut activity.watch(File::open(plain.path())?), &mut hash)?;
             if hash.finish().sha256 != self.manifest.sha256 {
                 return Err(io::Error::other(
                     "the snapshot isn't the one in the manifest",

@@ -1,9 +1,11 @@
 //! Backups in a bucket.
 
-use std::io::{self, Write};
+use std::collections::HashSet;
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use futures_util::TryStreamExt as _;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _};
 use jiff::Timestamp;
 use object_store::path::Path as Key;
 use object_store::{Error, ObjectStore as _, ObjectStoreExt as _};
@@ -11,13 +13,14 @@ use runbook_model::backup_name::is_id;
 
 use crate::backup::{MANIFEST, is_written_first};
 use crate::bucket_client::{self, BucketClient, wait};
-use crate::bucket_error::{bucket_error, is_bucket_missing};
+use crate::bucket_error::{bucket_error, has_code, is_bucket_missing, is_taken};
 use crate::error::BackupError;
 use crate::provider::Provider;
 use crate::upload::Upload;
 
 /// Enough for links to 100,000 backups. Most manifests have a kibibyte.
 const MANIFEST_LIMIT: u64 = 16 << 20;
+const CONDITIONS_TEST: &str = "conditional-writes";
 const DAY_S: i64 = 86_400;
 
 /// A URL such as `s3://BUCKET/PREFIX`. Connects only when it's used.
@@ -75,22 +78,55 @@ impl Bucket {
         Ok(found.map(|found| found.size))
     }
 
+    /// Without conditions, the name is only looked up first, and another machine could take it in
+    /// between.
     pub(crate) fn create<T>(
         &self,
         name: &str,
+        is_conditional: bool,
         write: impl FnOnce(&mut dyn Write) -> io::Result<T>,
     ) -> Result<T, BackupError> {
         let url = self.url.join(name);
-        let (client, key) = connect(&url)?;
-        let mut upload = Upload::new(client, key);
+        let taken = || BackupError::file("write", &url, io::ErrorKind::AlreadyExists.into());
+        if !is_conditional && self.size(name)?.is_some() {
+            return Err(taken());
+        }
+        let (client, key) = connect_for(&url, is_conditional)?;
+        let mut upload = Upload::new(client, key, is_conditional);
         let result = write(&mut upload).and_then(|written| upload.finish().map(|()| written));
         result.map_err(|error| match upload.abandon() {
-            Some(Error::AlreadyExists { .. }) => {
-                BackupError::file("write", &url, io::ErrorKind::AlreadyExists.into())
+            Some(cause) if is_taken(&cause) => taken(),
+            Some(cause) if is_conditional && has_code(&cause, "NotImplemented") => {
+                self.no_conditions("doesn't support")
             }
             Some(cause) => bucket_error("write", &url, &cause),
             None => BackupError::file("write", &url, error),
         })
+    }
+
+    /// Asks the server to create an object that exists. Only that shows whether it would refuse.
+    pub(crate) fn check_conditions(&self) -> Result<(), BackupError> {
+        let create = || {
+            self.create(CONDITIONS_TEST, true, |file| {
+                file.write_all(b"runbook tests with this object that nothing can be overwritten\n")
+            })
+        };
+        match create().and_then(|()| create()) {
+            Ok(()) => Err(self.no_conditions("ignores")),
+            Err(error) if error.is_taken() => Ok(()),
+            // Credentials that can't overwrite protect it, too.
+            Err(BackupError::Bucket { code: Some(_), .. })
+                if self.size(CONDITIONS_TEST).is_ok_and(|size| size.is_some()) =>
+            {
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn no_conditions(&self, what: &'static str) -> BackupError {
+        let url = self.url.clone();
+        BackupError::NoConditions { url, what }
     }
 
     pub(crate) fn leftovers(&self) -> Result<Vec<PathBuf>, BackupError> {
@@ -106,7 +142,7 @@ impl Bucket {
                 .collect();
             Some(parts.join("/"))
         };
-        let names: Vec<String> = objects.iter().filter_map(|o| name(&o.location)).collect();
+        let names: HashSet<String> = objects.iter().filter_map(|o| name(&o.location)).collect();
         let now = Timestamp::now().as_second();
         let is_leftover = |name: &String| {
             name.split_once('/').is_some_and(|(id, file)| {
@@ -132,25 +168,44 @@ impl Bucket {
     }
 }
 
-/// Passes an object's content to `receive`, piece by piece.
-///
-/// # Errors
-/// If it can't be read completely, or `receive` fails.
-pub(crate) fn download(
-    url: &Path,
-    mut receive: impl FnMut(&[u8]) -> Result<(), BackupError>,
-) -> Result<(), BackupError> {
+/// An object's content as a stream, and its size. Errors of the stream have a [`BackupError`] in them.
+pub(crate) fn open_object(url: &Path) -> Result<(impl Read + use<>, u64), BackupError> {
     let (client, key) = connect(url)?;
-    let mut chunks = run(url, "read", async move {
-        Ok(client.get(&key).await?.into_stream())
-    })?;
-    loop {
-        let next = async move { Ok((chunks.try_next().await?, chunks)) };
-        let (Some(chunk), rest) = run(url, "read", next)? else {
-            return Ok(());
-        };
-        receive(&chunk)?;
-        chunks = rest;
+    let found = run(url, "read", async move { client.get(&key).await })?;
+    let size = found.meta.size;
+    let object = Object {
+        url: url.to_owned(),
+        rest: Some(found.into_stream().map_ok(Vec::from).boxed()),
+        chunk: io::Cursor::default(),
+    };
+    Ok((object, size))
+}
+
+struct Object {
+    url: PathBuf,
+    /// None after an error.
+    rest: Option<BoxStream<'static, Result<Vec<u8>, Error>>>,
+    chunk: io::Cursor<Vec<u8>>,
+}
+
+impl Read for Object {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.chunk.position() == self.chunk.get_ref().len() as u64 {
+            let mut rest = self
+                .rest
+                .take()
+                .ok_or_else(|| io::Error::other("the download has failed"))?;
+            let next = run(&self.url, "read", async move {
+                Ok((rest.try_next().await?, rest))
+            });
+            let (chunk, rest) = next.map_err(io::Error::other)?;
+            let Some(chunk) = chunk else {
+                self.rest = Some(futures_util::stream::empty().boxed());
+                return Ok(0);
+            };
+            (self.chunk, self.rest) = (io::Cursor::new(chunk), Some(rest));
+        }
+        self.chunk.read(buffer)
     }
 }
 
@@ -165,6 +220,10 @@ fn unless_missing<T>(found: Result<T, Error>) -> Result<Option<T>, Error> {
 
 /// The client of the URL's bucket, and the rest of the URL.
 fn connect(url: &Path) -> Result<(BucketClient, Key), BackupError> {
+    connect_for(url, true)
+}
+
+fn connect_for(url: &Path, is_conditional: bool) -> Result<(BucketClient, Key), BackupError> {
     let invalid = || BackupError::InvalidUrl(url.to_owned());
     let (provider, text) = Provider::of(url).ok_or_else(invalid)?;
     let (bucket, key) = text.split_once('/').unwrap_or((text, ""));
@@ -172,7 +231,10 @@ fn connect(url: &Path) -> Result<(BucketClient, Key), BackupError> {
     if bucket.is_empty() {
         return Err(invalid());
     }
-    Ok((bucket_client::of_bucket(provider, bucket, url)?, key))
+    Ok((
+        bucket_client::of_bucket(provider, bucket, is_conditional, url)?,
+        key,
+    ))
 }
 
 fn run<T: Send + 'static>(

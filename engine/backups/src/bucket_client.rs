@@ -7,15 +7,18 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Setting};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Setting, Checksum};
 use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
 use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
-use object_store::{Certificate, ClientOptions, CredentialProvider, ObjectStore, RetryConfig};
+use object_store::{
+    Certificate, ClientConfigKey, ClientOptions, CredentialProvider, ObjectStore, RetryConfig,
+};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::aws_profile::AwsProfile;
 use crate::bucket_error::bucket_error;
 use crate::error::BackupError;
+use crate::http::Connector;
 use crate::provider::Provider;
 
 /// Each retry waits twice as long: together about ten seconds.
@@ -27,8 +30,9 @@ const CREDENTIALS_LIMIT: Duration = Duration::from_secs(5);
 
 pub(crate) type BucketClient = Arc<dyn ObjectStore>;
 
-/// By bucket.
-static CLIENTS: Mutex<BTreeMap<(Provider, String), BucketClient>> = Mutex::new(BTreeMap::new());
+/// By bucket, and whether uploads are conditional.
+static CLIENTS: Mutex<BTreeMap<(Provider, String, bool), BucketClient>> =
+    Mutex::new(BTreeMap::new());
 
 /// Starts work that needs an async runtime.
 pub(crate) fn start<T: Send + 'static>(
@@ -62,17 +66,18 @@ pub(crate) fn wait<T: Send + 'static>(
 pub(crate) fn of_bucket(
     provider: Provider,
     bucket: &str,
+    is_conditional: bool,
     url: &Path,
 ) -> Result<BucketClient, BackupError> {
     let mut clients = CLIENTS.lock().unwrap_or_else(PoisonError::into_inner);
-    let key = (provider, bucket.to_owned());
+    let key = (provider, bucket.to_owned(), is_conditional);
     if let Some(client) = clients.get(&key) {
         return Ok(Arc::clone(client));
     }
     // Fails if it was already done.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let client = match provider {
-        Provider::S3 => connect_to_s3(bucket, url),
+        Provider::S3 => connect_to_s3(bucket, is_conditional, url),
         Provider::Google => connect_to_google(bucket, url),
         Provider::Azure => connect_to_azure(bucket, url),
     }?;
@@ -80,12 +85,24 @@ pub(crate) fn of_bucket(
     Ok(client)
 }
 
-fn client_options() -> ClientOptions {
-    ClientOptions::new()
+/// Variables such as `AWS_PROXY_URL` change them; `prefix` is how the provider's variables start.
+fn client_options(prefix: &str) -> ClientOptions {
+    let defaults = ClientOptions::new()
         .with_connect_timeout(CONNECT_LIMIT)
         // A download can take long on a slow line. Lost connections are noticed anyway.
         .with_timeout_disabled()
-        .with_read_timeout(RETRY_LIMIT)
+        .with_read_timeout(RETRY_LIMIT);
+    let proxy = [
+        ClientConfigKey::ProxyUrl,
+        ClientConfigKey::ProxyCaCertificate,
+        ClientConfigKey::ProxyExcludes,
+    ];
+    proxy.into_iter().fold(defaults, |options, key| {
+        match std::env::var(format!("{prefix}{}", key.as_ref().to_uppercase())) {
+            Ok(value) if !value.is_empty() => options.with_config(key, value),
+            _ => options,
+        }
+    })
 }
 
 fn is_http(endpoint: Option<String>) -> bool {
@@ -105,7 +122,8 @@ fn connect_to_google(bucket: &str, url: &Path) -> Result<BucketClient, BackupErr
     let endpoint = builder.get_config_value(&GoogleConfigKey::BaseUrl);
     let client = builder
         .with_bucket_name(bucket)
-        .with_client_options(client_options().with_allow_http(is_http(endpoint)))
+        .with_client_options(client_options("GOOGLE_").with_allow_http(is_http(endpoint)))
+        .with_http_connector(Connector::default())
         .with_retry(retries())
         .build()
         .map_err(|error| bucket_error("load the credentials for", url, &error))?;
@@ -133,7 +151,8 @@ fn connect_to_azure(container: &str, url: &Path) -> Result<BucketClient, BackupE
     let endpoint = builder.get_config_value(&AzureConfigKey::Endpoint);
     let client = builder
         .with_container_name(container)
-        .with_client_options(client_options().with_allow_http(is_http(endpoint)))
+        .with_client_options(client_options("AZURE_").with_allow_http(is_http(endpoint)))
+        .with_http_connector(Connector::default())
         .with_retry(retries())
         .build()
         .map_err(|error| bucket_error("use", url, &error))?;
@@ -141,9 +160,8 @@ fn connect_to_azure(container: &str, url: &Path) -> Result<BucketClient, BackupE
     Ok(Arc::new(client))
 }
 
-fn connect_to_s3(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> {
-    let mut options = client_options();
-    let profile = AwsProfile::load()?;
+fn s3_options(profile: &AwsProfile) -> Result<ClientOptions, BackupError> {
+    let mut options = client_options("AWS_");
     if let Some(file) = profile.ca_bundle() {
         let read = || {
             let certificates = Certificate::from_pem_bundle(&std::fs::read(&file)?);
@@ -157,6 +175,16 @@ fn connect_to_s3(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> 
             options = options.with_root_certificate(certificate);
         }
     }
+    Ok(options)
+}
+
+fn connect_to_s3(
+    bucket: &str,
+    is_conditional: bool,
+    url: &Path,
+) -> Result<BucketClient, BackupError> {
+    let profile = AwsProfile::load()?;
+    let options = s3_options(&profile)?;
     let mut builder = AmazonS3Builder::from_env();
     let has_keys = builder.get_config_value(&Setting::AccessKeyId).is_some();
     for (setting, value) in profile.settings() {
@@ -170,10 +198,18 @@ fn connect_to_s3(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> 
         }
     }
     let is_set = |setting| builder.get_config_value(&setting).is_some();
-    if is_set(Setting::AccessKeyId) != is_set(Setting::SecretAccessKey)
-        || (is_instance_role_disabled() && would_use_instance_role(&builder))
-    {
-        return Err(no_credentials(Provider::S3, url));
+    // As for AWS' own tools, the environment comes before a profile that no one has named.
+    let has_own_login = has_keys || !profile.is_named() && is_set(Setting::WebIdentityTokenFile);
+    let is_lacking = is_set(Setting::AccessKeyId) != is_set(Setting::SecretAccessKey)
+        || (is_instance_role_disabled() && would_use_instance_role(&builder));
+    // Buckets with Object Lock refuse uploads without a checksum.
+    if !is_set(Setting::Checksum) && profile.wants_checksums() {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
+    match (!has_own_login).then(|| profile.login()).flatten() {
+        Some(login) => builder = builder.with_credentials(Arc::new(login?)),
+        None if is_lacking => return Err(no_credentials(Provider::S3, url)),
+        None => {}
     }
     let endpoint = [Setting::S3Endpoint, Setting::Endpoint];
     let endpoint = endpoint.iter().find_map(|s| builder.get_config_value(s));
@@ -181,6 +217,9 @@ fn connect_to_s3(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> 
     let client = builder
         .with_bucket_name(bucket)
         .with_client_options(options)
+        .with_http_connector(Connector {
+            completes_conditionally: is_conditional,
+        })
         // Not all servers can delete several objects at once.
         .with_disable_bulk_delete(true)
         .with_retry(retries())

@@ -8,6 +8,9 @@ use object_store::Error;
 use crate::error::BackupError;
 use crate::provider::Provider;
 
+const WITHOUT_CHECKSUMS: &str =
+    "if the server doesn't support checksums, set `AWS_REQUEST_CHECKSUM_CALCULATION=when_required`";
+
 /// `doing` completes "cannot ... URL".
 pub(crate) fn bucket_error(doing: &'static str, url: &Path, error: &Error) -> BackupError {
     let Some((provider, _)) = Provider::of(url) else {
@@ -30,6 +33,9 @@ pub(crate) fn bucket_error(doing: &'static str, url: &Path, error: &Error) -> Ba
         "AuthorizationHeaderMalformed"
         | "PermanentRedirect"
         | "IllegalLocationConstraintException" => "set `AWS_REGION` to the bucket's region",
+        "InvalidObjectState" | "BlobArchived" => "have the provider bring it back from the archive",
+        _ if message.to_lowercase().contains("checksum") => WITHOUT_CHECKSUMS,
+        "NotImplemented" if doing == "write" && provider == Provider::S3 => WITHOUT_CHECKSUMS,
         "RequestTimeTooSkewed" => "check the clock of this machine",
         _ => match error {
             Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => {
@@ -46,12 +52,25 @@ pub(crate) fn bucket_error(doing: &'static str, url: &Path, error: &Error) -> Ba
     BackupError::Bucket {
         doing,
         url: url.to_owned(),
-        why: match code {
+        why: match &code {
             Some(code) => format!("{message} ({code})"),
             None => message,
         },
         help,
+        code,
     }
+}
+
+/// Whether a write was refused because its name is taken.
+pub(crate) fn is_taken(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::AlreadyExists { .. } | Error::Precondition { .. }
+    ) || has_code(error, "PreconditionFailed")
+}
+
+pub(crate) fn has_code(error: &Error, code: &str) -> bool {
+    answer(error).0.as_deref() == Some(code)
 }
 
 pub(crate) fn is_bucket_missing(error: &Error) -> bool {

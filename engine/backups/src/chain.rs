@@ -15,6 +15,7 @@ use sha2::{Digest as _, Sha256};
 use crate::backup::{Backup, MANIFEST, SIGNATURE, Unusable};
 use crate::error::BackupError;
 use crate::manifest::Manifest;
+use crate::memory::Memory;
 use crate::signature::Signers;
 use crate::store::Store;
 
@@ -63,7 +64,7 @@ impl PruneRecord {
     ) -> Result<Option<Self>, BackupError> {
         let read = |file| match store.read(&format!("{id}/{file}")) {
             // A damaged record must not prevent a restore.
-            Err(BackupError::File { .. }) => Ok(None),
+            Err(error) if error.about_backup(id, file).is_some() => Ok(None),
             found => found,
         };
         let (Some(text), signature) = (read(MANIFEST)?, read(SIGNATURE)?) else {
@@ -95,32 +96,36 @@ pub(crate) struct Chain {
 }
 
 impl Chain {
-    /// Lists the store again: another machine may have pruned while `backups` were read.
-    pub(crate) fn read(
-        store: &Store,
-        backups: &[Backup],
-        signers: Option<&Signers>,
-    ) -> Result<Self, BackupError> {
+    pub(crate) fn of(backups: &[Backup]) -> Self {
         let named = backups.iter().flat_map(|backup| &backup.manifest.previous);
-        let mut chain = Self {
+        Self {
             present: backups.iter().map(|backup| backup.link.clone()).collect(),
             named_by_manifests: named.cloned().collect(),
             ..Self::default()
-        };
-        let ids = store.prefixes()?.into_iter();
+        }
+    }
+
+    /// Lists the store again: another machine may have pruned while the backups were read.
+    pub(crate) fn read_records(
+        &mut self,
+        store: &Store,
+        memory: &Memory,
+        signers: Option<&Signers>,
+    ) -> Result<(), BackupError> {
+        let ids = memory.prefixes(store)?.into_iter();
         for id in ids.filter(|id| id.starts_with(RECORD_PREFIX)) {
             match PruneRecord::read(store, &id, signers) {
                 Ok(Some(record)) => {
-                    chain.kept.extend(record.kept);
-                    chain.removed.extend(record.removed);
-                    chain.records.push(id);
+                    self.kept.extend(record.kept);
+                    self.removed.extend(record.removed);
+                    self.records.push(id);
                 }
                 Ok(None) => {}
-                Err(BackupError::Unusable(newer)) => chain.newer.push(newer),
+                Err(BackupError::Unusable(newer)) => self.newer.push(newer),
                 Err(error) => return Err(error),
             }
         }
-        Ok(chain)
+        Ok(())
     }
 
     /// The backups that a new manifest has to name.

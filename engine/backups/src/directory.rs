@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use runbook_model::backup_name::is_id;
 use runbook_text::file::{ignore_in_git, sync_dir_of};
+use runbook_text::limited;
 use tempfile::NamedTempFile;
 
 use crate::backup::{MANIFEST, is_written_first};
@@ -56,7 +57,7 @@ impl Directory {
     }
 
     pub(crate) fn read(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
-        self.unless_missing(name, |path| fs::read(path))
+        self.unless_missing(name, |path| limited::read(path, limited::SMALL_FILE))
     }
 
     pub(crate) fn size(&self, name: &str) -> Result<Option<u64>, BackupError> {

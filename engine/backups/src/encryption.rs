@@ -95,8 +95,8 @@ pub(crate) fn check_identity(file: &Path, keys: &BackupKeys) -> Result<(), Backu
 fn identities(file: &Path, keys: &BackupKeys) -> Result<Identities, BackupError> {
     static AGE_FILES: UnlockedKeys<Vec<u8>> = UnlockedKeys::new();
     static SSH_KEYS: UnlockedKeys<ssh::Identity> = UnlockedKeys::new();
-    let mut content =
-        std::fs::read(file).map_err(|error| BackupError::file("read", file, error))?;
+    let mut content = runbook_text::limited::read(file, runbook_text::limited::SMALL_FILE)
+        .map_err(|error| BackupError::file("read", file, error))?;
     let no_key = |why| BackupError::NoPrivateKey {
         path: file.to_owned(),
         why,

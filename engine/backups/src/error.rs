@@ -4,8 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use runbook_model::format::Newer;
+use runbook_model::units::bytes;
 
-use crate::backup::Unusable;
+use crate::backup::{Doubt, Unusable};
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -28,7 +29,27 @@ pub enum BackupError {
         url: PathBuf,
         why: String,
         help: &'static str,
+        /// The server's code for the error, if it has answered.
+        code: Option<String>,
     },
+    #[error("the server of `{}` {what} conditional writes (`If-None-Match`), which keep a backup from being overwritten", url.display())]
+    NoConditions { url: PathBuf, what: &'static str },
+    #[error("AWS' files have no profile `{0}`")]
+    NoProfile(String),
+    #[error("the AWS profile `{profile}` logs in with `{setting}`, but {why}")]
+    ProfileLogin {
+        profile: String,
+        setting: String,
+        why: String,
+    },
+    #[error("`{}` has {} free, but the snapshot needs {}", dir.display(), bytes(*free), bytes(*needed))]
+    NoRoom {
+        dir: PathBuf,
+        needed: u64,
+        free: u64,
+    },
+    #[error("`{}` isn't a snapshot: its content goes on after {}, which is far more than its start declares", path.display(), bytes(*limit))]
+    TooLarge { path: PathBuf, limit: u64 },
     #[error("there are no credentials for `{}`", url.display())]
     NoCredentials { url: PathBuf, help: &'static str },
     #[error("`{}` isn't the URL of a bucket or an object", .0.display())]
@@ -49,8 +70,14 @@ pub enum BackupError {
     NotARecipient(PathBuf),
     #[error("`{id}` isn't a missing backup")]
     NotMissing { id: String },
-    #[error("line {line} of `{}` isn't an allowed signer", path.display())]
-    InvalidSigner { path: PathBuf, line: usize },
+    #[error("line {line} of `{}` isn't an allowed signer: {why}", path.display())]
+    InvalidSigner {
+        path: PathBuf,
+        line: usize,
+        why: &'static str,
+    },
+    #[error("`{}` allows the key in `{}` only at other times, so a backup from now would be refused", signers.display(), key.display())]
+    ExpiredSigner { key: PathBuf, signers: PathBuf },
     #[error("`{}` requires signed backups, and there is no key to sign with", .0.display())]
     NotSigned(PathBuf),
     #[error("the key in `{}` isn't allowed in `{}`, so its backups would be refused", key.display(), signers.display())]
@@ -94,6 +121,33 @@ impl BackupError {
 
     pub(crate) fn unusable(id: &str, why: String) -> Self {
         Self::Unusable(Unusable::new(id, why))
+    }
+
+    /// The error of a stream that has this one inside, or else what `otherwise` makes of it.
+    pub(crate) fn within(error: io::Error, otherwise: impl FnOnce(io::Error) -> Self) -> Self {
+        error.downcast().unwrap_or_else(otherwise)
+    }
+
+    /// The same as a problem of one backup, whose part `what` couldn't be read. None if it concerns
+    /// the whole store, such as a server that is down.
+    pub(crate) fn about_backup(&self, id: &str, what: &str) -> Option<Self> {
+        let (why, doubt) = match self {
+            Self::File { source, .. } => (format!("{what} can't be read: {source}"), None),
+            Self::Bucket {
+                code: Some(code),
+                why,
+                ..
+            } => match code.as_str() {
+                "InvalidObjectState" | "BlobArchived" => {
+                    ("it is archived".to_owned(), Some(Doubt::Archived))
+                }
+                "NoSuchBucket" | "ContainerNotFound" => return None,
+                _ => (format!("{what} can't be read: {why}"), Some(Doubt::Refused)),
+            },
+            _ => return None,
+        };
+        let id = id.to_owned();
+        Some(Self::Unusable(Unusable { id, why, doubt }))
     }
 
     /// Whether another object already has the name.
@@ -140,14 +194,30 @@ impl BackupError {
             Self::UnknownSigner { .. } => {
                 "add its public key to that file, or change `backup_signing_key` in the inventory"
             }
-            Self::Temporary { .. } => "free some space; TMPDIR chooses another directory",
+            Self::Temporary { .. } | Self::NoRoom { .. } => {
+                "free some space; TMPDIR chooses another directory"
+            }
             Self::Unpack { .. } => {
                 "the file is damaged, or there is too little space; TMPDIR chooses another directory"
             }
             Self::NoStore(_) => {
                 "create the directory or mount its file system, or change `backup_store` in the inventory"
             }
-            Self::Unusable(Unusable { is_newer: true, .. }) | Self::NewerInStore(_) => Newer::HELP,
+            Self::Unusable(Unusable {
+                doubt: Some(doubt), ..
+            }) => doubt.help(),
+            Self::NewerInStore(_) => Newer::HELP,
+            Self::NoConditions { .. } => {
+                "if only one machine saves this cluster's backups, set `backup_conditional_writes=false` in the inventory"
+            }
+            Self::NoProfile(_) => "correct `AWS_PROFILE`, or add the profile to `~/.aws/config`",
+            Self::ProfileLogin { .. } => {
+                "`aws configure export-credentials` has to work with this profile, and may need `aws sso login` first; or set `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`"
+            }
+            Self::TooLarge { .. } => "check that it's the right file",
+            Self::ExpiredSigner { .. } => {
+                "check `valid-after` and `valid-before` in that file and this machine's clock, or change `backup_signing_key`"
+            }
             Self::Unusable(_) => {
                 "`runbook backups` lists the others; `-e snapshot=FILE` restores any snapshot file"
             }
@@ -161,6 +231,20 @@ impl BackupError {
                 "set `backup_store` in the inventory to a place that only this cluster uses; `-e snapshot=FILE` restores any snapshot file"
             }
             Self::FromFuture { .. } => "check the clock of this machine; nothing was removed",
+        }
+    }
+}
+
+impl Doubt {
+    const fn help(self) -> &'static str {
+        match self {
+            Self::Newer => Newer::HELP,
+            Self::Archived => {
+                "have the provider bring its files back from the archive, or name another backup from `runbook backups`"
+            }
+            Self::Refused => {
+                "check what these credentials may read, or name another backup from `runbook backups`"
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The keys of a cluster's backups.
+//! What it takes to use a cluster's backups, besides their place.
 
 use std::path::{Path, PathBuf};
 
@@ -6,6 +6,7 @@ use age::secrecy::SecretString;
 
 use crate::encryption::check_identity;
 use crate::error::BackupError;
+use crate::memory::Memory;
 use crate::signature::signing_key;
 
 /// As the inventory names them. Private keys are read from their files when they are needed.
@@ -24,6 +25,9 @@ pub struct BackupKeys {
     pub passphrase_file: Option<PathBuf>,
     /// Asks for the passphrase of the key in a file. Returns none if there is no one to ask.
     pub ask_passphrase: Option<fn(&Path) -> Option<SecretString>>,
+    /// The inventory accepts a server without conditional writes.
+    pub without_conditions: bool,
+    pub memory: Memory,
 }
 
 impl BackupKeys {
@@ -32,7 +36,7 @@ impl BackupKeys {
     /// # Errors
     /// If it can't sign new backups.
     pub fn unlock_signing_key(&self) -> Result<(), BackupError> {
-        signing_key(self).map(drop)
+        signing_key(self, jiff::Timestamp::now()).map(drop)
     }
 
     /// Asks for its passphrase now, if it has one.

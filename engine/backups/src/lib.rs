@@ -12,6 +12,7 @@
 //! The manifest is written last: a backup without one doesn't exist. No backup is ever
 //! overwritten.
 
+mod aws_login;
 mod aws_profile;
 mod backup;
 mod backups;
@@ -19,18 +20,23 @@ mod bucket;
 mod bucket_client;
 mod bucket_error;
 mod chain;
+mod choice;
 mod directory;
+mod download;
 mod encryption;
 mod error;
 mod hashing_writer;
+mod http;
 mod keep_rules;
 mod keys;
+mod listing;
 mod manifest;
+mod memory;
+mod names;
 mod owner;
 mod packing;
 mod passphrase;
 mod plain_snapshot;
-mod private_copy;
 mod provider;
 mod run_backup;
 mod signature;
@@ -38,16 +44,20 @@ mod store;
 mod temporary_file;
 mod upload;
 
-pub use backup::{Backup, Unusable};
-pub use backups::{Backups, Chosen, Listing, Pruned};
+pub use backup::{Backup, Doubt, Unusable};
+pub use backups::{Backups, Pruned};
 pub use chain::ManifestLink;
+pub use choice::Chosen;
 pub use error::BackupError;
+pub use http::answered_requests;
 pub use keep_rules::{InvalidKeepRules, KeepRules};
 pub use keys::BackupKeys;
+pub use listing::Listing;
 pub use manifest::{Manifest, StoredFile};
+pub use memory::Memory;
 pub use owner::Cluster;
-pub use plain_snapshot::PlainSnapshot;
+pub use plain_snapshot::{PlainSnapshot, verify_snapshot};
 pub use run_backup::RunBackup;
 pub use runbook_model::backup_name::Wanted;
 pub use store::{Store, is_url};
-pub use temporary_file::TemporaryFile;
+pub use temporary_file::{TemporaryFile, free_bytes};

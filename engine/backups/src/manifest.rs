@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
 use runbook_model::format::{Format, Newer};
+use runbook_text::limited;
 use serde::{Deserialize, Serialize};
 
 use crate::backup::{Backup, name_of};
@@ -117,7 +118,7 @@ impl Manifest {
 
     /// Loads the manifest next to a single file, if there is a valid one.
     pub fn load(snapshot: &Path) -> Option<Self> {
-        let text = std::fs::read(Self::path(snapshot)).ok()?;
+        let text = limited::read(&Self::path(snapshot), limited::SMALL_FILE).ok()?;
         Self::check_format(&text).ok()?;
         serde_json::from_slice(&text).ok()
     }

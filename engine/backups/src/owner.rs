@@ -107,18 +107,23 @@ fn marks(manifest: &Manifest) -> Vec<&String> {
 }
 
 /// The names of the backups that no chain of shared inventories or machines connects with `start`.
-fn unconnected(start: &Manifest, backups: &[Backup]) -> BTreeSet<String> {
+fn unconnected<'a>(start: &'a Manifest, backups: &'a [Backup]) -> BTreeSet<String> {
     let (old, mut rest): (Vec<_>, Vec<_>) =
         backups.iter().partition(|b| marks(&b.manifest).is_empty());
     let mut known: BTreeSet<_> = marks(start).into_iter().collect();
     let mut own_ids = BTreeSet::new();
     loop {
-        let is_connected = |b: &mut &Backup| marks(&b.manifest).iter().any(|m| known.contains(m));
+        // Each one is learned from at once, or a long chain would take a round for each link.
+        let is_connected = |backup: &mut &'a Backup| {
+            let own = marks(&backup.manifest);
+            let is_connected = own.iter().any(|mark| known.contains(mark));
+            known.extend(own.into_iter().filter(|_| is_connected));
+            is_connected
+        };
         let connected: Vec<_> = rest.extract_if(.., is_connected).collect();
         if connected.is_empty() {
             break;
         }
-        known.extend(connected.iter().flat_map(|b| marks(&b.manifest)));
         own_ids.extend(connected.iter().map(|b| &b.manifest.cluster_id));
     }
     // Manifests of earlier releases have only a cluster id.

@@ -4,18 +4,25 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 
 use flate2::bufread::{DeflateDecoder, MultiGzDecoder};
 
-/// Returns the unpacked content, and whether it was compressed.
-pub(crate) fn unpack(mut packed: Box<dyn BufRead>) -> io::Result<(Box<dyn Read>, bool)> {
-    let unpacked: Box<dyn Read> = match packed.fill_buf()? {
-        [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(packed)),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(zstd::Decoder::with_buffer(packed)?),
-        [b'P', b'K', 3, 4, ..] => {
+const GZIP: &[u8] = &[0x1f, 0x8b];
+const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+const ZIP: &[u8] = b"PK\x03\x04";
+
+pub(crate) fn is_packed(start: &[u8]) -> bool {
+    [GZIP, ZSTD, ZIP].iter().any(|mark| start.starts_with(mark))
+}
+
+/// Returns the content, whether it's compressed or not.
+pub(crate) fn unpack(mut packed: Box<dyn BufRead>) -> io::Result<Box<dyn Read>> {
+    Ok(match packed.fill_buf()? {
+        start if start.starts_with(GZIP) => Box::new(MultiGzDecoder::new(packed)),
+        start if start.starts_with(ZSTD) => Box::new(zstd::Decoder::with_buffer(packed)?),
+        start if start.starts_with(ZIP) => {
             skip_zip_header(&mut packed)?;
             Box::new(DeflateDecoder::new(packed))
         }
-        _ => return Ok((packed, false)),
-    };
-    Ok((unpacked, true))
+        _ => packed,
+    })
 }
 
 /// K3s puts a snapshot into a zip file of its own. What follows the file's content isn't needed:

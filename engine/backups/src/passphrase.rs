@@ -45,7 +45,7 @@ impl<K: Clone> UnlockedKeys<K> {
 }
 
 fn first_line(path: &Path) -> Result<SecretString, BackupError> {
-    let text = std::fs::read_to_string(path);
+    let text = runbook_text::limited::read_text(path, runbook_text::limited::SMALL_FILE);
     let text = text.map_err(|error| BackupError::file("read", path, error))?;
     Ok(text.lines().next().unwrap_or_default().into())
 }

@@ -26,7 +26,7 @@ impl Provider {
     pub(crate) const fn help_without_credentials(self) -> &'static str {
         match self {
             Self::S3 => {
-                "set `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or `AWS_PROFILE` for a profile in `~/.aws`; other kinds of login work after `eval $(aws configure export-credentials --format env)`"
+                "set `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or `AWS_PROFILE` for a profile in `~/.aws`"
             }
             Self::Google => {
                 "set `GOOGLE_APPLICATION_CREDENTIALS` to the key file of a service account, or run `gcloud auth application-default login`"

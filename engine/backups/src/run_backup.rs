@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use runbook_model::backup_name::{PendingBackup, is_id};
+use runbook_model::backup_name::PendingBackup;
 
 use crate::backup::Backup;
 use crate::error::BackupError;
 use crate::keys::BackupKeys;
+use crate::names::Names;
 use crate::signature::Signers;
 use crate::store::Store;
 
@@ -37,13 +38,30 @@ impl RunBackup {
     /// # Errors
     /// If the run hasn't saved one, or the store can't be read.
     pub fn find(&self, keys: &BackupKeys) -> Result<Backup, BackupError> {
+        self.find_among(keys, usize::MAX)
+    }
+
+    /// Like [`Self::find`], but only among the newest backups: enough to see whether a run has just
+    /// saved one.
+    ///
+    /// # Errors
+    /// As for [`Self::find`].
+    pub fn find_recent(&self, keys: &BackupKeys) -> Result<Backup, BackupError> {
+        self.find_among(keys, 0)
+    }
+
+    fn find_among(&self, keys: &BackupKeys, older: usize) -> Result<Backup, BackupError> {
         let signers = Signers::load(keys)?;
-        let mut ids = self.store.prefixes()?;
-        ids.retain(|id| is_id(id));
+        let names = Names::new(&keys.memory.prefixes(&self.store)?);
+        let newest = names.newest(self.store.width());
+        let others = names
+            .all()
+            .iter()
+            .map(String::as_str)
+            .filter(|id| !newest.contains(id));
         // A run that was interrupted while it saved one may have saved another.
-        ids.sort_by(|a, b| b.cmp(a));
-        for id in ids {
-            match Backup::read(&self.store, &id, signers.as_ref()) {
+        for id in newest.iter().rev().copied().chain(others.take(older)) {
+            match Backup::read(&self.store, id, keys, signers.as_ref()) {
                 Ok(Some(backup)) if backup.manifest.run == self.run => return Ok(backup),
                 Ok(_) | Err(BackupError::Unusable(_)) => {}
                 Err(error) => return Err(error),

@@ -1,13 +1,13 @@
 //! Signatures of manifests, in the format of `ssh-keygen -Y`.
 
-use std::fs;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use age::secrecy::ExposeSecret as _;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use ssh_key::authorized_keys::ConfigOpts;
+use runbook_text::limited;
 use ssh_key::{HashAlg, LineEnding, PrivateKey, PublicKey, SshSig};
 
 use crate::error::BackupError;
@@ -38,15 +38,16 @@ impl Signers {
         let Some(path) = &keys.signers else {
             return Ok(None);
         };
-        let text = fs::read_to_string(path);
+        let text = limited::read(path, limited::SMALL_FILE);
         let text = text.map_err(|error| BackupError::file("read", path, error))?;
         let mut signers = Vec::new();
-        for (index, line) in text.lines().enumerate() {
+        for (index, line) in String::from_utf8_lossy(&text).lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let parsed = Signer::parse(line).ok_or_else(|| BackupError::InvalidSigner {
+            let parsed = Signer::parse(line).map_err(|why| BackupError::InvalidSigner {
+                why,
                 path: path.clone(),
                 line: index + 1,
             });
@@ -73,11 +74,7 @@ impl Signers {
             SshSig::from_pem(signature).map_err(|_| "its signature is damaged".to_owned())?;
         let key = signature.public_key();
         let fits = |signer: &&Signer| {
-            let is_in_time = |time| {
-                signer.after.is_none_or(|after| time >= after)
-                    && signer.before.is_none_or(|before| time < before)
-            };
-            signer.key.key_data() == key && taken_at.is_some_and(is_in_time)
+            signer.key.key_data() == key && taken_at.is_some_and(|at| signer.is_valid(at))
         };
         let Some(signer) = self.signers.iter().find(fits) else {
             return Err(format!(
@@ -94,46 +91,104 @@ impl Signers {
 }
 
 impl Signer {
-    /// `PRINCIPALS [OPTIONS] KEY`. `Some(None)` if the key may not sign backups.
-    fn parse(line: &str) -> Option<Option<Self>> {
-        let (principals, rest) = line.split_once([' ', '\t'])?;
-        let rest = rest.trim_start();
-        let (options, key) = match PublicKey::from_openssh(rest) {
+    /// `PRINCIPALS [OPTIONS] KEY`, as `ssh-keygen` reads it. None if the key may not sign backups.
+    fn parse(line: &str) -> Result<Option<Self>, &'static str> {
+        let (principals, rest) = split_unquoted(line, char::is_whitespace);
+        let key_in = |text: &str| {
+            PublicKey::from_openssh(&Vec::from_iter(text.split_whitespace().take(2)).join(" "))
+        };
+        let (mut options, key) = match key_in(rest) {
             Ok(key) => ("", key),
             Err(_) => {
-                let (options, key) = rest.split_once([' ', '\t'])?;
-                (options, PublicKey::from_openssh(key.trim_start()).ok()?)
+                let (options, key) = split_unquoted(rest.trim_start(), char::is_whitespace);
+                (options, key_in(key).map_err(|_| "it has no public key")?)
             }
         };
         let mut signer = Self {
-            principals: principals.to_owned(),
+            principals: principals.trim_matches('"').to_owned(),
             key,
             after: None,
             before: None,
         };
-        for option in ConfigOpts::new(options).ok()?.iter() {
+        let (mut may_sign, mut seen) = (true, BTreeSet::new());
+        while !options.is_empty() {
+            let option;
+            (option, options) = split_unquoted(options, |c| c == ',');
             let (name, value) = option.split_once('=').unwrap_or((option, ""));
-            let value = value.trim_matches('"');
+            let value = value
+                .strip_prefix('"')
+                .and_then(|value| value.strip_suffix('"'));
+            let value = value.ok_or("the value of an option isn't in double quotes");
+            let time = || {
+                parse_time(value?)
+                    .map(Some)
+                    .ok_or("a time isn't `YYYYMMDD[HHMM[SS]][Z]`")
+            };
             match name.to_ascii_lowercase().as_str() {
-                "namespaces"
-                    if value
-                        .split(',')
-                        .any(|name| name == NAMESPACE || name == "*") => {}
-                "valid-after" => signer.after = Some(parse_time(value)?),
-                "valid-before" => signer.before = Some(parse_time(value)?),
-                // Other purposes, and certificates.
-                _ => return Some(None),
+                name if !seen.insert(name.to_owned()) => return Err("an option appears twice"),
+                "namespaces" => may_sign &= matches_list(value?, NAMESPACE),
+                "valid-after" => signer.after = time()?,
+                "valid-before" => signer.before = time()?,
+                // It only vouches for certificates, and backups aren't signed with those.
+                "cert-authority" => may_sign = false,
+                _ => return Err("it has an unknown option"),
             }
         }
-        Some(Some(signer))
+        if signer
+            .before
+            .is_some_and(|before| Some(before) <= signer.after)
+        {
+            return Err("`valid-before` isn't later than `valid-after`");
+        }
+        Ok(may_sign.then_some(signer))
+    }
+
+    fn is_valid(&self, at: Timestamp) -> bool {
+        self.after.is_none_or(|after| at >= after) && self.before.is_none_or(|before| at <= before)
     }
 }
 
-/// `YYYYMMDD[HHMM[SS]][Z]`. Without `Z`, it's the local time.
+/// Splits at the first separator that isn't in double quotes.
+fn split_unquoted(text: &str, is_separator: fn(char) -> bool) -> (&str, &str) {
+    let mut is_quoted = false;
+    let parts = text.split_once(|c| {
+        is_quoted ^= c == '"';
+        !is_quoted && is_separator(c)
+    });
+    parts.unwrap_or((text, ""))
+}
+
+/// ssh's list of patterns: one has to match, and none with `!` before it.
+fn matches_list(patterns: &str, name: &str) -> bool {
+    let (excluded, included): (Vec<_>, Vec<_>) =
+        patterns.split(',').partition(|p| p.starts_with('!'));
+    included.iter().any(|pattern| matches(pattern, name))
+        && !excluded.iter().any(|pattern| matches(&pattern[1..], name))
+}
+
+/// With `*` for any text and `?` for one character. `name` is ASCII.
+fn matches(pattern: &str, name: &str) -> bool {
+    // The lengths of the name's starts that the pattern so far matches.
+    let mut lengths = vec![0];
+    for c in pattern.chars() {
+        lengths = match (c, lengths.first()) {
+            ('*', Some(least)) => (*least..=name.len()).collect(),
+            _ => {
+                let fits =
+                    |at: &usize| *at < name.len() && (c == '?' || name[*at..].starts_with(c));
+                lengths.into_iter().filter(fits).map(|at| at + 1).collect()
+            }
+        };
+    }
+    lengths.contains(&name.len())
+}
+
+/// `YYYYMMDD[HHMM[SS]][Z]`. Without `Z` or `UTC`, it's the local time.
 fn parse_time(text: &str) -> Option<Timestamp> {
-    let (digits, zone) = match text.strip_suffix(['Z', 'z']) {
+    let text = text.to_ascii_uppercase();
+    let (digits, zone) = match text.strip_suffix('Z').or_else(|| text.strip_suffix("UTC")) {
         Some(digits) => (digits, TimeZone::UTC),
-        None => (text, TimeZone::system()),
+        None => (text.as_str(), TimeZone::system()),
     };
     let format = match digits.len() {
         8 | 12 | 14 => format!("{digits:0<14}"),
@@ -146,8 +201,11 @@ fn parse_time(text: &str) -> Option<Timestamp> {
 /// The key that signs new backups; none if they aren't signed.
 ///
 /// # Errors
-/// If it can't be used, or restores would refuse its signatures.
-pub(crate) fn signing_key(keys: &BackupKeys) -> Result<Option<PrivateKey>, BackupError> {
+/// If it can't be used, or restores would refuse what it signs at this time.
+pub(crate) fn signing_key(
+    keys: &BackupKeys,
+    at: Timestamp,
+) -> Result<Option<PrivateKey>, BackupError> {
     static UNLOCKED: UnlockedKeys<PrivateKey> = UnlockedKeys::new();
     let signers = Signers::load(keys)?;
     let Some(path) = &keys.signing_key else {
@@ -156,18 +214,26 @@ pub(crate) fn signing_key(keys: &BackupKeys) -> Result<Option<PrivateKey>, Backu
             None => Ok(None),
         };
     };
-    let text = fs::read(path).map_err(|error| BackupError::file("read", path, error))?;
+    let text = limited::read(path, limited::SMALL_FILE)
+        .map_err(|error| BackupError::file("read", path, error))?;
     let no_key = |why| BackupError::NoPrivateKey {
         path: path.clone(),
         why,
     };
     let key = PrivateKey::from_openssh(text).map_err(|_| no_key("it isn't an SSH key"))?;
-    let is_allowed = |signers: &Signers| {
-        let mut allowed = signers.signers.iter();
-        allowed.any(|signer| signer.key.key_data() == key.public_key().key_data())
+    let is_allowed = |signers: &Signers, at: Option<Timestamp>| {
+        let mut own = signers
+            .signers
+            .iter()
+            .filter(|signer| signer.key.key_data() == key.public_key().key_data());
+        own.any(|signer| at.is_none_or(|at| signer.is_valid(at)))
     };
     match signers {
-        Some(signers) if !is_allowed(&signers) => Err(BackupError::UnknownSigner {
+        Some(signers) if !is_allowed(&signers, None) => Err(BackupError::UnknownSigner {
+            key: path.clone(),
+            signers: signers.path,
+        }),
+        Some(signers) if !is_allowed(&signers, Some(at)) => Err(BackupError::ExpiredSigner {
             key: path.clone(),
             signers: signers.path,
         }),

@@ -8,6 +8,7 @@ pub use runbook_model::backup_name::is_url;
 use crate::bucket::Bucket;
 use crate::directory::Directory;
 use crate::error::BackupError;
+use crate::keys::BackupKeys;
 
 /// Objects with names such as `BACKUP/manifest.json`, in a directory or in a bucket. They are
 /// created, read, listed and removed, but never changed.
@@ -78,11 +79,12 @@ impl Store {
     pub(crate) fn create<T>(
         &self,
         name: &str,
+        keys: &BackupKeys,
         write: impl FnOnce(&mut dyn Write) -> std::io::Result<T>,
     ) -> Result<T, BackupError> {
         match self {
             Self::Directory(directory) => directory.create(name, write),
-            Self::Bucket(bucket) => bucket.create(name, write),
+            Self::Bucket(bucket) => bucket.create(name, !keys.without_conditions, write),
         }
     }
 

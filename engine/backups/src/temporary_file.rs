@@ -20,6 +20,18 @@ pub(crate) fn temporary_dir() -> PathBuf {
     dir.map_or_else(|| "/var/tmp".into(), PathBuf::from)
 }
 
+/// The free space on a file's file system. None if it doesn't say, as some over a network don't.
+pub fn free_bytes(file: &File) -> Option<u64> {
+    let space = rustix::fs::fstatvfs(file)
+        .ok()
+        .filter(|space| space.f_blocks > 0)?;
+    let blocks = match rustix::process::geteuid().is_root() {
+        true => space.f_bfree,
+        false => space.f_bavail,
+    };
+    Some(blocks.saturating_mul(space.f_frsize))
+}
+
 impl TemporaryFile {
     /// Creates the file in `TMPDIR` or `/var/tmp`: `/tmp` is often kept in memory, where a large
     /// snapshot may not fit.
@@ -31,6 +43,19 @@ impl TemporaryFile {
         match tempfile::tempfile_in(&dir) {
             Ok(file) => Ok(Self { file, dir }),
             Err(source) => Err(BackupError::Temporary { dir, source }),
+        }
+    }
+
+    /// # Errors
+    /// If its file system hasn't this many bytes free.
+    pub fn check_room(&self, needed: u64) -> Result<(), BackupError> {
+        match free_bytes(&self.file).filter(|free| *free < needed) {
+            Some(free) => Err(BackupError::NoRoom {
+                dir: self.dir.clone(),
+                needed,
+                free,
+            }),
+            None => Ok(()),
         }
     }
 

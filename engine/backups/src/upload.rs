@@ -10,6 +10,7 @@ use object_store::{
     Error, MultipartUpload, ObjectStore as _, ObjectStoreExt as _, PutMode, PutPayload,
 };
 
+use crate::backup::CLAIM;
 use crate::bucket_client::{BucketClient, start, wait};
 
 /// The smallest that S3 allows. With its limit of 10,000 parts, that is enough for 52 GB.
@@ -17,11 +18,13 @@ const PART_SIZE: usize = 5 << 20;
 /// Together with the one that is being filled, they take 15 MiB of memory.
 const PARTS_AT_ONCE: usize = 2;
 
-/// Small objects are sent at once, large ones in parts. An existing object is never replaced: S3
-/// can't promise that for parts, so an empty object reserves the name of a large one.
+/// Small objects are sent at once, large ones in parts. No name is ever written twice, so that
+/// credentials which can't delete or overwrite are enough.
 pub(crate) struct Upload {
     client: BucketClient,
     key: Key,
+    /// Whether the server is asked to refuse a name that is taken.
+    is_conditional: bool,
     buffer: Vec<u8>,
     multipart: Option<Box<dyn MultipartUpload>>,
     parts: VecDeque<Receiver<Result<(), Error>>>,
@@ -29,10 +32,11 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    pub(crate) const fn new(client: BucketClient, key: Key) -> Self {
+    pub(crate) const fn new(client: BucketClient, key: Key, is_conditional: bool) -> Self {
         Self {
             client,
             key,
+            is_conditional,
             buffer: Vec::new(),
             multipart: None,
             parts: VecDeque::new(),
@@ -40,11 +44,20 @@ impl Upload {
         }
     }
 
+    /// The name of [`CLAIM`] next to this object.
+    fn claim(&self) -> Key {
+        let mut parts: Vec<_> = self.key.parts().collect();
+        parts.pop();
+        parts.into_iter().chain([CLAIM.into()]).collect()
+    }
+
     fn send_part(&mut self) -> io::Result<()> {
         let mut upload = match self.multipart.take() {
             Some(upload) => upload,
             None => {
-                self.create(PutPayload::new())?;
+                if self.is_conditional {
+                    self.create(self.claim(), "\n".into())?;
+                }
                 let (client, key) = (Arc::clone(&self.client), self.key.clone());
                 let started = wait(async move { client.put_multipart(&key).await });
                 self.check(started?)?
@@ -67,10 +80,14 @@ impl Upload {
         Ok(())
     }
 
-    fn create(&mut self, content: PutPayload) -> io::Result<()> {
-        let (client, key) = (Arc::clone(&self.client), self.key.clone());
-        let created =
-            wait(async move { client.put_opts(&key, content, PutMode::Create.into()).await });
+    fn create(&mut self, key: Key, content: PutPayload) -> io::Result<()> {
+        let client = Arc::clone(&self.client);
+        let mode = if self.is_conditional {
+            PutMode::Create
+        } else {
+            PutMode::Overwrite
+        };
+        let created = wait(async move { client.put_opts(&key, content, mode.into()).await });
         self.check(created?).map(drop)
     }
 
@@ -85,7 +102,7 @@ impl Upload {
     pub(crate) fn finish(&mut self) -> io::Result<()> {
         if self.multipart.is_none() {
             let content = std::mem::take(&mut self.buffer);
-            return self.create(content.into());
+            return self.create(self.key.clone(), content.into());
         }
         if !self.buffer.is_empty() {
             self.send_part()?;
@@ -106,12 +123,15 @@ impl Upload {
     /// Removes the parts that were sent, if possible. Returns why the upload failed; none if the
     /// server isn't the reason.
     pub(crate) fn abandon(self) -> Option<Error> {
+        let claim = self.is_conditional.then(|| self.claim());
         if let Some(mut upload) = self.multipart {
-            let (client, key) = (self.client, self.key);
+            let client = self.client;
             // The first error is the one to report.
             let _ = wait(async move {
                 let _ = upload.abort().await;
-                let _ = client.delete(&key).await;
+                if let Some(claim) = claim {
+                    let _ = client.delete(&claim).await;
+                }
             });
         }
         self.error

@@ -3,11 +3,11 @@
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use runbook_backups::{Backups, Listing};
+use runbook_backups::{BackupError, Backups, Listing, answered_requests};
 use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
 use runbook_monitor::BackupStatus;
@@ -17,7 +17,7 @@ use sha2::{Digest as _, Sha256};
 use crate::environment::Environment;
 use crate::rehearsals::{last_in_store, proven_restores};
 
-const LISTING_LIMIT: Duration = Duration::from_secs(5);
+const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 /// A backup that is further in the future would hide that no new ones are taken.
 const CLOCK_TOLERANCE_S: i64 = 3600;
 
@@ -35,9 +35,15 @@ pub fn read(
         if is_patient {
             Duration::MAX
         } else {
-            LISTING_LIMIT
+            SILENCE_LIMIT
         },
     );
+    let refusal = listing.as_ref().map(|listing| listing.refusal().cloned());
+    let unreadable = match refusal {
+        Ok(refusal) => refusal.map(|backup| explain(&BackupError::Unusable(backup))),
+        Err(why) => Some(why.clone()),
+    };
+    let listing = listing.ok().filter(|_| unreadable.is_none());
     let newest_at = listing.as_ref().map(newest);
     let newest_at = newest_at.filter(|at| *at > 0 || settings.store.is_some());
     let failure = fs::read_to_string(failure_file(&store, environment));
@@ -45,6 +51,7 @@ pub fn read(
     let proven = proven_restores(environment);
     let proof = last_in_store(&proven, &store).map(|(_, proof)| proof);
     let status = BackupStatus {
+        unreadable,
         newest_at,
         failed_at: failed_at.filter(|at| Some(*at) >= newest_at),
         proven_at: proof.map(|proof| proof.at),
@@ -56,12 +63,29 @@ pub fn read(
     )
 }
 
-/// None if the store can't be read.
-fn list(backups: Backups, limit: Duration) -> Option<Listing> {
+/// The error says why the store can't be read.
+fn list(backups: Backups, limit: Duration) -> Result<Listing, String> {
     let (sender, receiver) = sync_channel(1);
+    let place = backups.store().place().display().to_string();
     // `status` must not wait for a server that is down.
-    std::thread::spawn(move || drop(sender.send(backups.list())));
-    receiver.recv_timeout(limit).ok()?.ok()
+    std::thread::spawn(move || drop(sender.send(backups.list_recent())));
+    loop {
+        let answered = answered_requests();
+        match receiver.recv_timeout(limit) {
+            Ok(listing) => return listing.map_err(|error| explain(&error)),
+            Err(RecvTimeoutError::Timeout) if answered_requests() > answered => {}
+            Err(_) => {
+                return Err(format!(
+                    "`{place}` gave no answer within {} s; `status --deep` waits for the reason",
+                    limit.as_secs()
+                ));
+            }
+        }
+    }
+}
+
+fn explain(error: &BackupError) -> String {
+    format!("{error}; {}", error.help())
 }
 
 /// 0 if there is no backup.

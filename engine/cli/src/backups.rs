@@ -1,8 +1,11 @@
 //! The backups of the inventory's cluster.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
-use runbook_backups::{BackupError, BackupKeys, Backups, Cluster, RunBackup, Store, is_url};
+use runbook_backups::{
+    BackupError, BackupKeys, Backups, Cluster, Memory, RunBackup, Store, is_url,
+};
 use runbook_inventory::{BackupSettings, Inventory};
 use runbook_model::action::Action;
 use runbook_model::plan::Plan;
@@ -64,6 +67,7 @@ pub fn inventory_paths(inventory: &Inventory) -> Option<String> {
 }
 
 pub fn keys(settings: &BackupSettings) -> BackupKeys {
+    static MEMORY: LazyLock<Memory> = LazyLock::new(Memory::for_one_command);
     BackupKeys {
         recipients: settings.recipients.clone(),
         identity: settings.identity.clone(),
@@ -71,6 +75,8 @@ pub fn keys(settings: &BackupSettings) -> BackupKeys {
         signers: settings.signers.clone(),
         passphrase_file: settings.passphrase_file.clone(),
         ask_passphrase: Some(ask_passphrase),
+        without_conditions: settings.without_conditions,
+        memory: MEMORY.clone(),
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use runbook_text::limited;
+
 /// A file that is compiled into the binary.
 pub struct EmbeddedFile {
     /// Such as `restore.etcdrb`.
@@ -144,9 +146,11 @@ fn embedded(file: &str) -> Option<SourceFile> {
 }
 
 fn read(path: &Path) -> Result<SourceFile, LookupError> {
-    let text = std::fs::read_to_string(path).map_err(|source| LookupError::Unreadable {
-        path: path.display().to_string(),
-        source,
+    let text = limited::read_text(path, limited::SMALL_FILE).map_err(|source| {
+        LookupError::Unreadable {
+            path: path.display().to_string(),
+            source,
+        }
     })?;
     Ok(SourceFile {
         name: path.display().to_string(),

@@ -8,6 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use jiff::Timestamp;
 use runbook_backups::{BackupError, BackupKeys, Backups, Wanted, is_url};
 use runbook_plan::{BackupProblem, FileDigest, Files};
+use runbook_text::limited;
 
 #[derive(Clone, Debug)]
 struct FoundBackup {
@@ -139,7 +140,7 @@ impl Files for LocalFiles {
     }
 
     fn text(&self, path: &str) -> Option<String> {
-        std::fs::read_to_string(path).ok()
+        limited::read_text(Path::new(path), limited::SMALL_FILE).ok()
     }
 
     fn matching(&self, pattern: &str) -> Vec<String> {

@@ -8,8 +8,8 @@
 //!   `host_facts` and `passwords` add what an Ansible repository keeps outside of it.
 //! - `planning` gathers them for the planner, which asks `real_hosts` or `observation` about hosts
 //!   and `local_files` about files; `plan_file` reads saved plans.
-//! - `runner` connects to the hosts and runs a plan; `progress` shows it, `operator` asks
-//!   questions.
+//! - `runner` connects to the hosts and runs a plan; `progress` and `ticker` show it,
+//!   `operator` asks questions.
 //! - `examination` finds out what is wrong with a cluster, and `advice` plans what would help.
 //! - `stored_runs` and `host_runs` find an earlier run, here or on the hosts. `takeover` prepares to
 //!   continue it, with its hosts from `reconnect` and its files from `run_files`.
@@ -19,9 +19,10 @@
 // The standard macros panic if the stream is closed, as after `2>&1 | head`. That would end a run
 // halfway, so these replace them in all modules.
 macro_rules! eprint {
-    ($($format:tt)*) => {
-        drop(std::io::Write::write_fmt(&mut std::io::stderr(), format_args!($($format)*)))
-    };
+    ($($format:tt)*) => {{
+        $crate::ticker::erase_line();
+        let _ = std::io::Write::write_fmt(&mut std::io::stderr(), format_args!($($format)*));
+    }};
 }
 macro_rules! eprintln {
     () => { eprint!("\n") };
@@ -63,6 +64,7 @@ mod runner;
 mod stored_runs;
 mod takeover;
 mod terminal;
+mod ticker;
 mod topics;
 mod version;
 
@@ -119,6 +121,7 @@ fn main() -> ExitCode {
         }
     };
     let environment = Environment::read();
+    ticker::start(environment.stderr_is_terminal);
     match command::run(&cli.command, &environment) {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {

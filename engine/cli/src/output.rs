@@ -17,6 +17,7 @@ use crate::failure::{self, Failure};
 
 /// Prints to standard output. A closed pipe (`| head`) isn't an error.
 pub fn print(text: &str) -> Result<(), Failure> {
+    crate::ticker::erase_line();
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),

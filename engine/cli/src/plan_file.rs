@@ -12,7 +12,8 @@ use jiff::Timestamp;
 use runbook_model::format::Newer;
 use runbook_plan::{Drift, DriftLocation, PlanFile, PlanFileError, is_plan_file, read_plan_file};
 use runbook_report::style::Style;
-use runbook_report::text::{escape, wrap};
+use runbook_report::text::{escape, escape_lines, wrap};
+use runbook_text::limited;
 
 use crate::args::RunbookArgs;
 use crate::exit;
@@ -38,7 +39,7 @@ pub fn looks_like_plan(path: &Path) -> bool {
 
 pub fn read(path: &Path) -> Result<PlanFile, Failure> {
     let shown = path.display();
-    let text = std::fs::read_to_string(path)
+    let text = limited::read_text(path, limited::PLAN)
         .map_err(|error| Failure::input(format!("cannot read `{shown}`: {error}"), None))?;
     read_plan_file(&text).map_err(|error| unreadable(&shown.to_string(), &error))
 }
@@ -80,7 +81,7 @@ pub fn format_drift(drifts: &[Drift], style: Style) -> String {
             place = Some(&drift.location);
         }
         // Text from a host must stay on one line.
-        let text = escape(&drift.to_string()).replace('\n', " ");
+        let text = escape_lines(&drift.to_string()).replace('\n', " ");
         out += &(wrap(&format!("  {text}"), style.width, "    ") + "\n");
     }
     out

@@ -6,12 +6,14 @@ use runbook_model::event::{Event, Record, StepEnd};
 use runbook_model::plan::PlanItem;
 use runbook_report::run::{
     Details, LiveView, Tracker, Verbosity, finished_step, json_line, plain_line, summary,
+    waiting_lines,
 };
 use runbook_report::style::Style;
 
 use crate::args::ProgressFormat;
 use crate::environment::Environment;
 use crate::terminal::NoEcho;
+use crate::ticker::LINE_EVERY;
 
 /// Maximum number of checks, 5 ms apart, that all steps before a question are shown.
 const MAX_POLLS: usize = 100;
@@ -32,6 +34,8 @@ struct ViewState {
     connection_flags: String,
     /// A question is on the terminal.
     asking: bool,
+    /// When the last line was printed, in milliseconds since the epoch.
+    printed_ms: i64,
     /// Held while the live view is drawn.
     echo: Option<NoEcho>,
 }
@@ -73,6 +77,7 @@ impl ProgressView {
             renderer,
             connection_flags,
             asking: false,
+            printed_ms: jiff::Timestamp::now().as_millisecond(),
         })))
     }
 
@@ -94,6 +99,22 @@ impl ProgressView {
             for line in state.details.lines(at_ms, event, &state.tracker) {
                 eprintln!("{line}");
             }
+        });
+    }
+
+    /// Shows that the run goes on. `activity` is the long work of this machine, if there is any.
+    pub fn tick(&self, activity: Option<String>) {
+        let now_ms = jiff::Timestamp::now().as_millisecond();
+        self.with(|state| match &mut state.renderer {
+            _ if state.asking => {}
+            Renderer::Live(live) => live.show_activity(activity),
+            Renderer::Plain if now_ms.abs_diff(state.printed_ms) >= LINE_EVERY.as_secs() * 1000 => {
+                state.printed_ms = now_ms;
+                for line in waiting_lines(now_ms, activity, &state.tracker) {
+                    eprintln!("{line}");
+                }
+            }
+            _ => {}
         });
     }
 
@@ -177,6 +198,7 @@ impl ViewState {
             Renderer::Live(live) => live.show(event, &self.tracker),
             Renderer::Plain => {
                 if let Some(line) = plain_line(at_ms, event, &self.tracker) {
+                    self.printed_ms = at_ms;
                     eprintln!("{line}");
                 }
             }

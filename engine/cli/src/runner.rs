@@ -148,6 +148,7 @@ where
     environment.silent_hosts.begin_run();
     let progress = ProgressView::new(options, environment);
     progress.catch_up(earlier);
+    crate::ticker::set_run(Some(progress.clone()));
     let (events, mut received) = unbounded_channel::<(i64, Event)>();
     let (stop, signal) = stop_channel();
     let reader = tokio::spawn({
@@ -174,6 +175,7 @@ where
     });
     let finished = start(events, signal, progress.clone()).await;
     signals.abort();
+    crate::ticker::set_run(None);
     let _ = reader.await;
     progress.finish(jiff::Timestamp::now().as_millisecond(), environment.stderr);
     match finished {

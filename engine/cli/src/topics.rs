@@ -134,6 +134,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "Where the cluster's backups are kept: a directory on this machine, or a bucket such as `s3://backups/etcd/prod`. If you set it, it must exist. Default: `backups/<cluster>` next to the inventory.",
     ),
     (
+        "backup_conditional_writes",
+        "`false` accepts a bucket whose server can't refuse to overwrite an object. Default: `true`.",
+    ),
+    (
         "backup_keep",
         "Which backups `runbook backups prune` keeps, such as `all 24h, daily 14d`. Default: all.",
     ),
@@ -366,8 +370,16 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "Credentials for S3. Default: from the profile, or the instance's role.",
     ),
     (
-        "AWS_PROFILE",
+        "AWS_PROFILE, AWS_DEFAULT_PROFILE",
         "The profile in AWS' files. Default: `default`.",
+    ),
+    (
+        "AWS_REQUEST_CHECKSUM_CALCULATION",
+        "With `when_required`, uploads have no checksum, which Object Lock needs. Default: `request_checksum_calculation` in the profile.",
+    ),
+    (
+        "AWS_PROXY_URL, GOOGLE_PROXY_URL, AZURE_PROXY_URL",
+        "A proxy for that provider's buckets. Default: `HTTPS_PROXY` or `HTTP_PROXY`, except for `NO_PROXY`.",
     ),
     (
         "AWS_CONFIG_FILE, AWS_SHARED_CREDENTIALS_FILE",

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use runbook_text::limited;
+
 use crate::files::{FileError, InventoryFiles, PathKind, ScriptOutput, is_program};
 
 /// The files of this machine.
@@ -21,7 +23,7 @@ impl Default for StdFiles {
     fn default() -> Self {
         Self {
             script_limit: Duration::from_secs(120),
-            size_limit: 64 << 20,
+            size_limit: limited::INVENTORY,
         }
     }
 }
@@ -37,11 +39,7 @@ impl InventoryFiles for StdFiles {
     }
 
     fn read(&self, path: &Path) -> Result<Vec<u8>, FileError> {
-        let file = std::fs::File::open(path)?;
-        if file.metadata()?.len() > self.size_limit {
-            return Err(self.too_large());
-        }
-        self.read_to_limit(file)
+        Ok(limited::read(path, self.size_limit)?)
     }
 
     fn list_dir(&self, path: &Path) -> Result<Vec<String>, FileError> {
@@ -144,12 +142,7 @@ impl StdFiles {
     }
 
     fn read_to_limit(&self, from: impl Read) -> Result<Vec<u8>, FileError> {
-        let mut bytes = Vec::new();
-        from.take(self.size_limit + 1).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 > self.size_limit {
-            return Err(self.too_large());
-        }
-        Ok(bytes)
+        Ok(limited::read_from(from, self.size_limit)?)
     }
 
     /// Returns the exit status. The pipes are already closed, so the script should exit soon; if it
@@ -167,10 +160,6 @@ impl StdFiles {
                 }
             }
         }
-    }
-
-    fn too_large(&self) -> FileError {
-        FileError(format!("larger than {} bytes", self.size_limit))
     }
 
     fn timed_out(&self) -> FileError {

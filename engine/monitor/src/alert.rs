@@ -333,6 +333,15 @@ pub const ALERTS: &[Alert] = &[
         remediation: Remediation::Exec(AlertRunbook::Backup),
     },
     Alert {
+        name: "EtcdBackupStoreUnreadable",
+        severity: AlertSeverity::Warning,
+        expr: "runbook_etcd_backup_store_readable{@} == 0",
+        r#for: "10m",
+        summary: "etcd's backups can't be read",
+        description: "Cluster {{ $labels.cluster }}: the backup store can't be read, so a restore would fail, and the age of the newest backup is unknown.",
+        remediation: Remediation::Status,
+    },
+    Alert {
         name: "EtcdBackupFailed",
         severity: AlertSeverity::Warning,
         expr: "runbook_etcd_backup_failed{@} == 1",

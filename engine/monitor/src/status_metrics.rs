@@ -32,6 +32,7 @@ pub enum Metric {
     Quota,
     BackupTimestamp,
     BackupFailed,
+    BackupStoreReadable,
     BackupProven,
     RestoreEstimate,
     Findings,
@@ -39,7 +40,7 @@ pub enum Metric {
 }
 
 impl Metric {
-    pub const ALL: [Metric; 17] = [
+    pub const ALL: [Metric; 18] = [
         Metric::StatusTimestamp,
         Metric::MemberUp,
         Metric::Voters,
@@ -53,6 +54,7 @@ impl Metric {
         Metric::Quota,
         Metric::BackupTimestamp,
         Metric::BackupFailed,
+        Metric::BackupStoreReadable,
         Metric::BackupProven,
         Metric::RestoreEstimate,
         Metric::Findings,
@@ -111,6 +113,10 @@ impl Metric {
                 "runbook_etcd_backup_failed",
                 "Whether the last backup from this machine failed, and there is no newer one.",
             ),
+            Metric::BackupStoreReadable => (
+                "runbook_etcd_backup_store_readable",
+                "Whether the newest backups in the store can be read.",
+            ),
             Metric::BackupProven => (
                 "runbook_etcd_backup_proven_timestamp_seconds",
                 "When a rehearsal from this machine last restored a backup; 0 if none has.",
@@ -129,8 +135,10 @@ impl Metric {
 }
 
 /// What the control host knows about a cluster's backups. Times are in seconds since the epoch.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct BackupStatus {
+    /// Why the store can't be read, and what to do.
+    pub unreadable: Option<String>,
     /// 0 if the store that the inventory names is empty. None if there may be backups elsewhere, or
     /// the store can't be read.
     pub newest_at: Option<i64>,
@@ -143,10 +151,14 @@ pub struct BackupStatus {
 }
 
 impl BackupStatus {
-    fn samples(self) -> impl Iterator<Item = (Metric, i128)> {
+    fn samples(&self) -> impl Iterator<Item = (Metric, i128)> + use<> {
         let is_known = self.newest_at.or(self.failed_at).is_some();
         let never = (self.newest_at > Some(0)).then_some(0);
         let samples = [
+            (
+                Metric::BackupStoreReadable,
+                (is_known || self.unreadable.is_some()).then(|| self.unreadable.is_none().into()),
+            ),
             (Metric::BackupTimestamp, self.newest_at.map(i128::from)),
             (
                 Metric::BackupFailed,

@@ -2,9 +2,14 @@
 
 use runbook_text::invisible::is_invisible;
 
-/// Escapes untrusted text for terminals and reports. Control characters, escape sequences and
-/// direction marks become visible. Newlines stay.
+/// Escapes untrusted text that belongs on one line, so that it can't pose as a line of ours.
 pub fn escape(text: &str) -> String {
+    escape_lines(text).replace('\n', "\\n")
+}
+
+/// Escapes untrusted text for terminals and reports. Control characters, escape sequences and
+/// direction marks become visible. Newlines stay, so the result has to be indented or fenced.
+pub fn escape_lines(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -75,7 +80,7 @@ pub fn diagnostic_handler(style: crate::style::Style) -> miette::GraphicalReport
 
 #[cfg(test)]
 mod tests {
-    use super::{escape, one_line, wrap};
+    use super::{escape, escape_lines, one_line, wrap};
 
     #[test]
     fn wraps_at_spaces_by_columns() {
@@ -96,7 +101,8 @@ mod tests {
             escape("a\u{1b}]0;owned\u{7}b\r\u{202e}c"),
             "a\\u{1b}]0;owned\\u{7}b\\u{d}\\u{202e}c"
         );
-        assert_eq!(escape("日本\nx"), "日本\nx");
+        assert_eq!(escape("日本\nx"), "日本\\nx");
+        assert_eq!(escape_lines("日本\nx"), "日本\nx");
     }
 
     #[test]

@@ -94,6 +94,13 @@ pub(crate) fn open<'a>(
     }))
 }
 
+/// The size in bytes that a database declares at its start; none if it doesn't start like one.
+pub fn declared_size(start: &[u8]) -> Option<u64> {
+    open(&start, start.len() as u64, &mut Findings::new(0))
+        .ok()??
+        .high_water()
+}
+
 fn size_damage(size: u64) -> Option<Damage> {
     match size {
         0 => Some(Damage::Empty),

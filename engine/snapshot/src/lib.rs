@@ -61,11 +61,14 @@ pub use compatibility::{Compatibility, MinorVersion, ServerCompatibility};
 pub use content::BucketStatistics;
 pub use damage::{Damage, DamagePlace, DamageSeverity, LocatedDamage};
 pub use hash_kv::{HashKvError, SnapshotHashKv, hash_kv, hash_kv_source};
+pub use image::declared_size;
 pub use inspect::{InspectOptions, ReadError, inspect, inspect_source};
 pub use layout::{MetaFault, PageKind};
 pub use records::KeyStatistics;
 pub use report::{Database, SnapshotReport, SnapshotVerdict, to_json};
 pub use small_buckets::{Auth, Downgrade, MAX_LISTED, RaftMeta, StoredAlarm, StoredMember, User};
 pub use source::ReadAt;
-pub use verify::{Allow, InvalidSha256, VerifiedSnapshot, VerifyError, parse_sha256, verify};
+pub use verify::{
+    Allow, InvalidSha256, VerifiedSnapshot, VerifyError, parse_sha256, verify, verify_with_progress,
+};
 pub use wal::{Wal, WalReader};

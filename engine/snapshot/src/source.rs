@@ -30,6 +30,20 @@ impl ReadAt for File {
     }
 }
 
+/// A file that reports how many bytes are read.
+pub(crate) struct Counted<'a>(pub(crate) File, pub(crate) &'a (dyn Fn(u64) + Sync));
+
+impl ReadAt for Counted<'_> {
+    fn size(&self) -> io::Result<u64> {
+        self.0.size()
+    }
+
+    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.1(buffer.len() as u64);
+        ReadAt::read_exact_at(&self.0, buffer, offset)
+    }
+}
+
 impl ReadAt for &[u8] {
     fn size(&self) -> io::Result<u64> {
         Ok(self.len() as u64)

@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use crate::damage::{Damage, DamagePlace, LocatedDamage};
-use crate::inspect::{InspectOptions, ReadError, inspect};
+use crate::inspect::{InspectOptions, ReadError, inspect_source, open};
 use crate::report::{Database, SnapshotReport, SnapshotVerdict};
+use crate::source::Counted;
 
 /// Problems that the operator explicitly accepts.
 #[derive(Debug, Clone, Copy, Default)]
@@ -125,7 +126,20 @@ pub fn verify(
     expected: Option<&[u8; 32]>,
     allow: Allow,
 ) -> Result<VerifiedSnapshot, VerifyError> {
-    let report = inspect(path, &InspectOptions::default())?;
+    verify_with_progress(path, expected, allow, &|_| {})
+}
+
+/// Like [`verify`]. `has_read` gets the number of bytes after each read; the file is read about twice.
+///
+/// # Errors
+/// As for [`verify`].
+pub fn verify_with_progress(
+    path: &Path,
+    expected: Option<&[u8; 32]>,
+    allow: Allow,
+    has_read: &(dyn Fn(u64) + Sync),
+) -> Result<VerifiedSnapshot, VerifyError> {
+    let report = inspect_source(&Counted(open(path)?, has_read), &InspectOptions::default())?;
     let mut reasons = Vec::new();
     if let Some(expected) = expected.map(hex::encode)
         && expected != report.sha256

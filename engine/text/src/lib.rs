@@ -3,9 +3,13 @@
 //! - [`literal`] parses the literals of the runbook language.
 //! - [`invisible`] recognizes characters that a reader can't see.
 //! - [`mod@file`] replaces files atomically.
+//! - [`limited`] reads files up to a limit.
+//! - [`activity`] says how far long work is.
 //! - [`template`] limits the size of Jinja expressions.
 
+pub mod activity;
 pub mod file;
 pub mod invisible;
+pub mod limited;
 pub mod literal;
 pub mod template;

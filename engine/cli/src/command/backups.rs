@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
-use runbook_backups::{Backup, BackupError, Backups, Chosen, KeepRules, Listing, Unusable, Wanted};
+use runbook_backups::{
+    Backup, BackupError, Backups, Chosen, Doubt, KeepRules, Listing, Unusable, Wanted,
+};
 use runbook_inventory::BackupSettings;
 use runbook_model::units::{age, bytes, duration};
 use runbook_report::text::escape;
@@ -247,7 +249,9 @@ fn to_json(listing: &Listing, proven: &ProvenRestores) -> serde_json::Value {
         })
     });
     let unusable = listing.unusable.iter();
-    let unusable = unusable.map(|b| json!({ "id": b.id, "reason": b.why }));
+    let unusable = unusable.map(
+        |b| json!({ "id": b.id, "reason": b.why, "archived": b.doubt == Some(Doubt::Archived) }),
+    );
     json!({
         "backups": backups.collect::<Vec<_>>(),
         "unusable": unusable.collect::<Vec<_>>(),
@@ -316,8 +320,12 @@ fn verify(args: &VerifyArgs, environment: &Environment) -> CommandResult {
             Err(error) => return Err(error.into()),
         }
     }
-    for Unusable { id, why, is_newer } in &damaged {
-        let verdict = if *is_newer { "NOT VERIFIED" } else { "DAMAGED" };
+    for Unusable { id, why, doubt } in &damaged {
+        let verdict = if doubt.is_some() {
+            "NOT VERIFIED"
+        } else {
+            "DAMAGED"
+        };
         let verdict = environment.stdout.bad(verdict);
         print(&format!("{id}: {verdict}: {}\n", escape(why)))?;
     }

@@ -1,6 +1,5 @@
 //! `runbook fmt`.
 
-use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +8,7 @@ use runbook_dsl::checked::SourceText;
 use runbook_dsl::diagnostic::attach_sources;
 use runbook_dsl::format;
 use runbook_text::file::StagedFile;
+use runbook_text::limited;
 
 use super::CommandResult;
 use crate::environment::Environment;
@@ -59,11 +59,12 @@ pub fn run(args: &FmtArgs, environment: &Environment) -> CommandResult {
 
 fn read(file: &Path) -> Result<String, Failure> {
     if file == Path::new("-") {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        return Ok(text);
+        let text =
+            limited::read_from(std::io::stdin(), limited::SMALL_FILE).and_then(limited::to_text);
+        return text
+            .map_err(|error| Failure::input(format!("cannot read standard input: {error}"), None));
     }
-    std::fs::read_to_string(file)
+    limited::read_text(file, limited::SMALL_FILE)
         .map_err(|error| Failure::input(format!("cannot read `{}`: {error}", file.display()), None))
 }
 

@@ -8,7 +8,7 @@ use runbook_model::units::bytes;
 use runbook_report::text::escape;
 use runbook_snapshot::{
     Allow, InspectOptions, LocatedDamage, SnapshotReport, SnapshotVerdict, VerifyError, inspect,
-    parse_sha256, to_json, verify,
+    parse_sha256, to_json,
 };
 use serde_json::json;
 
@@ -92,7 +92,7 @@ fn run_verify(args: &SnapshotArgs, environment: &Environment) -> CommandResult {
         missing_hash: args.allow_missing_hash,
     };
     let plain = args.open()?;
-    match verify(plain.path(), expected.as_ref(), allow) {
+    match runbook_backups::verify_snapshot(plain.path(), expected.as_ref(), allow) {
         Ok(verified) => {
             match args.format {
                 Format::Json => print_json(&to_json(verified.report()))?,

@@ -8,6 +8,7 @@ use runbook_model::units::age;
 use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, status_metrics};
 use runbook_pki::layout::Layout;
 use runbook_report::status::{table, to_json};
+use runbook_report::text::escape;
 
 use super::CommandResult;
 use crate::advice::advise;
@@ -72,6 +73,8 @@ async fn show(
             let mut json = to_json(view, findings);
             json["advice"] = serde_json::json!(advice().await);
             json["unfinished_run"] = serde_json::json!(view.unfinished);
+            json["backup_store_error"] =
+                serde_json::json!(backups.as_ref().and_then(|b| b.unreadable.as_ref()));
             print_json(&json)?;
         }
         StatusFormat::Table => {
@@ -89,7 +92,7 @@ async fn show(
         StatusFormat::Prometheus => {
             let certificates = client_certificates(&view.specs, environment);
             let cluster = view.specs.values().next().map(|spec| spec.cluster.clone());
-            let backups = cluster.zip(*backups).into_iter().collect();
+            let backups = cluster.zip(backups.clone()).into_iter().collect();
             print(&status_metrics(view, &certificates, &backups))?;
         }
     }
@@ -107,6 +110,9 @@ fn backup_warning(
     now: i64,
     can_take_one: bool,
 ) -> String {
+    if let Some(why) = &status.unreadable {
+        return format!("the backups can't be read: {}\n", escape(why));
+    }
     let mut what = match status.newest_at {
         Some(0) => "there is no backup\n".to_owned(),
         Some(at) if now - at > BACKUP_AGE_LIMIT_S => {

@@ -171,15 +171,18 @@ impl RunFiles<'_> {
     fn candidates(&self, path: &str, usage: &FileUse, plan: &Plan) -> Vec<String> {
         let mut candidates = Vec::new();
         let backups = usage.is_snapshot.then(|| self.backups().ok()?).flatten();
-        if let Some(listing) = backups.and_then(|backups| backups.list().ok()) {
-            let is_pending = RunBackup::parse(Path::new(path)).is_some();
-            let same = listing
-                .backups
-                .into_iter()
-                .filter(|backup| match &usage.sha256 {
-                    Some(sha256) => backup.manifest.sha256 == *sha256,
-                    None => is_pending && backup.manifest.run == plan.run,
-                });
+        let is_pending = RunBackup::parse(Path::new(path)).is_some();
+        let is_same = |backup: &runbook_backups::Backup| match &usage.sha256 {
+            Some(sha256) => backup.manifest.sha256 == *sha256,
+            None => is_pending && backup.manifest.run == plan.run,
+        };
+        if let Some(backups) = backups {
+            let recent = backups
+                .list_recent()
+                .ok()
+                .filter(|recent| recent.backups.iter().any(is_same));
+            let listing = recent.or_else(|| backups.list().ok()).unwrap_or_default();
+            let same = listing.backups.into_iter().filter(is_same);
             candidates.extend(same.map(|backup| backup.path));
         }
         // A snapshot that the run has saved itself has no planned digest, but checks itself.

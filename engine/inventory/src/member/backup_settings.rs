@@ -27,6 +27,8 @@ pub struct BackupSettings {
     pub signers: Option<PathBuf>,
     /// The file with the passphrase of a private key.
     pub passphrase_file: Option<PathBuf>,
+    /// `backup_conditional_writes` is false.
+    pub without_conditions: bool,
 }
 
 impl Inventory {
@@ -88,6 +90,13 @@ impl Inventory {
         let signing_key = common("backup_signing_key");
         let signers = common("backup_signers");
         let passphrase_file = common("backup_passphrase_file");
+        let is_off = |host: &HostName| {
+            let mut vars = VarReader::new(self, host);
+            let is_on = vars.boolean(&["backup_conditional_writes"]);
+            problems.append(&mut vars.problems);
+            is_on == Some(false)
+        };
+        let without_conditions = hosts.iter().any(is_off);
         let dir = hosts.first().and_then(|host| self.dir_of(host));
         let dir = dir.unwrap_or(Path::new("/"));
         let store = store.as_deref().and_then(store_path);
@@ -97,6 +106,7 @@ impl Inventory {
                 false => dir.join(path),
             }),
             keep,
+            without_conditions,
             recipients: recipients
                 .filter(|key| !key.is_empty())
                 .map(str::to_owned)

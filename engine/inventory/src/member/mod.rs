@@ -19,7 +19,8 @@ use reader::MemberReader;
 pub use backup_settings::BackupSettings;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 34] = [
+pub const VARIABLES: [&str; 35] = [
+    "backup_conditional_writes",
     "backup_identity",
     "backup_keep",
     "backup_recipients",

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use granit_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
+use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use super::yaml_scalar;
@@ -163,14 +164,11 @@ pub fn parse_yaml(text: &str) -> Result<Value, YamlError> {
 }
 
 pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
-    let json: Option<Value> = if text.trim_start().starts_with(['{', '[']) {
-        serde_json::from_str(text).ok()
-    } else {
-        None
-    };
+    let is_json = text.trim_start().starts_with(['{', '['])
+        && serde_json::from_str::<IgnoredAny>(text).is_ok();
     let mut builder = YamlBuilder {
         text,
-        is_json: json.is_some(),
+        is_json,
         stack: Vec::new(),
         anchors: HashMap::new(),
         roots: Vec::new(),
@@ -182,6 +180,9 @@ pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
         let span = span.byte_range().unwrap_or(0..0);
         builder.handle(event, span)
     });
+    let json = (is_json && built.is_err() && builder.nodes <= MAX_NODES)
+        .then(|| serde_json::from_str(text).ok())
+        .flatten();
     match (built, json) {
         // Some JSON isn't YAML: surrogate pairs, tabs as spaces. This loses the positions.
         (Err(_), Some(value)) => Ok(YamlDocument {

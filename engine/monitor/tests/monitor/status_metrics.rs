@@ -164,6 +164,7 @@ fn reads_certificates_of_silent_members_from_files() {
     let ca = std::fs::read_to_string(layout.ca().cert).unwrap();
     let clients = BTreeMap::from([("etcd".to_owned(), client)]);
     let status = runbook_monitor::BackupStatus {
+        unreadable: None,
         newest_at: Some(NOW - DAY),
         failed_at: Some(NOW),
         proven_at: Some(1000),

@@ -11,7 +11,7 @@ use super::action_lines::{ActionLine, action_lines};
 use super::summary::summarize;
 use super::{change_sign, describe_quorum, health_before, host_list, programs_run};
 use crate::style::Style;
-use crate::text::{escape, indent, pad, wrap};
+use crate::text::{escape, escape_lines, indent, pad, wrap};
 
 /// `diff` adds unified diffs of changed files.
 pub fn human(plan: &Plan, style: Style, diff: bool) -> String {
@@ -105,7 +105,7 @@ fn header(plan: &Plan, style: Style) -> String {
     }
     for (program, hosts) in programs_run(plan) {
         out += &format!("  planning ran this on {hosts}:\n");
-        out += &indent(&escape(&program), "    | ");
+        out += &indent(&escape_lines(&program), "    | ");
     }
     out + &warnings(plan, style)
 }
@@ -196,15 +196,15 @@ fn guard(guard: &PlannedGuard, style: Style, margin: &str) -> String {
     );
     out.push('\n');
     if let Some(table) = guard.verdict.table() {
-        out += &indent(&escape(table), &indentation);
+        out += &indent(&escape_lines(table), &indentation);
     }
     if guard.refuses() && !is_later {
         if let Some(text) = guard.otherwise_for(&guard.verdict) {
-            let text = format!("{indentation}{}", escape(text).replace('\n', " "));
+            let text = format!("{indentation}{}", escape_lines(text).replace('\n', " "));
             out += &(wrap(&text, style.width, &indentation) + "\n");
         }
         if let Some(help) = guard.verdict.help() {
-            for line in format!("help: {}", escape(help)).lines() {
+            for line in format!("help: {}", escape_lines(help)).lines() {
                 out += &(wrap(&format!("{indentation}{line}"), style.width, &indentation) + "\n");
             }
         }

@@ -5,7 +5,7 @@ use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, context};
 
 use super::{Footer, Review};
-use crate::text::escape;
+use crate::text::escape_lines;
 
 pub fn html(review: &Review, footer: Option<&Footer>) -> Result<String, minijinja::Error> {
     let mut templates = Environment::new();
@@ -25,5 +25,5 @@ pub fn html(review: &Review, footer: Option<&Footer>) -> Result<String, minijinj
     })?;
     // The template itself has no control characters or direction marks, so this changes only
     // values.
-    Ok(escape(&page))
+    Ok(escape_lines(&page))
 }

@@ -7,7 +7,7 @@ mod escaping;
 mod sections;
 
 use super::{Footer, Review};
-use crate::text::escape;
+use crate::text::escape_lines;
 use escaping::{code, code_block};
 use sections::Sections;
 
@@ -117,7 +117,7 @@ fn render_footer(review: &Review, footer: Option<&Footer>) -> String {
 const MAX_COMMAND: usize = 3_000;
 
 fn truncate_command(command: &str) -> String {
-    let command = escape(command);
+    let command = escape_lines(command);
     match command.char_indices().find(|(at, _)| *at > MAX_COMMAND) {
         Some((at, _)) => format!("{}\n# CUT HERE: too long to show", &command[..at]),
         None => command,

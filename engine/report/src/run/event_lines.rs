@@ -17,6 +17,43 @@ pub fn plain_line(at_ms: i64, event: &Event, tracker: &Tracker) -> Option<String
     Some(format!("{time:.0}  {text}"))
 }
 
+/// What a run is doing while it has no event: the work of this machine, or else that of its first
+/// hosts that aren't done.
+pub fn waiting_lines(now_ms: i64, activity: Option<String>, tracker: &Tracker) -> Vec<String> {
+    const HOSTS: usize = 5;
+    let mut texts = Vec::from_iter(activity);
+    let mut running = tracker
+        .steps
+        .iter()
+        .rev()
+        .filter(|(_, step)| step.end.is_none());
+    if let Some((number, step)) = running.next().filter(|_| texts.is_empty()) {
+        let since = |at_ms: i64| duration(now_ms.abs_diff(at_ms));
+        let busy = step
+            .hosts
+            .iter()
+            .filter(|(_, view)| view.outcomes.is_none() && view.skipped.is_none());
+        texts.extend(busy.take(HOSTS).map(|(host, view)| {
+            let doing = one_line(
+                &super::live_view::lane_text(*number, host, view, tracker),
+                200,
+            );
+            format!("{host}: running for {}: {doing}", since(view.started_ms))
+        }));
+        if texts.is_empty() {
+            texts.push(format!(
+                "step {number}: waiting for its guards, {} after its start",
+                since(step.started_ms)
+            ));
+        }
+    }
+    let time = Timestamp::from_millisecond(now_ms).unwrap_or_default();
+    texts
+        .iter()
+        .map(|text| format!("{time:.0}    {text}"))
+        .collect()
+}
+
 fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
     Some(match event {
         Event::RunStarted {

@@ -20,6 +20,8 @@ pub struct LiveView {
     /// The current step.
     current: ProgressBar,
     lanes: BTreeMap<HostName, ProgressBar>,
+    /// The long work of this machine.
+    activity: Option<ProgressBar>,
     /// The cluster's health and the run's progress.
     footer: ProgressBar,
     style: Style,
@@ -41,6 +43,7 @@ impl LiveView {
             bars,
             current,
             lanes: BTreeMap::new(),
+            activity: None,
             footer,
             style,
         }
@@ -98,8 +101,24 @@ impl LiveView {
         self.footer.set_message(footer(tracker, self.style));
     }
 
+    pub fn show_activity(&mut self, text: Option<String>) {
+        let Some(text) = text else {
+            return self
+                .activity
+                .take()
+                .iter()
+                .for_each(ProgressBar::finish_and_clear);
+        };
+        let bar = self.activity.get_or_insert_with(|| {
+            let bar = ProgressBar::new_spinner().with_style(line_style("     {wide_msg}"));
+            self.bars.insert_before(&self.footer, bar)
+        });
+        bar.set_message(text);
+    }
+
     /// Removes the view.
     pub fn finish(&mut self) {
+        self.show_activity(None);
         self.footer.finish_and_clear();
         self.current.finish_and_clear();
         for bar in self.lanes.values() {
@@ -202,7 +221,12 @@ fn name_width(step: usize, tracker: &Tracker) -> usize {
     widths.max().unwrap_or(0).min(MAX_NAME_WIDTH)
 }
 
-fn lane_text(step: usize, host: &HostName, view: &HostView, tracker: &Tracker) -> String {
+pub(super) fn lane_text(
+    step: usize,
+    host: &HostName,
+    view: &HostView,
+    tracker: &Tracker,
+) -> String {
     if let Some(reason) = &view.skipped {
         return format!("skipped: {}", escape(reason));
     }
@@ -224,7 +248,7 @@ fn lane_text(step: usize, host: &HostName, view: &HostView, tracker: &Tracker) -
 }
 
 /// `12.0 MiB of 80.0 MiB, 40.0 MiB/s, 1.7 s left`.
-fn describe_transfer(done: u64, total: u64, took_ms: i64) -> String {
+pub fn describe_transfer(done: u64, total: u64, took_ms: i64) -> String {
     let mut text = format!("{} of {}", bytes(done), bytes(total));
     let took = u64::try_from(took_ms).unwrap_or(0);
     if took > 0 && done > 0 {

@@ -10,9 +10,9 @@ mod tracker;
 
 pub use details::{Details, Verbosity};
 pub(crate) use event_lines::describe_run_end;
-pub use event_lines::{finished_step, plain_line};
+pub use event_lines::{finished_step, plain_line, waiting_lines};
 pub(crate) use failures::failures;
-pub use live_view::LiveView;
+pub use live_view::{LiveView, describe_transfer};
 pub use question::step_question;
 pub use summary::summary;
 pub(crate) use summary::{host_results, host_status, kept_data, next_commands, step_status};

@@ -17,7 +17,7 @@ use super::failures::{ActionFailure, failures};
 use super::tracker::{FailedGuard, HostView, StepView, Tracker};
 use crate::plan::{host_list, with_host_placeholder};
 use crate::style::Style;
-use crate::text::{diagnostic_handler, escape, indent, pad, wrap};
+use crate::text::{diagnostic_handler, escape, escape_lines, indent, pad, wrap};
 
 /// `now_ms` is the current time. `flags` are those that the next commands need to reach the same
 /// hosts, such as ` -i prod.inv`.
@@ -39,7 +39,7 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         out += &format!(
             "{}\n{}",
             style.bold(escape(&table.guard)),
-            indent(&escape(&table.table), "  ")
+            indent(&escape_lines(&table.table), "  ")
         );
     }
     let took = u64::try_from(now_ms.saturating_sub(tracker.started_ms)).unwrap_or(0);
@@ -114,7 +114,7 @@ fn describe_failed_guard(
     let message = Message {
         title: format!("guard `{}` {problem}", escape(&guard.text)),
         label: escape(guard.verdict.headline()),
-        help: help.map(escape),
+        help: help.map(escape_lines),
     };
     message.render(plan, planned.map(|g| g.place), style)
 }
@@ -130,7 +130,7 @@ fn describe_failure(plan: &Plan, failure: &ActionFailure<'_>, style: Style) -> S
             failure.verb(),
             host_list(&failure.host_names())
         ),
-        label: escape(failure.reason()),
+        label: escape_lines(failure.reason()),
         help: None,
     };
     let mut out = message.render(plan, failure.place, style);
@@ -139,7 +139,7 @@ fn describe_failure(plan: &Plan, failure: &ActionFailure<'_>, style: Style) -> S
         out += &format!(
             "  last output on {}:\n{}",
             host.name,
-            indent(&escape(host.output), "    ")
+            indent(&escape_lines(host.output), "    ")
         );
     }
     if outputs.len() > MAX_OUTPUTS {

@@ -4,7 +4,7 @@ use runbook_model::diagnosis::{Finding, Remedy};
 use serde::Serialize;
 
 use crate::style::Style;
-use crate::text::{escape, wrap};
+use crate::text::{escape, escape_lines, wrap};
 
 /// What to do next. Its run was planned, and no guard refused it.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -38,7 +38,7 @@ pub struct NotChosen {
 /// Text from hosts stays on its line.
 fn paragraph(start: &str, text: &str, style: Style) -> String {
     let indentation = " ".repeat(start.len() - start.trim_start().len() + 2);
-    let text = escape(text).replace('\n', " ");
+    let text = escape_lines(text).replace('\n', " ");
     wrap(&format!("{start}{text}"), style.width, &indentation)
 }
 

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use runbook_backups::{Manifest, RunBackup, TemporaryFile};
+use runbook_model::units::bytes;
 use runbook_text::file::{dir_of, replace, sync_dir_of};
 use tempfile::{Builder, NamedTempFile};
 
@@ -37,6 +38,23 @@ impl PartFile {
             .tempfile_in(dir_of(dest));
         file.map(Self::Named)
             .map_err(|e| file_error("create", &path, e))
+    }
+
+    pub(super) fn check_room(&self, needed: u64) -> Result<(), SaveError> {
+        let file = match self {
+            Self::Named(file) => file,
+            Self::Temporary(file) => return Ok(file.check_room(needed)?),
+        };
+        let Some(free) = runbook_backups::free_bytes(file.as_file()).filter(|free| *free < needed)
+        else {
+            return Ok(());
+        };
+        let why = format!(
+            "its disk has {} free, but the snapshot needs {}",
+            bytes(free),
+            bytes(needed)
+        );
+        Err(self.error("write", std::io::Error::new(ErrorKind::StorageFull, why)))
     }
 
     pub(super) fn path(&self) -> PathBuf {

@@ -188,6 +188,7 @@ pub async fn save_snapshot<F: Forward>(
         .await
         .map_err(call_error)?;
     let part = PartFile::create(destination.path)?;
+    part.check_room(u64::try_from(status.db_size()).unwrap_or(0))?;
     let sha256 = receive(&connection, spec, &part, destination.idle, progress).await?;
     let taken_at = now();
     let snapshot = verify(spec, &part.path(), sha256).await?;
@@ -367,7 +368,7 @@ async fn reuse_existing(destination: Destination<'_>) -> Result<Option<SavedSnap
     let keys = destination.keys.clone();
     let verified = run_blocking(destination.path, move || {
         let plain = PlainSnapshot::open(&path, &keys)?;
-        Ok(runbook_snapshot::verify(plain.path(), Some(&sha256), Allow::default()).ok())
+        Ok(runbook_backups::verify_snapshot(plain.path(), Some(&sha256), Allow::default()).ok())
     });
     let snapshot = match verified.await? {
         Ok(verified) => verified.ok_or_else(exists)?,
@@ -387,7 +388,7 @@ async fn find(
     destination: Destination<'_>,
 ) -> Result<Result<Backup, BackupError>, SaveError> {
     let keys = destination.keys.clone();
-    run_blocking(destination.path, move || of_run.find(&keys)).await
+    run_blocking(destination.path, move || of_run.find_recent(&keys)).await
 }
 
 /// Writes the stream to the file and returns its SHA-256.
@@ -447,7 +448,7 @@ async fn verify(
 ) -> Result<VerifiedSnapshot, SaveError> {
     let path = part.to_owned();
     let verified = run_blocking(part, move || {
-        runbook_snapshot::verify(&path, Some(&sha256), Allow::default())
+        runbook_backups::verify_snapshot(&path, Some(&sha256), Allow::default())
     });
     verified.await?.map_err(|source| SaveError::Invalid {
         member: spec.name.clone(),

@@ -5,10 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
-use runbook_backups::{BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup};
+use runbook_backups::{
+    BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup, verify_snapshot,
+};
 use runbook_model::cluster::Alarm;
 use runbook_model::snapshot::{CheckedLogin, SnapshotFacts, SnapshotSource, SnapshotUsers};
-use runbook_snapshot::{Allow, Auth, Database, SnapshotReport, parse_sha256, verify};
+use runbook_snapshot::{Allow, Auth, Database, SnapshotReport, parse_sha256};
 use secrecy::ExposeSecret as _;
 
 use crate::etcd::EtcdUser;
@@ -152,7 +154,7 @@ fn verified_facts(path: &Path, sha256: Option<&str>, user: Option<&EtcdUser>) ->
     };
     // A missing hash is checked by a separate guard.
     let allow = Allow { missing_hash: true };
-    match verify(path, expected.as_ref(), allow) {
+    match verify_snapshot(path, expected.as_ref(), allow) {
         Ok(verified) => facts(verified.report(), Vec::new(), user),
         Err(refused) => {
             let mut why: Vec<String> = refused.reasons().iter().map(ToString::to_string).collect();

@@ -25,14 +25,7 @@ use support::{ClusterOptions, TestCluster, now, versions};
 const DAY: i64 = 86_400;
 const VALID_DAYS: u32 = 10;
 
-static NO_KEYS: BackupKeys = BackupKeys {
-    recipients: Vec::new(),
-    identity: None,
-    signing_key: None,
-    signers: None,
-    passphrase_file: None,
-    ask_passphrase: None,
-};
+static NO_KEYS: std::sync::LazyLock<BackupKeys> = std::sync::LazyLock::new(BackupKeys::default);
 
 fn credentials(spec: &MemberSpec) -> Arc<Credentials> {
     Arc::new(Credentials::load(spec, &CredentialFiles::default()).unwrap())

@@ -20,14 +20,7 @@ use runbook_world::etcd::{
 };
 use support::{ClusterOptions, TestCluster, versions};
 
-static NO_KEYS: BackupKeys = BackupKeys {
-    recipients: Vec::new(),
-    identity: None,
-    signing_key: None,
-    signers: None,
-    passphrase_file: None,
-    ask_passphrase: None,
-};
+static NO_KEYS: std::sync::LazyLock<BackupKeys> = std::sync::LazyLock::new(BackupKeys::default);
 
 static NO_SOURCE: SourceCluster = SourceCluster {
     name: None,

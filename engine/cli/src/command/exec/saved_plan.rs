@@ -13,8 +13,9 @@ use runbook_plan::{
     diff_facts, diff_inventory, diff_resources, diff_sources, keep_earlier_choices, plan_cluster,
     source_file, source_text_diff, supply_secrets, upload_digests,
 };
-use runbook_report::text::escape;
+use runbook_report::text::{escape, escape_lines};
 use runbook_run::world::Observe as _;
+use runbook_text::limited;
 
 use super::checkout::in_this_checkout;
 use super::single_use::check_unused;
@@ -229,7 +230,7 @@ impl DriftCheck<'_> {
         if found.is_empty() {
             return Ok(());
         }
-        let texts = escape(&source_text_diff(before, &now));
+        let texts = escape_lines(&source_text_diff(before, &now));
         eprint!("{texts}");
         self.refuse(found)
     }
@@ -394,7 +395,7 @@ impl DriftCheck<'_> {
 /// The current version of a source; none if it's gone.
 fn current(name: &str) -> Option<Source> {
     let text = match name.strip_prefix(EMBEDDED) {
-        None => std::fs::read_to_string(name).ok()?,
+        None => limited::read_text(name.as_ref(), limited::SMALL_FILE).ok()?,
         Some(shipped) => match template(shipped, None) {
             Some(found) => found.text,
             None => find(name, &[]).ok()?.text,

@@ -1,7 +1,7 @@
 //! Escapes untrusted text in Markdown. It can't leave its cell, code span or line, and can't become
 //! markup, a link or a mention.
 
-use crate::text::escape;
+use crate::text::escape_lines;
 
 /// Approximate maximum length of a value, in bytes.
 const MAX_LENGTH: usize = 700;
@@ -10,7 +10,7 @@ const MAX_LENGTH: usize = 700;
 fn escaped_start(text: &str) -> String {
     let end = text.char_indices().nth(2 * MAX_LENGTH);
     let end = end.map_or(text.len(), |(at, _)| at);
-    escape(&text[..end])
+    escape_lines(&text[..end])
 }
 
 const TRUNCATED: &str = "… (cut)";
@@ -106,7 +106,7 @@ pub(super) fn html(text: &str) -> String {
 /// Its fence has more backticks than the text has in a row.
 pub(super) fn code_block(language: &str, text: &str, indentation: &str) -> String {
     let fence = "`".repeat(longest_run(text).max(2) + 1);
-    let body = crate::text::indent(&escape(text), indentation);
+    let body = crate::text::indent(&escape_lines(text), indentation);
     format!("{indentation}{fence}{language}\n{body}{indentation}{fence}\n")
 }
 

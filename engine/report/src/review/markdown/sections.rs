@@ -6,7 +6,7 @@ use crate::review::{
     ActionRow, DiffRow, GuardCheckRow, LabeledValue, QuorumDots, QuorumRow, Review, ReviewEntry,
     StepRow, Tone,
 };
-use crate::text::{escape, one_line, pad};
+use crate::text::{one_line, pad};
 
 pub(super) struct Sections<'a> {
     pub(super) review: &'a Review,
@@ -330,7 +330,7 @@ fn quorum_line(row: &QuorumRow, dots_width: usize) -> String {
             if *outage { "OUTAGE  " } else { "" }
         ),
         QuorumRow::Idle { number, title, why } => format!("{}  {why}\n", step(number, title)),
-        QuorumRow::Mark { text, .. } => format!("--- {}\n", one_line(&escape(text), 100)),
+        QuorumRow::Mark { text, .. } => format!("--- {}\n", one_line(text, 100)),
     }
 }
 

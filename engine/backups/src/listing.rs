@@ -1,0 +1,234 @@
+//! Reads a store's manifests: all of them, or only the few that a command needs.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::panic::resume_unwind;
+
+use runbook_model::backup_name::Wanted;
+
+use crate::backup::{Backup, Doubt, Unusable};
+use crate::backups::Backups;
+use crate::chain::Chain;
+use crate::error::BackupError;
+use crate::manifest::Manifest;
+use crate::names::{LEAST_WIDTH, Names};
+use crate::signature::Signers;
+use crate::store::Store;
+
+const REQUESTS_AT_ONCE: usize = 16;
+/// How many more manifests are read if none of those so far can be used.
+pub(crate) const WIDENING: usize = 8;
+/// `status` and `backup` give up after this many names without a usable backup.
+const RECENT_LIMIT: usize = 200;
+
+/// All lists start with the newest.
+#[derive(Clone, Debug, Default)]
+pub struct Listing {
+    pub backups: Vec<Backup>,
+    /// With signatures, also the backups that are missing.
+    pub unusable: Vec<Unusable>,
+    /// Backups of other clusters with the same name and addresses. They are never pruned, and only
+    /// chosen by name.
+    pub others: Vec<Backup>,
+    pub(crate) chain: Chain,
+    /// Whether some backups belong to other clusters.
+    has_strangers: bool,
+}
+
+impl Listing {
+    /// Why the newest backup can't be read, if the store refuses it.
+    pub fn refusal(&self) -> Option<&Unusable> {
+        let newest = self.backups.first().map(|backup| &backup.id);
+        let mut newer = self
+            .unusable
+            .iter()
+            .filter(|other| Some(&other.id) > newest);
+        newer.find(|other| other.doubt == Some(Doubt::Refused))
+    }
+
+    /// The earlier backup with the highest revision, if this one's is lower. Revisions only fall if a
+    /// cluster has lost its data, or was restored on purpose.
+    pub fn fell_from(&self, manifest: &Manifest) -> Option<&Backup> {
+        let earlier = self.backups.iter().rev().filter(|other| {
+            let other = &other.manifest;
+            other.position() < manifest.position()
+                && other.revision > manifest.revision
+                && (!manifest.was_restored || other.cluster_id == manifest.cluster_id)
+        });
+        earlier.max_by_key(|other| other.manifest.revision)
+    }
+}
+
+/// What a listing is for.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose<'a> {
+    /// Only the newest backups matter.
+    Adding,
+    /// So do the ones that fit, earlier ones with higher revisions, and the ones that are missing.
+    Choosing(&'a Wanted),
+}
+
+impl Store {
+    /// How many manifests are read at first. Each costs a bucket up to three requests.
+    pub(crate) const fn width(&self) -> usize {
+        match self {
+            Store::Directory(_) => RECENT_LIMIT,
+            Store::Bucket(_) => LEAST_WIDTH,
+        }
+    }
+}
+
+impl Backups {
+    /// Everything in the store that was written by `runbook`.
+    ///
+    /// # Errors
+    /// If the store can't be read, or another cluster uses it.
+    pub fn list(&self) -> Result<Listing, BackupError> {
+        let names = self.names()?;
+        self.list_these(
+            &names,
+            names.all().iter().map(String::as_str).collect(),
+            true,
+        )
+    }
+
+    /// The newest backups, and the earlier ones that make them suspect. The cost doesn't grow with the
+    /// store.
+    ///
+    /// # Errors
+    /// As for [`Self::list`].
+    pub fn list_recent(&self) -> Result<Listing, BackupError> {
+        self.recent(&self.names()?, Purpose::Choosing(&Wanted::Latest))
+    }
+
+    pub(crate) fn names(&self) -> Result<Names, BackupError> {
+        Ok(Names::new(&self.keys().memory.prefixes(self.store())?))
+    }
+
+    pub(crate) fn recent(
+        &self,
+        names: &Names,
+        purpose: Purpose<'_>,
+    ) -> Result<Listing, BackupError> {
+        let mut width = self.store().width();
+        loop {
+            let listing = self.list_part(names, purpose, width)?;
+            if !listing.backups.is_empty() || width >= names.all().len().min(RECENT_LIMIT) {
+                return Ok(listing);
+            }
+            width = (width * WIDENING).min(RECENT_LIMIT);
+        }
+    }
+
+    pub(crate) fn list_part(
+        &self,
+        names: &Names,
+        purpose: Purpose<'_>,
+        width: usize,
+    ) -> Result<Listing, BackupError> {
+        let mut ids = names.newest(width);
+        if let Purpose::Choosing(wanted) = purpose {
+            let fitting: Vec<_> = names.fitting(wanted).take(width).collect();
+            ids.extend(fitting.iter().flat_map(|id| names.higher_before(id)));
+            ids.extend(fitting);
+        }
+        let is_all = ids.len() == names.all().len();
+        match self.list_these(names, ids, matches!(purpose, Purpose::Choosing(_))) {
+            // Whose they are follows from one backup to the next, so none can be left out.
+            Err(BackupError::OtherCluster { .. })
+            | Ok(Listing {
+                has_strangers: true,
+                ..
+            }) if !is_all => self.list(),
+            listing => listing,
+        }
+    }
+
+    fn list_these(
+        &self,
+        names: &Names,
+        ids: BTreeSet<&str>,
+        with_records: bool,
+    ) -> Result<Listing, BackupError> {
+        let (store, cluster, keys) = (self.store(), self.cluster(), self.keys());
+        let mut listing = Listing::default();
+        let signers = Signers::load(keys)?;
+        let newest_first: Vec<&str> = ids.iter().rev().copied().collect();
+        for read in self.read(&newest_first, signers.as_ref())? {
+            match read {
+                Ok(backup) => listing.backups.push(backup),
+                Err(unusable) => listing.unusable.push(unusable),
+            }
+        }
+        listing
+            .backups
+            .sort_by_key(|b| Reverse(b.manifest.position()));
+        listing.others = cluster.take_others(&mut listing.backups);
+        listing.has_strangers = !listing.others.is_empty();
+        cluster.check_store(store, &listing.backups)?;
+        if signers.is_some() {
+            let planted = cluster.take_unrelated(&mut listing.backups);
+            listing.has_strangers |= !planted.is_empty();
+            listing.unusable.extend(planted);
+        }
+        if signers.is_some() || keys.signing_key.is_some() {
+            // A manifest names the one before it in the store, whichever cluster that is of.
+            listing.chain = Chain::of(&[listing.backups.as_slice(), &listing.others].concat());
+            if with_records {
+                listing
+                    .chain
+                    .read_records(store, &keys.memory, signers.as_ref())?;
+            }
+        }
+        let unread =
+            BTreeSet::from_iter(names.all().iter().filter(|id| !ids.contains(id.as_str())));
+        let missing = listing
+            .chain
+            .missing()
+            .filter(|link| !unread.contains(&link.id));
+        let why = "it's missing, and there is no signed record that it was pruned";
+        listing
+            .unusable
+            .extend(missing.map(|link| Unusable::new(&link.id, why.to_owned())));
+        listing.unusable.extend(listing.chain.newer.clone());
+        listing.unusable.sort_by(|a, b| b.id.cmp(&a.id));
+        // A damaged backup keeps its own reason.
+        listing.unusable.dedup_by(|a, b| a.id == b.id);
+        Ok(listing)
+    }
+
+    /// Leaves out the backups that aren't complete. Servers take a while to answer, so they are asked
+    /// several things at once.
+    fn read(
+        &self,
+        ids: &[&str],
+        signers: Option<&Signers>,
+    ) -> Result<Vec<Result<Backup, Unusable>>, BackupError> {
+        let at_once = match self.store() {
+            Store::Directory(_) => 1,
+            Store::Bucket(_) => REQUESTS_AT_ONCE,
+        };
+        let read = |ids: &[&str]| -> Result<Vec<_>, BackupError> {
+            let read = ids.iter().filter_map(|id| {
+                match Backup::read(self.store(), id, self.keys(), signers) {
+                    Ok(backup) => backup.map(|backup| Ok(Ok(backup))),
+                    Err(BackupError::Unusable(unusable)) => Some(Ok(Err(unusable))),
+                    Err(error) => Some(Err(error)),
+                }
+            });
+            read.collect()
+        };
+        let share = ids.len().div_ceil(at_once).max(1);
+        let shares = std::thread::scope(|scope| {
+            let readers: Vec<_> = ids
+                .chunks(share)
+                .map(|ids| scope.spawn(move || read(ids)))
+                .collect();
+            let results = readers.into_iter().map(|reader| reader.join());
+            results
+                .map(|found| found.unwrap_or_else(|panic| resume_unwind(panic)))
+                .collect::<Result<Vec<_>, _>>()
+        })?;
+        Ok(shares.into_iter().flatten().collect())
+    }
+}

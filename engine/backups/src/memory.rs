@@ -1,0 +1,81 @@
+//! What one command has read from buckets. Planning, saving and verifying all look at the same few
+//! backups, and a manifest never changes.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::backup::Backup;
+use crate::error::BackupError;
+use crate::store::Store;
+
+/// The default remembers nothing. Clones share what they remember.
+#[derive(Clone, Debug, Default)]
+pub struct Memory(Option<Arc<Mutex<Known>>>);
+
+#[derive(Debug, Default)]
+struct Known {
+    prefixes: HashMap<PathBuf, Vec<String>>,
+    /// By directory, and whether the signature was checked.
+    backups: HashMap<(PathBuf, bool), Backup>,
+}
+
+impl Memory {
+    /// For a command that doesn't need to see what others store while it runs.
+    pub fn for_one_command() -> Self {
+        Self(Some(Arc::default()))
+    }
+
+    fn known(&self, store: &Store) -> Option<MutexGuard<'_, Known>> {
+        let known = self
+            .0
+            .as_ref()
+            .filter(|_| matches!(store, Store::Bucket(_)))?;
+        Some(known.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(crate) fn prefixes(&self, store: &Store) -> Result<Vec<String>, BackupError> {
+        if let Some(known) = self
+            .known(store)
+            .and_then(|k| k.prefixes.get(store.place()).cloned())
+        {
+            return Ok(known);
+        }
+        let prefixes = store.prefixes()?;
+        if let Some(mut known) = self.known(store) {
+            known
+                .prefixes
+                .insert(store.place().to_owned(), prefixes.clone());
+        }
+        Ok(prefixes)
+    }
+
+    pub(crate) fn add_prefix(&self, store: &Store, prefix: &str) {
+        if let Some(mut known) = self.known(store)
+            && let Some(prefixes) = known.prefixes.get_mut(store.place())
+        {
+            prefixes.push(prefix.to_owned());
+        }
+    }
+
+    pub(crate) fn backup(
+        &self,
+        store: &Store,
+        id: &str,
+        is_signed: bool,
+        read: impl FnOnce() -> Result<Option<Backup>, BackupError>,
+    ) -> Result<Option<Backup>, BackupError> {
+        let key = (store.path(id), is_signed);
+        if let Some(backup) = self
+            .known(store)
+            .and_then(|known| known.backups.get(&key).cloned())
+        {
+            return Ok(Some(backup));
+        }
+        let backup = read()?;
+        if let (Some(backup), Some(mut known)) = (&backup, self.known(store)) {
+            known.backups.insert(key, backup.clone());
+        }
+        Ok(backup)
+    }
+}
