@@ -321,19 +321,6 @@ impl PlanErrorKind {
     }
 
     fn help(&self) -> Option<String> {
-        const MAX_NAMES: usize = 12;
-        let list = |names: &[String]| match names {
-            [] => "it has none".to_owned(),
-            names if names.len() > MAX_NAMES => {
-                let first = names[..MAX_NAMES].join(", ");
-                format!("it has {first} and {} more", names.len() - MAX_NAMES)
-            }
-            names => format!("it has {}", names.join(", ")),
-        };
-        let suggest = |suggestion: &Option<String>, known: &[String]| match suggestion {
-            Some(name) => format!("did you mean `{name}`? {}", list(known)),
-            None => list(known),
-        };
         Some(match self {
             PlanErrorKind::UnknownArgument {
                 suggestion, known, ..
@@ -346,7 +333,7 @@ impl PlanErrorKind {
             }
             | PlanErrorKind::UnknownOverride {
                 suggestion, known, ..
-            } => suggest(suggestion, known),
+            } => suggest(suggestion.as_deref(), known),
             PlanErrorKind::Backup { help, .. } | PlanErrorKind::Verb { help, .. } => help.clone(),
             PlanErrorKind::NotInGroup {
                 parameter,
@@ -584,5 +571,21 @@ pub(crate) const fn to_place(span: Span) -> runbook_model::plan::Place {
         source: span.source,
         start: span.start,
         end: span.end,
+    }
+}
+
+fn suggest(suggestion: Option<&str>, known: &[String]) -> String {
+    const MAX_NAMES: usize = 12;
+    let list = match known {
+        [] => "it has none".to_owned(),
+        names if names.len() > MAX_NAMES => {
+            let first = names[..MAX_NAMES].join(", ");
+            format!("it has {first} and {} more", names.len() - MAX_NAMES)
+        }
+        names => format!("it has {}", names.join(", ")),
+    };
+    match suggestion {
+        Some(name) => format!("did you mean `{name}`? {list}"),
+        None => list,
     }
 }

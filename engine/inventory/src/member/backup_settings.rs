@@ -35,54 +35,7 @@ impl Inventory {
     /// The settings are the cluster's, so they must be the same for all its hosts.
     pub fn backup_settings(&self, hosts: &[HostName]) -> Result<BackupSettings, Errors> {
         let mut problems = Vec::new();
-        let mut common = |name: &'static str| {
-            let mut first: Option<String> = None;
-            for host in hosts {
-                let mut vars = VarReader::new(self, host);
-                let found = vars.text(&[name]);
-                problems.append(&mut vars.problems);
-                let (text, location) = match found {
-                    Some(found) => (found.text, found.var.origin.location.clone()),
-                    None => continue,
-                };
-                // Neither shown nor used.
-                if ["SECRET-KEY", "PRIVATE KEY"]
-                    .iter()
-                    .any(|key| text.contains(key))
-                {
-                    let kind = ProblemKind::Value {
-                        name: name.to_owned(),
-                        expected: "no private key: keep it in a file of its own".to_owned(),
-                        found: None,
-                    };
-                    problems.push(Problem::new(kind, location));
-                    return None;
-                }
-                match &first {
-                    Some(first) if *first != text => {
-                        let kind = ProblemKind::Differs {
-                            name,
-                            first: printable(first),
-                            second: printable(&text),
-                        };
-                        problems.push(Problem::new(kind, location));
-                        return None;
-                    }
-                    _ if name == "backup_store" && store_path(&text).is_none() => {
-                        let kind = ProblemKind::Value {
-                            name: name.to_owned(),
-                            expected: "a directory on this machine, or a bucket such as `s3://bucket/path`, `gs://bucket/path` or `az://container/path`"
-                                .to_owned(),
-                            found: Some(printable(&text)),
-                        };
-                        problems.push(Problem::new(kind, location));
-                        return None;
-                    }
-                    _ => first = Some(text),
-                }
-            }
-            first
-        };
+        let mut common = |name| self.common_text(hosts, name, &mut problems);
         let (store, keep) = (common("backup_store"), common("backup_keep"));
         let recipients = common("backup_recipients").unwrap_or_default();
         let recipients = recipients.split(',').map(str::trim);
@@ -117,6 +70,60 @@ impl Inventory {
             passphrase_file: passphrase_file.map(|path| dir.join(path)),
         };
         Errors::unless_empty(problems, settings)
+    }
+
+    fn common_text(
+        &self,
+        hosts: &[HostName],
+        name: &'static str,
+        problems: &mut Vec<Problem>,
+    ) -> Option<String> {
+        let mut first: Option<String> = None;
+        for host in hosts {
+            let mut vars = VarReader::new(self, host);
+            let found = vars.text(&[name]);
+            problems.append(&mut vars.problems);
+            let (text, location) = match found {
+                Some(found) => (found.text, found.var.origin.location.clone()),
+                None => continue,
+            };
+            // Neither shown nor used.
+            if ["SECRET-KEY", "PRIVATE KEY"]
+                .iter()
+                .any(|key| text.contains(key))
+            {
+                let kind = ProblemKind::Value {
+                    name: name.to_owned(),
+                    expected: "no private key: keep it in a file of its own".to_owned(),
+                    found: None,
+                };
+                problems.push(Problem::new(kind, location));
+                return None;
+            }
+            match &first {
+                Some(first) if *first != text => {
+                    let kind = ProblemKind::Differs {
+                        name,
+                        first: printable(first),
+                        second: printable(&text),
+                    };
+                    problems.push(Problem::new(kind, location));
+                    return None;
+                }
+                _ if name == "backup_store" && store_path(&text).is_none() => {
+                    let kind = ProblemKind::Value {
+                            name: name.to_owned(),
+                            expected: "a directory on this machine, or a bucket such as `s3://bucket/path`, `gs://bucket/path` or `az://container/path`"
+                                .to_owned(),
+                            found: Some(printable(&text)),
+                        };
+                    problems.push(Problem::new(kind, location));
+                    return None;
+                }
+                _ => first = Some(text),
+            }
+        }
+        first
     }
 }
 

@@ -349,6 +349,15 @@ cases:
     quiet:
       0 runbook_etcd_backup_timestamp_seconds: -93000 0x59 3600x59 7200x300
 
+  - alert: EtcdBackupStoreUnreadable
+    quiet_at: 9
+    fires_at: 10
+    firing:
+      0 runbook_etcd_backup_store_readable: 0
+    # A short outage of the bucket.
+    quiet:
+      0 runbook_etcd_backup_store_readable: 0x5 1x400
+
   - alert: EtcdBackupFailed
     quiet_at: 9
     fires_at: 10

@@ -7,6 +7,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use runbook_model::cluster::ClusterView;
 use runbook_text::file::replace;
 use tokio::task::LocalSet;
 
@@ -76,14 +77,7 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         false => status_of(own.clone()),
     };
     let view = runner::block_on(observe_cluster(&known.cluster, environment))?;
-    let obstacle = match view.cluster.membership() {
-        None => Some((exit::UNREACHABLE, "no member reports the member list")),
-        Some(_) if view.cluster.is_split() => {
-            Some((exit::REFUSED, "the hosts belong to different clusters"))
-        }
-        Some(_) => None,
-    };
-    if let Some((code, why)) = obstacle {
+    if let Some((code, why)) = obstacle(&view.cluster) {
         status::run(&known, environment)?;
         return Err(Failure::with_message(
             code,
@@ -139,6 +133,17 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         ))?;
     }
     Ok(code)
+}
+
+/// Why no inventory can be written, with the exit code.
+fn obstacle(cluster: &ClusterView) -> Option<(u8, &'static str)> {
+    match cluster.membership() {
+        None => Some((exit::UNREACHABLE, "no member reports the member list")),
+        Some(_) if cluster.is_split() => {
+            Some((exit::REFUSED, "the hosts belong to different clusters"))
+        }
+        Some(_) => None,
+    }
 }
 
 /// Empty if addresses are given. Without those and `-i`, it's the inventory of Ansible's settings.
