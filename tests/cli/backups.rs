@@ -321,6 +321,8 @@ fn status_reports_old_failed_and_missing_backups() {
     refused.assert_stderr(10, &["there is no backup store"]);
     assert!(status().contains("the last attempt to take a backup failed"));
     assert_eq!(metric(&cluster, "backup_failed"), Some(1));
+    assert!(status().contains("the backups can't be read: there is no backup store"));
+    assert_eq!(metric(&cluster, "backup_store_readable"), Some(0));
     fs::create_dir(&store).unwrap();
 
     cluster.succeeds(&["exec", "backup.etcdrb", "-i", "3.inv"]);

@@ -21,6 +21,7 @@ mod host_values;
 mod host_verbs;
 mod imports;
 mod incidents;
+mod limits;
 mod local_cluster;
 mod monitor;
 mod opaque_programs;

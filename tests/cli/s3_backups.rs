@@ -1,5 +1,9 @@
 //! Backups on a real S3 server.
 
+mod logins;
+mod production;
+mod strict_proxy;
+
 use std::fs;
 use std::net::TcpListener;
 use std::process::Command;

@@ -24,6 +24,8 @@ pub struct S3Server {
     pub is_read_only: bool,
     /// Serves https from the next run on, with the files `server.crt` and `server.key` here.
     pub certificates: Option<PathBuf>,
+    /// Object Lock needs versions.
+    has_versions: bool,
     /// The size of its own disk in MiB.
     disk: Option<u32>,
 }
@@ -32,6 +34,64 @@ impl S3Server {
     /// Starts a server with these buckets.
     pub fn start(buckets: &[&str]) -> Self {
         Self::start_on(None, buckets)
+    }
+
+    /// With the bucket `lab`, whose objects no one can remove for a day.
+    pub fn with_object_lock() -> Self {
+        let mut server = Self::start_on(None, &[]);
+        server.kill();
+        server.has_versions = true;
+        server.run();
+        let lock = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+        server
+            .call(
+                "PUT",
+                "lab",
+                "",
+                &["x-amz-bucket-object-lock-enabled: true"],
+            )
+            .unwrap();
+        server.call("PUT", "lab?object-lock=", lock, &[]).unwrap();
+        server
+    }
+
+    /// Adds a user with [`SECRET_KEY`], who may only do these things in the bucket `lab`.
+    pub fn add_user(&self, name: &str, actions: &[&str]) {
+        let account = format!(
+            "<Account><Access>{name}</Access><Secret>{SECRET_KEY}</Secret><Role>user</Role></Account>"
+        );
+        self.call("PATCH", "create-user", &account, &[]).unwrap();
+        let policy = format!(
+            r#"{{"Statement":[{{"Effect":"Allow","Principal":["{name}"],"Action":{actions:?},"Resource":["arn:aws:s3:::lab","arn:aws:s3:::lab/*"]}}]}}"#
+        );
+        self.call("PUT", "lab?policy=", &policy, &[]).unwrap();
+    }
+
+    /// Sends a request as the administrator. Returns the answer, with its headers.
+    pub fn call(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+        headers: &[&str],
+    ) -> Result<String, String> {
+        let script = r#"body=$1; shift
+            curl --silent --include --fail-with-body --noproxy '*' --aws-sigv4 aws:amz:us-east-1:s3 \
+              -H "x-amz-content-sha256: $(printf %s "$body" | sha256sum | cut -c-64)" \
+              -H "Content-MD5: $(printf %s "$body" | openssl md5 -binary | base64)" \
+              -H 'Content-Type: application/xml' --data-binary "$body" "$@""#;
+        let output = Command::new("sh")
+            .args(["-c", script, "sh", body, "-X", method])
+            .args(["--user", &format!("{ACCESS_KEY}:{SECRET_KEY}")])
+            .args(headers.iter().flat_map(|header| ["-H", header]))
+            .arg(format!("http://127.0.0.1:{}/{path}", self.port))
+            .output()
+            .unwrap();
+        let answer = String::from_utf8_lossy(&output.stdout).into_owned();
+        match output.status.success() {
+            true => Ok(answer),
+            false => Err(answer),
+        }
     }
 
     /// The same, on a disk of this size in MiB. The buckets aren't visible from outside.
@@ -50,10 +110,14 @@ impl S3Server {
             process: None,
             is_read_only: false,
             certificates: None,
+            has_versions: false,
             disk,
         };
         for bucket in buckets {
             fs::create_dir_all(server.bucket(bucket)).unwrap();
+        }
+        for dir in ["data", "users", "versions"] {
+            fs::create_dir_all(server.dir.path().join(dir)).unwrap();
         }
         server.run();
         server
@@ -88,7 +152,9 @@ impl S3Server {
                     file("server.key"),
                 ]
             }))
-            .arg("posix")
+            .args(["--iam-dir", "users", "posix"])
+            .args(self.has_versions.then_some("--versioning-dir"))
+            .args(self.has_versions.then(|| self.dir.path().join("versions")))
             .arg(self.dir.path().join("data"))
             .current_dir(self.dir.path())
             .stdin(Stdio::null())

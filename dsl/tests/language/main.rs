@@ -1,5 +1,6 @@
 //! Tests of the language. Their runbooks are in the directories next to this one.
 
+mod any_text;
 mod cases;
 mod common;
 mod format;

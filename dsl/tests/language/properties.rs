@@ -4,46 +4,10 @@
 
 use proptest::prelude::*;
 use runbook_dsl::checked::SourceText;
-use runbook_dsl::{Loader, LoaderError, check, format, parse};
+use runbook_dsl::{check, format, parse};
 
+use crate::any_text::{SameText, exercise};
 use crate::common;
-
-/// Returns this text for every template and import.
-struct SameText(String);
-
-impl Loader for SameText {
-    fn template(&self, name: &str) -> Result<SourceText, LoaderError> {
-        Ok(SourceText {
-            name: name.to_owned(),
-            text: self.0.clone(),
-        })
-    }
-
-    fn import(&self, path: &str, _: &str) -> Result<SourceText, LoaderError> {
-        self.template(path)
-    }
-}
-
-/// Parses, checks, formats and renders a text.
-fn exercise(text: &str) {
-    let source = SourceText {
-        name: "any.etcdrb".to_owned(),
-        text: text.to_owned(),
-    };
-    if let Err(problems) = check(source, &SameText(text.to_owned())) {
-        assert!(!problems.is_empty());
-        let handler = miette::NarratableReportHandler::new();
-        for problem in &problems {
-            let mut out = String::new();
-            handler.render_report(&mut out, problem).unwrap();
-            let span = problem.span();
-            assert!(span.start <= span.end, "{problem:?}");
-        }
-    }
-    if let Ok(out) = format(text) {
-        assert_eq!(format(&out).unwrap(), out, "not idempotent:\n{text}");
-    }
-}
 
 const WORDS: &[&str] = &[
     "runbook",

@@ -270,8 +270,8 @@ pub(crate) fn to_hosts(scope: &EvalScope<'_>, value: Value) -> PlanResult<Vec<Ho
         Value::Text(name) => hosts::find(scope.inventory, &name).map(|h| vec![h]),
         Value::List(items) => {
             let mut out: Vec<HostName> = Vec::new();
-            for item in items {
-                for host in to_hosts(scope, item)? {
+            for item in items.iter() {
+                for host in to_hosts(scope, item.clone())? {
                     if !out.contains(&host) {
                         out.push(host);
                     }

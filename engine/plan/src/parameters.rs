@@ -209,7 +209,7 @@ fn find_file(
         }
         (Type::Optional(of), value) => find_file(request, parameter, of, value, dir)?,
         (Type::List(of), Value::List(items)) => {
-            let items = items.into_iter();
+            let items = items.iter().cloned();
             let found = items.map(|item| find_file(request, parameter, of, item, dir));
             Value::List(found.collect::<PlanResult<_>>()?)
         }

@@ -85,7 +85,9 @@ impl Context {
                     });
                     values.insert(name.clone(), snapshot);
                 }
-            } else if let Some(json) = value.to_json() {
+            } else if text.contains(name)
+                && let Some(json) = value.to_json()
+            {
                 values.insert(name.clone(), json);
             }
         }

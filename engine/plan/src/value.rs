@@ -1,6 +1,7 @@
 //! Values of parameters and expressions, and how they are parsed.
 
 use std::fmt;
+use std::sync::Arc;
 
 use runbook_dsl::catalogue::Type;
 use runbook_model::backup_name::Wanted;
@@ -26,7 +27,8 @@ pub(crate) enum Value {
     Text(String),
     /// Only templates can read it.
     Secret(Secret),
-    List(Vec<Value>),
+    /// Shared: every step of a loop over it gets its own copy of all values.
+    List(Arc<[Value]>),
     Hosts(Vec<HostName>),
     /// The result of `snapshot.inspect`: the file's path.
     Snapshot(String),
@@ -208,7 +210,7 @@ pub(crate) fn read_value(name: &str, raw: &Json, ty: &Type) -> Option<Value> {
         (Type::List(of), Json::Array(items)) => items
             .iter()
             .map(|item| read_value(name, item, of))
-            .collect::<Option<Vec<_>>>()
+            .collect::<Option<Arc<_>>>()
             .filter(|items| is_allowed_list(of, items))
             .map(Value::List),
         (_, Json::Array(_)) => None,
@@ -258,7 +260,7 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
             .map(str::trim)
             .filter(|part| !part.is_empty())
             .map(|part| parse(name, part, of))
-            .collect::<Option<Vec<_>>>()
+            .collect::<Option<Arc<_>>>()
             .filter(|items| is_allowed_list(of, items))
             .map(Value::List),
         Type::Optional(of) => parse(name, text, of),
@@ -332,10 +334,10 @@ mod tests {
         let hosts = Type::List(Box::new(Type::Host));
         assert_eq!(
             parsed("a, b", &hosts),
-            Some(Value::List(vec![
+            Some(Value::List(Arc::new([
                 Value::Text("a".into()),
                 Value::Text("b".into())
-            ]))
+            ])))
         );
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use proptest::prelude::*;
 use runbook_backups::{BackupError, BackupKeys, Backups, Manifest, PlainSnapshot, Wanted};
@@ -54,6 +54,20 @@ impl Signing {
         fs::write(self.path("signers"), signers).unwrap();
     }
 
+    /// Verifies a backup in `store` that was taken on 2026-12-17 at 10:00.
+    fn ssh_keygen_accepts(&self, id: &str, principal: &str) -> bool {
+        let manifest = self.path("store").join(id).join("manifest.json");
+        let verified = Command::new("ssh-keygen")
+            .args(["-Y", "verify", "-n", "runbook-backup", "-I", principal])
+            .args(["-Overify-time=20261217100000Z", "-f"])
+            .arg(self.path("signers"))
+            .arg("-s")
+            .arg(manifest.with_extension("json.sig"))
+            .stdin(fs::File::open(&manifest).unwrap())
+            .output();
+        verified.unwrap().status.success()
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
@@ -80,23 +94,7 @@ fn ssh_keygen_accepts_our_signatures_and_we_accept_its() {
 
         let manifest = signing.path("store").join(&id).join("manifest.json");
         let signature = manifest.with_extension("json.sig");
-        let verified = Command::new("ssh-keygen")
-            .args([
-                "-Y",
-                "verify",
-                "-I",
-                "ops@lab",
-                "-n",
-                "runbook-backup",
-                "-f",
-            ])
-            .arg(signing.path("signers"))
-            .arg("-s")
-            .arg(&signature)
-            .stdin(fs::File::open(&manifest).unwrap())
-            .stdout(Stdio::null())
-            .status();
-        assert!(verified.unwrap().success(), "{kind}");
+        assert!(signing.ssh_keygen_accepts(&id, "ops@lab"), "{kind}");
 
         fs::remove_file(&signature).unwrap();
         assert_eq!(why_unusable(&backups), "it isn't signed");
@@ -122,7 +120,7 @@ fn signers_are_read_as_by_ssh_keygen() {
     let other = signing.create_key("other", "ed25519");
     let key = fs::read_to_string(signing.path("key.pub")).unwrap();
     let backups = signing.store("store");
-    add_content(&backups, "2026-12-17T10:00:00Z", 7, b"content").unwrap();
+    let id = add_content(&backups, "2026-12-17T10:00:00Z", 7, b"content").unwrap();
     let cases = [
         ("# comment\n\na@b,c@d KEY with a comment", true),
         ("a@b namespaces=\"file,runbook-backup\" KEY", true),
@@ -135,11 +133,21 @@ fn signers_are_read_as_by_ssh_keygen() {
             true,
         ),
         ("a@b valid-after=\"202612171001Z\" KEY", false),
+        ("a@b valid-before=\"20261217100000Z\" KEY", true),
+        ("a@b namespaces=\"runbook-*\" KEY", true),
+        ("a@b namespaces=\"*,!runbook-b?ckup\" KEY", false),
+        ("a@b NAMESPACES=\"a b,runbook-backup\" KEY", true),
+        ("\"a@b,c d\"\tKEY", true),
         ("a@b OTHER", false),
         ("a@b OTHER\na@b KEY", true),
     ];
     for (signers, is_allowed) in cases {
         signing.allow(&signers.replace("KEY", key.trim()).replace("OTHER", &other));
+        assert_eq!(
+            signing.ssh_keygen_accepts(&id, "a@b"),
+            is_allowed,
+            "{signers}"
+        );
         if is_allowed {
             assert_eq!(backups.list().unwrap().backups.len(), 1, "{signers}");
         } else {
@@ -147,14 +155,27 @@ fn signers_are_read_as_by_ssh_keygen() {
             assert!(why.starts_with("it's signed with the key SHA256:"), "{why}");
         }
     }
-    signing.allow("a@b nonsense\n");
-    let error = backups.list().unwrap_err();
-    assert!(
-        matches!(error, BackupError::InvalidSigner { line: 1, .. }),
-        "{error}"
-    );
+    for options in [
+        "nonsense",
+        "namespaces=runbook-backup",
+        "valid-after=\"2026\"",
+    ] {
+        signing.allow(&format!("a@b {options} {key}"));
+        assert!(!signing.ssh_keygen_accepts(&id, "a@b"), "{options}");
+        let error = backups.list().unwrap_err();
+        assert!(
+            matches!(error, BackupError::InvalidSigner { line: 1, .. }),
+            "{error}"
+        );
+    }
 
     // A backup that would be refused isn't saved.
+    signing.allow(&format!("a@b valid-before=\"20200101\" {key}"));
+    let error = backups.new_backup("r").unwrap_err();
+    assert!(
+        matches!(error, BackupError::ExpiredSigner { .. }),
+        "{error}"
+    );
     signing.allow(&format!("a@b {other}\n"));
     let error = backups.new_backup("r").unwrap_err();
     assert!(

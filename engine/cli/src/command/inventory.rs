@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use runbook_inventory::{Secrets, graph, list_json};
 use runbook_model::host::HostName;
-use runbook_report::text::escape;
+use runbook_report::text::{escape, escape_lines};
 use serde_json::json;
 
 use super::CommandResult;
@@ -55,7 +55,7 @@ pub fn run(command: &InventoryCommand, environment: &Environment) -> CommandResu
         }
         (InventoryCommand::Hosts(_), Format::Json) => print_json(&json!(names))?,
         (InventoryCommand::Graph(_), Format::Table) => {
-            print(&escape(&graph(&inventory, "all").unwrap_or_default()))?
+            print(&escape_lines(&graph(&inventory, "all").unwrap_or_default()))?
         }
         // `list` is always JSON, as other tools expect.
         (InventoryCommand::List(_), _) | (InventoryCommand::Graph(_), Format::Json) => {

@@ -7,7 +7,7 @@ use clap::Args;
 use runbook_inventory::{Inventory, Overrides};
 use runbook_model::host::MemberSpec;
 use runbook_monitor::{MonitorError, MonitoringSpec, TlsFiles, generate, is_generated};
-use runbook_report::text::escape;
+use runbook_report::text::{escape, escape_lines};
 use runbook_text::file::replace;
 use runbook_text::literal::duration;
 
@@ -183,7 +183,7 @@ fn report(file: &OutputFile, args: &MonitorArgs) -> Result<(), Failure> {
             file.current.as_deref().unwrap_or_default(),
             &file.new,
         );
-        print(&escape(&diff))?;
+        print(&escape_lines(&diff))?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use runbook_backups::{BackupError, BackupKeys, PlainSnapshot};
 use runbook_model::units::bytes;
-use runbook_report::text::escape;
+use runbook_report::text::{escape, escape_lines};
 use runbook_snapshot::{
     Allow, InspectOptions, LocatedDamage, SnapshotReport, SnapshotVerdict, VerifyError, inspect,
     parse_sha256, to_json,
@@ -131,7 +131,7 @@ fn refusal(args: &SnapshotArgs, refused: &VerifyError) -> Failure {
     if matches!(verdict, Some(SnapshotVerdict::NoTrailingHash { .. })) && !args.allow_missing_hash {
         help += " (--allow-missing-hash)";
     }
-    Failure::input(escape(&text), help)
+    Failure::input(escape_lines(&text), help)
 }
 
 /// An intact file can still be refused (wrong SHA-256), so the first reason is added.

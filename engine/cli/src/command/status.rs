@@ -110,12 +110,10 @@ fn backup_warning(
     now: i64,
     can_take_one: bool,
 ) -> String {
-    if let Some(why) = &status.unreadable {
-        return format!("the backups can't be read: {}\n", escape(why));
-    }
-    let mut what = match status.newest_at {
-        Some(0) => "there is no backup\n".to_owned(),
-        Some(at) if now - at > BACKUP_AGE_LIMIT_S => {
+    let mut what = match (&status.unreadable, status.newest_at) {
+        (Some(why), _) => format!("the backups can't be read: {}\n", escape(why)),
+        (_, Some(0)) => "there is no backup\n".to_owned(),
+        (_, Some(at)) if now - at > BACKUP_AGE_LIMIT_S => {
             format!("the newest backup is {} old\n", age(now - at))
         }
         _ => String::new(),
@@ -126,7 +124,7 @@ fn backup_warning(
             age(now - at)
         );
     }
-    if what.is_empty() || !can_take_one {
+    if what.is_empty() || !can_take_one || status.unreadable.is_some() {
         return what;
     }
     let flags = args.cluster.flags();

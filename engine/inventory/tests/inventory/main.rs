@@ -1,5 +1,6 @@
 //! Tests of inventories. The example inventories are in `tests/cases`.
 
+mod any_text;
 mod cases;
 mod patterns;
 mod properties;

@@ -2,31 +2,12 @@
 
 #![allow(clippy::unwrap_used)]
 
+use crate::any_text::exercise;
 use crate::support;
 
 use proptest::prelude::*;
-use runbook_inventory::{Overrides, Secrets, graph, list_json};
+use runbook_inventory::{Secrets, list_json};
 use support::read;
-
-/// Loads an inventory and, if it is valid, calls every method.
-fn exercise(name: &str, bytes: &[u8]) {
-    match read(name, bytes) {
-        Ok(inventory) => {
-            list_json(&inventory, None, Secrets::Masked);
-            let _ = inventory.members_of("all", &Overrides::default());
-            for host in inventory.hosts() {
-                inventory.disagreements(host);
-                inventory.member_warnings(host);
-                inventory.connection_warnings(host);
-            }
-            graph(&inventory, "all");
-        }
-        Err(errors) => {
-            // Every error can be shown, with its snippet.
-            let _ = format!("{:?}", miette::Report::new(errors));
-        }
-    }
-}
 
 /// Parts of inventories in any order.
 fn fragments() -> impl Strategy<Value = String> {

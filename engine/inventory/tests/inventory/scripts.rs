@@ -39,7 +39,7 @@ fn limits_time_and_output_of_scripts() {
     };
     assert_eq!(
         run(&small_limit, "exec yes"),
-        Err("larger than 1000 bytes".into())
+        Err("it is larger than 1000 bytes".into())
     );
     assert_eq!(run(&StdFiles::default(), "exit 3"), Ok(Some(3)));
     assert_eq!(run(&StdFiles::default(), "kill -9 $$"), Ok(None));

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use runbook_plan::{PlanFile, diff_plans, source_text_diff};
-use runbook_report::text::escape;
+use runbook_report::text::{escape, escape_lines};
 
 use crate::command::CommandResult;
 use crate::environment::Environment;
@@ -44,7 +44,7 @@ pub fn run(args: &DiffArgs, environment: &Environment) -> CommandResult {
     out += &format_drift(&found, environment.stdout);
     let texts = source_text_diff(&first.saved.plan.sources, &second.saved.plan.sources);
     if !texts.is_empty() {
-        out += &format!("\n{}", escape(&texts));
+        out += &format!("\n{}", escape_lines(&texts));
     }
     print(&out)?;
     Ok(exit::WOULD_CHANGE)

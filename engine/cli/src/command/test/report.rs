@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use runbook_report::style::Style;
-use runbook_report::text::escape;
+use runbook_report::text::{escape, escape_lines};
 use serde_json::{Value as Json, json};
 
 use super::TestResult;
@@ -166,7 +166,7 @@ fn xml_lines(text: &str) -> String {
 }
 
 fn escape_xml(text: &str) -> String {
-    escape(text)
+    escape_lines(text)
         .replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")

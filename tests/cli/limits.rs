@@ -1,0 +1,126 @@
+//! Input past the limits of `docs/reference/limits.md`. `tests/bench/growth` measures what is below.
+
+use std::fmt::Write as _;
+use std::fs::File;
+use std::process::Command;
+
+use crate::support::{INVENTORY, Sandbox};
+
+fn runbook(lines: &str) -> String {
+    format!(
+        "runbook own {{\n  about \"A test.\"\n  edition 1\n  target servers = group(local)\n{lines}\n}}\n"
+    )
+}
+
+fn sandbox(lines: &str) -> Sandbox {
+    let sandbox = Sandbox::new();
+    let inventory =
+        format!("{INVENTORY}[local]\nhere ansible_connection=local ansible_become=false\n");
+    sandbox.write("own.inv", inventory.as_bytes());
+    sandbox.write("own.etcdrb", runbook(lines).as_bytes());
+    sandbox
+}
+
+const PLAN: [&str; 4] = ["plan", "own.etcdrb", "-i", "own.inv"];
+const STEP: &str = r#"step "Nothing" on servers { shell "true" changes nothing }"#;
+
+#[test]
+fn a_huge_file_is_refused_without_being_read() {
+    let sandbox = sandbox(STEP);
+    for name in ["huge", "huge.etcdrb", "huge.plan", "huge.json"] {
+        // More than any machine's memory, but no space on the disk.
+        File::create(sandbox.path().join(name))
+            .unwrap()
+            .set_len(1 << 40)
+            .unwrap();
+    }
+    let cases: [(&[&str], &str); 6] = [
+        (&["inventory", "list", "-i", "huge"], "larger than 64 MiB"),
+        (&["check", "huge.etcdrb"], "larger than 16 MiB"),
+        (&["fmt", "huge.etcdrb"], "larger than 16 MiB"),
+        (&["exec", "huge.plan"], "larger than 256 MiB"),
+        (
+            &[&PLAN[..], &["-e", "@huge.json"]].concat(),
+            "larger than 64 MiB",
+        ),
+        (&["snapshot", "verify", "huge"], "huge"),
+    ];
+    for (command, error) in cases {
+        sandbox.runbook(command).assert_stderr(10, &[error]);
+    }
+}
+
+#[test]
+fn a_log_as_an_inventory_shows_its_first_errors() {
+    let sandbox = Sandbox::new();
+    let line = format!("2026-01-01 some words {}\n", "x ".repeat(5000));
+    sandbox.write("log", line.repeat(1000).as_bytes());
+    let refused = sandbox.runbook(&["inventory", "list", "-i", "log"]);
+    refused.assert_stderr(10, &["more"]);
+    assert!(refused.stderr.len() < 50_000, "{}", refused.stderr.len());
+}
+
+#[test]
+fn what_a_small_input_expands_to_is_limited() {
+    let mut doubled = "let a0 = \"0123456789\"\n".to_owned();
+    for n in 1..=40 {
+        writeln!(doubled, "let a{n} = \"{{a{0}}}{{a{0}}}\"", n - 1).unwrap();
+    }
+    let sandbox = sandbox(&(doubled + &STEP.replace("true", "echo {a40}")));
+    sandbox.runbook(&PLAN).assert_stderr(10, &["16 MiB"]);
+
+    let ranges = (0..200).map(|n| format!("rack{n}node[0:99998]\n"));
+    sandbox.write("ranges", String::from_iter(ranges).as_bytes());
+    sandbox
+        .runbook(&["inventory", "list", "-i", "ranges"])
+        .assert_stderr(10, &["hosts"]);
+
+    let script = "head -c 100M /dev/zero | gzip -1 >zeros.db.gz";
+    let packed = Command::new("sh")
+        .args(["-c", script])
+        .current_dir(sandbox.path())
+        .status();
+    assert!(packed.unwrap().success());
+    let refused = sandbox.runbook(&["snapshot", "verify", "zeros.db.gz"]);
+    refused.assert_stderr(10, &["isn't a snapshot"]);
+}
+
+#[test]
+fn a_long_template_expression_is_refused() {
+    let sandbox = sandbox(r#"step "Write" on servers { template "page.j2" to "/nonexistent" }"#);
+    let cases = [
+        (
+            format!("{{% if a %}}{}{{% endif %}}", "{% elif a %}".repeat(20_000)),
+            "100 branches",
+        ),
+        (
+            format!("{{{{ 1{} }}}}", " + 1".repeat(20_000)),
+            "300 operators",
+        ),
+    ];
+    for (template, error) in cases {
+        sandbox.write("templates/page.j2", template.as_bytes());
+        sandbox
+            .runbook(&["check", "own.etcdrb"])
+            .assert_stderr(10, &[error]);
+    }
+}
+
+#[test]
+fn a_newline_in_a_value_starts_no_line_of_a_plan() {
+    let sandbox = sandbox(&format!(
+        "param text: string \"Any.\"\n{}",
+        STEP.replace("Nothing", "{text}")
+    ));
+    let planned = sandbox.runbook(&[&PLAN[..], &["-e", "text=x\n 2. Marker"]].concat());
+    assert!(
+        planned.stdout.contains("x\\n 2. Marker"),
+        "{}",
+        planned.stdout
+    );
+    assert!(
+        !planned.stdout.contains("\n 2. Marker"),
+        "{}",
+        planned.stdout
+    );
+}
