@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::fs::File;
+use std::io::Write as _;
 use std::process::Command;
 
 use crate::support::{INVENTORY, Sandbox};
@@ -29,10 +30,11 @@ fn a_huge_file_is_refused_without_being_read() {
     let sandbox = sandbox(STEP);
     for name in ["huge", "huge.etcdrb", "huge.plan", "huge.json"] {
         // More than any machine's memory, but no space on the disk.
-        File::create(sandbox.path().join(name))
-            .unwrap()
-            .set_len(1 << 40)
-            .unwrap();
+        let mut file = File::create(sandbox.path().join(name)).unwrap();
+        if name.ends_with("plan") {
+            file.write_all(b"{\n  \"what\": \"runbook plan\",").unwrap();
+        }
+        file.set_len(1 << 40).unwrap();
     }
     let cases: [(&[&str], &str); 6] = [
         (&["inventory", "list", "-i", "huge"], "larger than 64 MiB"),
@@ -43,7 +45,7 @@ fn a_huge_file_is_refused_without_being_read() {
             &[&PLAN[..], &["-e", "@huge.json"]].concat(),
             "larger than 64 MiB",
         ),
-        (&["snapshot", "verify", "huge"], "huge"),
+        (&["snapshot", "verify", "huge"], "more than the limit"),
     ];
     for (command, error) in cases {
         sandbox.runbook(command).assert_stderr(10, &[error]);
@@ -56,7 +58,7 @@ fn a_log_as_an_inventory_shows_its_first_errors() {
     let line = format!("2026-01-01 some words {}\n", "x ".repeat(5000));
     sandbox.write("log", line.repeat(1000).as_bytes());
     let refused = sandbox.runbook(&["inventory", "list", "-i", "log"]);
-    refused.assert_stderr(10, &["more"]);
+    refused.assert_stderr(10, &["isn't an inventory", "errors that aren't shown"]);
     assert!(refused.stderr.len() < 50_000, "{}", refused.stderr.len());
 }
 

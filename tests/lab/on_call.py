@@ -23,7 +23,7 @@ def remove_stranger(lab, finding):
 def drop_wrong_data(lab, _):
     """Whoever owns the keys knows their values."""
     for host in lab.hosts:
-        if "WRONG" in lab.ctl("get", "", "--prefix", "--consistency=s", *QUICK, hosts=[host]).stdout:
+        if lab.on(host, f"grep -ls WRONG {DATA}/member/snap/db"):
             Cluster(lab).stop(host)
             lab.on(host, f"mv {DATA}/member /root/wrong")
 
@@ -77,6 +77,8 @@ class OnCall:
             findings, advice = status["findings"], status["advice"]
             self.note(findings, advice)
             tasks = [finding for finding in findings if finding["task"] and finding["cause"] in TASKS]
+            if (advice["task"] or "").startswith("decide whose data is right"):
+                tasks += [finding for finding in findings if finding["cause"] == "data-differs"]
             if not findings or tasks or advice["run"] or time.monotonic() > end:
                 return findings, advice, tasks
             time.sleep(2)

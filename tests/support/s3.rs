@@ -152,7 +152,9 @@ impl S3Server {
                     file("server.key"),
                 ]
             }))
-            .args(["--iam-dir", "users", "posix"])
+            .arg("--iam-dir")
+            .arg(self.dir.path().join("users"))
+            .arg("posix")
             .args(self.has_versions.then_some("--versioning-dir"))
             .args(self.has_versions.then(|| self.dir.path().join("versions")))
             .arg(self.dir.path().join("data"))

@@ -121,9 +121,9 @@ impl Backups {
         let (id, name, mut stored) = loop {
             let id = manifest.id();
             let name = format!("{id}/{file}");
+            let activity = Activity::start("storing the backup", manifest.size);
             let stored = self.store.create(&name, &self.keys, |file| {
                 snapshot.rewind()?;
-                let activity = Activity::start("storing the backup", snapshot.metadata()?.len());
                 let snapshot = &mut activity.watch(&mut *snapshot);
                 let mut file = HashingWriter::new(file);
                 if recipients.is_empty() {

@@ -477,6 +477,12 @@ pub(crate) fn without_duplicates(problems: Vec<Problem>) -> Vec<Problem> {
     let mut seen = std::collections::HashSet::new();
     problems
         .into_iter()
-        .filter(|p| seen.insert((p.kind.to_string(), p.location.to_string())))
+        .filter(|p| {
+            seen.insert((
+                p.kind.to_string(),
+                p.location.file().to_owned(),
+                p.location.span.start,
+            ))
+        })
         .collect()
 }

@@ -97,6 +97,10 @@ pub enum ProblemKind {
     HostName { name: String, reason: &'static str },
     #[error("the inventory has more than 100000 hosts")]
     TooManyHosts,
+    #[error("this isn't an inventory: it has more than 1000 errors, and the rest wasn't read")]
+    NoInventory,
+    #[error("this host's line is longer than 1 MiB")]
+    LongLine,
     // groups
     #[error("group `{child}` is not defined")]
     UndefinedChild {
@@ -233,6 +237,7 @@ impl ProblemKind {
             Self::NotKeyValue { .. } => "not_key_value",
             Self::NotGroupName => "group_name",
             Self::Range { .. } | Self::TooManyHosts => "range",
+            Self::NoInventory | Self::LongLine => "limit",
             Self::HostName { .. } => "host_name",
             Self::UndefinedChild { .. } => "undefined_child",
             Self::UndefinedVars { .. } => "undefined_group",
@@ -329,6 +334,8 @@ impl ProblemKind {
                     })
                 });
             }
+            Self::NoInventory => "check that it's the right file",
+            Self::LongLine => "move large values to `host_vars`",
             Self::NotUtf8 => "save the file as UTF-8",
             Self::EmptyDirectory { .. } => {
                 "hidden files and files ending in ~ .bak .cfg .md .orig .retry .rpm .rst .swp .txt are skipped"

@@ -1,10 +1,15 @@
 //! What the members have on their disks, and whose data is the newest.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::Alarm;
 use crate::host::HostName;
 use crate::view::View;
+
+/// What a person has to do about [`View::contradictions`].
+pub const SETTLE_CONTRADICTION: &str = "decide whose data is right; then stop the members whose data is wrong, and move their data away";
 
 /// Whether to read members' disks. A database has to be copied to this machine for that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,7 +29,7 @@ impl DiskReading {
 /// A member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredData {
-    /// None if there is none, or if the member answers; an error if it is damaged.
+    /// None if there is none, or if it wasn't needed; an error if it is damaged.
     pub database: Option<Result<StoredDatabase, String>>,
     pub log: Option<StoredLog>,
 }
@@ -39,6 +44,25 @@ pub struct StoredDatabase {
     pub size: u64,
     pub member_ids: Vec<u64>,
     pub alarms: Vec<Alarm>,
+    /// -1 if there is none.
+    pub compact_revision: i64,
+    /// HashKV by revision, for [`View::revisions_to_compare`].
+    pub hashes: BTreeMap<i64, u32>,
+}
+
+impl StoredDatabase {
+    /// Whether both are of one cluster, as far as that is known.
+    fn is_related(&self, other: &Self) -> bool {
+        let (own, others) = (&self.member_ids, &other.member_ids);
+        own.is_empty() || others.is_empty() || others.iter().any(|id| own.contains(id))
+    }
+
+    /// The last revision that both have, if their hashes can be compared at all.
+    fn common_revision(&self, other: &Self) -> Option<i64> {
+        let is_comparable =
+            self.is_related(other) && self.compact_revision == other.compact_revision;
+        is_comparable.then(|| self.revision.min(other.revision))
+    }
 }
 
 /// The sound part of a write-ahead log.
@@ -121,6 +145,7 @@ impl View {
                 size: status.db_size.unsigned_abs(),
                 member_ids: status.members.iter().flatten().map(|m| m.id).collect(),
                 alarms: status.alarms.clone(),
+                ..StoredDatabase::default()
             },
             None => stored?.database.clone()?.ok()?,
         };
@@ -144,11 +169,9 @@ impl View {
         let all: Vec<_> = all.collect();
         let recency = |data: &UsableData<'_>| {
             // Terms and indexes start anew after a restore, so they only compare within a cluster.
-            let ids = &data.database.member_ids;
-            let related = all.iter().filter(|other| {
-                let others = &other.database.member_ids;
-                ids.is_empty() || others.is_empty() || others.iter().any(|id| ids.contains(id))
-            });
+            let related = all
+                .iter()
+                .filter(|other| other.database.is_related(&data.database));
             let revision = related.clone().map(|other| other.database.revision).max();
             // What was applied is committed, so no later term has replaced it.
             let term = data.term().or(related.filter_map(UsableData::term).max());
@@ -160,6 +183,48 @@ impl View {
             std::cmp::Reverse((*recency, data.is_serving, data.log_damage().is_none()))
         });
         ranked
+    }
+
+    fn sound_databases(&self) -> impl Iterator<Item = (&HostName, &StoredDatabase)> {
+        self.stored.keys().filter_map(|host| {
+            Some((
+                host,
+                self.stored_data(host)?.database.as_ref()?.as_ref().ok()?,
+            ))
+        })
+    }
+
+    /// The revisions at which a host's database has to be hashed to compare it with the others.
+    pub fn revisions_to_compare(&self, host: &HostName) -> BTreeSet<i64> {
+        self.comparisons(host)
+            .map(|(_, revision, ..)| revision)
+            .collect()
+    }
+
+    /// The other hosts, each with a revision and both hashes at it.
+    fn comparisons(
+        &self,
+        host: &HostName,
+    ) -> impl Iterator<Item = (&HostName, i64, Option<(&u32, &u32)>)> {
+        let own = self.sound_databases().find(|(other, _)| *other == host);
+        self.sound_databases().filter_map(move |(other, theirs)| {
+            let (_, own) = own.filter(|_| other != host)?;
+            let revision = own.common_revision(theirs)?;
+            Some((
+                other,
+                revision,
+                own.hashes.get(&revision).zip(theirs.hashes.get(&revision)),
+            ))
+        })
+    }
+
+    /// How the databases on other disks contradict this host's. Without quorum, etcd doesn't notice.
+    pub fn contradictions(&self, host: &HostName) -> Vec<String> {
+        let each = self.comparisons(host).filter_map(|(other, revision, hashes)| {
+            let (own, theirs) = hashes.filter(|(own, theirs)| own != theirs)?;
+            Some(format!("at revision {revision}, the keys of `{host}` have the hash {own:08x}, and those of `{other}` {theirs:08x}"))
+        });
+        each.collect()
     }
 
     /// The hosts whose disks have to be read to know whose data is the newest, or why a member

@@ -100,7 +100,7 @@ pub async fn observe<W: Observe>(
     align_hashes(world, needs.query, &mut view).await;
     // With quorum, no run takes data from a disk.
     if !view.quorum().holds() {
-        view.stored = read_disks(world, &view, needs.disks).await;
+        read_disks(world, &mut view, needs.disks).await;
     }
     view
 }
@@ -131,21 +131,33 @@ async fn align_hashes<W: Observe>(world: &Arc<W>, query: MemberQuery, view: &mut
     }
 }
 
-async fn read_disks<W: Observe>(
-    world: &Arc<W>,
-    view: &View,
-    reading: DiskReading,
-) -> BTreeMap<HostName, Result<StoredData, String>> {
+async fn read_disks<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskReading) {
     let mut tasks = JoinSet::new();
-    for host in view.disks_to_read(reading) {
-        let (world, spec) = (world.clone(), view.specs[host].clone());
-        let with_database = view.cluster.status(host).is_none();
+    let hosts = view.disks_to_read(reading);
+    for host in &hosts {
+        let (world, spec) = (world.clone(), view.specs[*host].clone());
+        // The database of a member that answers is only needed to compare it with others.
+        let with_database = view.cluster.status(host).is_none() || hosts.len() > 1;
         tasks.spawn(async move {
             let stored = world.stored_data(&spec, with_database).await?;
             Some((spec.host, stored))
         });
     }
-    tasks.join_all().await.into_iter().flatten().collect()
+    view.stored = tasks.join_all().await.into_iter().flatten().collect();
+    let mut tasks = JoinSet::new();
+    for host in view.stored.keys().cloned() {
+        let (world, revisions) = (world.clone(), view.revisions_to_compare(&host));
+        tasks.spawn(async move { (world.stored_hashes(&host, revisions).await, host) });
+    }
+    for (hashes, host) in tasks.join_all().await {
+        if let Some(Ok(StoredData {
+            database: Some(Ok(database)),
+            ..
+        })) = view.stored.get_mut(&host)
+        {
+            database.hashes = hashes;
+        }
+    }
 }
 
 /// Adds to a view what a diagnosis needs: logs, the paths between members, and data on disks. Unless
@@ -161,7 +173,7 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
         true => DiskReading::All,
         false => DiskReading::Quick,
     };
-    view.stored = read_disks(world, view, reading).await;
+    read_disks(world, view, reading).await;
     for (answer, host) in tasks.join_all().await {
         if let (Ok(answer), Some(Ok(facts))) = (answer, view.hosts.get_mut(&host)) {
             (facts.log, facts.endpoints) = (answer.log, answer.endpoints);

@@ -4,6 +4,7 @@
 //! Reading and writing are separate traits: `check`, `plan`, `--dry-run` and `status` get an
 //! [`Observe`], so they can't change anything.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 
 use runbook_model::action::{Action, Outcome};
@@ -50,6 +51,16 @@ pub trait Observe: Send + Sync + 'static {
         _with_database: bool,
     ) -> impl Future<Output = Option<Result<StoredData, String>>> + Send {
         async { None }
+    }
+
+    /// HashKV at these revisions, of the database that [`Self::stored_data`] has just read. That call
+    /// must be followed by this one, which lets go of the database.
+    fn stored_hashes(
+        &self,
+        _host: &HostName,
+        _revisions: BTreeSet<i64>,
+    ) -> impl Future<Output = BTreeMap<i64, u32>> + Send {
+        async { BTreeMap::new() }
     }
 
     /// Verifies a snapshot file on the control host.

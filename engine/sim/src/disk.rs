@@ -45,6 +45,7 @@ impl Model {
             size: member.size(),
             member_ids: member.members.iter().map(|listed| listed.id).collect(),
             alarms: member.alarms.iter().copied().map(nospace_alarm).collect(),
+            ..StoredDatabase::default()
         };
         StoredData {
             database: with_database.then(|| damage(DataDamage::Database).map_or(Ok(database), Err)),

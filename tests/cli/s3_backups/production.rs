@@ -79,8 +79,18 @@ fn a_user_who_cannot_delete_restores_200_mb_from_a_locked_bucket() {
     back_up(&cluster, "saved");
     let object = format!("lab/etcd/prod/{}/snapshot.db.zst", newest(&cluster));
     assert!(server.bucket(&object).metadata().unwrap().len() > 200_000_000);
-    let retention = server.call("GET", &format!("{object}?retention="), "", &[]);
-    assert!(retention.unwrap().contains("COMPLIANCE"));
+    let manifest = object.replace("snapshot.db.zst", "manifest.json");
+    let answer = server.call("GET", &manifest, "", &[]).unwrap();
+    let version = answer
+        .lines()
+        .find_map(|line| line.strip_prefix("X-Amz-Version-Id: "));
+    let removed = server.call(
+        "DELETE",
+        &format!("{manifest}?versionId={}", version.unwrap()),
+        "",
+        &[],
+    );
+    assert!(removed.unwrap_err().contains("protected"));
     assert_restores(&cluster, "saved");
 
     back_up(&cluster, "newer");
@@ -133,7 +143,7 @@ fn a_server_without_conditional_writes_needs_a_setting() {
     for (rule, what) in cases.clone() {
         proxy.enforce(rule);
         let refused = cluster.sandbox.runbook(&BACKUP);
-        refused.assert_stderr(10, &[what, "`backup_conditional_writes=false`"]);
+        refused.assert_stderr(2, &[what, "`backup_conditional_writes=false`"]);
     }
     edit(&cluster, "1.inv", |text| {
         text + "backup_conditional_writes=false\n"

@@ -1,5 +1,4 @@
-//! Ansible's INI: sections of hosts, `:children` and `:vars`. Reports every invalid line, not only
-//! the first.
+//! Ansible's INI: sections of hosts, `:children` and `:vars`. Goes on after an invalid line.
 
 use std::ops::Range;
 
@@ -13,6 +12,10 @@ use crate::value::{VarValue, is_secret_name};
 
 /// A host counts once for each of its groups.
 const MAX_NAMES: usize = 1_000_000;
+/// A file with this many errors is no inventory.
+const MAX_ERRORS: usize = 1_000;
+/// Bytes of a line with a host and its variables.
+const MAX_HOST_LINE: usize = 1 << 20;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum IniStatement {
@@ -64,7 +67,20 @@ pub struct IniFile {
 pub fn parse(text: &str) -> IniFile {
     let mut ini = IniFile::default();
     let mut section_kind = SectionKind::Hosts;
+    let (mut seen, mut errors) = (0, 0);
     for line in lines(text) {
+        errors += ini.problems[seen..]
+            .iter()
+            .filter(|(kind, _)| !kind.is_warning())
+            .count();
+        seen = ini.problems.len();
+        if errors > MAX_ERRORS {
+            ini.problems.retain(|(kind, _)| !kind.is_warning());
+            ini.problems.truncate(MAX_ERRORS);
+            ini.problems.insert(0, (ProblemKind::NoInventory, 0..0));
+            ini.statements.clear();
+            break;
+        }
         let (indent, stripped) = strip(line.text);
         let start = line.start + indent;
         if stripped.is_empty() || stripped.starts_with(['#', ';']) {
@@ -180,6 +196,9 @@ fn parse_var_line(line: &str, start: usize, ini: &mut IniFile) {
 
 /// `start` is the line's byte offset in the file.
 fn parse_host_line(line: &str, start: usize, ini: &mut IniFile) {
+    if line.len() > MAX_HOST_LINE {
+        return ini.problems.push((ProblemKind::LongLine, start..start));
+    }
     let words = match split(line, true) {
         Ok(words) => words,
         Err(error) => {

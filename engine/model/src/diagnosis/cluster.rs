@@ -46,7 +46,7 @@ fn different_data(view: &View) -> Vec<Finding> {
     let finding =
         |summary| Finding::new(Cause::DataDiffers, summary).shown_by([view.cluster.hashes_text()]);
     match view.cluster.agreement(&[]) {
-        Agreement::Same | Agreement::Unknown => Vec::new(),
+        Agreement::Same | Agreement::Unknown => Vec::from_iter(different_disks(view)),
         Agreement::Minority(hosts) => {
             let of = |host| finding("its data differs from the majority's").on(host);
             hosts.into_iter().map(of).collect()
@@ -56,6 +56,16 @@ fn different_data(view: &View) -> Vec<Finding> {
                 .with_task("compare their keys with `etcdctl get --consistency=s`, and decide whose data is right; stop the other members, and move their data away"),
         ],
     }
+}
+
+fn different_disks(view: &View) -> Option<Finding> {
+    let ranked = view.newest_data(view.specs.keys());
+    let contradictions = view.contradictions(ranked.first()?.1.host);
+    let finding = Finding::new(
+        Cause::DataDiffers,
+        "the databases on the members' disks differ",
+    );
+    (!contradictions.is_empty()).then(|| finding.shown_by(contradictions))
 }
 
 fn alarm(kind: &str, cause: Cause, effect: &str, view: &View) -> Option<Finding> {

@@ -8,6 +8,7 @@ use crate::guard::listed_member;
 use crate::host::HostName;
 use crate::plan::{Plan, PlannedGuard};
 use crate::quorum::quorum;
+use crate::stored::SETTLE_CONTRADICTION;
 use crate::view::View;
 
 /// A run that may help. Whether its guards allow it isn't known yet.
@@ -429,6 +430,10 @@ impl<'a> Situation<'a> {
             }
             return;
         };
+        if !view.contradictions(data.host).is_empty() {
+            out.task = Some(SETTLE_CONTRADICTION.to_owned());
+            return;
+        }
         let caveat = data
             .log_damage()
             .map_or("", |_| "; its last writes may be lost");

@@ -8,7 +8,7 @@ use super::members::{serving, silent};
 use crate::cluster::DEFAULT_QUOTA;
 use crate::facts::HostFacts;
 use crate::host::{HostName, MemberSpec};
-use crate::stored::UsableData;
+use crate::stored::{SETTLE_CONTRADICTION, UsableData};
 use crate::units::bytes;
 use crate::view::View;
 
@@ -63,6 +63,10 @@ pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &V
             format!("`{host}` is at {own}, `{other}` at {at}: {lost} would be lost"),
             format!("choose `{other}`"),
         );
+    }
+    let contradictions = view.contradictions(host);
+    if !contradictions.is_empty() {
+        return violated_help(list(&contradictions), SETTLE_CONTRADICTION);
     }
     let unread = members
         .iter()

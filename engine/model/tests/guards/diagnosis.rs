@@ -3,6 +3,7 @@
 use runbook_model::cluster::Alarm;
 use runbook_model::diagnosis::{Cause, diagnose, evidence_requests, remedies};
 use runbook_model::facts::Launcher;
+use runbook_model::guard::Guard;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
 use runbook_model::view::View;
@@ -178,4 +179,32 @@ fn another_clusters_etcd_is_not_the_member_if_the_inventory_chose_other_places()
     };
     assert!(!is_member(2383));
     assert!(is_member(2379));
+}
+
+#[test]
+fn a_person_decides_between_disks_that_contradict_each_other() {
+    // The second disk's hash at revision 7, its compact revision, and whether it contradicts the first.
+    for (hash, compact_revision, differs) in [(1, 0, false), (2, 0, true), (2, 5, false)] {
+        let mut view = three(|view| wipe(view, 3));
+        view.stored.insert(host(3), Ok(StoredData::default()));
+        for (n, revision, hash, compacted) in [(1, 9, 1, 0), (2, 7, hash, compact_revision)] {
+            damage_log(&mut view, n, revision);
+            let stored = view.stored.get_mut(&host(n)).unwrap().as_mut().unwrap();
+            let database = stored.database.as_mut().unwrap().as_mut().unwrap();
+            database.compact_revision = compacted;
+            database.hashes.insert(7, hash);
+        }
+        let findings = diagnose(&view);
+        assert_eq!(causes(&view).contains(&Cause::DataDiffers), differs);
+        let found = remedies(&view, &findings);
+        assert_eq!(
+            (found.task.is_some(), found.candidates.is_empty()),
+            (differs, differs)
+        );
+        let guard = Guard::FurthestAhead {
+            members: all(3),
+            chosen: vec![host(1)],
+        };
+        assert_eq!(verdict(&guard, &view).1.contains("have the hash"), differs);
+    }
 }

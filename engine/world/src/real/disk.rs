@@ -163,6 +163,8 @@ fn examine(path: PathBuf) -> Result<StoredDatabase, String> {
         size: database.total_size,
         member_ids: database.members.iter().map(|member| member.id).collect(),
         alarms: alarms(database),
+        compact_revision: database.compact_revision,
+        ..StoredDatabase::default()
     })
 }
 

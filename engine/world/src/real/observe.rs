@@ -1,5 +1,6 @@
 //! Reads hosts, members, snapshot files and the clock.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -11,6 +12,7 @@ use runbook_model::program::TIME_LIMIT_S;
 use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{KeptRun, Observe};
+use runbook_snapshot::hash_kv;
 use tokio::time::timeout;
 
 use super::receipt::connection_error;
@@ -65,7 +67,26 @@ impl Observe for RealWorld {
         with_database: bool,
     ) -> Option<Result<StoredData, String>> {
         let disk = Box::pin(self.read_disk(spec, with_database)).await;
-        Some(disk.map(|disk| disk.stored))
+        let disk = match disk {
+            Ok(disk) => disk,
+            Err(why) => return Some(Err(why)),
+        };
+        if let (Some(file), Some(Ok(database))) = (disk.database, &disk.stored.database) {
+            let mut databases = self.state.databases.lock().await;
+            databases.insert(spec.host.clone(), (file, database.compact_revision));
+        }
+        Some(Ok(disk.stored))
+    }
+
+    async fn stored_hashes(&self, host: &HostName, revisions: BTreeSet<i64>) -> BTreeMap<i64, u32> {
+        let Some((file, compacted)) = self.state.databases.lock().await.remove(host) else {
+            return BTreeMap::new();
+        };
+        let hash =
+            move |revision| Some((revision, hash_kv(&file.path(), revision, compacted).ok()?));
+        let hashes =
+            tokio::task::spawn_blocking(|| revisions.into_iter().filter_map(hash).collect());
+        hashes.await.unwrap_or_default()
     }
 
     fn client_not_after(&self, spec: &MemberSpec) -> Option<i64> {

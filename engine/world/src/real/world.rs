@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use runbook_backups::TemporaryFile;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_text::file::replace;
@@ -39,6 +40,8 @@ pub(super) struct RealWorldState {
     pub seen_members: SeenMembers,
     /// The members that last answered nothing because they had no leader.
     pub leaderless: Mutex<BTreeSet<HostName>>,
+    /// The sound databases that were read from disks and not hashed yet, with their compact revisions.
+    pub databases: Mutex<BTreeMap<HostName, (TemporaryFile, i64)>>,
     /// The tools as they were when this command started.
     saved_tools: BTreeMap<HostName, KnownTools>,
 }
@@ -101,6 +104,7 @@ impl RealWorld {
             snapshots: UnpackedSnapshots::default(),
             seen_members: SeenMembers::default(),
             leaderless: Mutex::default(),
+            databases: Mutex::default(),
             saved_tools,
         });
         let forwarder = SshForwarder::new(Arc::clone(&state));
