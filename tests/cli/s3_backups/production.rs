@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::strict_proxy::{Request, Rule, StrictProxy};
@@ -81,9 +80,10 @@ fn a_user_who_cannot_delete_restores_200_mb_from_a_locked_bucket() {
     assert!(server.bucket(&object).metadata().unwrap().len() > 200_000_000);
     let manifest = object.replace("snapshot.db.zst", "manifest.json");
     let answer = server.call("GET", &manifest, "", &[]).unwrap();
-    let version = answer
+    let header = answer
         .lines()
-        .find_map(|line| line.strip_prefix("X-Amz-Version-Id: "));
+        .find(|line| line.to_lowercase().starts_with("x-amz-version-id: "));
+    let version = header.expect(&answer).split(' ').nth(1);
     let removed = server.call(
         "DELETE",
         &format!("{manifest}?versionId={}", version.unwrap()),
@@ -188,29 +188,15 @@ fn an_archived_backup_blocks_no_other() {
 fn a_store_with_100_000_backups_takes_at_most_20_requests() {
     let server = S3Server::start(&["lab"]);
     let (cluster, proxy) = behind_proxy(&server);
-    back_up(&cluster, "old");
-    let (store, first) = (server.bucket("lab/etcd/prod"), newest(&cluster));
-    let manifest = fs::read(store.join(&first).join("manifest.json")).unwrap();
-    let mut manifest: Value = serde_json::from_slice(&manifest).unwrap();
-    let taken: Timestamp = manifest["taken_at"].as_str().unwrap().parse().unwrap();
-    let snapshot = fs::read(store.join(&first).join("snapshot.db.zst")).unwrap();
-    for hours in 1..100_000 {
-        let time = format!("{:.0}", taken - SignedDuration::from_hours(hours));
-        let dir = store.join(format!(
-            "{}-r{}",
-            time.replace(':', "-"),
-            manifest["revision"]
-        ));
-        manifest["taken_at"] = time.into();
-        fs::create_dir(&dir).unwrap();
-        fs::write(dir.join("manifest.json"), manifest.to_string()).unwrap();
-        fs::write(dir.join("snapshot.db.zst"), &snapshot).unwrap();
+    for value in ["one", "two", "three"] {
+        back_up(&cluster, value);
     }
+    proxy.enforce(Rule::OlderNames(100_000));
     proxy.requests();
     let assert_few_requests = || {
         let (pages, others): (Vec<_>, Vec<_>) =
             proxy.requests().into_iter().partition(Request::is_listing);
-        assert!((100..=101).contains(&pages.len()), "{}", pages.len());
+        assert_eq!(pages.len(), 101);
         assert!(others.len() <= 20, "{others:#?}");
     };
     back_up(&cluster, "new");
@@ -302,9 +288,10 @@ fn a_slow_upload_shows_its_progress() {
     let plain = [&BACKUP[..], &["--format", "plain"]].concat();
     for (value, command) in [("live", &BACKUP[..]), ("plain", &plain)] {
         cluster.etcdctl(&["put", "key", value]);
-        let mut terminal = cluster
-            .sandbox
-            .on_terminal(&[("AWS_ENDPOINT_URL", &proxy.url)], command);
+        let mut terminal = cluster.sandbox.on_terminal(
+            &[("AWS_ENDPOINT_URL", &proxy.url), ("TERM", "xterm")],
+            command,
+        );
         let stall = proxy.next_stall();
         terminal.wait_for("storing the backup: ");
         terminal.wait_for("B/s");

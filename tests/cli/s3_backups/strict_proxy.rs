@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
+use jiff::Timestamp;
+
 use crate::s3::S3Server;
 
 #[derive(Clone, Debug, Default)]
@@ -27,6 +29,9 @@ pub enum Rule {
     IgnoresConditions,
     /// Objects with this in their name: <https://docs.aws.amazon.com/AmazonS3/latest/userguide/archived-objects.html>
     Archived(String),
+    /// Lists this many older backups, too, in pages of 1,000; versitygw takes minutes for that many:
+    /// <https://docs.aws.amazon.com/AmazonS3/latest/API/API_ListObjectsV2.html>
+    OlderNames(usize),
 }
 
 #[derive(Clone, Debug)]
@@ -120,17 +125,25 @@ fn serve(
         .filter_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; lengths.next().map_or(0, |length| length.parse().unwrap())];
     reader.read_exact(&mut body)?;
-    let refusal = {
+    let rule = {
         let mut state = state.lock().unwrap();
         state.requests.push(request.clone());
-        apply(&state.rule, &request, &buckets.join(key))
+        state.rule.clone()
     };
-    if let Some((status, code)) = refusal {
-        let text = format!("<Error><Code>{code}</Code><Message>refused</Message></Error>");
+    let answer = match rule {
+        Rule::OlderNames(count) if request.is_listing() => Some((200, page(count, query, buckets))),
+        _ => apply(&rule, &request, &buckets.join(key)).map(|(status, code)| {
+            (
+                status,
+                format!("<Error><Code>{code}</Code><Message>refused</Message></Error>"),
+            )
+        }),
+    };
+    if let Some((status, text)) = answer {
         let length = text.len();
         return write!(
             client,
-            "HTTP/1.1 {status} No\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{text}"
+            "HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{text}"
         );
     }
     let mut server = TcpStream::connect(("127.0.0.1", port))?;
@@ -140,12 +153,42 @@ fn serve(
     io::copy(&mut server, &mut client).map(drop)
 }
 
+fn page(count: usize, query: &str, buckets: &Path) -> String {
+    let token = query
+        .split('&')
+        .find_map(|part| part.strip_prefix("continuation-token="));
+    let start = token.map_or(0, |token| token.parse().unwrap());
+    let (names, next): (Vec<_>, _) = if start < count {
+        let time = |hours| Timestamp::from_second(i64::try_from(hours).unwrap() * 3600).unwrap();
+        let name = |hours| time(hours).strftime("%Y-%m-%dT%H-%M-%SZ-r1").to_string();
+        let end = count.min(start + 1000);
+        (
+            (start..end).map(name).collect(),
+            format!("<NextContinuationToken>{end}</NextContinuationToken>"),
+        )
+    } else {
+        let real = fs::read_dir(buckets.join("lab/etcd/prod")).unwrap();
+        let dirs = real.flatten().filter(|entry| entry.path().is_dir());
+        (
+            dirs.map(|dir| dir.file_name().into_string().unwrap())
+                .collect(),
+            String::new(),
+        )
+    };
+    let prefix =
+        |name| format!("<CommonPrefixes><Prefix>etcd/prod/{name}/</Prefix></CommonPrefixes>");
+    format!(
+        "<ListBucketResult>{}{next}</ListBucketResult>",
+        String::from_iter(names.iter().map(prefix))
+    )
+}
+
 /// Returns the status and the code of a refusal.
 fn apply(rule: &Rule, request: &Request, file: &Path) -> Option<(u16, &'static str)> {
     let has = |header| request.headers.contains(header);
     let denied = (403, "AccessDenied");
     match rule {
-        Rule::None => None,
+        Rule::None | Rule::OlderNames(_) => None,
         Rule::NeedsChecksums => {
             let has_checksum = has("content-md5:") || has("x-amz-checksum-sha256:");
             (request.method == "PUT" && !has_checksum).then_some((400, "InvalidRequest"))
