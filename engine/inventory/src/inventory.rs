@@ -1,6 +1,6 @@
 //! A parsed inventory: hosts, groups, and each host's variables with their origins.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -31,6 +31,8 @@ pub struct Inventory {
     sources: Vec<PathBuf>,
     pub(crate) defaults: Defaults,
     pub(crate) context: Arc<Context>,
+    /// The variables that any host or group sets. None if a vault hides some.
+    variable_names: Option<Arc<HashSet<String>>>,
     /// From `-e`.
     pub(crate) extra: Arc<Vars>,
     pub(crate) facts: Arc<BTreeMap<HostName, Facts>>,
@@ -85,6 +87,7 @@ impl Inventory {
             sources: builder.sources,
             defaults: Defaults::default(),
             context,
+            variable_names: None,
             extra: Arc::default(),
             facts: Arc::default(),
             decrypted: Arc::default(),
@@ -94,6 +97,10 @@ impl Inventory {
             .into_iter()
             .map(HostName::new)
             .collect();
+        if !inventory.all_files().any(VarsFile::is_vault) {
+            let names = inventory.all_vars().flat_map(Vars::keys).cloned();
+            inventory.variable_names = Some(Arc::new(names.collect()));
+        }
         inventory
     }
 
@@ -201,6 +208,11 @@ impl Inventory {
 
     /// One variable of a host, after precedence, as it was written. See [`Inventory::value`].
     pub fn var(&self, host: &HostName, name: &str) -> Option<&Var> {
+        // Each host is asked for dozens of variables that no one sets.
+        let names = self.variable_names.as_ref();
+        if names.is_some_and(|names| !names.contains(name)) && !self.extra.contains_key(name) {
+            return None;
+        }
         let mut layers = self.layers(host).into_iter().rev();
         layers.find_map(|layer| self.open(layer).ok()?.get(name))
     }
@@ -214,12 +226,21 @@ impl Inventory {
 
     /// The variables of all groups, hosts and files.
     pub(crate) fn all_vars(&self) -> impl Iterator<Item = &Vars> {
-        let (groups, hosts) = (self.groups.values(), self.hosts.values());
-        let files = groups.clone().flat_map(|g| g.files.iter().flatten());
-        let files = files.chain(hosts.clone().flat_map(|h| &h.files));
-        let own = groups.map(|g| &g.vars).chain(hosts.map(|h| &h.vars));
-        own.chain([&*self.extra])
-            .chain(files.filter_map(|file| file.vars(&self.context.vaults).ok()))
+        let groups = self.groups.values().map(|g| &g.vars);
+        let files = self
+            .all_files()
+            .filter_map(|file| file.vars(&self.context.vaults).ok());
+        groups
+            .chain(self.hosts.values().map(|h| &h.vars))
+            .chain([&*self.extra])
+            .chain(files)
+    }
+
+    fn all_files(&self) -> impl Iterator<Item = &VarsFile> {
+        let of_groups = self.groups.values().flat_map(|g| g.files.iter().flatten());
+        of_groups
+            .chain(self.hosts.values().flat_map(|h| &h.files))
+            .map(|file| &**file)
     }
 
     /// A host's variables in Ansible's order of precedence, the lowest first: groups by depth,

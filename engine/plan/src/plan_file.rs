@@ -105,6 +105,14 @@ pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
             Unreadable::Newer(newer) => newer.into(),
             Unreadable::Invalid(error) => form_error(error),
         })?;
+    // The digest doesn't cover the version.
+    if document.version != saved.version() {
+        let detail = format!(
+            "it says that its format is {version}, but has the content of format {}",
+            saved.version()
+        );
+        return Err(PlanFileError::Form { detail });
+    }
     rename_earlier_facts(&mut saved.facts);
     Ok(PlanFile {
         saved,

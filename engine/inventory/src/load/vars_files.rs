@@ -29,6 +29,10 @@ pub struct VarsFile {
 }
 
 impl VarsFile {
+    pub(crate) const fn is_vault(&self) -> bool {
+        !self.vault.is_empty()
+    }
+
     fn read(
         path: PathBuf,
         layer: &Layer,
