@@ -1,5 +1,7 @@
 //! Reads an `mvccpb.KeyValue` in the exact form that etcd writes.
 
+use crate::protobuf::{Field, parse_message};
+
 /// Missing fields are zero or empty.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct KeyValue<'a> {
@@ -26,6 +28,24 @@ impl<'a> KeyValue<'a> {
             lease: integer(0x30, rest)?,
         };
         rest.is_empty().then_some(key_value)
+    }
+
+    /// Reads any valid form, such as one with a negative lease id.
+    #[inline]
+    pub(crate) fn read_any(bytes: &'a [u8]) -> Option<KeyValue<'a>> {
+        Self::read(bytes).or_else(|| {
+            let mut found = KeyValue::default();
+            let read = parse_message(bytes, |field| match field {
+                Field::Chunk { number: 1, bytes } => found.key = bytes,
+                Field::Varint { number: 2, value } => found.create = value.cast_signed(),
+                Field::Varint { number: 3, value } => found.modified = value.cast_signed(),
+                Field::Varint { number: 4, value } => found.version = value.cast_signed(),
+                Field::Chunk { number: 5, bytes } => found.value = bytes,
+                Field::Varint { number: 6, value } => found.lease = value.cast_signed(),
+                _ => {}
+            });
+            read.ok().map(|()| found)
+        })
     }
 }
 

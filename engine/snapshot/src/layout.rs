@@ -18,8 +18,8 @@ pub(crate) const BUCKET_FLAG: u32 = 1;
 /// The meta page's freelist field if no freelist is stored. etcd never stores one.
 pub(crate) const NO_FREELIST: u64 = u64::MAX;
 
-const MAGIC: u32 = 0xED0C_DAED;
-const VERSION: u32 = 2;
+pub(crate) const MAGIC: u32 = 0xED0C_DAED;
+pub(crate) const VERSION: u32 = 2;
 /// Size of a meta page's header and record.
 pub(crate) const META_SIZE: usize = 80;
 /// Possible page sizes, as powers of two: bbolt tries these to find the second meta page.

@@ -5,6 +5,8 @@
 //!   [`Damage`].
 //! - [`hash_kv()`] computes the hash that a member with the same content reports.
 //! - [`census()`] shows which keys take up the space.
+//! - [`KeyHistory`] reads the keys and their values, at any revision that the file still has.
+//! - [`cut()`] writes the snapshot of an earlier revision.
 //! - [`WalReader`] reads the write-ahead log that belongs to a member's database.
 //! - [`ids`] computes the ids that a restored cluster will have.
 //!
@@ -18,18 +20,22 @@
 //! Sources: etcd's `etcdutl/snapshot`, `server/storage/schema` and `server/storage/mvcc`; bbolt's
 //! `internal/common` and `tx_check.go`.
 
+mod bolt_writer;
 mod census;
 mod compaction;
 mod compatibility;
 mod content;
+mod cut;
 mod damage;
 mod digest;
 mod fingerprint;
 mod freelist;
 mod hash_kv;
+mod history;
 pub mod ids;
 mod image;
 mod inspect;
+mod key_scan;
 mod key_value;
 mod layout;
 mod live_count;
@@ -59,10 +65,13 @@ mod writer;
 pub use census::{Census, CensusError, PrefixUsage, SpaceUsage, census, census_source};
 pub use compatibility::{Compatibility, MinorVersion, ServerCompatibility};
 pub use content::BucketStatistics;
+pub use cut::{Cut, CutError, LEASE_TTL_S, cut};
 pub use damage::{Damage, DamagePlace, DamageSeverity, LocatedDamage};
 pub use hash_kv::{HashKvError, SnapshotHashKv, hash_kv, hash_kv_source};
+pub use history::{HistoryError, KeyEvent, KeyHistory, KeyVersion};
 pub use image::declared_size;
 pub use inspect::{InspectOptions, ReadError, inspect, inspect_source};
+pub use key_scan::{KeyScan, KeySummary};
 pub use layout::{MetaFault, PageKind};
 pub use records::KeyStatistics;
 pub use report::{Database, SnapshotReport, SnapshotVerdict, to_json};

@@ -42,10 +42,10 @@ impl MessageScanner {
 
     /// Accepts the next chunk of the message.
     #[inline]
-    pub(crate) fn feed(
+    pub(crate) fn feed<'a>(
         &mut self,
-        mut chunk: &[u8],
-        emit: &mut impl FnMut(Field<'_>),
+        mut chunk: &'a [u8],
+        emit: &mut impl FnMut(Field<'a>),
     ) -> Result<(), NotProtobuf> {
         while !chunk.is_empty() {
             match self.state {
@@ -100,10 +100,10 @@ impl MessageScanner {
     }
 
     #[inline]
-    fn accept_integer(
+    fn accept_integer<'a>(
         &mut self,
         value: u64,
-        emit: &mut impl FnMut(Field<'_>),
+        emit: &mut impl FnMut(Field<'a>),
     ) -> Result<(), NotProtobuf> {
         self.state = match self.state {
             ScanState::Tag => {
@@ -145,9 +145,9 @@ fn split_front<'a>(chunk: &mut &'a [u8], limit: u64) -> &'a [u8] {
 }
 
 /// Reads a complete message that is in memory.
-pub(crate) fn parse_message(
-    bytes: &[u8],
-    mut emit: impl FnMut(Field<'_>),
+pub(crate) fn parse_message<'a>(
+    bytes: &'a [u8],
+    mut emit: impl FnMut(Field<'a>),
 ) -> Result<(), NotProtobuf> {
     let mut scanner = MessageScanner::new();
     scanner.feed(bytes, &mut emit)?;

@@ -34,6 +34,11 @@ pub(crate) trait TreeVisitor {
     ) {
     }
 
+    /// Whether to read a page below a branch of the current bucket. No key there is less than `low`.
+    fn enters(&self, _low: &[u8], _is_last: bool) -> bool {
+        true
+    }
+
     /// All keys and values of a leaf page as one block, after its entries.
     fn visit_data(&mut self, _bytes: &ByteRange<'_>) -> io::Result<()> {
         Ok(())
@@ -234,7 +239,9 @@ impl<'a, V: TreeVisitor> TreeWalk<'a, V> {
                 low: key,
                 high: high.or(subtree.high),
             };
-            self.walk_subtree(child, cursor)?;
+            if cursor.bucket.is_none() || self.visitor.enters(key, is_last) {
+                self.walk_subtree(child, cursor)?;
+            }
             if !is_last && current.is_none() {
                 self.report_element(view, index + 1, cursor);
                 return Ok(None);

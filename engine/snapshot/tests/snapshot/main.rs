@@ -5,6 +5,7 @@ mod damage;
 mod damage_codes;
 mod fixtures;
 mod formats;
+mod history;
 mod mutations;
 mod real_snapshots;
 mod writer;
