@@ -8,16 +8,18 @@ use serde_json::Value;
 
 /// Each crate and the crates of the workspace that it uses, other than in tests. The command
 /// itself may use every crate.
-const ALLOWED: [(&str, &[&str]); 17] = [
+const ALLOWED: [(&str, &[&str]); 19] = [
     ("text", &[]),
     ("etcd", &[]),
     ("snapshot", &[]),
     ("dsl", &["text"]),
+    ("kubernetes", &["text"]),
     ("model", &["etcd"]),
     ("backups", &["model", "snapshot", "text"]),
     ("capacity", &["model", "snapshot"]),
     ("fleet", &["model"]),
     ("inventory", &["model", "text"]),
+    ("keys", &["kubernetes", "snapshot"]),
     ("lsp", &["dsl", "model"]),
     ("pki", &["model", "text"]),
     ("report", &["etcd", "fleet", "model", "text"]),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::Sandbox;
 
-pub const COMMANDS: [&[&str]; 39] = [
+pub const COMMANDS: [&[&str]; 46] = [
     &["exec"],
     &["plan"],
     &["plan", "diff"],
@@ -36,6 +36,13 @@ pub const COMMANDS: [&[&str]; 39] = [
     &["backups", "verify"],
     &["backups", "prune"],
     &["backups", "forget"],
+    &["keys"],
+    &["keys", "list"],
+    &["keys", "get"],
+    &["keys", "log"],
+    &["keys", "diff"],
+    &["keys", "top"],
+    &["keys", "export"],
     &["snapshot"],
     &["snapshot", "inspect"],
     &["snapshot", "verify"],

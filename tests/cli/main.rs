@@ -22,6 +22,7 @@ mod host_values;
 mod host_verbs;
 mod imports;
 mod incidents;
+mod keys;
 mod limits;
 mod local_cluster;
 mod monitor;

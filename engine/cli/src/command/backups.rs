@@ -92,6 +92,9 @@ pub struct GetArgs {
     /// File to write; it must not exist
     #[arg(short = 'o', long, value_name = "FILE")]
     pub out: PathBuf,
+    /// Write the snapshot as it was at this earlier revision
+    #[arg(long, value_name = "N")]
+    pub revision: Option<i64>,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -292,6 +295,9 @@ fn get(args: &GetArgs) -> CommandResult {
     } = choose(&backups, &args.backup)?;
     for Unusable { id, why, .. } in &skipped {
         eprintln!("{id} is skipped: {}", escape(why));
+    }
+    if let Some(revision) = args.revision {
+        return super::backup_cut::write(&backup, backups.keys(), revision, &args.out);
     }
     backup.save_as(&args.out, backups.keys())?;
     eprintln!("wrote {} to {}", backup.id, args.out.display());

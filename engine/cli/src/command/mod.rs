@@ -3,6 +3,7 @@
 //! Arguments that several commands share are in `args.rs`.
 
 mod adopt;
+mod backup_cut;
 mod backups;
 mod capacity;
 mod check;
@@ -12,6 +13,7 @@ mod exec;
 mod explain;
 mod fmt;
 mod inventory;
+mod keys;
 mod lsp;
 mod man;
 mod monitor;
@@ -64,7 +66,7 @@ Usage: runbook COMMAND ...   COMMAND --help: options and examples   -V: version
   monitor    set up monitoring           backups      list and verify backups
   adopt      describe a cluster          csr          request certificates
   schedule   run commands regularly      lsp          serve an editor
-  man        print man pages
+  keys       look inside backups         man          print man pages
 Exit codes: 0 ok, 2 failed, 3 refused, 4 unreachable, 5 rolled back, 6 unknown,
 7 locked, 8 stale plan, 9 stuck, 10 bad input, 64 usage, 130 interrupted
 ";
@@ -162,6 +164,12 @@ pub enum Command {
     Csr(csr::CsrArgs),
     /// List, verify and remove the backups of a cluster
     Backups(backups::BackupsArgs),
+    /// Look at the keys in backups, snapshot files and the running cluster
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  runbook keys list /app/ -i prod.inv\n  runbook keys get /registry/deployments/shop/web --from backup.db\n  runbook keys log /app/config --from live -i prod.inv"
+    )]
+    Keys(keys::KeysCommand),
     /// Run a command regularly, with systemd
     Schedule(schedule::ScheduleArgs),
     /// Inspect and verify etcd snapshot files
@@ -217,6 +225,7 @@ pub fn run(command: &Command, environment: &Environment) -> CommandResult {
         Command::Vars(args) => vars::run(args, environment),
         Command::Csr(args) => csr::run(args, environment),
         Command::Backups(args) => backups::run(args, environment),
+        Command::Keys(command) => keys::run(command, environment),
         Command::Schedule(args) => schedule::run(args, environment),
         Command::Snapshot(command) => snapshot::run(command, environment),
         Command::Monitor(args) => monitor::run(args, environment),

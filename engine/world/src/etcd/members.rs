@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use runbook_backups::TemporaryFile;
 use runbook_model::change::ClusterChange;
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::host::{HostName, MemberSpec};
@@ -15,7 +16,9 @@ use super::error::ConnectError;
 use super::login::{EtcdUser, Login};
 use super::probe::member_probe;
 use super::route::{Forward, Routes};
-use super::snapshot::{Destination, SaveError, SavedSnapshot, TransferProgress, save_snapshot};
+use super::snapshot::{
+    Destination, SaveError, SavedSnapshot, TransferProgress, save_snapshot, temporary_snapshot,
+};
 use super::write_probe::{WriteProbeError, write_probe};
 
 /// Routes to members, and credentials for them. Certificates are read again for each call, since a
@@ -138,6 +141,15 @@ impl<F: Forward> Members<F> {
     ) -> Result<SavedSnapshot, SaveError> {
         let credentials = self.credentials(spec)?;
         save_snapshot(&self.routes, spec, &credentials, destination, progress).await
+    }
+
+    /// One member's snapshot, in a file without a name. `idle` is how long the stream may stall.
+    pub async fn temporary_snapshot(
+        &self,
+        spec: &MemberSpec,
+        idle: Duration,
+    ) -> Result<TemporaryFile, SaveError> {
+        temporary_snapshot(&self.routes, spec, &self.credentials(spec)?, idle).await
     }
 
     /// Changes the cluster. Returns false if nothing had to be changed.

@@ -12,6 +12,7 @@ use runbook_backups::{
 };
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::{Allow, Database, VerifiedSnapshot, VerifyError, Wal};
+use runbook_text::activity::Activity;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWriteExt, BufWriter};
 
@@ -212,6 +213,32 @@ pub async fn save_snapshot<F: Forward>(
         ..Manifest::default()
     };
     store(backups, part, snapshot, spec, destination, manifest).await
+}
+
+/// Streams a member's snapshot to a file without a name, and doesn't verify it: for reading its keys.
+pub(super) async fn temporary_snapshot<F: Forward>(
+    routes: &Routes<F>,
+    spec: &MemberSpec,
+    credentials: &Arc<Credentials>,
+    idle: Duration,
+) -> Result<TemporaryFile, SaveError> {
+    let connected = routes.connect(spec, credentials, CALL_LIMIT).await;
+    let connection = connected.map_err(|error| SaveError::Call {
+        member: spec.name.clone(),
+        source: error.into(),
+    })?;
+    let part = PartFile::Temporary(TemporaryFile::create()?);
+    let (mut activity, mut reported) = (None, 0);
+    let mut progress = |done, total| {
+        let start = || Activity::start("taking a snapshot", total);
+        activity.get_or_insert_with(start).advance(done - reported);
+        reported = done;
+    };
+    receive(&connection, spec, &part, idle, &mut progress).await?;
+    match part {
+        PartFile::Temporary(file) => Ok(file),
+        PartFile::Named(_) => unreachable!("it was created as a temporary file"),
+    }
 }
 
 /// Saves a database from a member's disk as a snapshot like any other. `salvage` gets it, with the

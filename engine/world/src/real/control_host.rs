@@ -16,7 +16,7 @@ use super::observe::now_ms;
 use crate::etcd::{Destination, save_from_disk};
 
 /// How long a snapshot stream may stall.
-const SNAPSHOT_IDLE_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const SNAPSHOT_IDLE_LIMIT: Duration = Duration::from_secs(30);
 
 impl OrderExecutor<'_> {
     /// Runs an action on the control host. `Err` means that nothing was started.

@@ -6,15 +6,27 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
 use runbook_backups::{
-    BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup, verify_snapshot,
+    BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup, TemporaryFile, verify_snapshot,
 };
 use runbook_model::cluster::Alarm;
+use runbook_model::host::MemberSpec;
 use runbook_model::snapshot::{CheckedLogin, SnapshotFacts, SnapshotSource, SnapshotUsers};
 use runbook_snapshot::{Allow, Auth, Database, SnapshotReport, parse_sha256};
 use secrecy::ExposeSecret as _;
 
-use crate::etcd::EtcdUser;
+use super::control_host::SNAPSHOT_IDLE_LIMIT;
+use super::world::RealWorld;
+use crate::etcd::{EtcdUser, SaveError};
 use crate::settings::WorldSettings;
+
+impl RealWorld {
+    /// A new snapshot of a member, in a file without a name. It isn't verified.
+    pub async fn temporary_snapshot(&self, spec: &MemberSpec) -> Result<TemporaryFile, SaveError> {
+        self.members
+            .temporary_snapshot(spec, SNAPSHOT_IDLE_LIMIT)
+            .await
+    }
+}
 
 /// Copies of compressed snapshots. No one else can change them, so each is unpacked and verified
 /// only once, however often it's checked and sent.

@@ -1,0 +1,234 @@
+//! Opens what `keys` reads: a backup, a file, or a new snapshot of the running cluster.
+
+use std::any::Any;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use jiff::Timestamp;
+use runbook_backups::{BackupKeys, Backups, PlainSnapshot, TemporaryFile, Unusable, Wanted};
+use runbook_inventory::parse_yaml;
+use runbook_keys::Keyspace;
+use runbook_kubernetes::{Decoder, EncryptionConfig};
+use runbook_model::cluster::{MemberQuery, MemberStatus};
+use runbook_model::keys::LIVE;
+use runbook_report::text::escape;
+use runbook_snapshot::{HistoryError, KeyHistory, ReadError};
+use runbook_text::limited;
+
+use crate::backups::of_group;
+use crate::environment::Environment;
+use crate::examination::{ExaminedCluster, observe_all};
+use crate::failure::Failure;
+use crate::inventories::{group_hosts, read};
+use crate::{exit, runner};
+
+#[derive(Args, Clone, Debug)]
+pub(super) struct SourceArgs {
+    /// Snapshot file, backup (`latest`, a name, a time), or `live`
+    #[arg(long, value_name = "SOURCE", default_value = "latest")]
+    pub from: String,
+    /// Read it as it was at this revision
+    #[arg(long, value_name = "N")]
+    pub revision: Option<i64>,
+    /// The API server's EncryptionConfiguration
+    #[arg(long, value_name = "FILE")]
+    encryption_config: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ExaminedCluster,
+}
+
+/// An open snapshot.
+pub(super) struct Source {
+    pub history: KeyHistory,
+    /// For messages, such as "the running cluster".
+    pub name: String,
+    pub decoder: Decoder,
+    /// Keeps a temporary copy.
+    _file: Box<dyn Any + Sync>,
+}
+
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
+        Self::input(escape(&error.to_string()), error.help().to_owned())
+    }
+}
+
+impl SourceArgs {
+    /// Calls `read` with the keys that `--from` and `--revision` name.
+    pub fn read<T>(
+        &self,
+        environment: &Environment,
+        read: impl FnOnce(&Source, Keyspace<'_>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let source = self.open(&self.from, environment)?;
+        let keyspace = source.at(self.revision)?;
+        source.checking(|| read(&source, keyspace))
+    }
+
+    pub fn open(&self, from: &str, environment: &Environment) -> Result<Source, Failure> {
+        let encryption = self
+            .encryption_config
+            .as_deref()
+            .map(read_config)
+            .transpose()?;
+        let (name, path, file): (_, _, Box<dyn Any + Sync>) = if from == LIVE {
+            let file = runner::block_on(self.snapshot_of_cluster(environment))?;
+            (
+                "the running cluster".to_owned(),
+                file.path(),
+                Box::new(file),
+            )
+        } else {
+            let (name, plain) = self.open_stored(from)?;
+            (name, plain.path().to_owned(), Box::new(plain))
+        };
+        Ok(Source {
+            history: KeyHistory::open(&path).map_err(|error| failure(&name, error))?,
+            name,
+            decoder: Decoder { encryption },
+            _file: file,
+        })
+    }
+
+    fn open_stored(&self, from: &str) -> Result<(String, PlainSnapshot), Failure> {
+        let wanted = match Wanted::parse(from) {
+            Ok(Some(Wanted::New)) | Err(_) => {
+                return Err(Failure::with_message(
+                    exit::USAGE,
+                    format!("`{}` isn't a backup", escape(from)),
+                    "use a file, `live`, `latest`, a name from `runbook backups`, or a time such as `2026-12-17T10:00Z`".to_owned(),
+                ));
+            }
+            Ok(Some(wanted)) => wanted,
+            Ok(None) => {
+                // A file only needs an inventory for the key that decrypts it.
+                let keys = match self.cluster.inventory.inventory.is_empty() {
+                    true => BackupKeys::default(),
+                    false => self.backups()?.keys().clone(),
+                };
+                let plain = PlainSnapshot::open(Path::new(from), &keys)?;
+                return Ok((format!("`{}`", escape(from)), plain));
+            }
+        };
+        let backups = self.backups()?;
+        let chosen = backups.choose(&wanted, Timestamp::now())?;
+        for Unusable { id, why, .. } in &chosen.skipped {
+            eprintln!("{id} is skipped: {}", escape(why));
+        }
+        if let Some(why) = chosen.suspicion() {
+            eprintln!("warning: {}", escape(&why));
+        }
+        let name = format!("the backup {}", chosen.backup.id);
+        eprintln!("reading {name}");
+        Ok((
+            name,
+            PlainSnapshot::open(&chosen.backup.path, backups.keys())?,
+        ))
+    }
+
+    fn backups(&self) -> Result<Backups, Failure> {
+        let ExaminedCluster {
+            inventory: given,
+            connection,
+            group,
+        } = &self.cluster;
+        if given.sources().is_empty() {
+            return Err(Failure::with_message(
+                exit::USAGE,
+                "no inventory says whose backups to read",
+                "add `-i INVENTORY`, or name a snapshot with `--from FILE`".to_owned(),
+            ));
+        }
+        let inventory = read(given)?;
+        group_hosts(&inventory, group)?;
+        let found = of_group(&given.sources(), &inventory, group, connection)?;
+        let no_hosts = || Failure::input(format!("the group `{group}` has no hosts"), None);
+        found.map(|(backups, _)| backups).ok_or_else(no_hosts)
+    }
+
+    /// A snapshot is the gentlest way to read history: a watch from far back stalls writes.
+    async fn snapshot_of_cluster(
+        &self,
+        environment: &Environment,
+    ) -> Result<TemporaryFile, Failure> {
+        let (view, world) = observe_all(&self.cluster, MemberQuery::default(), environment).await?;
+        let failed = |why: String| {
+            let help = format!("`runbook status{}` shows why", self.cluster.flags());
+            Failure::with_message(exit::UNREACHABLE, escape(&why), help)
+        };
+        if view.cluster.is_split() {
+            return Err(failed(
+                "the members belong to different clusters".to_owned(),
+            ));
+        }
+        let progress = |status: &MemberStatus| (status.revision, status.leader != status.member_id);
+        let newest = view
+            .cluster
+            .serving()
+            .max_by_key(|(_, status)| progress(status));
+        let spec = newest.and_then(|(host, _)| view.specs.get(host));
+        let spec = spec.ok_or_else(|| failed("no member of the cluster answers".to_owned()))?;
+        let copied = world.temporary_snapshot(spec).await;
+        copied.map_err(|error| match error {
+            runbook_world::etcd::SaveError::Store(error) => error.into(),
+            error => failed(error.to_string()),
+        })
+    }
+}
+
+fn read_config(path: &Path) -> Result<EncryptionConfig, Failure> {
+    let invalid = |why: String| {
+        Failure::input(
+            escape(&format!("`{}` can't be used: {why}", path.display())),
+            "pass a copy of the file that the API server reads as its encryption provider config"
+                .to_owned(),
+        )
+    };
+    let text = limited::read_text(path, limited::SMALL_FILE).map_err(|e| invalid(e.to_string()))?;
+    // The parser's own message could quote a key.
+    let document = parse_yaml(&text).map_err(|error| {
+        let before = text.bytes().take(error.span.start);
+        let line = 1 + before.filter(|byte| *byte == b'\n').count();
+        invalid(format!("line {line} isn't valid YAML"))
+    })?;
+    EncryptionConfig::new(&document).map_err(|error| invalid(error.to_string()))
+}
+
+fn failure(name: &str, error: HistoryError) -> Failure {
+    match error {
+        HistoryError::Read(error) => error.into(),
+        error => Failure::input(format!("{name}: {error}"), error.help().to_owned()),
+    }
+}
+
+impl Source {
+    /// The keys at a revision, or else at the last one.
+    pub fn at(&self, revision: Option<i64>) -> Result<Keyspace<'_>, Failure> {
+        let revision = self.history.find_revision(revision);
+        Ok(Keyspace {
+            history: &self.history,
+            revision: revision.map_err(|error| failure(&self.name, error))?,
+            decoder: &self.decoder,
+        })
+    }
+
+    /// Checks the file's hash while `read` runs, and then warns of any damage.
+    pub fn checking<T>(&self, read: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+        let (result, checked) = std::thread::scope(|scope| {
+            let checking = scope.spawn(|| self.history.check_hash());
+            (read(), checking.join())
+        });
+        checked.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        let name = &self.name;
+        match self.history.damage() {
+            Some(damage) => eprintln!(
+                "warning: {name} is damaged, so keys may be missing, outdated or wrong: {damage}"
+            ),
+            None if !self.history.has_hash() => eprintln!(
+                "warning: {name} has no trailing SHA-256, so a damaged value wouldn't be noticed"
+            ),
+            None => {}
+        }
+        result
+    }
+}

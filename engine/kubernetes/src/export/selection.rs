@@ -1,0 +1,103 @@
+//! Which objects are created again, and in which order.
+
+use crate::object::Object;
+
+/// What the others need comes first. Kinds that aren't listed take the place of `*`. A new quota
+/// refuses objects until its controller has counted them, so quotas are last.
+const ORDER: [&str; 20] = [
+    "Namespace",
+    "NetworkPolicy",
+    "LimitRange",
+    "ServiceAccount",
+    "Role",
+    "RoleBinding",
+    "Secret",
+    "ConfigMap",
+    "PersistentVolumeClaim",
+    "Service",
+    "*",
+    "DaemonSet",
+    "Deployment",
+    "StatefulSet",
+    "ReplicaSet",
+    "ReplicationController",
+    "CronJob",
+    "Job",
+    "Pod",
+    "ResourceQuota",
+];
+
+/// Kinds that built-in controllers make, and the kinds that they make them for.
+const MADE_FOR: [(&str, &[&str]); 7] = [
+    (
+        "Pod",
+        &[
+            "ReplicaSet",
+            "ReplicationController",
+            "StatefulSet",
+            "DaemonSet",
+            "Job",
+            "Node",
+        ],
+    ),
+    ("ReplicaSet", &["Deployment"]),
+    ("ControllerRevision", &["StatefulSet", "DaemonSet"]),
+    ("Job", &["CronJob"]),
+    ("EndpointSlice", &["Service", "Endpoints"]),
+    ("PersistentVolumeClaim", &["Pod"]),
+    ("ResourceClaim", &["Pod"]),
+];
+
+pub(super) fn rank(object: &Object) -> Option<usize> {
+    let position = |kind: &str| ORDER.iter().position(|known| *known == kind);
+    position(object.built_in_kind()).or_else(|| position("*"))
+}
+
+/// Completes "left out, because ...". `all` are the objects of the namespace.
+pub(super) fn why_left_out(object: &Object, all: &[Object]) -> Option<&'static str> {
+    if object.is_being_deleted() {
+        Some("they were already being deleted")
+    } else if matches!(object.built_in_kind(), "Event" | "Lease") {
+        Some("they only describe that moment")
+    } else if is_made_by_kubernetes(object, all) {
+        Some("Kubernetes makes them again")
+    } else if has_finished(object) {
+        Some("they had finished, and would run again")
+    } else {
+        None
+    }
+}
+
+pub(super) fn is_default_account(object: &Object) -> bool {
+    object.built_in_kind() == "ServiceAccount" && object.name() == "default"
+}
+
+fn is_made_by_kubernetes(object: &Object, all: &[Object]) -> bool {
+    let kind = object.built_in_kind();
+    let makers = MADE_FOR
+        .iter()
+        .filter(|(made, _)| *made == kind)
+        .flat_map(|(_, makers)| *makers);
+    let makers: Vec<_> = makers.collect();
+    let mut owners = object.list("/metadata/ownerReferences").iter();
+    let selects_pods = |service: &Object| {
+        service.built_in_kind() == "Service"
+            && service.name() == object.name()
+            && service.json.pointer("/spec/selector").is_some()
+    };
+    owners.any(|owner| owner["controller"] == true && makers.iter().any(|m| owner["kind"] == **m))
+        || is_default_account(object)
+        || kind == "ConfigMap" && object.name() == "kube-root-ca.crt"
+        || kind == "Endpoints" && all.iter().any(selects_pods)
+}
+
+fn has_finished(object: &Object) -> bool {
+    match object.built_in_kind() {
+        "Pod" => matches!(object.text("/status/phase"), "Succeeded" | "Failed"),
+        "Job" => object.list("/status/conditions").iter().any(|condition| {
+            matches!(condition["type"].as_str(), Some("Complete" | "Failed"))
+                && condition["status"] == "True"
+        }),
+        _ => false,
+    }
+}
