@@ -19,6 +19,8 @@ pub enum Type {
     Path,
     /// A snapshot file, or a backup in the cluster's store.
     Backup,
+    /// An earlier revision of the backup in this parameter.
+    RevisionOf(String),
     /// `https://...`.
     Url,
     /// A host of the inventory.
@@ -104,6 +106,11 @@ pub static TYPES: &[TypeEntry] = &[
         example: "param to: backup = new",
     },
     TypeEntry {
+        name: "revision",
+        doc: "a revision of the `backup` parameter in parentheses. If it's set, that parameter means the backup as it was at this revision. Only `-e` sets it, never the inventory",
+        example: "param revision: revision(snapshot)?",
+    },
+    TypeEntry {
         name: "url",
         doc: "an http or https URL",
         example: "param peer_url: url",
@@ -151,6 +158,7 @@ impl fmt::Display for Type {
             Type::Text => f.write_str("string"),
             Type::Path => f.write_str("path"),
             Type::Backup => f.write_str("backup"),
+            Type::RevisionOf(backup) => write!(f, "revision({backup})"),
             Type::Url => f.write_str("url"),
             Type::Host => f.write_str("host"),
             Type::HostOf(group) => write!(f, "host({group})"),

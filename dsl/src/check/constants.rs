@@ -27,6 +27,7 @@ impl Checker<'_> {
             "string" => Type::Text,
             "path" => Type::Path,
             "backup" => Type::Backup,
+            "revision" => self.resolve_revision(type_ref)?,
             "url" => Type::Url,
             "host" => match arguments.as_slice() {
                 [group] if is_plain_name(&group.value) => {
@@ -74,10 +75,14 @@ impl Checker<'_> {
                 return self.report_unknown_type(type_ref, &help);
             }
         };
-        if !arguments.is_empty() && !matches!(ty, Type::Enum(_) | Type::List(_) | Type::HostOf(_)) {
+        let takes_arguments = matches!(
+            ty,
+            Type::Enum(_) | Type::List(_) | Type::HostOf(_) | Type::RevisionOf(_)
+        );
+        if !arguments.is_empty() && !takes_arguments {
             return self.report_unknown_type(
                 type_ref,
-                "only `enum`, `host` and `list` take arguments in parentheses",
+                "only `enum`, `host`, `list` and `revision` take arguments in parentheses",
             );
         }
         Some(if type_ref.value.optional {
@@ -85,6 +90,24 @@ impl Checker<'_> {
         } else {
             ty
         })
+    }
+
+    fn resolve_revision(&mut self, type_ref: &Node<TypeRef>) -> Option<Type> {
+        if let [backup] = type_ref.value.arguments.as_slice()
+            && is_plain_name(&backup.value)
+            && type_ref.value.optional
+            && let name = &backup.value.name.value
+            && self
+                .scope
+                .peek(name)
+                .is_some_and(|found| found.ty == Some(Type::Backup))
+        {
+            self.record_use(name, backup.value.name.span);
+            return Some(Type::RevisionOf(name.clone()));
+        }
+        let help =
+            "name a parameter of type `backup` above it, and end with `?`: `revision(snapshot)?`";
+        self.report_unknown_type(type_ref, help)
     }
 
     fn report_unknown_type(&mut self, type_ref: &Node<TypeRef>, help: &str) -> Option<Type> {
@@ -116,7 +139,7 @@ impl Checker<'_> {
         let text = plain(value);
         let fits = match (ty, &value.value) {
             (Type::Bool, Expr::Bool(_))
-            | (Type::Int, Expr::Int(_))
+            | (Type::Int | Type::RevisionOf(_), Expr::Int(_))
             | (Type::Mode, Expr::Mode(_))
             | (Type::Bytes, Expr::Bytes(_))
             | (Type::Duration, Expr::Duration(_)) => true,

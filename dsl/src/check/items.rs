@@ -172,6 +172,13 @@ impl Checker<'_> {
             None => None,
         };
         self.declare(&param.name, SymbolKind::Param, ty.clone(), false);
+        if ty
+            .as_ref()
+            .is_some_and(|ty| matches!(ty.item(), Type::RevisionOf(_)))
+        {
+            // It has its effect without being mentioned again.
+            self.scope.get(&param.name.value);
+        }
         Some(Parameter {
             name: param.name.clone(),
             ty: ty?,

@@ -8,6 +8,7 @@ use runbook_backups::{
 };
 use runbook_inventory::{BackupSettings, Inventory};
 use runbook_model::action::Action;
+use runbook_model::backup_name::EarlierRevision;
 use runbook_model::plan::Plan;
 
 use crate::args::ConnectionArgs;
@@ -84,13 +85,15 @@ pub fn keys(settings: &BackupSettings) -> BackupKeys {
 /// isn't at hand only fails the step that uses it, which may already be done.
 pub fn unlock_keys(plan: &Plan, keys: &BackupKeys) -> Result<(), Failure> {
     let is_new = |path: &str| RunBackup::parse(Path::new(path)).is_some();
+    let may_be_encrypted = |path: &str| {
+        let (snapshot, _) = EarlierRevision::split(path);
+        is_new(snapshot) || snapshot.ends_with(".age")
+    };
     let work = plan.steps().flat_map(|step| &step.work);
     for planned in work.flat_map(|work| &work.actions) {
         let unlocked = match &planned.action {
             Action::SaveSnapshot { dest, .. } if is_new(dest) => keys.unlock_signing_key(),
-            Action::Upload { source, .. } if is_new(source) || source.ends_with(".age") => {
-                keys.unlock_identity()
-            }
+            Action::Upload { source, .. } if may_be_encrypted(source) => keys.unlock_identity(),
             _ => Ok(()),
         };
         if let Err(error @ BackupError::WrongPassphrase(_)) = unlocked {

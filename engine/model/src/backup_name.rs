@@ -101,6 +101,34 @@ impl<'a> PendingBackup<'a> {
     }
 }
 
+/// A snapshot as it was at a revision. No such file exists: plans call it `SNAPSHOT/revision=N`, and
+/// whoever reads it cuts a temporary copy there, which always has the same bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EarlierRevision<'a> {
+    pub snapshot: &'a str,
+    pub revision: i64,
+}
+
+impl<'a> EarlierRevision<'a> {
+    /// None if this is any other path.
+    pub fn parse(path: &'a str) -> Option<Self> {
+        let (snapshot, revision) = path.rsplit_once("/revision=")?;
+        let revision = revision.parse().ok()?;
+        Some(Self { snapshot, revision })
+    }
+
+    /// The snapshot that a path names, and the revision if it has one.
+    pub fn split(path: &'a str) -> (&'a str, Option<i64>) {
+        Self::parse(path).map_or((path, None), |at| (at.snapshot, Some(at.revision)))
+    }
+}
+
+impl fmt::Display for EarlierRevision<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/revision={}", self.snapshot, self.revision)
+    }
+}
+
 /// The protocols of buckets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BucketScheme {

@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
 use crate::action::Action;
+use crate::backup_name::EarlierRevision;
 use crate::change::ClusterChange;
 use crate::guard::Guard;
 use crate::plan::Plan;
@@ -160,7 +161,10 @@ const fn is_guard_of_2(guard: &Guard) -> bool {
     )
 }
 
-const fn is_action_of_2(action: &Action) -> bool {
+fn is_action_of_2(action: &Action) -> bool {
+    if let Action::Upload { source, .. } = action {
+        return EarlierRevision::parse(source).is_some();
+    }
     matches!(
         action,
         Action::ChangeCluster {

@@ -55,9 +55,28 @@ pub struct SnapshotFacts {
     /// Where it was taken, if its manifest is there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<SnapshotSource>,
+    /// Set if it's an earlier revision of another snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<CutFacts>,
+}
+
+/// How a snapshot differs from the one that it was cut from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CutFacts {
+    pub original_sha256: String,
+    /// Leases that keys had at the revision, but that had ended by the time of the original.
+    pub added_leases: usize,
 }
 
 impl SnapshotFacts {
+    /// Whether this is the SHA-256 of the file, or of the one that it was cut from.
+    pub fn has_sha256(&self, expected: &str) -> bool {
+        let original = self.cut.iter().map(|cut| &cut.original_sha256);
+        original
+            .chain([&self.sha256])
+            .any(|found| found.eq_ignore_ascii_case(expected))
+    }
+
     /// The revision that the cluster was at.
     pub fn current_revision(&self) -> i64 {
         self.compacted_end.unwrap_or(self.revision)

@@ -7,7 +7,7 @@ use std::path::Path;
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::Parameter;
 use runbook_inventory::{Problem, ProblemKind, Secrecy};
-use runbook_model::backup_name::{Wanted, is_url};
+use runbook_model::backup_name::{EarlierRevision, Wanted, is_url};
 use runbook_model::host::HostName;
 use runbook_model::plan;
 use serde_json::Value as Json;
@@ -62,7 +62,10 @@ pub(crate) fn with_inventory(
 ) -> Parameters {
     for parameter in request.checked.parameters() {
         let name = &parameter.name.value;
-        if request.arguments.contains_key(name) {
+        // Inventories use the name `revision` for other things, and would silently change a restore.
+        if request.arguments.contains_key(name)
+            || matches!(parameter.ty.item(), Type::RevisionOf(_))
+        {
             continue;
         }
         match from_inventory(request, parameter, hosts) {
@@ -75,6 +78,11 @@ pub(crate) fn with_inventory(
             }
             Ok(found) => parameters.set_for_hosts(name, found, hosts),
             Err(problem) => problems.push(problem.at(parameter.name.span)),
+        }
+    }
+    for parameter in request.checked.parameters() {
+        if let Type::RevisionOf(backup) = parameter.ty.item() {
+            parameters.apply_revision(&parameter.name.value, backup);
         }
     }
     let order: Vec<&String> = request
@@ -90,6 +98,19 @@ pub(crate) fn with_inventory(
 }
 
 impl Parameters {
+    /// Makes a backup's parameter name it at a revision, if that is set. The plan still lists the
+    /// backup itself.
+    fn apply_revision(&mut self, name: &str, backup: &str) {
+        let Some(&Value::Int(revision)) = self.common.get(name) else {
+            return;
+        };
+        for values in self.by_host.values_mut().chain([&mut self.common]) {
+            if let Some(Value::Text(snapshot)) = values.get_mut(backup) {
+                *snapshot = EarlierRevision { snapshot, revision }.to_string();
+            }
+        }
+    }
+
     fn set_common(&mut self, name: &str, value: Value, from: String) {
         self.listed.push(plan::Parameter {
             name: name.to_owned(),

@@ -155,6 +155,7 @@ pub(crate) fn describe_type(ty: &Type) -> String {
     match ty {
         Type::Bool => "`true` or `false`".to_owned(),
         Type::Int => "a whole number".to_owned(),
+        Type::RevisionOf(_) => "a revision: a whole number from 1".to_owned(),
         Type::Mode => "permission bits such as `0644` (octal, with the leading 0)".to_owned(),
         Type::Bytes => "a size such as `200MiB`".to_owned(),
         Type::Duration => "a duration such as `5m` or `1m30s`".to_owned(),
@@ -183,7 +184,7 @@ pub(crate) fn describe_type(ty: &Type) -> String {
 pub(crate) fn placeholder(ty: &Type) -> String {
     match ty {
         Type::Bool => "true".to_owned(),
-        Type::Int => "N".to_owned(),
+        Type::Int | Type::RevisionOf(_) => "N".to_owned(),
         Type::Mode => "0640".to_owned(),
         Type::Bytes => "200MiB".to_owned(),
         Type::Duration => "5m".to_owned(),
@@ -234,6 +235,7 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
             _ => None,
         },
         Type::Int => literal::int(text).map(Value::Int),
+        Type::RevisionOf(_) => literal::int(text).filter(|n| *n >= 1).map(Value::Int),
         Type::Mode => literal::mode(text).map(Value::Mode),
         Type::Bytes => literal::bytes(text)
             .or_else(|| literal::int(text)?.try_into().ok())

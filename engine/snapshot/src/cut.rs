@@ -29,6 +29,8 @@ pub struct Cut {
     pub added_leases: usize,
     /// SHA-256 of the original file, in hex.
     pub source_sha256: String,
+    /// Whether the original ends with its hash. The new file always does.
+    pub source_has_hash: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +78,7 @@ pub fn cut(path: &Path, revision: i64, allow: Allow, out: &File) -> Result<Cut, 
         size,
         added_leases,
         source_sha256,
+        source_has_hash: history.has_hash(),
     })
 }
 

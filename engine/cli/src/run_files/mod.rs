@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use runbook_backups::{Backups, RunBackup, TemporaryFile};
+use runbook_model::backup_name::EarlierRevision;
 use runbook_model::host::Install;
 use runbook_model::plan::Plan;
 use runbook_plan::{Files as _, local_paths, move_paths};
@@ -169,6 +170,9 @@ impl RunFiles<'_> {
 
     /// A store that can't be read offers none; the hosts may still have the file.
     fn candidates(&self, path: &str, usage: &FileUse, plan: &Plan) -> Vec<String> {
+        if let Some(earlier) = EarlierRevision::parse(path) {
+            return self.candidates_to_cut(earlier);
+        }
         let mut candidates = Vec::new();
         let backups = usage.is_snapshot.then(|| self.backups().ok()?).flatten();
         let is_pending = RunBackup::parse(Path::new(path)).is_some();
@@ -196,6 +200,25 @@ impl RunFiles<'_> {
         }
         let candidates = candidates.iter();
         candidates.map(|path| path.display().to_string()).collect()
+    }
+
+    /// The plan only has the digest of the cut, so the original is looked for by its name.
+    fn candidates_to_cut(&self, earlier: EarlierRevision<'_>) -> Vec<String> {
+        let mut originals = self.files_named_like(earlier.snapshot);
+        if let Ok(Some(backups)) = self.backups() {
+            let all = backups.list().unwrap_or_default().backups.into_iter();
+            let same = all.filter(|backup| earlier.snapshot.contains(&backup.id));
+            originals.extend(same.map(|backup| backup.path));
+        }
+        let cut = |original: &PathBuf| {
+            let snapshot = &original.display().to_string();
+            EarlierRevision {
+                snapshot,
+                ..earlier
+            }
+            .to_string()
+        };
+        originals.iter().map(cut).collect()
     }
 
     /// Files whose paths end like this one, in the places that belong to the current checkout.

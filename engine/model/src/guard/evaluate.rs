@@ -166,7 +166,7 @@ fn snapshot_verified(path: &str, sha256: Option<&str>, view: &View) -> Verdict {
         );
     }
     match sha256 {
-        Some(expected) if !expected.eq_ignore_ascii_case(&found.sha256) => violated(format!(
+        Some(expected) if !found.has_sha256(expected) => violated(format!(
             "SHA-256 of `{path}` is {}, expected {expected}",
             found.sha256
         )),

@@ -6,7 +6,7 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::next_settings;
 use runbook_model::units;
 use runbook_model::view::{SnapshotFacts, View};
-use runbook_snapshot::MinorVersion;
+use runbook_snapshot::{LEASE_TTL_S, MinorVersion};
 
 use crate::prepare::PreparedRequest;
 use crate::rehearse::restores_data;
@@ -27,6 +27,18 @@ pub(super) fn of_file(path: &str, view: &View, planned_s: i64) -> Vec<String> {
             units::time(taken_s),
             units::age(planned_s - taken_s)
         ));
+    }
+    if let Some(cut) = &found.cut {
+        out.push(format!(
+            "the keys are those of revision {}; users, roles and alarms have no history, and are those of the whole snapshot",
+            found.current_revision()
+        ));
+        if cut.added_leases > 0 {
+            out.push(format!(
+                "{} of the keys' leases had ended by the time of the snapshot: they get {LEASE_TTL_S} s to live",
+                cut.added_leases
+            ));
+        }
     }
     out.extend(lost_revisions(found, view));
     out.extend(skipped_versions(found, view));

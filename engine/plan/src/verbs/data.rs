@@ -1,6 +1,7 @@
 //! `trial-restore`, `measure-disk`, `archive data-dir`, `restore data-dir`.
 
 use runbook_model::action::Action;
+use runbook_model::backup_name::EarlierRevision;
 use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, Tool, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::host::MemberSpec;
@@ -220,7 +221,9 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     // A file that the operator names may be of any cluster. A saved plan names its backup as a file,
     // and has to come out with the same overridden guard.
-    let is_checked = |path: &str| run.files.is_chosen_backup(path) || run.accepts_other_cluster;
+    let is_checked = |path: &str| {
+        run.files.is_chosen_backup(EarlierRevision::split(path).0) || run.accepts_other_cluster
+    };
     if let Some((path, _)) = found.filter(|(path, _)| is_checked(path)) {
         let (members, path) = (context.member_hosts(), path.clone());
         work.requires

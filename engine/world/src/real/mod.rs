@@ -18,6 +18,7 @@
 mod apply;
 mod client_certificate;
 mod control_host;
+mod cut_snapshots;
 mod delivery;
 mod disk;
 mod file_sender;

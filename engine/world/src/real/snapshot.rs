@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use runbook_backups::{
     BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup, TemporaryFile, verify_snapshot,
 };
+use runbook_model::backup_name::EarlierRevision;
 use runbook_model::cluster::Alarm;
 use runbook_model::host::MemberSpec;
 use runbook_model::snapshot::{CheckedLogin, SnapshotFacts, SnapshotSource, SnapshotUsers};
@@ -15,6 +16,7 @@ use runbook_snapshot::{Allow, Auth, Database, SnapshotReport, parse_sha256};
 use secrecy::ExposeSecret as _;
 
 use super::control_host::SNAPSHOT_IDLE_LIMIT;
+use super::cut_snapshots::CutSnapshots;
 use super::world::RealWorld;
 use crate::etcd::{EtcdUser, SaveError};
 use crate::settings::WorldSettings;
@@ -35,10 +37,15 @@ pub(super) struct UnpackedSnapshots {
     copies: Mutex<BTreeMap<PathBuf, Arc<PlainSnapshot>>>,
     /// Of the copies that are valid.
     facts: Mutex<BTreeMap<PathBuf, SnapshotFacts>>,
+    pub(super) cuts: CutSnapshots,
 }
 
 impl UnpackedSnapshots {
-    fn open(&self, path: &Path, keys: &BackupKeys) -> Result<Arc<PlainSnapshot>, BackupError> {
+    pub(super) fn open(
+        &self,
+        path: &Path,
+        keys: &BackupKeys,
+    ) -> Result<Arc<PlainSnapshot>, BackupError> {
         // Others that need the same file wait for it.
         let mut copies = self.copies.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(copy) = copies.get(path) {
@@ -58,12 +65,19 @@ impl UnpackedSnapshots {
         path: &Path,
         size: Option<u64>,
         keys: &BackupKeys,
-    ) -> Result<PathBuf, BackupError> {
+    ) -> Result<PathBuf, String> {
+        if let Some(earlier) = path.to_str().and_then(EarlierRevision::parse) {
+            return Ok(self.cut(earlier, keys)?.file.path());
+        }
         let is_planned = |size| path.metadata().is_ok_and(|found| found.len() == size);
         if RunBackup::parse(path).is_none() && size.is_none_or(is_planned) {
             return Ok(path.to_owned());
         }
-        Ok(self.open(path, keys)?.path().to_owned())
+        Ok(self
+            .open(path, keys)
+            .map_err(|error| with_help(&error))?
+            .path()
+            .to_owned())
     }
 }
 
@@ -75,6 +89,9 @@ pub(super) fn snapshot_facts(
     settings: &WorldSettings,
     user: Option<&EtcdUser>,
 ) -> SnapshotFacts {
+    if let Some(earlier) = path.to_str().and_then(EarlierRevision::parse) {
+        return unpacked.facts_of_cut(earlier, sha256, settings, user);
+    }
     let keys = &settings.backup_keys;
     let plain = match (unpacked.open(path, keys), RunBackup::parse(path)) {
         (Ok(plain), _) => plain,
@@ -111,7 +128,7 @@ pub(super) fn snapshot_facts(
     facts
 }
 
-fn source(manifest: Manifest, settings: &WorldSettings) -> SnapshotSource {
+pub(super) fn source(manifest: Manifest, settings: &WorldSettings) -> SnapshotSource {
     SnapshotSource {
         cluster_id: manifest.cluster_id,
         machines: manifest.machines,
@@ -121,9 +138,13 @@ fn source(manifest: Manifest, settings: &WorldSettings) -> SnapshotSource {
     }
 }
 
+pub(super) fn with_help(error: &BackupError) -> String {
+    format!("{error}: {}", error.help())
+}
+
 fn unreadable(error: &BackupError) -> SnapshotFacts {
     SnapshotFacts {
-        refused: vec![format!("{error}: {}", error.help())],
+        refused: vec![with_help(error)],
         ..SnapshotFacts::default()
     }
 }
@@ -154,7 +175,11 @@ fn saved_facts(
     })
 }
 
-fn verified_facts(path: &Path, sha256: Option<&str>, user: Option<&EtcdUser>) -> SnapshotFacts {
+pub(super) fn verified_facts(
+    path: &Path,
+    sha256: Option<&str>,
+    user: Option<&EtcdUser>,
+) -> SnapshotFacts {
     let expected = match sha256.map(parse_sha256).transpose() {
         Ok(expected) => expected,
         Err(error) => {

@@ -7,7 +7,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use runbook_backups::BackupError;
 use runbook_model::action::{Action, FileContent, Outcome};
 use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
@@ -109,7 +108,8 @@ impl OrderExecutor<'_> {
                 let keys = &state.settings.backup_keys;
                 let path = state
                     .snapshots
-                    .path_to_send(Path::new(&source), size, keys)?;
+                    .path_to_send(Path::new(&source), size, keys)
+                    .map_err(UploadSourceError::Snapshot)?;
                 open_source(index, path.display().to_string(), sha256, size)
             };
             let reason = match tokio::task::spawn_blocking(open).await {
@@ -314,8 +314,8 @@ enum UploadSourceError {
     },
     #[error("`{0}` has changed since the plan was made")]
     Changed(String),
-    #[error(transparent)]
-    Snapshot(#[from] BackupError),
+    #[error("{0}")]
+    Snapshot(String),
 }
 
 fn open_source(

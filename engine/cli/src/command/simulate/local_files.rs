@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use runbook_model::backup_name::EarlierRevision;
 use runbook_model::view::SnapshotFacts;
 use runbook_pki::layout::Layout;
 use runbook_plan::{FileDigest, PreparedRequest};
@@ -129,7 +130,7 @@ pub(super) fn control_files(
         snapshots: Vec::new(),
     };
     for (path, sha256) in &prepared.needs().snapshots {
-        if !Path::new(path).exists() {
+        if !Path::new(EarlierRevision::split(path).0).exists() {
             files.simulate(path, "a snapshot of the simulated cluster");
             control.snapshots.push(path.clone());
             continue;
