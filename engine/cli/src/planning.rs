@@ -176,8 +176,9 @@ pub async fn check_snapshots(
     for (path, sha256) in &prepared.needs().snapshots {
         let facts = world.snapshot(path, sha256.as_deref()).await;
         let is_url = is_url(Path::new(path));
-        // It couldn't be downloaded or decrypted, so it may well be valid.
-        if (is_url || path.ends_with(".age")) && facts.sha256.is_empty() {
+        let is_cut = runbook_model::backup_name::EarlierRevision::parse(path).is_some();
+        // It couldn't be downloaded, decrypted or cut, so it may well be valid.
+        if (is_url || is_cut || path.ends_with(".age")) && facts.sha256.is_empty() {
             return Err(Failure::input(facts.refused.join("; "), None));
         }
         if !facts.refused.is_empty() && !is_url && !Path::new(path).exists() {
