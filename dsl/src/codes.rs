@@ -209,6 +209,8 @@ codes! {
         "A member doesn't answer while it is being defragmented, so it counts as stopped. Defragment one member at a time (`rolling 1`), with `require quorum-safe(...)`."
     Error CompactUnsaved "runbook::check::compact_unsaved"
         "Compaction deletes history that backups and watches may still need, and can't be undone. Save and verify a snapshot first: `save-snapshot` in an earlier step, and `ensure snapshot-verified(...)`."
+    Error KeysUnsaved "runbook::check::keys_unsaved"
+        "The undo of `restore-keys` takes the old values from a snapshot, because a journal holds no values. Save and verify one first: `save-snapshot` in an earlier step, and `ensure snapshot-verified(...)`."
     Error DisarmFirst "runbook::check::disarm_first"
         "While the database is over its quota, a cleared NOSPACE alarm comes back with the next write. Compact, defragment every member, then clear the alarm."
     Error CaUntrusted "runbook::check::ca_untrusted"

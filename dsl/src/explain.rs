@@ -318,6 +318,7 @@ fn effect_text(effect: VerbEffect) -> &'static str {
         VerbEffect::ChangesPeerUrl => "changes a member's peer URL",
         VerbEffect::MovesLeader => "moves leadership to another member",
         VerbEffect::DropsHistory => "drops old revisions",
+        VerbEffect::WritesKeys => "puts or deletes keys",
         VerbEffect::PausesMember => "pauses a member",
         VerbEffect::ClearsAlarm => "clears an alarm",
         VerbEffect::PreparesDowngrade => "begins or ends a downgrade",

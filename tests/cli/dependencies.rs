@@ -40,7 +40,16 @@ const ALLOWED: [(&str, &[&str]); 19] = [
     ("sim", &["etcd", "model", "run", "snapshot"]),
     (
         "world",
-        &["backups", "etcd", "model", "pki", "run", "snapshot", "text"],
+        &[
+            "backups",
+            "etcd",
+            "kubernetes",
+            "model",
+            "pki",
+            "run",
+            "snapshot",
+            "text",
+        ],
     ),
 ];
 

@@ -23,6 +23,7 @@ mod host_verbs;
 mod imports;
 mod incidents;
 mod keys;
+mod kubernetes_objects;
 mod limits;
 mod local_cluster;
 mod monitor;
@@ -35,6 +36,7 @@ mod protected_backups;
 mod read_only;
 mod reference;
 mod rehearse;
+mod restore_keys;
 mod restores;
 mod resume;
 #[path = "../support/s3.rs"]

@@ -32,6 +32,10 @@ const ARGUMENTS: &[(&str, &[&[&str]])] = &[
             &["--override", "restore-over-live", "--reason", "a drill"],
         ],
     ),
+    (
+        "restore-keys.etcdrb",
+        &[&["-e", "prefix=registry/ changed=overwrite extra=delete"]],
+    ),
     ("scale-down.etcdrb", &[&["-e", "member=etcd3"]]),
     ("replace.etcdrb", &[&["-e", "member=etcd3"]]),
     (
@@ -66,6 +70,11 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
         "restore.etcdrb",
         ("      require all-stopped(members)\n", ""),
         "data_while_running",
+    ),
+    (
+        "restore-keys.etcdrb",
+        ("  ensure snapshot-verified(to)\n", ""),
+        "keys_unsaved",
     ),
     (
         "scale-up.etcdrb",
@@ -304,6 +313,7 @@ simulate_shipped! {
     recover_majority: "recover-majority.etcdrb",
     recover_nospace: "recover-nospace.etcdrb",
     replace: "replace.etcdrb",
+    restore_keys: "restore-keys.etcdrb",
     restore: "restore.etcdrb",
     rolling_restart: "rolling-restart.etcdrb",
     rotate_ca: "rotate-ca.etcdrb",

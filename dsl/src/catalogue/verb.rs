@@ -52,6 +52,8 @@ pub enum Verb {
     Restore,
     /// `save-snapshot to PATH`
     SaveSnapshot,
+    /// `restore-keys PREFIX from PATH changed WHAT extra WHAT backup PATH`
+    RestoreKeys,
     /// `add-member as learner|voter`
     AddMember,
     /// `promote-member lag N`
@@ -105,6 +107,8 @@ pub enum VerbEffect {
     MovesLeader,
     /// Old revisions can no longer be read.
     DropsHistory,
+    /// Keys are put or deleted.
+    WritesKeys,
     /// A member doesn't answer for a while.
     PausesMember,
     /// An alarm is cleared, so the cluster accepts writes again.

@@ -434,6 +434,45 @@ pub static VERBS: &[VerbEntry] = &[
         example: "save-snapshot to to",
     },
     VerbEntry {
+        verb: Verb::RestoreKeys,
+        name: "restore-keys",
+        arguments: &[
+            positional(
+                "prefix",
+                TEXT,
+                "the keys that start with this; `\\xNN` stands for any byte",
+            ),
+            labeled(
+                "from",
+                "from",
+                PATH,
+                "snapshot to take them from. A `backup` parameter may also be `live`, with a revision",
+            ),
+            optional(labeled(
+                "changed",
+                "changed",
+                TEXT,
+                "`keep` or `overwrite` keys that have another value now; default `keep`",
+            )),
+            optional(labeled(
+                "extra",
+                "extra",
+                TEXT,
+                "`keep` or `delete` keys that the snapshot doesn't have; default `keep`",
+            )),
+            labeled(
+                "backup",
+                "backup",
+                PATH,
+                "snapshot that an earlier step saves; the undo takes its values from there",
+            ),
+        ],
+        effects: &[VerbEffect::WritesKeys],
+        undo: Some("each key that no client has changed since is put back as it was"),
+        doc: "puts keys from a snapshot into the running cluster. It never writes a key that has changed since the plan, has a lease, or belongs to Kubernetes",
+        example: "restore-keys prefix from snapshot backup to",
+    },
+    VerbEntry {
         verb: Verb::AddMember,
         name: "add-member",
         arguments: &[labeled(

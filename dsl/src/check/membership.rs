@@ -94,6 +94,9 @@ impl<'a> Visitor<'a> for MembershipCheck<'a> {
             if has(VerbEffect::DropsHistory) {
                 self.check_compact(call);
             }
+            if has(VerbEffect::WritesKeys) {
+                self.check_keys(call);
+            }
             if has(VerbEffect::ClearsAlarm) && is_word(call, "alarm", "nospace") {
                 self.check_disarm(step, call);
             }
@@ -277,6 +280,19 @@ impl<'a> MembershipCheck<'a> {
             );
         }
         self.check_history_undo(call);
+    }
+
+    fn check_keys(&mut self, call: &Call) {
+        if !self.saved {
+            self.reporter.report_call(
+                Code::KeysUnsaved,
+                call,
+                "keys are written before a snapshot is saved",
+                "nothing could undo this",
+                "add `save-snapshot` in an earlier step, and `ensure snapshot-verified` for its file"
+                    .to_owned(),
+            );
+        }
     }
 
     fn check_disarm(&mut self, step: &Step, call: &Call) {

@@ -185,7 +185,7 @@ fn the_overview_lists_every_word() {
 /// A runbook with these lines. It declares the names that the examples use.
 fn runbook_with(lines: &str) -> String {
     format!(
-        "runbook example {{\n  about \"x\"\n  edition 1\n  param snapshot: path\n  param sha256: sha256?\n  param bump: int\n  param to: path\n  param leaving: list(host)\n  param version: version\n  param joining: list(host)\n  param chosen: host\n  target members = group(etcd)\n  target dead = gone(members)   expect any\n  let snap = snapshot.inspect(snapshot)\n{lines}\n}}\n"
+        "runbook example {{\n  about \"x\"\n  edition 1\n  param snapshot: path\n  param prefix: string\n  param sha256: sha256?\n  param bump: int\n  param to: path\n  param leaving: list(host)\n  param version: version\n  param joining: list(host)\n  param chosen: host\n  target members = group(etcd)\n  target dead = gone(members)   expect any\n  let snap = snapshot.inspect(snapshot)\n{lines}\n}}\n"
     )
 }
 
@@ -233,7 +233,10 @@ fn catalogue_examples_are_valid() {
         let example = example.replace("{ ... }", "{\n    install etcd\n  }");
         // If the example declares a name that `runbook_with` declares too, keep only the example's
         // line.
-        let text = runbook_with(&format!("  {example}"));
+        let mut text = runbook_with(&format!("  {example}"));
+        if example.contains("revision(snapshot)") {
+            text = text.replace("snapshot: path", "snapshot: backup");
+        }
         let mut lines: Vec<&str> = text.lines().collect();
         let name = example.split([' ', ':']).nth(1).unwrap_or_default();
         let declares = ["param", "target", "let"]

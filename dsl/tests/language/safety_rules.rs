@@ -53,6 +53,7 @@ fn is_safety_rule(code: Code) -> bool {
             | C::RemovedLeftRunning
             | C::PausesVoters
             | C::CompactUnsaved
+            | C::KeysUnsaved
             | C::DisarmFirst
             | C::CaUntrusted
             | C::CaInUse

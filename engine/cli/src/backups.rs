@@ -94,6 +94,11 @@ pub fn unlock_keys(plan: &Plan, keys: &BackupKeys) -> Result<(), Failure> {
         let unlocked = match &planned.action {
             Action::SaveSnapshot { dest, .. } if is_new(dest) => keys.unlock_signing_key(),
             Action::Upload { source, .. } if may_be_encrypted(source) => keys.unlock_identity(),
+            Action::RestoreKeys { restore, .. }
+                if may_be_encrypted(&restore.source) || restore.needs_backup() =>
+            {
+                keys.unlock_identity()
+            }
             _ => Ok(()),
         };
         if let Err(error @ BackupError::WrongPassphrase(_)) = unlocked {

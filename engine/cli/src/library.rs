@@ -33,6 +33,7 @@ pub const RUNBOOKS: &[EmbeddedFile] = embed![
     "recover-majority.etcdrb",
     "recover-nospace.etcdrb",
     "replace.etcdrb",
+    "restore-keys.etcdrb",
     "restore.etcdrb",
     "rolling-restart.etcdrb",
     "rotate-ca.etcdrb",

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::change::ClusterChange;
 use crate::facts::{DataDirOrigin, FileFacts, FileKind, sha256};
 use crate::host::{HostName, ServiceManager};
+use crate::key_restore::KeyRestore;
 use crate::package::PackageChange;
 use crate::secret::SecretFile;
 
@@ -378,6 +379,12 @@ pub enum Action {
         /// Members to call, in this order; the first that can answers for the cluster.
         through: Vec<HostName>,
     },
+    /// Writes keys through etcd's own API, each only if it's as planned.
+    RestoreKeys {
+        restore: Box<KeyRestore>,
+        /// Puts back what the same action without `undo` wrote.
+        undo: bool,
+    },
     /// Runs a shell command.
     Shell {
         /// Program for `sh -c`, from the runbook's own text (never from data).
@@ -415,6 +422,7 @@ impl Action {
                 | Action::ReinstateCertificates { .. }
                 | Action::SaveSnapshot { .. }
                 | Action::ChangeCluster { .. }
+                | Action::RestoreKeys { .. }
         )
     }
 
@@ -434,6 +442,7 @@ impl Action {
             | Action::RehearseMember { .. }
             | Action::ReinstateCertificates { .. }
             | Action::ReinstateDataDir { .. } => true,
+            Action::RestoreKeys { restore, undo } => *undo || restore.keys.is_empty(),
             Action::Shell { read_only, .. } => *read_only,
             Action::ChangeCluster { change, .. } => matches!(
                 change,

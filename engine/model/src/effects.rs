@@ -102,6 +102,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         Action::IssueCertificates { .. }
         | Action::RotateCa { .. }
         | Action::SaveSnapshot { .. }
+        | Action::RestoreKeys { .. }
         | Action::ChangeCluster { .. } => {}
     }
 }

@@ -89,6 +89,12 @@ pub enum Event {
         /// Bytes done and total, for transfers.
         transfer: Option<(u64, u64)>,
     },
+    /// Work left something out, and the operator has to know. It didn't fail because of that.
+    Warning {
+        step: usize,
+        host: HostName,
+        text: String,
+    },
     /// The outcomes of a host's part of a step.
     WorkEnded {
         step: usize,

@@ -170,9 +170,10 @@ fn is_action_of_2(action: &Action) -> bool {
         Action::ChangeCluster {
             change: ClusterChange::DisarmRestored { .. } | ClusterChange::DisarmCorrupt,
             ..
-        } | Action::SaveSnapshot {
-            from_disk_with: Some(_),
-            ..
-        }
+        } | Action::RestoreKeys { .. }
+            | Action::SaveSnapshot {
+                from_disk_with: Some(_),
+                ..
+            }
     )
 }

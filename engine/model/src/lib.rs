@@ -39,6 +39,7 @@ pub mod guard;
 pub mod history;
 pub mod host;
 pub mod installation;
+pub mod key_restore;
 pub mod keys;
 pub mod line;
 pub mod package;

@@ -1,6 +1,7 @@
 //! Everything observed at about the same time. Guards are evaluated on it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -8,6 +9,7 @@ use crate::cluster::{ClusterView, MemberQuery};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
+use crate::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use crate::program::Program;
 use crate::snapshot::KnownBackup;
 pub use crate::snapshot::SnapshotFacts;
@@ -27,6 +29,9 @@ pub struct Needs {
     /// See [`View::disks_to_read`].
     #[serde(skip)]
     pub disks: DiskReading,
+    /// Keys to compare.
+    #[serde(skip)]
+    pub keys: BTreeSet<KeyQuery>,
 }
 
 impl Needs {
@@ -49,6 +54,7 @@ impl Needs {
         self.members.extend(other.members);
         self.query.hash_at = self.query.hash_at.or(other.query.hash_at);
         self.query.timeout_ms = self.query.timeout_ms.max(other.query.timeout_ms);
+        self.keys.extend(other.keys);
         self.disks = self.disks.max(other.disks);
         for (path, sha256) in other.snapshots {
             let known = self.snapshots.entry(path).or_default();
@@ -72,6 +78,9 @@ pub struct View {
     /// What members have on their disks, or why that couldn't be read.
     #[serde(skip)]
     pub stored: BTreeMap<HostName, Result<StoredData, String>>,
+    /// Keys in snapshots and in the cluster, or why they couldn't be read.
+    #[serde(skip)]
+    pub keys: BTreeMap<KeyQuery, Result<Arc<ComparedKeys>, KeysProblem>>,
     /// A run that holds the lock or has stopped halfway, if that was looked into.
     #[serde(skip)]
     pub unfinished: Option<UnfinishedRun>,

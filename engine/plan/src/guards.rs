@@ -459,6 +459,7 @@ pub(crate) fn implied_guard(
         Guard::SnapshotUncorrupted { snapshot } => format!("snapshot-uncorrupted({snapshot})"),
         Guard::SnapshotWithinQuota { snapshot, .. } => format!("snapshot-within-quota({snapshot})"),
         Guard::SnapshotGrantsAccess { path, .. } => format!("snapshot-grants-access({path})"),
+        Guard::ClusterHealthy { members } => format!("cluster-healthy({})", join_names(members)),
         Guard::OneCluster { members } => format!("one-cluster({})", join_names(members)),
         Guard::RoomToDefragment { members } => {
             format!("room-to-defragment({})", join_names(members))

@@ -80,6 +80,7 @@ fn move_path(path: &mut String, moves: &BTreeMap<String, String>) {
 fn action_paths(action: &mut Action) -> Vec<&mut String> {
     match action {
         Action::Upload { source: path, .. } | Action::SaveSnapshot { dest: path, .. } => vec![path],
+        Action::RestoreKeys { restore, .. } => vec![&mut restore.source, &mut restore.backup],
         Action::IssueCertificates { dir, aside, .. }
         | Action::RotateCa { dir, aside, .. }
         | Action::ReinstateCertificates { dir, aside, .. } => vec![dir, aside],

@@ -9,6 +9,7 @@ use runbook_dsl::checked::Parameter;
 use runbook_inventory::{Problem, ProblemKind, Secrecy};
 use runbook_model::backup_name::{EarlierRevision, Wanted, is_url};
 use runbook_model::host::HostName;
+use runbook_model::keys::LIVE;
 use runbook_model::plan;
 use serde_json::Value as Json;
 
@@ -217,6 +218,12 @@ fn find_file(
     dir: Option<&Path>,
 ) -> PlanResult<Value> {
     Ok(match (ty, value) {
+        // For other runbooks, it's a file like any other.
+        (Type::Backup, Value::Text(word))
+            if word == LIVE && crate::walk::restores_keys(request.checked) =>
+        {
+            Value::Text(word)
+        }
         (Type::Path | Type::Backup, Value::Text(path)) => {
             if *ty == Type::Backup
                 && let Ok(Some(wanted)) = Wanted::parse(&path)

@@ -10,6 +10,7 @@ use runbook_dsl::span::Node;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{API_SERVER, MEMBER_TIMEOUT_MS, member_probe, needs};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::key_restore::KeyQuery;
 use runbook_model::view::{Needs, View};
 
 use crate::error::{PlanError, PlanErrorKind, PlanResult, SpannedError, closest_match};
@@ -233,6 +234,9 @@ fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
     if crate::rehearse::restores_data(request.checked) {
         known.extend(guards::RESTORE_OVERRIDES.map(str::to_owned));
     }
+    if walk::restores_keys(request.checked) {
+        known.insert(guards::OTHER_CLUSTER.to_owned());
+    }
     if walk::saved_snapshots(request.checked).next().is_some() {
         known.insert(guards::SEVERAL_CLUSTERS_OVERRIDE.to_owned());
     }
@@ -445,6 +449,12 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
             }
         }
     }
+    for query in key_queries(prepared, &scope) {
+        if let Some(path) = &query.snapshot {
+            all.snapshots.entry(path.clone()).or_default();
+        }
+        all.keys.insert(query);
+    }
     // The run connects to these hosts later.
     let programs = walk::guards(&prepared.runbook)
         .into_iter()
@@ -463,6 +473,25 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
         request.cluster = Some(prepared.cluster.clone());
     }
     prepared.needs = all;
+}
+
+/// The keys that `restore-keys` compares. Its errors were reported with its step.
+fn key_queries(prepared: &PreparedRequest<'_>, scope: &EvalScope<'_>) -> Vec<KeyQuery> {
+    let steps = walk::all_steps(&prepared.runbook).into_iter();
+    let calls = steps.flat_map(|step| &step.calls);
+    let queries = calls
+        .filter(|call| call.verb == Verb::RestoreKeys)
+        .filter_map(|call| {
+            let member = prepared.members.first()?;
+            let call = verbs::VerbCall {
+                run: prepared.run_context(),
+                host: &member.host,
+                member: Some(member),
+                arguments: &eval_arguments(scope, call).ok()?,
+            };
+            verbs::keys::query(&call).ok()
+        });
+    queries.collect()
 }
 
 /// Hosts that may have an API server.

@@ -95,6 +95,11 @@ pub(crate) fn saved_snapshots(runbook: &CheckedRunbook) -> impl Iterator<Item = 
         .filter_map(|call| call.arguments.get("dest"))
 }
 
+pub(crate) fn restores_keys(runbook: &CheckedRunbook) -> bool {
+    let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
+    calls.any(|call| call.verb == Verb::RestoreKeys)
+}
+
 fn works_on_member(call: &Call) -> bool {
     let name = call.arguments.get("name").map(|node| &node.value);
     verbs::definition(call.verb).works_on_member

@@ -19,6 +19,7 @@ mod cluster_change;
 mod execute;
 mod failure;
 mod journal;
+mod key_restore;
 mod local_lock;
 mod next;
 mod observe;
@@ -44,6 +45,7 @@ pub use execute::{
 };
 pub use failure::{Policy, RunFailure, after_failure};
 pub use journal::{Journal, JournalError, Ledger};
+pub use key_restore::{GuardedWrite, KeyApi, KeyJob, KeyReport, SavedKeys, restore_keys};
 pub use local_lock::{LocalLock, LocalLockError, describe_holder};
 pub use next::{Next, next};
 pub use observe::{gather_evidence, observe, observe_guards};

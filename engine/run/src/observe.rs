@@ -98,6 +98,17 @@ pub async fn observe<W: Observe>(
     // Boxed, because it holds a query of a member, which is a large future.
     Box::pin(await_election_timeout(world, needs, &mut view)).await;
     align_hashes(world, needs.query, &mut view).await;
+    let serving = view
+        .cluster
+        .serving()
+        .filter(|(_, status)| !status.is_learner);
+    let voters: Vec<_> = serving
+        .filter_map(|(host, _)| specs.get(host).cloned())
+        .collect();
+    for query in &needs.keys {
+        let keys = Box::pin(world.keys(query, &voters)).await;
+        view.keys.insert(query.clone(), keys.map(Arc::new));
+    }
     // With quorum, no run takes data from a disk.
     if !view.quorum().holds() {
         read_disks(world, &mut view, needs.disks).await;

@@ -314,7 +314,7 @@ impl RunState {
             Event::StopRequested => self.stop_requested = true,
             Event::RollbackStarted { reason } => self.rollback = Some(reason.clone()),
             Event::RunEnded { end } => self.ended = Some(end.clone()),
-            Event::ActionStarted { .. } | Event::Output { .. } => {}
+            Event::ActionStarted { .. } | Event::Output { .. } | Event::Warning { .. } => {}
         }
     }
 

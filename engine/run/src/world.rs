@@ -11,6 +11,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
 use tokio::sync::mpsc::UnboundedSender;
@@ -69,6 +70,16 @@ pub trait Observe: Send + Sync + 'static {
         path: &str,
         sha256: Option<&str>,
     ) -> impl Future<Output = SnapshotFacts> + Send;
+
+    /// Reads the keys under a prefix, in a snapshot and through the first of these members that
+    /// answers.
+    fn keys(
+        &self,
+        _query: &KeyQuery,
+        _members: &[MemberSpec],
+    ) -> impl Future<Output = Result<ComparedKeys, KeysProblem>> + Send {
+        async { Err(KeysProblem::NoAnswer("keys can't be read here".to_owned())) }
+    }
 
     /// What a host keeps of a run, under whatever names the run knew the cluster and the host.
     fn kept_run(
@@ -150,6 +161,8 @@ pub enum Progress {
     Line(String),
     /// Bytes done, total bytes.
     Transfer(u64, u64),
+    /// For the journal and the run's summary.
+    Warning(String),
 }
 
 /// What a host knows about an order.

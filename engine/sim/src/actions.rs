@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster_change;
 use crate::data;
+use crate::keys::SimulatedKeys;
 use crate::model::{AppliedAction, ControlFile, File, FileBackup, Model, OrderContext, SimHost};
 use crate::programs;
 use crate::reboot::reboot;
@@ -49,20 +50,8 @@ pub(crate) async fn carry_out(
         world.with(|model| model.log.push(applied));
     };
     sleep(Duration::from_millis(ACTION_DELAY_MS)).await;
-    if let Action::ChangeCluster {
-        change,
-        cluster_id,
-        through,
-    } = action
-    {
-        let context = cluster_change::ChangeContext {
-            world,
-            order_context,
-            cluster_id: cluster_id.as_deref(),
-            through,
-            deadline: Instant::now() + Duration::from_millis(order.timeout_ms),
-        };
-        let outcome = cluster_change::carry_out(&context, change).await;
+    let deadline = Instant::now() + Duration::from_millis(order.timeout_ms);
+    if let Some(outcome) = call_cluster(world, order_context, action, deadline).await {
         if let Outcome::Done { changed } = outcome {
             log(changed);
         }
@@ -87,6 +76,40 @@ pub(crate) async fn carry_out(
             Outcome::Done { changed }
         }
         Err(reason) => failed(reason),
+    }
+}
+
+/// Carries out an action that uses etcd's API; none for any other.
+async fn call_cluster(
+    world: &SimWorld,
+    order_context: &OrderContext,
+    action: &Action,
+    deadline: Instant,
+) -> Option<Outcome> {
+    match action {
+        Action::ChangeCluster {
+            change,
+            cluster_id,
+            through,
+        } => {
+            let context = cluster_change::ChangeContext {
+                world,
+                order_context,
+                cluster_id: cluster_id.as_deref(),
+                through,
+                deadline,
+            };
+            Some(cluster_change::carry_out(&context, change).await)
+        }
+        Action::RestoreKeys { restore, undo } => {
+            let context = order_context;
+            Some(
+                SimulatedKeys { world, context }
+                    .restore(restore, *undo, deadline)
+                    .await,
+            )
+        }
+        _ => None,
     }
 }
 
@@ -159,15 +182,14 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             upload(model, name, action)
         }
         Action::SaveSnapshot { .. } => data::save_snapshot(model, action),
-        Action::IssueCertificates { dir, .. } => {
-            let had_ca = model.control.contains_key(&format!("{dir}/ca.crt"));
-            set_ca(model, dir, "a CA");
-            Ok(!had_ca)
-        }
+        Action::IssueCertificates { dir, .. } => Ok(issue_certificates(model, dir)),
         Action::RotateCa { dir, to, .. } => Ok(set_ca(model, dir, &format!("a CA, {to:?}"))),
         Action::ReinstateCertificates { dir, .. } => Ok(set_ca(model, dir, "a CA")),
         // INVARIANT: `carry_out` handles these, because they take time.
-        Action::ChangeCluster { .. } | Action::Service { .. } | Action::Reboot { .. } => {
+        Action::ChangeCluster { .. }
+        | Action::RestoreKeys { .. }
+        | Action::Service { .. }
+        | Action::Reboot { .. } => {
             unreachable!("takes time")
         }
     }
@@ -244,6 +266,13 @@ fn move_manifest(
         None if state == ServiceState::Stopped || host.files.contains_key(to) => Ok(false),
         None => Err(format!("`{manifest}` doesn't exist, and no run has a copy")),
     }
+}
+
+/// Returns whether the CA is new.
+fn issue_certificates(model: &mut Model, dir: &str) -> bool {
+    let had_ca = model.control.contains_key(&format!("{dir}/ca.crt"));
+    set_ca(model, dir, "a CA");
+    !had_ca
 }
 
 fn upload(model: &mut Model, name: &HostName, action: &Action) -> ActionResult {

@@ -22,6 +22,7 @@ mod data;
 mod disk;
 mod faults;
 mod journal;
+mod keys;
 mod last_probe;
 mod locks;
 mod maintenance;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use runbook_model::key_restore::StoredKey;
 use sha2::{Digest, Sha256};
 
 /// Bytes that each stored revision takes in addition to its key and value.
@@ -24,6 +25,9 @@ struct Write {
     key: String,
     /// None: the key was deleted.
     value: Option<String>,
+    /// The revision that created the key, and the puts since. A compaction removes those.
+    created: i64,
+    version: i64,
 }
 
 /// Why there is no data at a revision.
@@ -89,12 +93,38 @@ impl Store {
     }
 
     fn write(&mut self, key: &str, value: Option<&str>) {
+        let before = self.stored_at(key, self.revision);
         self.revision += 1;
         let write = Write {
+            created: before
+                .as_ref()
+                .map_or(self.revision, |before| before.create_revision),
+            version: before.map_or(0, |before| before.version) + 1,
             key: key.to_owned(),
             value: value.map(str::to_owned),
         };
         self.writes.insert(self.revision, write);
+    }
+
+    /// A key as it was at a revision.
+    pub fn stored_at(&self, key: &str, revision: i64) -> Option<StoredKey> {
+        let mut writes = self.writes.range(..=revision).rev();
+        let (at, write) = writes.find(|(_, write)| write.key == key)?;
+        Some(StoredKey {
+            value: write.value.clone()?.into_bytes(),
+            create_revision: write.created,
+            mod_revision: *at,
+            version: write.version,
+            has_lease: false,
+        })
+    }
+
+    /// Every key in its history.
+    pub(crate) fn known_keys(&self) -> BTreeSet<&str> {
+        self.writes
+            .values()
+            .map(|write| write.key.as_str())
+            .collect()
     }
 
     /// Removes what no reader at this revision or later needs.

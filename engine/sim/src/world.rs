@@ -9,6 +9,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, World};
@@ -441,6 +442,14 @@ impl Observe for SimWorld {
                 ..SnapshotFacts::default()
             },
         }
+    }
+
+    async fn keys(
+        &self,
+        query: &KeyQuery,
+        members: &[MemberSpec],
+    ) -> Result<ComparedKeys, KeysProblem> {
+        self.with(|model| model.compare_keys(query, members))
     }
 
     async fn kept_run(&self, host: &HostName, _: &str, run: &str) -> Result<KeptRun, HostError> {

@@ -103,6 +103,14 @@ impl RunFiles<'_> {
                             let on_host = is_done.then(|| (work.host.clone(), dest.clone()));
                             usage.on_hosts.extend(on_host);
                         }
+                        Action::RestoreKeys { restore, .. } => {
+                            let backup = uses.entry(restore.backup.clone()).or_default();
+                            backup.is_needed |= is_needed && restore.needs_backup();
+                            let source = uses.entry(restore.source.clone()).or_default();
+                            source.is_snapshot = true;
+                            source.is_needed |= is_needed;
+                            source.sha256.clone_from(&restore.sha256);
+                        }
                         Action::SaveSnapshot { dest, .. } => {
                             let usage = uses.entry(dest.clone()).or_default();
                             usage.is_snapshot = true;

@@ -104,6 +104,7 @@ impl Prediction {
             | Action::RestoreDataDir { .. }
             | Action::RehearseMember { .. }
             | Action::ReinstateCertificates { .. }
+            | Action::RestoreKeys { .. }
             | Action::Shell { .. } => self.apply_to_host(host, action),
         }
     }

@@ -37,8 +37,19 @@ pub(super) fn draft(
 }
 
 fn action(context: &VerbContext<'_>, change: ClusterChange, excluded: &[HostName]) -> Action {
-    let cluster_id = context.view.cluster.main_cluster_id();
-    let cluster_id = cluster_id.map(|id| format!("{id:x}"));
+    Action::ChangeCluster {
+        change,
+        cluster_id: cluster_id(context),
+        through: members_to_call(context, excluded),
+    }
+}
+
+pub(super) fn cluster_id(context: &VerbContext<'_>) -> Option<String> {
+    let id = context.view.cluster.main_cluster_id();
+    id.map(|id| format!("{id:x}"))
+}
+
+pub(super) fn members_to_call(context: &VerbContext<'_>, excluded: &[HostName]) -> Vec<HostName> {
     let others = |m: &&MemberSpec| !excluded.contains(&m.host);
     let serves = |m: &MemberSpec| status(context, &m.host).is_some_and(|s| !s.is_learner);
     // Members that answer now come first. Which ones will answer then is unknown.
@@ -50,11 +61,7 @@ fn action(context: &VerbContext<'_>, change: ClusterChange, excluded: &[HostName
         .filter(others)
         .partition(|m| serves(m));
     let endpoints = serving.into_iter().chain(silent);
-    Action::ChangeCluster {
-        change,
-        cluster_id,
-        through: endpoints.map(|m| m.host.clone()).collect(),
-    }
+    endpoints.map(|m| m.host.clone()).collect()
 }
 
 pub(super) fn status<'a>(context: &VerbContext<'a>, host: &HostName) -> Option<&'a MemberStatus> {

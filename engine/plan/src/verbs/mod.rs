@@ -6,6 +6,7 @@ mod cluster;
 mod data;
 mod file;
 mod install;
+pub(crate) mod keys;
 mod line;
 mod member;
 mod package;
@@ -86,6 +87,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::Archive => (data::needs, data::archive, true),
         Verb::Restore => (data::restore_needs, data::restore, true),
         Verb::SaveSnapshot => (snapshot::needs, snapshot::save, true),
+        Verb::RestoreKeys => (keys::needs, keys::restore, true),
         Verb::AddMember => (no_needs, cluster::add, true),
         Verb::PromoteMember => (no_needs, cluster::promote, true),
         Verb::RemoveMember => (no_needs, cluster::remove, true),

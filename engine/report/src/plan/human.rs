@@ -264,6 +264,8 @@ fn step(step: &PlanStep, style: Style, margin: &str, before: Quorum, diff: bool)
         }
         if diff {
             out += &diffs(&line, style, &format!("{margin}    "));
+        } else if let Action::RestoreKeys { .. } = line.action.action {
+            out += &first_keys(&line, style, &format!("{margin}    "));
         }
     }
     for g in &step.ensures {
@@ -301,6 +303,18 @@ pub(crate) fn describe_order(step: &PlanStep) -> String {
         ", timeout {}",
         runbook_model::units::duration(step.timeout_ms)
     )
+}
+
+/// The start of the list of keys, which is the diff of `restore-keys`.
+fn first_keys(line: &ActionLine<'_>, style: Style, margin: &str) -> String {
+    const SHOWN: usize = 20;
+    let mut keys = line.diffs.iter().flat_map(|(_, diff)| diff.lines());
+    let first: Vec<_> = keys.by_ref().take(SHOWN).collect();
+    let out = diff_lines(&first.join("\n"), style, margin);
+    match keys.count() {
+        0 => out,
+        more => format!("{out}{margin}and {more} more; --diff lists all\n"),
+    }
 }
 
 /// One diff if it's the same on all hosts, else one per host.

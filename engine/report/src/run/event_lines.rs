@@ -120,6 +120,7 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
         Event::StepEnded { step, end } => format!("step {step} {}", describe_step_end(*end)),
         Event::QuorumSeen { .. } => format!("quorum: {}", tracker.health().unwrap_or_default()),
         Event::Confirmed { prompt } => format!("confirmed: {}", escape(prompt)),
+        Event::Warning { text, .. } => format!("warning: {}", escape(text)),
         Event::IrreversiblePassed => "point of no return passed".to_owned(),
         Event::StopRequested => {
             "stop requested: finishing running work, starting nothing new".to_owned()

@@ -57,6 +57,11 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         out += &wrap(&text, style.width, "      ");
         out.push('\n');
     }
+    for warning in &tracker.warnings {
+        let text = format!("{} {}", style.warn("warning:"), escape(warning));
+        out += &wrap(&text, style.width, "      ");
+        out.push('\n');
+    }
     if let Some(health) = tracker.styled_health(style) {
         out += &format!(
             "{} {} {health}\n",

@@ -27,6 +27,8 @@ pub struct Tracker {
     pub failed_guard: Option<FailedGuard>,
     /// The last table of each guard, oldest first.
     pub tables: Vec<GuardTable>,
+    /// What work has left out.
+    pub warnings: Vec<String>,
     /// A rollback is in progress.
     pub rolling_back: bool,
     /// How many points of no return have been passed.
@@ -187,6 +189,7 @@ impl Tracker {
                 self.quorum = Some(*quorum);
                 self.has_had_quorum |= quorum.holds();
             }
+            Event::Warning { text, .. } => self.warnings.push(text.clone()),
             Event::RollbackStarted { .. } => self.rolling_back = true,
             Event::IrreversiblePassed => self.points_of_no_return += 1,
             Event::RunEnded { end } => self.end = Some(end.clone()),

@@ -47,6 +47,7 @@ pub(super) struct OrderResult {
     pub(super) host: HostName,
     pub(super) end: OrderEnd,
     pub(super) took_ms: u64,
+    pub(super) warnings: Vec<String>,
 }
 
 pub(super) async fn deliver<W: World>(
@@ -57,13 +58,15 @@ pub(super) async fn deliver<W: World>(
     events: UnboundedSender<(i64, Event)>,
 ) -> OrderResult {
     let started = Instant::now();
+    let mut warnings = Vec::new();
     let end = match mode {
         Mode::Follow => follow(&*world, &host, &order).await,
-        Mode::Send => send(&world, &host, &order, &events).await,
+        Mode::Send => send(&world, &host, &order, &events, &mut warnings).await,
     };
     OrderResult {
         host,
         end,
+        warnings,
         took_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
     }
 }
@@ -73,9 +76,10 @@ async fn send<W: World>(
     host: &HostName,
     order: &Order,
     events: &UnboundedSender<(i64, Event)>,
+    warnings: &mut Vec<String>,
 ) -> OrderEnd {
     for _ in 0..=RESENDS {
-        let end = match apply(world, host, order, events).await {
+        let end = match apply(world, host, order, events, warnings).await {
             Err(error) => return OrderEnd::Unreachable(error),
             Ok(outcomes) if is_unknown(&outcomes) => follow(&**world, host, order).await,
             Ok(outcomes) => return OrderEnd::Reported(fill_outcomes(order, outcomes)),
@@ -92,6 +96,7 @@ async fn apply<W: World>(
     host: &HostName,
     order: &Order,
     events: &UnboundedSender<(i64, Event)>,
+    warnings: &mut Vec<String>,
 ) -> Result<Vec<Outcome>, HostError> {
     let (sender, receiver) = unbounded_channel();
     let forwarding = tokio::spawn(forward_progress(
@@ -108,7 +113,7 @@ async fn apply<W: World>(
         }
     };
     // Report all output before the end.
-    let _ = forwarding.await;
+    warnings.extend(forwarding.await.unwrap_or_default());
     end
 }
 
@@ -147,13 +152,15 @@ async fn follow<W: World>(world: &W, host: &HostName, order: &Order) -> OrderEnd
     }
 }
 
+/// Returns the warnings: unlike output, they go into the journal.
 async fn forward_progress<W: World>(
     world: Arc<W>,
     host: HostName,
     step: usize,
     mut receiver: UnboundedReceiver<Progress>,
     events: UnboundedSender<(i64, Event)>,
-) {
+) -> Vec<String> {
+    let mut warnings = Vec::new();
     while let Some(progress) = receiver.recv().await {
         let host = host.clone();
         let output = |line, transfer| Event::Output {
@@ -166,9 +173,14 @@ async fn forward_progress<W: World>(
             Progress::Started(action) => Event::ActionStarted { step, host, action },
             Progress::Line(line) => output(line.chars().take(200).collect(), None),
             Progress::Transfer(done, all) => output(String::new(), Some((done, all))),
+            Progress::Warning(text) => {
+                warnings.push(text);
+                continue;
+            }
         };
         let _ = events.send((world.now_ms(), event));
     }
+    warnings
 }
 
 fn is_unknown(outcomes: &[Outcome]) -> bool {

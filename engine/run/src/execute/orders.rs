@@ -173,6 +173,7 @@ impl<W: World> Executor<W> {
                     host,
                     end: OrderEnd::Unreachable(refusal),
                     took_ms: 0,
+                    warnings: Vec::new(),
                 })),
             };
         }
@@ -221,14 +222,20 @@ impl<W: World> Executor<W> {
         if work.outcomes.get(&order.attempt) == Some(&Some(outcomes.clone())) {
             return Ok(());
         }
-        self.record(vec![Event::WorkEnded {
+        let warnings = result.warnings.iter().map(|text| Event::Warning {
+            step: order.step,
+            host: result.host.clone(),
+            text: text.clone(),
+        });
+        let ended = Event::WorkEnded {
             step: order.step,
             host: result.host.clone(),
             attempt: order.attempt,
             undo: order.undo,
             outcomes,
             took_ms: result.took_ms,
-        }])
+        };
+        self.record(warnings.chain([ended]).collect())
     }
 
     /// The operator doesn't wait any longer: work in progress continues on its hosts, and its
@@ -246,6 +253,7 @@ impl<W: World> Executor<W> {
                 )),
                 host,
                 took_ms: 0,
+                warnings: Vec::new(),
             };
             self.record_result(&order, &result)?;
             ends.insert(result.host, result.end);

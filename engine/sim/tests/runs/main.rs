@@ -11,6 +11,7 @@ mod crash;
 mod faults;
 mod final_quorum;
 mod incidents;
+mod key_restore;
 mod locks;
 mod maintenance;
 mod members;

@@ -31,7 +31,7 @@ impl<F: Forward> InventoryMembers<'_, F> {
         self.specs.get(host).ok_or_else(missing)
     }
 
-    async fn connect(&self, host: &HostName) -> Result<MemberConnection, String> {
+    pub(super) async fn connect(&self, host: &HostName) -> Result<MemberConnection, String> {
         let spec = self.spec(host).map_err(|e| e.to_string())?;
         let credentials = self.members.credentials(spec).map_err(|e| e.to_string())?;
         let routes = self.members.routes();
@@ -60,11 +60,15 @@ impl<F: Forward> ClusterApi for InventoryMembers<'_, F> {
     ) -> Result<(), FailedCall> {
         let connection = self.connect(host).await.map_err(FailedCall::Refused)?;
         let answer = connection.call(call.name(), limit, |client| send(client, call));
-        answer.await.map_err(|error| match error {
-            CallError::Refused { message, .. } => FailedCall::Refused(message),
-            login @ CallError::Login { .. } => FailedCall::Refused(login.to_string()),
-            lost => FailedCall::NoAnswer(lost.to_string()),
-        })
+        answer.await.map_err(failed_call)
+    }
+}
+
+pub(super) fn failed_call(error: CallError) -> FailedCall {
+    match error {
+        CallError::Refused { message, .. } => FailedCall::Refused(message),
+        login @ CallError::Login { .. } => FailedCall::Refused(login.to_string()),
+        lost => FailedCall::NoAnswer(lost.to_string()),
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `login` | logs in if etcd's authentication is enabled |
 //! | `probe` | reads one member's state |
 //! | `cluster_api` | makes the calls of planned changes |
+//! | `key_api` | reads and writes keys |
 //! | `snapshot` | saves and verifies a snapshot |
 //! | `write_probe` | checks that the cluster accepts writes |
 
@@ -19,6 +20,7 @@ mod connection;
 mod credentials;
 mod endpoint;
 mod error;
+mod key_api;
 mod login;
 mod members;
 mod part_file;
@@ -33,6 +35,7 @@ pub use crate::transport::PipeError;
 pub use connection::{MemberConnection, Stream};
 pub use credentials::{ClientPem, CredentialFiles, Credentials, CredentialsError};
 pub use error::{CallError, ConnectError};
+pub(crate) use key_api::{MemberKeys, RangeError};
 pub use login::{EtcdUser, Login};
 pub use members::Members;
 pub use probe::member_probe;

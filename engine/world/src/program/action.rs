@@ -94,6 +94,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
         | Action::RotateCa { .. }
         | Action::ReinstateCertificates { .. }
         | Action::SaveSnapshot { .. }
+        | Action::RestoreKeys { .. }
         | Action::ChangeCluster { .. } => {
             unreachable!("not an action of a detached program")
         }

@@ -78,6 +78,7 @@ const fn is_control_action(action: &Action) -> bool {
             | Action::RotateCa { .. }
             | Action::ReinstateCertificates { .. }
             | Action::SaveSnapshot { .. }
+            | Action::RestoreKeys { .. }
             | Action::ChangeCluster { .. }
     )
 }

@@ -7,8 +7,8 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use runbook_pki::{PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate};
-use runbook_run::ChangeTarget;
 use runbook_run::world::{Order, Progress, World as _};
+use runbook_run::{ChangeTarget, KeyReport};
 use tokio::time::timeout_at;
 
 use super::apply::OrderExecutor;
@@ -45,6 +45,16 @@ impl OrderExecutor<'_> {
                 let specs = &self.world.specs;
                 let changed = self.world.members.change(specs, target, change).await;
                 changed.map_or_else(Outcome::from, |changed| Outcome::Done { changed })
+            }
+            Action::RestoreKeys { restore, undo } => {
+                self.check_lock().await?;
+                match Box::pin(self.world.restore_keys(restore, *undo, self.deadline)).await {
+                    Ok(KeyReport { outcome, warning }) => {
+                        let _ = warning.map(|text| self.progress.send(Progress::Warning(text)));
+                        outcome
+                    }
+                    Err(reason) => failed(reason),
+                }
             }
             // INVARIANT: only these are work on the control host.
             _ => failed("this can't run on the control host".to_owned()),

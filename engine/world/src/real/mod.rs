@@ -23,6 +23,7 @@ mod delivery;
 mod disk;
 mod file_sender;
 mod forward;
+mod keys;
 mod lock;
 mod observe;
 mod reboot;

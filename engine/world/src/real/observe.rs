@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::program::TIME_LIMIT_S;
 use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
@@ -122,6 +123,14 @@ impl Observe for RealWorld {
                 refused: vec![format!("reading it failed: {error}")],
                 ..SnapshotFacts::default()
             })
+    }
+
+    async fn keys(
+        &self,
+        query: &KeyQuery,
+        members: &[MemberSpec],
+    ) -> Result<ComparedKeys, KeysProblem> {
+        self.compare_keys(query, members).await
     }
 
     async fn kept_run(

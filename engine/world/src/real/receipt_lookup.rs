@@ -70,7 +70,10 @@ impl OrderExecutor<'_> {
     }
 
     fn changes_cluster(&self, at: usize) -> bool {
-        matches!(self.order.actions[at], Action::ChangeCluster { .. })
+        matches!(
+            self.order.actions[at],
+            Action::ChangeCluster { .. } | Action::RestoreKeys { .. }
+        )
     }
 
     /// The outcome of an action on the control host after which nothing was started.

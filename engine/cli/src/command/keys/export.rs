@@ -155,7 +155,7 @@ fn write(out: &Path, export: &Export) -> io::Result<()> {
         std::iter::once(format!("# Left out, because {why}:\n")).chain(names)
     });
     let script = format!(
-        "# Run this in the directory where the export was made.\n{}\n{}",
+        "# Run this in the directory where the export was made.\nset -e\n{}\n{}",
         export.commands.join("\n"),
         left_out.collect::<String>()
     );

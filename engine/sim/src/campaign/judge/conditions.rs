@@ -101,6 +101,7 @@ fn is_preparation(action: &Action) -> bool {
         | Action::RestoreDataDir { .. }
         | Action::RehearseMember { .. }
         | Action::ChangeCluster { .. }
+        | Action::RestoreKeys { .. }
         | Action::Shell { .. } => false,
     }
 }

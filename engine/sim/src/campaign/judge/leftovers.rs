@@ -111,6 +111,7 @@ fn changed_item(action: &Action) -> Option<&str> {
         | Action::RestoreDataDir { .. }
         | Action::RehearseMember { .. }
         | Action::SaveSnapshot { .. }
+        | Action::RestoreKeys { .. }
         | Action::ChangeCluster { .. } => None,
     }
 }

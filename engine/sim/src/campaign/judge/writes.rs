@@ -6,6 +6,7 @@ use runbook_model::action::Action;
 use runbook_model::event::RunEnd;
 
 use super::super::Start;
+use super::super::client::{AcknowledgedWrites, existing_data};
 use super::super::operator::{ScheduleEnd, ScheduleRun};
 use super::restored_clusters;
 use crate::cluster::Store;
@@ -30,6 +31,9 @@ pub(super) fn lost(start: &Start, result: &ScheduleRun) -> Vec<String> {
         }
     }
     let mut missing = Vec::new();
+    if !rolled_back {
+        missing = unrestored_keys(start, result, &mut expected);
+    }
     for ((cluster, key), value) in &expected {
         if replaced && !restored.contains(cluster) {
             continue;
@@ -40,6 +44,44 @@ pub(super) fn lost(start: &Start, result: &ScheduleRun) -> Vec<String> {
             missing.push(format!(
                 "\"{value}\" was acknowledged for {key} by cluster {cluster:x}, but is now {found}"
             ));
+        }
+    }
+    missing
+}
+
+/// Planned keys that a finished run hasn't restored. Takes those out of `expected` that no client has
+/// written during the run: the plan replaces them.
+fn unrestored_keys(
+    start: &Start,
+    result: &ScheduleRun,
+    expected: &mut AcknowledgedWrites,
+) -> Vec<String> {
+    let is_done = matches!(result.end, ScheduleEnd::Run(RunEnd::Done { .. }));
+    let (before, newest) = (existing_data(&start.model), newest_stores(start, result));
+    let mut missing = Vec::new();
+    for planned in start.plan.actions() {
+        let Action::RestoreKeys { restore, .. } = &planned.action else {
+            continue;
+        };
+        let id = restore.cluster_id.as_deref().unwrap_or_default();
+        let cluster = u64::from_str_radix(id, 16).unwrap_or_default();
+        let source = [&start.model, &result.model].into_iter();
+        let mut source =
+            source.filter_map(|model| model.control.get(&restore.source)?.snapshot.as_ref());
+        let source = source.next();
+        for key in restore.keys.iter().map(|planned| planned.key.to_string()) {
+            let place = (cluster, key.clone());
+            if expected.get(&place) != before.get(&place) {
+                continue;
+            }
+            expected.remove(&place);
+            let value = |store: &Store, at| store.stored_at(&key, at).map(|found| found.value);
+            let found = newest
+                .get(&cluster)
+                .and_then(|store| value(store, i64::MAX));
+            if is_done && found != source.and_then(|store| value(store, restore.revision)) {
+                missing.push(format!("{key} isn't as in the snapshot"));
+            }
         }
     }
     missing

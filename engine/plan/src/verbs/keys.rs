@@ -1,0 +1,384 @@
+//! `restore-keys`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use runbook_model::action::Action;
+use runbook_model::backup_name::{EarlierRevision, PendingBackup};
+use runbook_model::cluster::DEFAULT_QUOTA;
+use runbook_model::facts::ProbeRequest;
+use runbook_model::guard::Guard;
+use runbook_model::key_restore::{
+    ComparedKeys, KeyFacts, KeyQuery, KeyRestore, KeyWrite, KeysProblem, MAX_KEYS, PlannedKey,
+};
+use runbook_model::keys::{KeyName, LIVE};
+use runbook_model::plan::Change;
+use runbook_model::units::bytes;
+
+use super::{ActionDraft, VerbCall, VerbContext, Work, cluster, refuse, unchanged};
+use crate::error::PlanResult;
+
+/// What fits into one transaction. The run uses the same limits.
+const ATOMIC_KEYS: usize = 128;
+const ATOMIC_BYTES: u64 = 1 << 20;
+/// Bytes that a record takes in the database, besides its key and value.
+const RECORD_OVERHEAD: u64 = 64;
+
+/// What becomes of a key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fate {
+    Write(KeyWrite),
+    Changed,
+    Extra,
+    Leased,
+    Same,
+}
+
+impl Fate {
+    /// Its sign in the list of keys, and its name in the summary.
+    const fn describe(self) -> (char, &'static str) {
+        match self {
+            Self::Write(KeyWrite::Create) => ('+', "to create"),
+            Self::Write(KeyWrite::Overwrite) => ('~', "to overwrite"),
+            Self::Write(KeyWrite::Delete) => ('-', "to delete"),
+            Self::Changed => ('=', "changed since, left alone"),
+            Self::Extra => ('=', "new since, left alone"),
+            Self::Leased => ('=', "with a lease, left alone"),
+            Self::Same => ('=', "unchanged"),
+        }
+    }
+}
+
+/// Only checks the arguments: the keys aren't on a host.
+pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    query(call)?;
+    Choices::read(call).map(|_| ProbeRequest::default())
+}
+
+pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
+    let (prefix, from) = (call.required_text("prefix")?, call.required_text("from")?);
+    let prefix = match prefix.parse::<KeyName>() {
+        Ok(prefix) if !prefix.0.is_empty() => prefix,
+        Ok(_) => {
+            return refuse(
+                "the prefix is empty",
+                "name the start of the keys; `restore.etcdrb` restores all of them",
+            );
+        }
+        Err(error) => {
+            return refuse(
+                error.to_string(),
+                "write the prefix as `runbook keys list` prints it",
+            );
+        }
+    };
+    let (snapshot, revision) = EarlierRevision::split(&from);
+    if snapshot == LIVE && revision.is_none() {
+        return refuse(
+            "`live` needs the revision to take the keys from",
+            "add `-e revision=N`; `runbook keys list --deleted --from live` shows when keys were deleted",
+        );
+    }
+    Ok(KeyQuery {
+        prefix,
+        snapshot: (snapshot != LIVE).then(|| snapshot.to_owned()),
+        revision,
+    })
+}
+
+struct Choices {
+    overwrites: bool,
+    deletes: bool,
+}
+
+impl Choices {
+    fn read(call: &VerbCall<'_>) -> PlanResult<Self> {
+        let is_chosen = |name: &str, word: &str| match call.text(name)?.as_deref() {
+            None | Some("keep") => Ok(false),
+            Some(given) if given == word => Ok(true),
+            Some(other) => refuse(
+                format!("`{name}` can't be `{other}`"),
+                format!("write `keep` or `{word}`"),
+            ),
+        };
+        Ok(Self {
+            overwrites: is_chosen("changed", "overwrite")?,
+            deletes: is_chosen("extra", "delete")?,
+        })
+    }
+
+    /// Keys with a lease are locks and registrations. Without their lease, they would never expire.
+    fn fate(&self, saved: Option<&KeyFacts>, live: Option<&KeyFacts>) -> Fate {
+        match (saved, live) {
+            (Some(saved), Some(live)) if saved.sha256 == live.sha256 => Fate::Same,
+            _ if saved.iter().chain(&live).any(|key| key.has_lease) => Fate::Leased,
+            (_, None) => Fate::Write(KeyWrite::Create),
+            (Some(_), _) if self.overwrites => Fate::Write(KeyWrite::Overwrite),
+            (Some(_), _) => Fate::Changed,
+            (None, _) if self.deletes => Fate::Write(KeyWrite::Delete),
+            (None, _) => Fate::Extra,
+        }
+    }
+
+    fn fates<'k>(&self, keys: &'k ComparedKeys) -> BTreeMap<Fate, Vec<&'k KeyName>> {
+        let mut fates: BTreeMap<Fate, Vec<_>> = BTreeMap::new();
+        for key in keys
+            .saved
+            .keys()
+            .chain(keys.live.keys())
+            .collect::<BTreeSet<_>>()
+        {
+            let fate = self.fate(keys.saved.get(key), keys.live.get(key));
+            fates.entry(fate).or_default().push(key);
+        }
+        fates
+    }
+}
+
+pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
+    let call = &context.call;
+    let (query, backup) = (query(call)?, call.required_text("backup")?);
+    if context.step_hosts.len() > 1 {
+        return refuse(
+            "several members would write the same keys",
+            "choose one, as in `on best(members)`",
+        );
+    }
+    let keys = match context.observed.keys.get(&query) {
+        Some(Ok(keys)) => keys,
+        Some(Err(problem)) => return without_keys(context, &query, problem),
+        None => {
+            return refuse(
+                "the keys to restore depend on a host",
+                "take the prefix and the snapshot from parameters",
+            );
+        }
+    };
+    let origin = match &query.snapshot {
+        Some(_) => format!("the snapshot at revision {}", keys.revision),
+        None => format!("the cluster at revision {}", keys.revision),
+    };
+    if keys.saved.is_empty() {
+        return refuse(
+            format!("{origin} has no key under `{}`", query.prefix),
+            "`runbook keys list PREFIX --from SNAPSHOT` shows its keys, and `--deleted` those that an earlier revision has",
+        );
+    }
+    let fates = Choices::read(call)?.fates(keys);
+    let sha256 = query
+        .snapshot
+        .as_ref()
+        .and_then(|path| context.observed.snapshots.get(path));
+    let restore = KeyRestore {
+        source: query.snapshot.clone().unwrap_or_else(|| backup.clone()),
+        sha256: sha256.map(|found| found.sha256.clone()),
+        revision: keys.revision,
+        backup,
+        cluster_id: cluster::cluster_id(context),
+        through: cluster::members_to_call(context, &[]),
+        keys: planned_keys(&fates, keys),
+    };
+    let size = written_bytes(&restore, keys);
+    if !restore.keys.is_empty() {
+        check_backup(context, &restore)?;
+        check_quota(context, size)?;
+    }
+    let action = |undo| Action::RestoreKeys {
+        restore: Box::new(restore.clone()),
+        undo,
+    };
+    Ok(Work {
+        actions: vec![ActionDraft {
+            summary: format!("restore the keys under `{}` from {origin}", query.prefix),
+            change: change(&fates),
+            undo: Vec::from_iter((!restore.keys.is_empty()).then(|| action(true))),
+            action: action(false),
+        }],
+        requires: source_guards(context, &query),
+        notes: notes(
+            &fates,
+            restore.keys.len() <= ATOMIC_KEYS && size <= ATOMIC_BYTES,
+        ),
+    })
+}
+
+fn without_keys(
+    context: &VerbContext<'_>,
+    query: &KeyQuery,
+    problem: &KeysProblem,
+) -> PlanResult<Work> {
+    match problem {
+        KeysProblem::Kubernetes(key) => refuse(
+            format!(
+                "`{key}` holds an object of Kubernetes, which must not be written behind the API server: its garbage collector may delete it again, and Services could share an address"
+            ),
+            "`runbook keys export --namespace NAME --before-deletion --from live -o DIR` writes manifests for `kubectl create`",
+        ),
+        KeysProblem::TooMany => refuse(
+            format!(
+                "there are more than {MAX_KEYS} keys under `{}`",
+                query.prefix
+            ),
+            "restore them in parts, with longer prefixes; `runbook keys top PREFIX --sort keys` shows the parts",
+        ),
+        KeysProblem::Source { why, help } => refuse(why, help),
+        KeysProblem::NoAnswer(why) => {
+            // The guard has the better explanation, and makes this a refusal instead of bad input.
+            let members = context.member_hosts();
+            match context.failing([Guard::ClusterHealthy { members }]) {
+                requires if requires.is_empty() => refuse(
+                    format!("the cluster's keys can't be read: {why}"),
+                    "`runbook status` shows what is wrong",
+                ),
+                requires => Ok(Work {
+                    requires,
+                    ..Work::skipped(format!("the cluster's keys can't be read: {why}"))
+                }),
+            }
+        }
+    }
+}
+
+fn planned_keys(fates: &BTreeMap<Fate, Vec<&KeyName>>, keys: &ComparedKeys) -> Vec<PlannedKey> {
+    let mut planned = Vec::new();
+    for (fate, names) in fates {
+        if let Fate::Write(write) = *fate {
+            planned.extend(names.iter().map(|key| PlannedKey {
+                key: (*key).clone(),
+                write,
+                found: keys.live.get(key).map_or(0, |live| live.mod_revision),
+            }));
+        }
+    }
+    planned.sort_by(|a, b| a.key.cmp(&b.key));
+    planned
+}
+
+fn written_bytes(restore: &KeyRestore, keys: &ComparedKeys) -> u64 {
+    let size = |planned: &PlannedKey| {
+        let value = keys.saved.get(&planned.key).map_or(0, |saved| saved.size);
+        2 * planned.key.0.len() as u64 + value + RECORD_OVERHEAD
+    };
+    restore.keys.iter().map(size).sum()
+}
+
+fn check_backup(context: &VerbContext<'_>, restore: &KeyRestore) -> PlanResult<()> {
+    let backup = &restore.backup;
+    let is_read = restore.needs_backup() || restore.source == *backup;
+    if is_read
+        && PendingBackup::parse(Path::new(backup)).is_some()
+        && let Err(problem) = context.call.run.files.check_new_backup_is_readable()
+    {
+        return refuse(
+            format!(
+                "the run has to read the backup that it saves and encrypts, but `backup_identity` {}",
+                problem.why
+            ),
+            format!(
+                "{}; or save it as a plain file with `-e to=FILE`",
+                problem.help
+            ),
+        );
+    }
+    if !context.view.created_files.contains(backup) {
+        return refuse(
+            format!("no earlier step saves `{backup}`, which the undo needs"),
+            "give `backup` the path of `save-snapshot`",
+        );
+    }
+    Ok(())
+}
+
+/// Pages may stay half empty, so the database can grow by twice the size of the records.
+fn check_quota(context: &VerbContext<'_>, size: u64) -> PlanResult<()> {
+    let view = context.observed;
+    for (host, status) in view.cluster.serving() {
+        if status.has_alarm("NOSPACE") {
+            return refuse(
+                "the cluster has a NOSPACE alarm, so it accepts no keys",
+                "run `recover-nospace.etcdrb` first, but take a backup before: it compacts the history",
+            );
+        }
+        let (used, quota) = (
+            status.db_size_in_use.unsigned_abs(),
+            view.quota(host).unwrap_or(DEFAULT_QUOTA),
+        );
+        if status.db_size.unsigned_abs().max(used + 2 * size) >= quota {
+            return refuse(
+                format!(
+                    "the keys may not fit: they need up to {}, and `{host}` uses {} of its quota of {}",
+                    bytes(2 * size),
+                    bytes(used),
+                    bytes(quota)
+                ),
+                "raise the quota with `set-quota.etcdrb`, or free space with `maintain.etcdrb`",
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Its diff lists every key that differs.
+fn change(fates: &BTreeMap<Fate, Vec<&KeyName>>) -> Change {
+    let counts = fates
+        .iter()
+        .map(|(fate, keys)| format!("{} {}", keys.len(), fate.describe().1));
+    let summary = counts.collect::<Vec<_>>().join("; ");
+    if !fates.keys().any(|fate| matches!(fate, Fate::Write(_))) {
+        return unchanged(summary);
+    }
+    let differing = fates.iter().filter(|(fate, _)| **fate != Fate::Same);
+    let lines = differing.flat_map(|(fate, keys)| {
+        keys.iter().map(move |key| match fate.describe() {
+            ('=', why) => format!("= {key}  ({why})\n"),
+            (sign, _) => format!("{sign} {key}\n"),
+        })
+    });
+    Change::Changes {
+        summary,
+        diff: Some(lines.collect()),
+    }
+}
+
+fn source_guards(context: &VerbContext<'_>, query: &KeyQuery) -> Vec<Guard> {
+    let files = context.call.run.files;
+    let chosen = query
+        .snapshot
+        .iter()
+        .filter(|path| files.is_chosen_backup(path) || context.call.run.accepts_other_cluster);
+    let owned = chosen.map(|path| Guard::SnapshotOwned {
+        members: context.member_hosts(),
+        path: path.clone(),
+    });
+    let hashed = query
+        .snapshot
+        .iter()
+        .map(|path| Guard::SnapshotHashed { path: path.clone() });
+    context.failing(owned.chain(hashed))
+}
+
+fn notes(fates: &BTreeMap<Fate, Vec<&KeyName>>, is_atomic: bool) -> Vec<String> {
+    let notes = [
+        (
+            fates.contains_key(&Fate::Changed),
+            "`-e changed=overwrite` also restores the keys that have changed since",
+        ),
+        (
+            fates.contains_key(&Fate::Extra),
+            "`-e extra=delete` deletes the keys that are new since",
+        ),
+        (
+            fates.contains_key(&Fate::Leased),
+            "keys with a lease are left to their owners: without the lease, they would never expire",
+        ),
+        (
+            !is_atomic,
+            "this takes several transactions, so clients can see a part of it",
+        ),
+    ];
+    notes
+        .iter()
+        .filter(|(applies, _)| *applies)
+        .map(|(_, note)| (*note).to_owned())
+        .collect()
+}

@@ -1,0 +1,183 @@
+//! Restores keys with the code of real runs, on simulated members.
+//!
+//! Each write of a transaction gets a revision of its own here. Nothing can happen between them.
+
+use std::collections::BTreeMap;
+
+use runbook_model::action::Outcome;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::key_restore::{
+    ComparedKeys, KeyFacts, KeyQuery, KeyRestore, KeysProblem, StoredKey,
+};
+use runbook_model::keys::KeyName;
+use runbook_run::{FailedCall, GuardedWrite, KeyApi, KeyJob, SavedKeys, restore_keys};
+use tokio::time::Instant;
+
+use crate::cluster::{MemberData, Store};
+use crate::membership::EtcdError;
+use crate::model::{Model, OrderContext};
+use crate::world::{SimWorld, failed};
+
+/// Simulated keys and values are text.
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+impl Model {
+    /// The data that a read with quorum through this member sees.
+    fn current_data(&self, through: &HostName) -> Result<&MemberData, EtcdError> {
+        self.responding_voter(through)?;
+        let leader = self
+            .leader_of(through)
+            .and_then(|leader| self.running_member(leader));
+        leader.ok_or(EtcdError::NoAnswer)
+    }
+
+    fn saved_store(&self, path: &str) -> Result<&Store, String> {
+        let file = self
+            .control
+            .get(path)
+            .and_then(|file| file.snapshot.as_ref());
+        file.ok_or_else(|| format!("`{path}` isn't a valid snapshot"))
+    }
+
+    pub(crate) fn compare_keys(
+        &self,
+        query: &KeyQuery,
+        members: &[MemberSpec],
+    ) -> Result<ComparedKeys, KeysProblem> {
+        let unusable = |why| KeysProblem::Source {
+            why,
+            help: "use another snapshot".to_owned(),
+        };
+        let saved = query
+            .snapshot
+            .as_ref()
+            .map(|path| self.saved_store(path))
+            .transpose()
+            .map_err(unusable)?;
+        let live = members
+            .iter()
+            .find_map(|spec| self.current_data(&spec.host).ok());
+        let live = &live
+            .ok_or_else(|| KeysProblem::NoAnswer("no voter answers".to_owned()))?
+            .store;
+        let saved = saved.unwrap_or(live);
+        let revision = query.revision.unwrap_or(saved.revision);
+        if !(saved.compacted..=saved.revision).contains(&revision) {
+            return Err(unusable(format!("there is no revision {revision}")));
+        }
+        Ok(ComparedKeys {
+            revision,
+            saved: keys_under(saved, &query.prefix, revision),
+            live: keys_under(live, &query.prefix, live.revision),
+        })
+    }
+}
+
+fn keys_under(store: &Store, prefix: &KeyName, revision: i64) -> BTreeMap<KeyName, KeyFacts> {
+    let keys = store
+        .known_keys()
+        .into_iter()
+        .filter(|key| key.as_bytes().starts_with(&prefix.0));
+    keys.filter_map(|key| {
+        Some((
+            KeyName(key.into()),
+            (&store.stored_at(key, revision)?).into(),
+        ))
+    })
+    .collect()
+}
+
+struct StoreAt(Store, i64);
+
+impl SavedKeys for StoreAt {
+    fn get(&self, key: &KeyName) -> Result<Option<StoredKey>, String> {
+        Ok(self.0.stored_at(&text(&key.0), self.1))
+    }
+}
+
+pub(crate) struct SimulatedKeys<'a> {
+    pub world: &'a SimWorld,
+    pub context: &'a OrderContext,
+}
+
+impl SimulatedKeys<'_> {
+    pub(crate) async fn restore(
+        &self,
+        restore: &KeyRestore,
+        undo: bool,
+        deadline: Instant,
+    ) -> Outcome {
+        let read = |path: &str| self.world.with(|model| model.saved_store(path).cloned());
+        let backup = match restore.needs_backup() {
+            true => read(&restore.backup),
+            false => Ok(Store::empty()),
+        };
+        let (source, backup) = match (read(&restore.source), backup) {
+            (Ok(source), Ok(backup)) => {
+                (StoreAt(source, restore.revision), StoreAt(backup, i64::MAX))
+            }
+            (Err(why), _) | (_, Err(why)) => return failed(why),
+        };
+        let job = KeyJob {
+            restore,
+            undo,
+            source: &source,
+            backup: &backup,
+            deadline,
+        };
+        restore_keys(self, &job).await.outcome
+    }
+}
+
+fn failed_call(error: EtcdError) -> FailedCall {
+    match error {
+        EtcdError::NoAnswer => FailedCall::NoAnswer(error.to_string()),
+        _ => FailedCall::Refused(error.to_string()),
+    }
+}
+
+impl KeyApi for SimulatedKeys<'_> {
+    async fn read(
+        &self,
+        host: &HostName,
+        keys: &[&KeyName],
+    ) -> Result<(u64, Vec<Option<StoredKey>>), FailedCall> {
+        self.world.with(|model| {
+            let data = model.current_data(host).map_err(failed_call)?;
+            let found = keys
+                .iter()
+                .map(|key| data.store.stored_at(&text(&key.0), i64::MAX));
+            Ok((data.cluster_id, found.collect()))
+        })
+    }
+
+    async fn write(
+        &self,
+        host: &HostName,
+        writes: &[GuardedWrite<'_>],
+    ) -> Result<bool, FailedCall> {
+        let write = |model: &mut Model| {
+            let store = &model.current_data(host)?.store;
+            let is_expected = |write: &GuardedWrite<'_>| {
+                let found = store.stored_at(&text(&write.key.0), i64::MAX);
+                found.map_or(0, |found| found.mod_revision) == write.expected
+            };
+            if !writes.iter().all(is_expected) {
+                return Ok(false);
+            }
+            for write in writes {
+                model.write(
+                    host,
+                    &text(&write.key.0),
+                    write.value.as_deref().map(text).as_deref(),
+                )?;
+            }
+            Ok(true)
+        };
+        self.world
+            .edit_for(self.context, write)
+            .map_err(failed_call)
+    }
+}

@@ -1,0 +1,251 @@
+//! Reads keys from snapshots and members for `restore-keys`, and carries it out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use runbook_backups::PlainSnapshot;
+use runbook_kubernetes::is_object;
+use runbook_model::action::Outcome;
+use runbook_model::host::MemberSpec;
+use runbook_model::key_restore::{
+    ComparedKeys, KeyFacts, KeyQuery, KeyRestore, KeysProblem, MAX_KEYS, StoredKey,
+};
+use runbook_model::keys::KeyName;
+use runbook_run::world::Observe as _;
+use runbook_run::{KeyJob, KeyReport, SavedKeys, restore_keys};
+use runbook_snapshot::{HistoryError, KeyHistory, KeyVersion};
+use tokio::time::Instant;
+
+use super::world::RealWorld;
+use crate::etcd::{MemberKeys, RangeError};
+
+type KeyList = BTreeMap<KeyName, KeyFacts>;
+
+/// Some of the live keys of a snapshot, at one revision. Their values stay in the file.
+struct SnapshotKeys {
+    history: KeyHistory,
+    revision: i64,
+    versions: BTreeMap<KeyName, KeyVersion>,
+    /// Keeps an unpacked copy.
+    _file: Arc<PlainSnapshot>,
+}
+
+impl SavedKeys for SnapshotKeys {
+    fn get(&self, key: &KeyName) -> Result<Option<StoredKey>, String> {
+        let Some(version) = self.versions.get(key) else {
+            return Ok(None);
+        };
+        Ok(Some(StoredKey {
+            value: self
+                .history
+                .value(version)
+                .map_err(|error| error.to_string())?,
+            create_revision: version.create_revision,
+            mod_revision: version.mod_revision,
+            version: version.version,
+            has_lease: version.lease != 0,
+        }))
+    }
+}
+
+fn source_problem(why: String, help: &str) -> KeysProblem {
+    let help = help.to_owned();
+    KeysProblem::Source { why, help }
+}
+
+fn add(list: &mut KeyList, key: KeyName, found: &StoredKey) -> Result<(), KeysProblem> {
+    if is_object(&key.0, &found.value) {
+        return Err(KeysProblem::Kubernetes(key));
+    }
+    list.insert(key, found.into());
+    match list.len() > MAX_KEYS {
+        true => Err(KeysProblem::TooMany),
+        false => Ok(()),
+    }
+}
+
+impl RealWorld {
+    pub(super) async fn compare_keys(
+        &self,
+        query: &KeyQuery,
+        members: &[MemberSpec],
+    ) -> Result<ComparedKeys, KeysProblem> {
+        let (revision, saved) = match &query.snapshot {
+            Some(path) => {
+                let prefix = query.prefix.0.clone();
+                let is_wanted = move |key: &[u8]| key.starts_with(&prefix);
+                let keys = self.snapshot_keys(path, query.revision, is_wanted).await?;
+                let mut saved = KeyList::new();
+                for key in keys.versions.keys() {
+                    let found = keys
+                        .get(key)
+                        .map_err(|why| source_problem(why, "use another snapshot"))?;
+                    add(&mut saved, key.clone(), &found.unwrap_or_default())?;
+                }
+                (keys.revision, saved)
+            }
+            None => {
+                let saved = self
+                    .cluster_keys(&query.prefix, query.revision, members)
+                    .await?;
+                (query.revision.unwrap_or_default(), saved)
+            }
+        };
+        let live = self.cluster_keys(&query.prefix, None, members).await?;
+        Ok(ComparedKeys {
+            revision,
+            saved,
+            live,
+        })
+    }
+
+    async fn cluster_keys(
+        &self,
+        prefix: &KeyName,
+        revision: Option<i64>,
+        members: &[MemberSpec],
+    ) -> Result<KeyList, KeysProblem> {
+        let specs = members
+            .iter()
+            .map(|spec| (spec.host.clone(), spec.clone()))
+            .collect();
+        let api = MemberKeys::new(&self.members, &specs);
+        let mut why = "no voter answers".to_owned();
+        for spec in members {
+            let mut list = KeyList::new();
+            match api
+                .range(&spec.host, prefix, revision, |key, found| {
+                    add(&mut list, key, found)
+                })
+                .await
+            {
+                Ok(()) => return Ok(list),
+                Err(RangeError::Call(error)) => why = format!("`{}`: {error}", spec.name),
+                Err(RangeError::Visitor(problem)) => return Err(problem),
+                Err(RangeError::Revision { oldest, last }) => {
+                    let revision = revision.unwrap_or_default();
+                    return Err(source_problem(
+                        format!(
+                            "the cluster doesn't have revision {revision}: its oldest one is {oldest}, and its last one {last}"
+                        ),
+                        "choose one of these revisions, or use a backup: `-e snapshot=latest`",
+                    ));
+                }
+            }
+        }
+        Err(KeysProblem::NoAnswer(why))
+    }
+
+    /// Reads one key more than [`MAX_KEYS`] at most.
+    async fn snapshot_keys(
+        &self,
+        path: &str,
+        revision: Option<i64>,
+        is_wanted: impl Fn(&[u8]) -> bool + Send + 'static,
+    ) -> Result<SnapshotKeys, KeysProblem> {
+        let (state, path) = (Arc::clone(&self.state), path.to_owned());
+        let read = move || {
+            let file = state
+                .snapshots
+                .open(Path::new(&path), &state.settings.backup_keys);
+            let file = file.map_err(|error| source_problem(error.to_string(), error.help()))?;
+            let read = || -> Result<_, HistoryError> {
+                let history = KeyHistory::open(file.path())?;
+                let revision = history.find_revision(revision)?;
+                let mut versions = BTreeMap::new();
+                for summary in history.keys(revision, is_wanted) {
+                    let summary = summary?;
+                    versions.extend(
+                        summary
+                            .live()
+                            .map(|put| (KeyName(summary.key.to_vec()), *put)),
+                    );
+                    if versions.len() > MAX_KEYS {
+                        break;
+                    }
+                }
+                match history.damage() {
+                    Some(damage) => Err(HistoryError::Unreadable(damage.clone())),
+                    None => Ok(SnapshotKeys {
+                        history,
+                        revision,
+                        versions,
+                        _file: Arc::clone(&file),
+                    }),
+                }
+            };
+            read().map_err(|error| source_problem(format!("`{path}`: {error}"), error.help()))
+        };
+        let read = tokio::task::spawn_blocking(read).await;
+        read.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    }
+
+    /// `Err` means that nothing was written.
+    pub(super) async fn restore_keys(
+        &self,
+        restore: &KeyRestore,
+        undo: bool,
+        deadline: Instant,
+    ) -> Result<KeyReport, String> {
+        if restore.keys.is_empty() || undo && self.was_compacted(restore).await {
+            let (outcome, warning) = (Outcome::Done { changed: false }, None);
+            return Ok(KeyReport { outcome, warning });
+        }
+        let sha256 = restore.sha256.as_deref();
+        let source = self
+            .planned_keys(restore, &restore.source, sha256, Some(restore.revision))
+            .await?;
+        let backup = match restore.needs_backup() {
+            true => Some(
+                self.planned_keys(restore, &restore.backup, None, None)
+                    .await?,
+            ),
+            false => None,
+        };
+        let job = KeyJob {
+            restore,
+            undo,
+            source: &source,
+            backup: backup.as_ref().unwrap_or(&source),
+            deadline,
+        };
+        Ok(restore_keys(&MemberKeys::new(&self.members, &self.specs), &job).await)
+    }
+
+    /// Whether the cluster was compacted between the plan and the backup that has the values. Then
+    /// no key was written.
+    async fn was_compacted(&self, restore: &KeyRestore) -> bool {
+        if restore.source != restore.backup {
+            return false;
+        }
+        let keys = self.snapshot_keys(&restore.source, None, |_| false).await;
+        keys.is_ok_and(|keys| keys.history.oldest_revision() > restore.revision)
+    }
+
+    /// Verifies a snapshot, and finds the planned keys in it.
+    async fn planned_keys(
+        &self,
+        restore: &KeyRestore,
+        path: &str,
+        sha256: Option<&str>,
+        revision: Option<i64>,
+    ) -> Result<SnapshotKeys, String> {
+        let refused = self.snapshot(path, sha256).await.refused;
+        if !refused.is_empty() {
+            return Err(format!("`{path}` can't be used: {}", refused.join("; ")));
+        }
+        let names: BTreeSet<_> = restore
+            .keys
+            .iter()
+            .map(|planned| planned.key.0.clone())
+            .collect();
+        let keys = self
+            .snapshot_keys(path, revision, move |key| names.contains(key))
+            .await;
+        keys.map_err(|problem| match problem {
+            KeysProblem::Source { why, help } => format!("{why}; {help}"),
+            _ => format!("`{path}` can't be read"),
+        })
+    }
+}
