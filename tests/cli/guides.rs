@@ -148,6 +148,23 @@ fn every_guide_with_commands_is_followed() {
 }
 
 #[test]
+fn deleted_keys() {
+    let cluster = deployed("");
+    crate::kubernetes_objects::write_fixture(&cluster.sandbox);
+    let put = cluster.etcdctl(&["put", "/app/config", "x", "--write-out=json"]);
+    let put: serde_json::Value = serde_json::from_str(&put).unwrap();
+    cluster.etcdctl(&["del", "/app/config"]);
+    follow("deleted-keys", &cluster.sandbox, |typed| {
+        typed.replace("48210", &put["header"]["revision"].to_string());
+        typed.replace(
+            "-o shop",
+            "-o shop --from k8s.db.gz --encryption-config keys.yaml",
+        );
+    });
+    assert_eq!(cluster.etcdctl(&["get", "/app/config"]), "/app/config\nx\n");
+}
+
+#[test]
 fn install_write_and_test() {
     let sandbox = Sandbox::new();
     follow("install", &sandbox, |typed| {
