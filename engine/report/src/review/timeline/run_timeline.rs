@@ -342,6 +342,7 @@ fn event_marker(event: &Event) -> Option<(Tone, String)> {
         Event::Confirmed { prompt } => (Tone::Warn, format!("confirmed: {prompt}")),
         Event::IrreversiblePassed => (Tone::Bad, "point of no return passed".to_owned()),
         Event::Continued { operator, .. } => (Tone::Warn, format!("continued by {operator}")),
+        Event::Warning { text, .. } => (Tone::Warn, format!("warning: {text}")),
         Event::StopRequested => (Tone::Warn, "stop requested".to_owned()),
         Event::RollbackStarted { reason } => (Tone::Bad, format!("rollback: {reason}")),
         _ => return None,
