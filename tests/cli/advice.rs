@@ -15,7 +15,11 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 16] = [
+const FOREIGN_OPTIONS: [&str; 20] = [
+    "--for",
+    "--patch-file",
+    "--subresource",
+    "--type",
     "--consistency",
     "--cluster-reset",
     "--cluster-reset-restore-path",
