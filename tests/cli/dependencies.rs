@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// Each crate and the crates of the workspace that it uses, other than in tests. The command
 /// itself may use every crate.
-const ALLOWED: [(&str, &[&str]); 16] = [
+const ALLOWED: [(&str, &[&str]); 17] = [
     ("text", &[]),
     ("etcd", &[]),
     ("snapshot", &[]),
@@ -16,10 +16,11 @@ const ALLOWED: [(&str, &[&str]); 16] = [
     ("model", &["etcd"]),
     ("backups", &["model", "snapshot", "text"]),
     ("capacity", &["model", "snapshot"]),
+    ("fleet", &["model"]),
     ("inventory", &["model", "text"]),
     ("lsp", &["dsl", "model"]),
     ("pki", &["model", "text"]),
-    ("report", &["etcd", "model", "text"]),
+    ("report", &["etcd", "fleet", "model", "text"]),
     ("run", &["model"]),
     ("monitor", &["model", "pki"]),
     (

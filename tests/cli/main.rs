@@ -15,6 +15,7 @@ mod editors;
 #[path = "../support/environment.rs"]
 mod environment;
 mod failure_steps;
+mod fleet;
 mod guides;
 mod help;
 mod host_values;

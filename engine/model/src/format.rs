@@ -28,6 +28,8 @@ impl Format {
     };
     /// The document around a saved plan.
     pub const SAVED_PLAN: Self = Self::of_file(2);
+    /// A plan for several clusters, which contains a saved plan for each.
+    pub const FLEET_PLAN: Self = Self::of_file(1);
     pub const JOURNAL: Self = Self::of_file(2);
     /// A backup's manifest, and the record of pruned backups.
     pub const MANIFEST: Self = Self::of_file(1);

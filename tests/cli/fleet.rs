@@ -1,0 +1,1 @@
+//! `--fleet`: several clusters in one command.
