@@ -103,14 +103,16 @@ fn every_mentioned_runbook_and_parameter_exists() {
 fn every_mentioned_option_exists() {
     let sandbox = Sandbox::new();
     let known = COMMANDS.iter().flat_map(|c| options(&help(&sandbox, c)));
-    let hidden = sandbox.runbook(&["explain", "ansible-options"]).stdout;
+    let explain = |topic| sandbox.runbook(&["explain", topic]).stdout;
+    let hidden = explain("ansible-options") + &explain("fleet-options");
     let hidden = hidden
         .lines()
         .filter(|line| line.starts_with('-'))
         .flat_map(|line| line.split(", "));
     let known = known.chain(hidden.map(|option| {
-        let tried = sandbox.runbook(&["exec", option]).stderr;
-        assert!(!tried.contains("unexpected argument"), "{tried}");
+        let tried = ["exec", "plan"].map(|command| sandbox.runbook(&[command, option]).stderr);
+        let is_known = |said: &String| !said.contains("unexpected argument");
+        assert!(tried.iter().any(is_known), "{tried:?}");
         option.to_owned()
     }));
     let known: BTreeSet<String> = known.chain(FOREIGN_OPTIONS.map(str::to_owned)).collect();

@@ -1,1 +1,97 @@
-//! `--fleet`: several clusters in one command.
+//! Commands for many clusters. Those in `real` work on members that run on this machine.
+
+mod input;
+mod real;
+
+use std::fs;
+
+use crate::local_cluster::LocalCluster;
+use crate::support::{CommandOutput, Sandbox};
+
+pub const FLEET: [&str; 2] = ["--fleet", "inventory/*"];
+
+/// Clusters of one member each. Their inventories are in the directory `inventory`.
+pub struct LocalFleet {
+    members: LocalCluster,
+    pub names: Vec<String>,
+}
+
+impl LocalFleet {
+    /// Deploys nothing. Names end with a port, because locks are stored outside of the sandbox.
+    pub fn prepare(names: &[&str], variables: &str) -> Self {
+        let members = LocalCluster::prepare(names.len(), "");
+        let root = members.sandbox.path().display().to_string();
+        fs::create_dir(members.sandbox.path().join("inventory")).unwrap();
+        let mut all = Vec::new();
+        for (at, (name, (client, peer))) in names.iter().zip(&members.ports).enumerate() {
+            let (name, dir) = (format!("{name}-{client}"), format!("{root}/e{}", at + 1));
+            // All hosts have the same name, as in many real inventories.
+            let text = format!(
+                "[etcd]\netcd1 etcd_client_port={client} etcd_peer_port={peer} etcd_data_dir={dir}/data etcd_config={dir}/etcd.conf etcd_pki_dir={dir}/pki\n\
+                [etcd:vars]\nansible_connection=local\netcd_address=127.0.0.1\netcd_service_manager=process\n{}",
+                variables.replace("DIR", &dir)
+            );
+            let file = format!("inventory/{name}.inv");
+            members.sandbox.write(&file, text.as_bytes());
+            all.push(name);
+        }
+        Self {
+            members,
+            names: all,
+        }
+    }
+
+    pub fn new(names: &[&str], variables: &str) -> Self {
+        let fleet = Self::prepare(names, variables);
+        fleet.deploy();
+        fleet
+    }
+
+    pub fn deploy(&self) {
+        std::thread::scope(|scope| {
+            for at in 0..self.names.len() {
+                let words = ["exec", "deploy", "-i"];
+                scope.spawn(move || self.succeeds(&[&words[..], &[&self.inventory(at)]].concat()));
+            }
+        });
+    }
+
+    pub fn sandbox(&self) -> &Sandbox {
+        &self.members.sandbox
+    }
+
+    pub fn inventory(&self, at: usize) -> String {
+        format!("inventory/{}.inv", self.names[at])
+    }
+
+    /// Runs a command for the whole fleet.
+    pub fn all(&self, words: &[&str]) -> CommandOutput {
+        self.sandbox().runbook(&[words, &FLEET].concat())
+    }
+
+    #[track_caller]
+    pub fn succeeds(&self, words: &[&str]) -> CommandOutput {
+        self.members.succeeds(words)
+    }
+
+    pub fn kill(&self, at: usize) {
+        self.members.kill(at + 1);
+    }
+}
+
+impl Drop for LocalFleet {
+    fn drop(&mut self) {
+        for name in &self.names {
+            crate::support::remove_receipts(name);
+        }
+    }
+}
+
+/// The line of a table that starts with this name, with single spaces.
+#[track_caller]
+fn row(output: &CommandOutput, name: &str) -> String {
+    let mut lines = output.stdout.lines();
+    let line = lines.find(|line| line.starts_with(&format!("{name} ")));
+    let line = line.unwrap_or_else(|| panic!("no `{name}`: {}{}", output.stdout, output.stderr));
+    line.split_whitespace().collect::<Vec<_>>().join(" ")
+}

@@ -6,6 +6,7 @@ use std::process::Stdio;
 
 use crate::documents::{pages, read};
 use crate::environment::isolated;
+use crate::fleet::LocalFleet;
 use crate::local_cluster::LocalCluster;
 use crate::support::{PATH, Sandbox};
 use crate::versions::fill;
@@ -374,4 +375,12 @@ fn review_upgrade_and_downgrade() {
         }
     });
     follow("upgrade", sandbox, |_| {});
+}
+
+#[test]
+fn fleet() {
+    let fleet = LocalFleet::new(&["eu", "us"], "");
+    follow("fleet", fleet.sandbox(), |typed| {
+        typed.replace("schedule ", "schedule -C ");
+    });
 }

@@ -41,6 +41,12 @@ impl InventoryArgs {
         }
     }
 
+    /// Whether `-i` was given, and not only RUNBOOK_INVENTORY.
+    pub fn is_on_command_line(&self) -> bool {
+        let variable = std::env::var("RUNBOOK_INVENTORY").ok();
+        !self.inventory.is_empty() && variable != Some(self.inventory.join("\u{1f}"))
+    }
+
     /// The inventories to read: those that were given, or else our default one if it exists, or else
     /// Ansible's.
     pub fn sources(&self) -> Vec<String> {

@@ -114,7 +114,7 @@ pub fn allow_host_certificate(environment: &Environment) {
 fn may_use(host: &HostName, files: &CertificateFiles, environment: &Environment) -> bool {
     let (cert, key) = (escape(&files.cert), escape(&files.key));
     *environment.may_use_host_certificate.get_or_init(|| {
-        if !environment.can_ask {
+        if !environment.can_ask || crate::capture::current().is_some() {
             eprintln!(
                 "This machine has no client certificate for the cluster, but {host} has one. To use it, pass --yes to `status`, `adopt` or `exec`, or set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
             );

@@ -24,3 +24,33 @@ pub const BAD_INPUT: u8 = 10;
 pub const WOULD_CHANGE: u8 = 20;
 /// The command line is wrong.
 pub const USAGE: u8 = 64;
+/// Stopped by the operator.
+pub const INTERRUPTED: u8 = 130;
+
+/// Lower for worse results. Those that leave a cluster half changed come first.
+pub fn rank(code: u8) -> usize {
+    let worst_first = [
+        9,
+        6,
+        FAILED,
+        ROLLED_BACK,
+        INTERNAL,
+        REFUSED,
+        STALE,
+        LOCKED,
+        UNREACHABLE,
+    ];
+    match code {
+        OK => usize::MAX,
+        code => (worst_first.iter().position(|known| *known == code))
+            .unwrap_or(worst_first.len() + usize::from(code)),
+    }
+}
+
+/// One exit code for those of several clusters.
+pub fn worst(codes: impl IntoIterator<Item = u8>) -> u8 {
+    codes
+        .into_iter()
+        .min_by_key(|code| rank(*code))
+        .unwrap_or(OK)
+}

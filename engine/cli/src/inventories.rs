@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::CheckedRunbook;
@@ -35,10 +35,6 @@ pub fn read_with(
     parameters: Option<&Parameters>,
 ) -> Result<(Inventory, Arguments), Failure> {
     let mut inventory = load_once(args)?;
-    inventory.set_defaults(Defaults {
-        cluster: own_name(&inventory),
-        pki_root: Places::of_members(&inventory).and_then(Places::unusual_pki),
-    });
     let arguments =
         inventory.add_extra_vars(&args.variables.extra, parameters, &StdFiles::default());
     Ok((inventory, arguments.map_err(failure)?))
@@ -46,13 +42,18 @@ pub fn read_with(
 
 /// A command reads its inventory for each plan, but scripts and plugins can be slow.
 fn load_once(args: &InventoryArgs) -> Result<Inventory, Failure> {
-    static KNOWN: Mutex<Vec<(Vec<String>, Inventory)>> = Mutex::new(Vec::new());
+    /// The sources, and the address of their context.
+    type Key = (Vec<String>, usize);
+    static KNOWN: Mutex<BTreeMap<Key, Arc<Mutex<Option<Inventory>>>>> = Mutex::new(BTreeMap::new());
     let (context, sources) = (ansible::context(&args.variables)?, args.sources());
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_same = |(names, inventory): &&(_, Inventory)| {
-        *names == sources && std::ptr::eq(inventory.context(), &*context)
+    // Each has a lock of its own, so that the inventories of a fleet are read at the same time.
+    let entry = {
+        let mut all = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (sources.clone(), Arc::as_ptr(&context).addr());
+        Arc::clone(all.entry(key).or_default())
     };
-    if let Some((_, inventory)) = known.iter().find(is_same) {
+    let mut known = entry.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(inventory) = &*known {
         return Ok(inventory.clone());
     }
     // They may be the reason for whatever fails next.
@@ -75,9 +76,13 @@ fn load_once(args: &InventoryArgs) -> Result<Inventory, Failure> {
         ));
     }
     let specs: Vec<_> = sources.iter().map(InventorySpec::new).collect();
-    let inventory = load_in(&specs, &StdFiles::default(), context).map_err(failure)?;
+    let mut inventory = load_in(&specs, &StdFiles::default(), context).map_err(failure)?;
     print_notes(inventory.warnings());
-    known.push((sources, inventory.clone()));
+    inventory.set_defaults(Defaults {
+        cluster: own_name(&inventory),
+        pki_root: Places::of_members(&inventory).and_then(Places::unusual_pki),
+    });
+    *known = Some(inventory.clone());
     Ok(inventory)
 }
 

@@ -13,16 +13,14 @@
 //! - `examination` finds out what is wrong with a cluster, and `advice` plans what would help.
 //! - `stored_runs` and `host_runs` find an earlier run, here or on the hosts. `takeover` prepares to
 //!   continue it, with its hosts from `reconnect` and its files from `run_files`.
+//! - `fleet` does a command's work for many clusters at once, and `capture` keeps their output apart.
 //! - `failure` and `exit` are the errors and exit codes that users see.
 //! - `topics` describes variables and exit codes, for `explain` and the manual.
 
 // The standard macros panic if the stream is closed, as after `2>&1 | head`. That would end a run
 // halfway, so these replace them in all modules.
 macro_rules! eprint {
-    ($($format:tt)*) => {{
-        $crate::ticker::erase_line();
-        let _ = std::io::Write::write_fmt(&mut std::io::stderr(), format_args!($($format)*));
-    }};
+    ($($format:tt)*) => { $crate::capture::write_stderr(format_args!($($format)*)) };
 }
 macro_rules! eprintln {
     () => { eprint!("\n") };
@@ -34,6 +32,7 @@ mod ansible;
 mod args;
 mod backup_status;
 mod backups;
+mod capture;
 mod cluster_name;
 mod command;
 mod command_line;
@@ -42,6 +41,7 @@ mod environment;
 mod examination;
 mod exit;
 mod failure;
+mod fleet;
 mod host_facts;
 mod host_runs;
 mod inventories;
@@ -109,7 +109,8 @@ fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
-            match suggest_exec(&error).or_else(|| suggest_option(&error)) {
+            let tip = suggest_exec(&error).or_else(|| suggest_option(&error));
+            match tip.or_else(|| suggest_quotes(&error)) {
                 Some(tip) => eprintln!("error: {tip}"),
                 None => drop(error.print()),
             }
@@ -156,6 +157,21 @@ fn suggest_option(error: &clap::Error) -> Option<String> {
         "there is no `{option}`: {}",
         ansible::instead_of(option)?
     ))
+}
+
+/// A suggestion for a pattern that the shell has replaced by its matches.
+fn suggest_quotes(error: &clap::Error) -> Option<String> {
+    let kinds = [ContextKind::InvalidArg, ContextKind::InvalidSubcommand];
+    let Some(ContextValue::String(word)) = kinds.iter().find_map(|kind| error.get(*kind)) else {
+        return None;
+    };
+    let has_fleet = std::env::args_os().any(|word| word == "--fleet");
+    (has_fleet && std::path::Path::new(word).exists()).then(|| {
+        format!(
+            "unexpected argument `{}`: put the pattern in quotes, as in `--fleet 'inventory/*'`",
+            runbook_report::text::escape(word)
+        )
+    })
 }
 
 /// A suggestion for an unknown command. Often it's the name of a runbook.

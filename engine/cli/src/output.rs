@@ -17,6 +17,10 @@ use crate::failure::{self, Failure};
 
 /// Prints to standard output. A closed pipe (`| head`) isn't an error.
 pub fn print(text: &str) -> Result<(), Failure> {
+    if let Some(capture) = crate::capture::current() {
+        capture.state().stdout += text;
+        return Ok(());
+    }
     crate::ticker::erase_line();
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {

@@ -26,12 +26,8 @@ struct Sources<'a> {
     file_setting: &'static str,
 }
 
-pub fn passwords(
-    connections: &BTreeMap<HostName, Connection>,
-    inventory: &Inventory,
-    args: &ConnectionArgs,
-    environment: &Environment,
-) -> Result<BTreeMap<HostName, Passwords>, Failure> {
+/// Those of the password for logging in, and of the one for sudo.
+fn sources(args: &ConnectionArgs) -> (Sources<'_>, Sources<'_>) {
     let login = Sources {
         prompt: "SSH password: ",
         is_asked_for: args.ask_pass,
@@ -48,6 +44,23 @@ pub fn passwords(
         ask_setting: "become_ask_pass",
         file_setting: "become_password_file",
     };
+    (login, sudo)
+}
+
+/// Gets the passwords that the command line names. They are remembered for all clusters.
+pub fn ask_in_advance(args: &ConnectionArgs, environment: &Environment) -> Result<(), Failure> {
+    let (login, sudo) = sources(args);
+    login.given(environment)?;
+    sudo.given(environment).map(drop)
+}
+
+pub fn passwords(
+    connections: &BTreeMap<HostName, Connection>,
+    inventory: &Inventory,
+    args: &ConnectionArgs,
+    environment: &Environment,
+) -> Result<BTreeMap<HostName, Passwords>, Failure> {
+    let (login, sudo) = sources(args);
     let given = (login.given(environment)?, sudo.given(environment)?);
     let of_host = |(host, connection): (&HostName, &Connection)| {
         let mut own = inventory.passwords(host);

@@ -1,8 +1,10 @@
 //! Gathers the inputs of a run for the planner, and turns its errors into failures.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use runbook_backups::is_url;
 use runbook_dsl::catalogue::Type;
@@ -250,9 +252,10 @@ pub fn unreachable_failure(view: &View) -> Failure {
 
 /// A new run ID: time, runbook, and a random part for runs within the same second.
 pub fn run_id(runbook: &str) -> String {
-    let now = jiff::Timestamp::now();
-    let chance =
-        std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), now.as_nanosecond());
+    // It counts on from a random start, so that no two clusters of a fleet get the same ID.
+    static NEXT: LazyLock<AtomicU64> =
+        LazyLock::new(|| RandomState::new().hash_one(std::process::id()).into());
+    let (now, chance) = (jiff::Timestamp::now(), NEXT.fetch_add(1, Ordering::Relaxed));
     format!(
         "{}-{runbook}-{:06x}",
         now.strftime("%Y%m%dT%H%M%SZ"),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::OnceLock;
 
 use runbook_report::rehearsal::rehearsal_times;
 use runbook_run::RunState;
@@ -37,6 +38,15 @@ pub fn last_in_store<'a>(
 }
 
 pub fn proven_restores(environment: &Environment) -> ProvenRestores {
+    // Otherwise each cluster of a fleet would read the journals of all the others.
+    static OF_FLEET: OnceLock<ProvenRestores> = OnceLock::new();
+    match crate::capture::current() {
+        Some(_) => OF_FLEET.get_or_init(|| read_journals(environment)).clone(),
+        None => read_journals(environment),
+    }
+}
+
+fn read_journals(environment: &Environment) -> ProvenRestores {
     let runs = runs_dir(environment);
     let mut found = BTreeMap::new();
     // Names of runs start with the time.

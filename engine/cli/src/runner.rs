@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use runbook_backups::BackupKeys;
 use runbook_inventory::Inventory;
 use runbook_model::event::{Event, Record};
+use runbook_model::facts::sha256;
 use runbook_model::host::{Connection, HostName, MemberSpec, Transport};
 use runbook_report::run::Verbosity;
 use runbook_report::text::escape;
@@ -20,10 +22,12 @@ use runbook_world::{
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use crate::args::ConnectionArgs;
+use crate::capture;
 use crate::command::CommandResult;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::fleet::Interrupt;
 use crate::operator::{ask_secret, try_ask_secret};
 use crate::passwords::passwords;
 use crate::progress::{ProgressOptions, ProgressView};
@@ -31,11 +35,22 @@ use crate::progress::{ProgressOptions, ProgressView};
 /// How long abandoned blocking tasks get to finish.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// Without optimization, changing a member through an SSH tunnel needs more than the usual 2 MiB.
+pub const STACK_BYTES: usize = 8 << 20;
+
+/// Seconds that an idle ssh connection of a fleet stays open. Each one is a process.
+const FLEET_KEEP_ALIVE_S: u32 = 2;
+
 /// Runs a future on its own runtime.
 pub fn block_on<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        // Without optimization, changing a member through an SSH tunnel needs more than tokio's 2 MiB.
-        .thread_stack_size(8 * 1024 * 1024)
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if let Some(capture) = capture::current() {
+        // Each cluster of a fleet has a runtime, so together they use all cores.
+        builder.worker_threads(2);
+        builder.on_thread_start(move || drop(capture::set(Some(capture.clone()))));
+    }
+    let runtime = builder
+        .thread_stack_size(STACK_BYTES)
         .enable_all()
         .build()?;
     let result = runtime.block_on(work);
@@ -71,6 +86,10 @@ pub fn real_world(
     settings.forks = args.forks;
     settings.ciphers = preferred_cipher(&environment.home);
     settings.tools_file = Some(environment.state_dir.join("tools.json"));
+    if capture::current().is_some() {
+        settings.keep_alive_s = FLEET_KEEP_ALIVE_S;
+        settings.tools_file = own_tools_file(&members, environment);
+    }
     let backup_name =
         |spec: &MemberSpec| (spec.cluster.clone(), inventory.backup_name(spec).into());
     settings.backup_names = members.values().map(backup_name).collect();
@@ -88,6 +107,19 @@ pub fn real_world(
         }
     }));
     Ok(Arc::new(RealWorld::new(settings)))
+}
+
+/// In a common file, the clusters of a fleet would overwrite each other's entries.
+fn own_tools_file(
+    members: &BTreeMap<HostName, MemberSpec>,
+    environment: &Environment,
+) -> Option<PathBuf> {
+    let name = sha256(members.values().next()?.cluster.as_bytes());
+    Some(
+        environment
+            .state_dir
+            .join(format!("tools-{}.json", &name[..16])),
+    )
 }
 
 /// Fails if this machine can't open connections. Otherwise every host would seem to be down.
@@ -148,13 +180,26 @@ where
     environment.silent_hosts.begin_run();
     let progress = ProgressView::new(options, environment);
     progress.catch_up(earlier);
-    crate::ticker::set_run(Some(progress.clone()));
+    // In a fleet, no single run has the terminal.
+    let capture = capture::current();
+    let has_terminal = capture.is_none();
+    match &capture {
+        Some(capture) => earlier
+            .iter()
+            .take(1)
+            .for_each(|r| capture.follow(&r.event)),
+        None => crate::ticker::set_run(Some(progress.clone())),
+    }
     let (events, mut received) = unbounded_channel::<(i64, Event)>();
     let (stop, signal) = stop_channel();
+    if Interrupt::has_happened() {
+        stop.request();
+    }
     let reader = tokio::spawn({
         let progress = progress.clone();
         async move {
             while let Some((at_ms, event)) = received.recv().await {
+                capture.iter().for_each(|capture| capture.follow(&event));
                 progress.show(at_ms, &event);
             }
         }
@@ -175,7 +220,9 @@ where
     });
     let finished = start(events, signal, progress.clone()).await;
     signals.abort();
-    crate::ticker::set_run(None);
+    if has_terminal {
+        crate::ticker::set_run(None);
+    }
     let _ = reader.await;
     progress.finish(jiff::Timestamp::now().as_millisecond(), environment.stderr);
     match finished {

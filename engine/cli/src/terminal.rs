@@ -1,6 +1,7 @@
 //! Terminal settings: no echo while a password is typed or the live view is drawn.
 
 use std::io::{self, IsTerminal as _};
+use std::sync::Mutex;
 
 use rustix::process::getpgrp;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
@@ -16,16 +17,19 @@ pub fn can_ask() -> bool {
 /// # Errors
 /// Standard input isn't a terminal, or can't be read.
 pub fn read_hidden(prompt: &str) -> io::Result<String> {
+    // The clusters of a fleet may ask at the same time.
+    static ASKING: Mutex<()> = Mutex::new(());
+    let _one_at_a_time = ASKING.lock();
     let terminal = io::stdin();
     let before = tcgetattr(&terminal)?;
     let mut hidden = before.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
     tcsetattr(&terminal, OptionalActions::Now, &hidden)?;
-    eprint!("{prompt}");
+    crate::capture::bypass(|| eprint!("{prompt}"));
     let mut line = String::new();
     let read = terminal.read_line(&mut line);
     tcsetattr(&terminal, OptionalActions::Now, &before)?;
-    eprintln!();
+    crate::capture::bypass(|| eprintln!());
     read?;
     line.truncate(line.trim_end_matches(['\r', '\n']).len());
     Ok(line)

@@ -6,11 +6,12 @@ use runbook_report::text::wrap;
 /// Names, separated by commas, and what they mean. The meaning may end with `Default: ...`.
 type Entry = (&'static str, &'static str);
 
-const TOPICS: [(&str, &[Entry]); 6] = [
+const TOPICS: [(&str, &[Entry]); 7] = [
     ("inventory-variables", INVENTORY_VARIABLES),
     ("connection-variables", CONNECTION_VARIABLES),
     ("ansible-options", ANSIBLE_OPTIONS),
     ("ansible-templates", TEMPLATE_WORDS),
+    ("fleet-options", FLEET_OPTIONS),
     ("environment-variables", ENVIRONMENT_VARIABLES),
     ("exit-codes", EXIT_CODES),
 ];
@@ -248,6 +249,29 @@ const CONNECTION_VARIABLES: &[Entry] = &[
 ];
 
 /// `--help` has no room for these.
+const FLEET_OPTIONS: &[Entry] = &[
+    (
+        "--fleet",
+        "A pattern such as 'inventory/*', in quotes. Each file or directory that matches is the inventory of one cluster. Repeatable.",
+    ),
+    (
+        "--fleet-groups",
+        "A pattern such as 'etcd_*'. Each group of the inventory that matches is one cluster. Repeatable.",
+    ),
+    (
+        "--cluster",
+        "Only the clusters whose names match one of these patterns, separated by commas. Repeatable.",
+    ),
+    (
+        "--parallel",
+        "How many clusters are worked on at once. Default: 50 for looking, 10 for backups and changes, 5 for rehearsals.",
+    ),
+    (
+        "--spread",
+        "`exec` of a backup: each cluster starts at its own time within this duration. Default: 0s; `schedule` sets half of its interval, at most 30m.",
+    ),
+];
+
 const ANSIBLE_OPTIONS: &[Entry] = &[
     (
         "--vault-password-file",

@@ -6,7 +6,7 @@ use runbook_model::host::{HostName, MemberSpec};
 
 use crate::rules::rules_file;
 use crate::scrape::prometheus_config;
-use crate::target::{TlsFiles, clusters};
+use crate::target::{self, TlsFiles};
 
 pub const PROMETHEUS: &str = "prometheus.yml";
 pub const RULES: &str = "etcd.rules.yml";
@@ -85,11 +85,28 @@ impl MonitorError {
 /// # Errors
 /// There are no members, or a member's metrics have no address.
 pub fn generate(spec: &MonitoringSpec) -> Result<(Vec<MonitoringFile>, Vec<Note>), MonitorError> {
-    let mut notes = Vec::new();
-    let clusters = clusters(&spec.groups, &mut notes)?;
-    if clusters.is_empty() {
-        return Err(MonitorError::NoMembers);
+    generate_all(std::slice::from_ref(spec))
+}
+
+/// The same for the clusters of several inventories. The first spec's TLS files and interval apply
+/// to all of them.
+///
+/// # Errors
+/// Like [`generate`].
+pub fn generate_all(
+    specs: &[MonitoringSpec],
+) -> Result<(Vec<MonitoringFile>, Vec<Note>), MonitorError> {
+    let (mut clusters, mut notes) = (Vec::new(), Vec::new());
+    for spec in specs {
+        clusters.extend(target::clusters(
+            &spec.groups,
+            &spec.inventory_flags,
+            &mut notes,
+        )?);
     }
+    let Some(spec) = specs.first().filter(|_| !clusters.is_empty()) else {
+        return Err(MonitorError::NoMembers);
+    };
     for cluster in &clusters {
         let mut names = HashSet::new();
         if let Some(duplicate) = cluster.targets.iter().find(|t| !names.insert(&t.member)) {
@@ -100,7 +117,7 @@ pub fn generate(spec: &MonitoringSpec) -> Result<(Vec<MonitoringFile>, Vec<Note>
         }
     }
     let config = prometheus_config(&clusters, &spec.tls, spec.interval_ms);
-    let rules = rules_file(&clusters, &spec.inventory_flags);
+    let rules = rules_file(&clusters);
     let files = vec![
         MonitoringFile {
             name: PROMETHEUS,

@@ -24,8 +24,8 @@ mod target;
 pub use alert::{ALERTS, Alert, AlertSeverity, BACKUP_AGE_LIMIT_S, FORMER_NAMES};
 pub use files::{
     DASHBOARD, MonitorError, MonitoringFile, MonitoringSpec, Note, PROMETHEUS, RULES, generate,
-    is_generated,
+    generate_all, is_generated,
 };
 pub use remediation::{AlertRunbook, RUNBOOKS, Remediation};
-pub use status_metrics::{BackupStatus, Metric, status_metrics};
+pub use status_metrics::{BackupStatus, Metric, StatusSamples, status_metrics};
 pub use target::TlsFiles;

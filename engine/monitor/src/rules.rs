@@ -48,9 +48,9 @@ struct Annotations {
 }
 
 /// One group per cluster.
-pub(crate) fn rules_file(clusters: &[Cluster], inventory_flags: &str) -> RulesFile {
+pub(crate) fn rules_file(clusters: &[Cluster]) -> RulesFile {
     let group = |cluster: &Cluster| {
-        let rule = |alert| alert_rule(alert, cluster, inventory_flags);
+        let rule = |alert| alert_rule(alert, cluster);
         let aliases = FORMER_NAMES.iter().flat_map(|(former, now)| {
             let alerts = ALERTS.iter().filter(move |alert| alert.name == *now);
             alerts.map(move |alert| as_alias(rule(alert), former))
@@ -73,7 +73,7 @@ fn as_alias(mut rule: AlertRule, former: &'static str) -> AlertRule {
     rule
 }
 
-fn alert_rule(alert: &Alert, cluster: &Cluster, inventory_flags: &str) -> AlertRule {
+fn alert_rule(alert: &Alert, cluster: &Cluster) -> AlertRule {
     AlertRule {
         alert: alert.name,
         expr: alert.expression(&selector(alert, cluster)),
@@ -90,7 +90,7 @@ fn alert_rule(alert: &Alert, cluster: &Cluster, inventory_flags: &str) -> AlertR
             summary: alert.summary,
             description: alert.description,
             runbook: alert.remediation.runbook(),
-            runbook_command: alert.remediation.command(inventory_flags, cluster),
+            runbook_command: alert.remediation.command(&cluster.inventory_flags, cluster),
         },
     }
 }

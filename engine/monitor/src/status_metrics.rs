@@ -191,6 +191,58 @@ pub fn status_metrics(
     client_certificates: &BTreeMap<String, String>,
     backups: &BTreeMap<String, BackupStatus>,
 ) -> String {
+    StatusSamples::of(view, client_certificates, backups).text()
+}
+
+/// The samples of one or more clusters. A document may describe each metric only once, so the texts
+/// of several clusters can't just be joined.
+#[derive(Clone, Debug, Default)]
+pub struct StatusSamples {
+    samples: Samples,
+    /// For the clusters of a fleet: whether `status` got as far as asking their members.
+    examined: BTreeMap<String, bool>,
+}
+
+impl StatusSamples {
+    /// See [`status_metrics`].
+    pub fn of(
+        view: &View,
+        client_certificates: &BTreeMap<String, String>,
+        backups: &BTreeMap<String, BackupStatus>,
+    ) -> Self {
+        Self {
+            samples: samples_of(view, client_certificates, backups),
+            examined: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a cluster of a fleet. It has no samples if its inventory can't be used.
+    pub fn add_cluster(&mut self, name: &str, found: Option<Self>) {
+        self.examined.insert(name.to_owned(), found.is_some());
+        self.samples.extend(found.unwrap_or_default().samples);
+    }
+
+    pub fn text(&self) -> String {
+        const NAME: &str = "runbook_fleet_cluster_examined";
+        let mut out = to_text(&self.samples);
+        if !self.examined.is_empty() {
+            let help =
+                "0 if the cluster has no other metrics, because its inventory can't be used.";
+            let _ = writeln!(out, "# HELP {NAME} {help}\n# TYPE {NAME} gauge");
+        }
+        for (cluster, is_examined) in &self.examined {
+            let (cluster, value) = (escape_label(cluster), u8::from(*is_examined));
+            let _ = writeln!(out, "{NAME}{{cluster=\"{cluster}\"}} {value}");
+        }
+        out
+    }
+}
+
+fn samples_of(
+    view: &View,
+    client_certificates: &BTreeMap<String, String>,
+    backups: &BTreeMap<String, BackupStatus>,
+) -> Samples {
     let mut samples = Samples::new();
     let clusters: BTreeSet<&str> = view.specs.values().map(|s| s.cluster.as_str()).collect();
     for cluster in clusters {
@@ -215,7 +267,7 @@ pub fn status_metrics(
         }
         exporter.add_alarms();
     }
-    to_text(&samples)
+    samples
 }
 
 /// Collects the samples of one cluster.

@@ -34,6 +34,8 @@ pub(crate) struct Cluster {
     pub(crate) name: String,
     /// The inventory group that it was read from.
     pub(crate) group: String,
+    /// ` -i prod.inv`, quoted for a shell.
+    pub(crate) inventory_flags: String,
     /// Whether the group also has members of other clusters.
     pub(crate) shares_group: bool,
     /// In inventory order.
@@ -55,6 +57,7 @@ impl Cluster {
 /// groups is listed once.
 pub(crate) fn clusters(
     groups: &[(String, Vec<MemberSpec>)],
+    inventory_flags: &str,
     notes: &mut Vec<Note>,
 ) -> Result<Vec<Cluster>, MonitorError> {
     let mut clusters: Vec<Cluster> = Vec::new();
@@ -67,6 +70,7 @@ pub(crate) fn clusters(
                 None => clusters.push(Cluster {
                     name: spec.cluster.clone(),
                     group: group.clone(),
+                    inventory_flags: inventory_flags.to_owned(),
                     shares_group: specs.iter().any(|other| other.cluster != spec.cluster),
                     targets: vec![target],
                 }),

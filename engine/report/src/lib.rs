@@ -5,12 +5,14 @@
 //!   read a [`run::Tracker`], which collects the run's events. Start reading there.
 //! - [`review`] creates the Markdown and HTML pages for plans and finished runs.
 //! - [`status`] shows the health of a cluster.
+//! - [`fleet`] shows many clusters at once.
 //! - [`rehearsal`] shows the times that a rehearsal measured.
 //! - [`text`] and [`style`] are shared by all: escaping, wrapping and colors.
 //!
 //! This crate does no I/O, except that [`run::LiveView`] draws on the terminal. It reads no clock.
 //! It escapes all text that comes from hosts.
 
+pub mod fleet;
 pub mod plan;
 pub mod rehearsal;
 pub mod review;

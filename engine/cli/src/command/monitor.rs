@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use runbook_inventory::{Inventory, Overrides};
 use runbook_model::host::MemberSpec;
-use runbook_monitor::{MonitorError, MonitoringSpec, TlsFiles, generate, is_generated};
+use runbook_monitor::{
+    MonitorError, MonitoringSpec, TlsFiles, generate, generate_all, is_generated,
+};
 use runbook_report::text::{escape, escape_lines};
 use runbook_text::file::replace;
 use runbook_text::literal::duration;
@@ -15,8 +17,10 @@ use super::CommandResult;
 use crate::args::{ConnectionArgs, InventoryArgs};
 use crate::command_line::connection_flags;
 use crate::environment::Environment;
+use crate::examination::ExaminedCluster;
 use crate::exit;
 use crate::failure::Failure;
+use crate::fleet::{Fleet, FleetArgs, summary_of};
 use crate::inventories::{group_hosts, matching_hosts, print_advice, read};
 use crate::output::print;
 
@@ -24,6 +28,8 @@ use crate::output::print;
 pub struct MonitorArgs {
     #[command(flatten)]
     pub inventory: InventoryArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
     /// Output directory; created if missing
     #[arg(short = 'o', long, value_name = "DIR")]
     pub out: PathBuf,
@@ -79,8 +85,21 @@ impl OutputFile {
 
 /// Writes all monitoring files, or none if one of them wasn't written by this command.
 pub fn run(args: &MonitorArgs, environment: &Environment) -> CommandResult {
+    parse_interval(&args.interval)?;
+    if !args.fleet.is_used()? {
+        return write_files(args, &[monitoring_spec(args, environment)?]);
+    }
+    let (specs, code) = specs_of_fleet(args, environment)?;
+    write_files(args, &specs)?;
+    Ok(code)
+}
+
+fn monitoring_spec(
+    args: &MonitorArgs,
+    environment: &Environment,
+) -> Result<MonitoringSpec, Failure> {
     let inventory = read(&args.inventory)?;
-    let spec = MonitoringSpec {
+    Ok(MonitoringSpec {
         groups: groups(args, &inventory, environment)?,
         inventory_flags: connection_flags(
             &args.inventory.sources(),
@@ -93,8 +112,53 @@ pub fn run(args: &MonitorArgs, environment: &Environment) -> CommandResult {
             key: args.key.clone(),
         },
         interval_ms: parse_interval(&args.interval)?,
+    })
+}
+
+/// Leaves out the clusters whose inventories are broken, and then also returns an exit code.
+fn specs_of_fleet(
+    args: &MonitorArgs,
+    environment: &Environment,
+) -> Result<(Vec<MonitoringSpec>, u8), Failure> {
+    let [group] = args.group.as_slice() else {
+        return Err(Failure::with_message(
+            exit::USAGE,
+            "a fleet has one group for each cluster, so `--group` can't be repeated",
+            "for several groups of one inventory, use `--fleet-groups PATTERN`".to_owned(),
+        ));
     };
-    let (files, notes) = generate(&spec)?;
+    let given = ExaminedCluster {
+        inventory: args.inventory.clone(),
+        connection: ConnectionArgs::default(),
+        group: group.clone(),
+    };
+    let outcomes = Fleet::read(&args.fleet, &given, environment)?.each(|cluster, environment| {
+        let args = MonitorArgs {
+            inventory: cluster.args.inventory.clone(),
+            group: vec![cluster.args.group.clone()],
+            ..args.clone()
+        };
+        let spec = monitoring_spec(&args, environment)?;
+        generate(&spec)?;
+        Ok(spec)
+    });
+    let (mut specs, mut code) = (Vec::new(), exit::OK);
+    for outcome in outcomes {
+        outcome.print_stderr();
+        match outcome.result {
+            Ok(spec) => specs.push(spec),
+            Err(failure) => {
+                let (name, why) = (escape(&outcome.name), escape(&summary_of(&failure)));
+                eprintln!("{} {name}: {why}", environment.stderr.bad("NOT MONITORED:"));
+                code = exit::BAD_INPUT;
+            }
+        }
+    }
+    Ok((specs, code))
+}
+
+fn write_files(args: &MonitorArgs, specs: &[MonitoringSpec]) -> CommandResult {
+    let (files, notes) = generate_all(specs)?;
     for note in notes {
         eprintln!("note: {}", escape(&note.to_string()));
     }

@@ -1,5 +1,7 @@
 //! `runbook rehearse`.
 
+mod fleet;
+
 use std::collections::BTreeSet;
 
 use std::collections::BTreeMap;
@@ -25,6 +27,7 @@ use crate::command_line::{connection_flags, quoted};
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::fleet::FleetArgs;
 use crate::inventories;
 use crate::output::{print, print_json};
 use crate::planning::{Inputs, run_id};
@@ -48,6 +51,8 @@ cluster is touched: no service, configuration, data or port. The times are print
 pub struct RehearseArgs {
     #[command(flatten)]
     pub common: RunbookArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
     /// Show the plan without changing anything
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
@@ -94,8 +99,11 @@ impl RehearseFormat {
 }
 
 pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
+    if args.fleet.is_used()? {
+        return fleet::run(args, environment);
+    }
     if args.clean {
-        return clean(args, environment);
+        return clean(args, None, environment);
     }
     let runbook_args = &args.common;
     let mut inputs = Inputs::read(runbook_args, args.dry_run, environment)?;
@@ -117,6 +125,7 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
         let planned = plan_rehearsal(runbook_args, &inputs, environment).await?;
         let exec = ExecArgs {
             common: runbook_args.clone(),
+            fleet: Default::default(),
             dry_run: args.dry_run,
             yes: true,
             list_hosts: false,
@@ -263,11 +272,15 @@ fn needs_cleaning(records: &[Record]) -> bool {
         && (state.touched_anything() || !state.unresolved().is_empty() || !state.locked.is_empty())
 }
 
-/// `--clean`: for every cluster whose members are in the inventory.
-fn clean(args: &RehearseArgs, environment: &Environment) -> CommandResult {
+/// `--clean`: for every cluster whose members are in the inventory, or `only` for one.
+fn clean(args: &RehearseArgs, only: Option<&str>, environment: &Environment) -> CommandResult {
     let inventory = inventories::read_with(&args.common.inventory, Some(&Default::default()))?.0;
     let hosts: BTreeSet<&HostName> = inventory.hosts().iter().collect();
-    let in_inventory = |plan: &Plan| plan.members.keys().all(|host| hosts.contains(host));
+    let in_inventory = |plan: &Plan| {
+        // The inventories of a fleet may use the same names for different hosts.
+        let is_own = only.is_none_or(|cluster| plan.cluster == rehearsal_cluster(cluster));
+        is_own && plan.members.keys().all(|host| hosts.contains(host))
+    };
     if clean_up(args, environment, in_inventory)? == 0 {
         eprintln!("no rehearsal from this machine left anything on these hosts");
     }
@@ -284,8 +297,10 @@ fn clean_up(
     let all = runs.list().map_err(|e| Failure::journal(&e))?;
     let mut found = 0;
     for run in all {
-        let Ok(records) = runs.read(&run) else {
-            continue; // no usable journal
+        // In a fleet, this is called for each cluster, and most journals are those of backups.
+        let records = Some(&run).filter(|run| run.contains("-rehearse-"));
+        let Some(Ok(records)) = records.map(|run| runs.read(run)) else {
+            continue;
         };
         let plan = RunState::fold(&records).plan;
         let is_selected = plan.is_some_and(|p| p.is_rehearsal() && matches(&p));

@@ -234,6 +234,7 @@ impl Repair<'_> {
     async fn start(&self, remedy: PlannedRemedy) -> CommandResult {
         let args = ExecArgs {
             common: remedy.args,
+            fleet: Default::default(),
             dry_run: false,
             yes: self.args.yes,
             format: ExecFormat::Human,

@@ -1,11 +1,13 @@
 //! `runbook status`.
 
+mod fleet;
+
 use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::units::age;
-use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, status_metrics};
+use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, StatusSamples};
 use runbook_pki::layout::Layout;
 use runbook_report::status::{table, to_json};
 use runbook_report::text::escape;
@@ -16,6 +18,7 @@ use crate::discovery::allow_host_certificate;
 use crate::environment::Environment;
 use crate::examination::{Examination, ExaminedCluster, examine};
 use crate::exit;
+use crate::fleet::FleetArgs;
 use crate::output::{describe_unfinished, print, print_json};
 use crate::runner;
 
@@ -23,6 +26,8 @@ use crate::runner;
 pub struct StatusArgs {
     #[command(flatten)]
     pub cluster: ExaminedCluster,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
     /// Also compare large databases, read all logs, and try the paths between members
     #[arg(long)]
     pub deep: bool,
@@ -50,6 +55,9 @@ pub fn run(args: &StatusArgs, environment: &Environment) -> CommandResult {
     if args.yes {
         allow_host_certificate(environment);
     }
+    if args.fleet.is_used()? {
+        return fleet::run(args, environment);
+    }
     runner::block_on(async {
         let examination = examine(&args.cluster, args.deep, environment).await?;
         show(args, &examination, environment).await
@@ -67,16 +75,8 @@ async fn show(
         findings,
         backups,
     } = examination;
-    let advice = || advise(&args.cluster, examination, environment);
     match args.format {
-        StatusFormat::Json => {
-            let mut json = to_json(view, findings);
-            json["advice"] = serde_json::json!(advice().await);
-            json["unfinished_run"] = serde_json::json!(view.unfinished);
-            json["backup_store_error"] =
-                serde_json::json!(backups.as_ref().and_then(|b| b.unreadable.as_ref()));
-            print_json(&json)?;
-        }
+        StatusFormat::Json => print_json(&json(&args.cluster, examination, environment).await)?,
         StatusFormat::Table => {
             print(&table(view, findings, environment.stdout))?;
             // A lock is one of the findings.
@@ -87,14 +87,10 @@ async fn show(
                 let can_take_one = view.cluster.serving().next().is_some() && findings.is_empty();
                 print(&backup_warning(args, status, view.now, can_take_one))?;
             }
-            print(&advice().await.text(environment.stdout))?;
+            let advice = advise(&args.cluster, examination, environment).await;
+            print(&advice.text(environment.stdout))?;
         }
-        StatusFormat::Prometheus => {
-            let certificates = client_certificates(&view.specs, environment);
-            let cluster = view.specs.values().next().map(|spec| spec.cluster.clone());
-            let backups = cluster.zip(backups.clone()).into_iter().collect();
-            print(&status_metrics(view, &certificates, &backups))?;
-        }
+        StatusFormat::Prometheus => print(&samples(examination, environment).text())?,
     }
     Ok(match view.has_quorum() {
         Some(true) => exit::OK,
@@ -103,13 +99,29 @@ async fn show(
     })
 }
 
+async fn json(
+    cluster: &ExaminedCluster,
+    examination: &Examination,
+    environment: &Environment,
+) -> serde_json::Value {
+    let (view, backups) = (&examination.view, examination.backups.as_ref());
+    let mut json = to_json(view, &examination.findings);
+    json["advice"] = serde_json::json!(advise(cluster, examination, environment).await);
+    json["unfinished_run"] = serde_json::json!(view.unfinished);
+    json["backup_store_error"] = serde_json::json!(backups.and_then(|b| b.unreadable.as_ref()));
+    json
+}
+
+fn samples(examination: &Examination, environment: &Environment) -> StatusSamples {
+    let Examination { view, backups, .. } = examination;
+    let certificates = client_certificates(&view.specs, environment);
+    let cluster = view.specs.values().next().map(|spec| spec.cluster.clone());
+    let backups = cluster.zip(backups.clone()).into_iter().collect();
+    StatusSamples::of(view, &certificates, &backups)
+}
+
 /// Empty if the newest backup is recent enough, and none has failed since.
-fn backup_warning(
-    args: &StatusArgs,
-    status: &BackupStatus,
-    now: i64,
-    can_take_one: bool,
-) -> String {
+fn backup_problems(status: &BackupStatus, now: i64) -> String {
     let mut what = match (&status.unreadable, status.newest_at) {
         (Some(why), _) => format!("the backups can't be read: {}\n", escape(why)),
         (_, Some(0)) => "there is no backup\n".to_owned(),
@@ -124,6 +136,16 @@ fn backup_warning(
             age(now - at)
         );
     }
+    what
+}
+
+fn backup_warning(
+    args: &StatusArgs,
+    status: &BackupStatus,
+    now: i64,
+    can_take_one: bool,
+) -> String {
+    let what = backup_problems(status, now);
     if what.is_empty() || !can_take_one || status.unreadable.is_some() {
         return what;
     }

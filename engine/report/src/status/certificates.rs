@@ -8,7 +8,7 @@ use super::StatusLine;
 use crate::text::escape;
 
 /// Report certificates that expire within this time. `rotate-certs` renews the same ones.
-const SOON_S: i64 = 30 * 86_400;
+pub(crate) const SOON_S: i64 = 30 * 86_400;
 
 /// The table cell: days until the member's first certificate expires.
 pub(super) fn cell(host: &HostName, view: &View) -> String {

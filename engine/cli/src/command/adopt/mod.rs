@@ -59,6 +59,7 @@ pub struct AdoptArgs {
 /// Exits like `runbook status` with the new inventory, or with 3 if an existing one differs.
 pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
     let status_of = |inventory: Vec<String>| StatusArgs {
+        fleet: Default::default(),
         cluster: ExaminedCluster {
             inventory: InventoryArgs::new(inventory, &args.variables),
             connection: args.connection.clone(),

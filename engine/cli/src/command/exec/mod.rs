@@ -1,6 +1,7 @@
 //! `runbook exec`.
 
 mod checkout;
+mod fleet;
 mod format;
 mod saved_plan;
 mod single_use;
@@ -38,6 +39,7 @@ use crate::reconnect::connection_record;
 use crate::runner::{self, run_with_progress};
 use crate::stored_runs::runs_dir;
 
+pub use fleet::{ExecFleetArgs, only_saves_snapshots};
 pub use format::ExecFormat;
 
 #[derive(Args, Clone, Debug)]
@@ -53,6 +55,8 @@ only if the runbooks, inventory, files and hosts haven't changed since (exit cod
 pub struct ExecArgs {
     #[command(flatten)]
     pub common: RunbookArgs,
+    #[command(flatten)]
+    pub fleet: ExecFleetArgs,
     /// Show the plan without changing anything
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
@@ -101,6 +105,10 @@ pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
         allow_host_certificate(environment);
     }
     check_can_ask_steps(args.step, environment)?;
+    let is_for_fleet = args.fleet.is_used()?;
+    if is_for_fleet {
+        plan_file::refuse_plan(&args.common)?;
+    }
     if let Some(file) = plan_file::read_if_plan(&args.common.runbook)? {
         return saved_plan::run(args, &file, environment);
     }
@@ -112,12 +120,25 @@ pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
                 .to_owned(),
         ));
     }
+    if is_for_fleet {
+        return fleet::run(args, environment);
+    }
     if args.list_hosts {
         return list_hosts(&args.common, environment);
     }
+    plan_and_run(args, environment, |_| Ok(()))
+}
+
+/// `check` may refuse the plan.
+fn plan_and_run(
+    args: &ExecArgs,
+    environment: &Environment,
+    check: impl FnOnce(&PlannedRun) -> Result<(), Failure>,
+) -> CommandResult {
     let inputs = Inputs::read(&args.common, args.dry_run, environment)?;
     let result = runner::block_on(async {
         let planned = make_plan(&args.common.connection, &inputs, environment).await?;
+        check(&planned)?;
         show_or_run(args, planned, None, environment).await
     });
     // Other runbooks that save a backup can fail for reasons that have nothing to do with it.
@@ -243,7 +264,9 @@ pub(super) async fn start_run(
         .items
         .iter()
         .any(|item| matches!(item, PlanItem::Confirm { .. }));
-    if needs_confirmation && !args.yes && !environment.can_ask {
+    // The question of one cluster in a fleet wouldn't be seen.
+    let can_ask = environment.can_ask && crate::capture::current().is_none();
+    if needs_confirmation && !args.yes && !can_ask {
         return Err(Failure::with_message(
             exit::USAGE,
             "this run needs confirmation, but there is no terminal to ask on",

@@ -1,8 +1,9 @@
 //! `runbook schedule`.
 
+mod spread;
 mod unit_files;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::{Args, CommandFactory as _, Parser as _};
@@ -23,6 +24,7 @@ use unit_files::Manager;
 #[command(after_help = "\
 Examples:
   runbook schedule --on-calendar hourly exec backup.etcdrb -i prod.inv
+  runbook schedule --on-calendar hourly exec backup.etcdrb --fleet 'inventory/*'
   runbook schedule --on-calendar daily backups prune -i prod.inv
   runbook schedule --on-calendar 'Sun 03:00' rehearse restore.etcdrb -i prod.inv
   runbook schedule                       # list them, with their last results
@@ -70,7 +72,7 @@ fn add(
 ) -> CommandResult {
     let words = std::iter::once("runbook").chain(args.command.iter().map(String::as_str));
     let parsed = Cli::try_parse_from(words).map(|cli| cli.command);
-    if let Err(error) = parsed {
+    if let Err(error) = &parsed {
         let text = error.to_string();
         // Of the command, after its own --help.
         if !error.use_stderr() {
@@ -93,19 +95,23 @@ fn add(
             "write a time such as `hourly`, `*:0/30` or `Sun 03:00`",
         )
     })?;
+    let mut command = args.command.clone();
+    if let Ok(super::Command::Exec(exec)) = &parsed {
+        command.extend(spread::option(exec, time, environment)?);
+    }
     let (program, dir) = (std::env::current_exe()?, std::env::current_dir()?);
     // Without them, the command could work on another cluster, or log in differently.
     let names = std::iter::once("RUNBOOK_INVENTORY").chain(AnsibleConfig::public_variables());
     let variables: Vec<_> = names
         .filter_map(|name| Some(format!("{name}={}", std::env::var(name).ok()?)))
         .collect();
-    let service = unit_files::service(&program, &dir, &args.command, &variables, manager.is_user)
+    let service = unit_files::service(&program, &dir, &command, &variables, manager.is_user)
         .ok_or_else(|| {
-        usage(
-            "a unit can't name this directory, because of a character in its path",
-            "run this in another directory",
-        )
-    })?;
+            usage(
+                "a unit can't name this directory, because of a character in its path",
+                "run this in another directory",
+            )
+        })?;
     let timer = unit_files::timer(time);
     let files = [
         (manager.service(&name), service),
@@ -122,8 +128,10 @@ fn add(
     if args.dry_run {
         return Ok(exit::OK);
     }
-    let is_same =
-        |(path, text): &(_, String)| std::fs::read_to_string(path).is_ok_and(|t| t == *text);
+    let is_same = |(path, text): &(_, String)| {
+        let known = std::fs::read_to_string(path);
+        known.is_ok_and(|known| spread::without_option(&known) == spread::without_option(text))
+    };
     // The time may change, but not what is run.
     if files[0].0.exists() && !is_same(&files[0]) {
         return Err(Failure::input(
@@ -133,14 +141,19 @@ fn add(
             ),
         ));
     }
+    install(&name, &files, manager)
+}
+
+/// Writes the units, and starts the timer.
+fn install(name: &str, files: &[(PathBuf, String)], manager: &Manager) -> CommandResult {
     // Nothing is written if it can't be reached.
     manager.systemctl(&["show", "--property", "Version"])?;
     std::fs::create_dir_all(&manager.dir)
         .map_err(|error| failed("create", &manager.dir, &error))?;
-    for (path, text) in &files {
+    for (path, text) in files {
         replace(path, text.as_bytes(), 0o644).map_err(|error| failed("write", path, &error))?;
     }
-    let unit = unit_name(&manager.timer(&name));
+    let unit = unit_name(&manager.timer(name));
     manager.systemctl(&["daemon-reload"])?;
     manager.systemctl(&["enable", "--quiet", &unit])?;
     // Also if it was already running, with another time.

@@ -1,0 +1,118 @@
+//! `runbook status --fleet`.
+
+use runbook_monitor::StatusSamples;
+use runbook_report::fleet::{Concern, StatusRow, status_table};
+use runbook_report::text::escape;
+use serde_json::{Value as Json, json};
+
+use super::{StatusArgs, StatusFormat, backup_problems, samples};
+use crate::command::CommandResult;
+use crate::environment::Environment;
+use crate::examination::examine;
+use crate::exit;
+use crate::failure::Failure;
+use crate::fleet::{Fleet, FleetCluster, check_cluster_ids, summary_of};
+use crate::output::{print, print_json};
+use crate::runner;
+
+/// What is kept of a cluster: whole views would need too much memory.
+struct ClusterStatus {
+    row: StatusRow,
+    id: Option<u64>,
+    json: Option<Json>,
+    samples: Option<StatusSamples>,
+}
+
+/// Exits with 3 if any cluster has no quorum, else with 4 if any is unknown, else with 0.
+pub fn run(args: &StatusArgs, environment: &Environment) -> CommandResult {
+    let fleet = Fleet::read(&args.fleet, &args.cluster, environment)?;
+    let outcomes = fleet.each(|cluster, environment| {
+        runner::block_on(Box::pin(status_of(cluster, args, environment)))
+    });
+    let mut all = Vec::new();
+    for (cluster, outcome) in fleet.clusters.iter().zip(outcomes) {
+        outcome.print_stderr();
+        let status = outcome.result.unwrap_or_else(|failure| ClusterStatus {
+            row: StatusRow::unexamined(&cluster.name, summary_of(&failure)),
+            id: None,
+            json: None,
+            samples: None,
+        });
+        all.push((cluster, status));
+    }
+    all.sort_by_key(|(_, status)| status.row.concern);
+    let ids = all
+        .iter()
+        .filter_map(|(c, s)| Some((s.id?, c.name.as_str())));
+    let distinct = check_cluster_ids(ids);
+    let code = match all.first().map(|(_, status)| status.row.concern) {
+        Some(Concern::NoQuorum) => exit::REFUSED,
+        Some(Concern::Unknown) => exit::UNREACHABLE,
+        _ => exit::OK,
+    };
+    // Even then, the other clusters must not go unwatched.
+    show(args.format, all, environment)?;
+    distinct.map(|()| code)
+}
+
+async fn status_of(
+    cluster: &FleetCluster,
+    args: &StatusArgs,
+    environment: &Environment,
+) -> Result<ClusterStatus, Failure> {
+    let examination = examine(&cluster.args, args.deep, environment).await?;
+    let view = &examination.view;
+    let mut row = StatusRow::new(&cluster.name, view, &examination.findings);
+    if let Some(backups) = &examination.backups {
+        row.set_backup(backups.newest_at, view.now);
+        backup_problems(backups, view.now)
+            .lines()
+            .for_each(|line| row.warn(line));
+    }
+    let json = match args.format {
+        StatusFormat::Json => Some(super::json(&cluster.args, &examination, environment).await),
+        _ => None,
+    };
+    Ok(ClusterStatus {
+        row,
+        id: view.cluster.main_cluster_id(),
+        json,
+        samples: (args.format == StatusFormat::Prometheus)
+            .then(|| samples(&examination, environment)),
+    })
+}
+
+fn show(
+    format: StatusFormat,
+    all: Vec<(&FleetCluster, ClusterStatus)>,
+    environment: &Environment,
+) -> Result<(), Failure> {
+    match format {
+        StatusFormat::Table => {
+            let worst = all.first().filter(|(_, s)| s.row.concern != Concern::Fine);
+            let hint = worst.map(|(cluster, _)| {
+                let (flags, name) = (cluster.args.flags(), &cluster.name);
+                escape(&format!("  `runbook status{flags}` says more about {name}")) + "\n"
+            });
+            let rows: Vec<_> = all.into_iter().map(|(_, status)| status.row).collect();
+            print(&(status_table(&rows, environment.stdout) + &hint.unwrap_or_default()))
+        }
+        StatusFormat::Json => {
+            let clusters = all.into_iter().map(|(cluster, status)| {
+                json!({
+                    "name": cluster.name, "inventory": cluster.args.inventory.sources(),
+                    "group": cluster.args.group, "state": status.row.concern,
+                    "notes": status.row.notes, "status": status.json,
+                })
+            });
+            print_json(&json!({ "clusters": Vec::from_iter(clusters) }))
+        }
+        StatusFormat::Prometheus => {
+            let mut samples = StatusSamples::default();
+            for (cluster, status) in all {
+                samples.add_cluster(&cluster.name, status.samples);
+            }
+            print(&samples.text())
+        }
+    }
+}

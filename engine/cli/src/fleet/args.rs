@@ -1,0 +1,82 @@
+//! The options that name a fleet. `--help` has room for only one; `topics.rs` describes all.
+
+use clap::Args;
+use runbook_inventory::matches_glob;
+use runbook_report::text::escape;
+
+use crate::exit;
+use crate::failure::Failure;
+
+#[derive(Args, Clone, Debug, Default)]
+pub struct FleetArgs {
+    /// Each matching inventory is a cluster; see `explain fleet-options`
+    #[arg(long, value_name = "PATTERN")]
+    pub fleet: Vec<String>,
+    /// Each matching group of the inventory is a cluster
+    #[arg(long, value_name = "PATTERN", hide = true)]
+    pub fleet_groups: Vec<String>,
+    /// Only the clusters of the fleet whose names match
+    #[arg(
+        id = "cluster_patterns",
+        long = "cluster",
+        value_name = "PATTERN",
+        hide = true
+    )]
+    pub clusters: Vec<String>,
+    /// Maximum number of clusters to work on at once
+    #[arg(long, value_name = "N", hide = true, value_parser = clap::value_parser!(u16).range(1..))]
+    pub parallel: Option<u16>,
+}
+
+impl FleetArgs {
+    pub const fn names_a_fleet(&self) -> bool {
+        !self.fleet.is_empty() || !self.fleet_groups.is_empty()
+    }
+
+    /// Whether the command is for a fleet. Without one, the other options would be ignored, and the
+    /// command would work on a cluster that they don't mean.
+    pub fn is_used(&self) -> Result<bool, Failure> {
+        let given = [
+            ("--cluster", !self.clusters.is_empty()),
+            ("--parallel", self.parallel.is_some()),
+        ];
+        self.is_used_with(&given)
+    }
+
+    /// The same for a command's own options, each with whether it was given.
+    pub fn is_used_with(&self, given: &[(&str, bool)]) -> Result<bool, Failure> {
+        match given.iter().find(|(_, is_given)| *is_given) {
+            Some((option, _)) if !self.names_a_fleet() => Err(Failure::with_message(
+                exit::USAGE,
+                format!("`{option}` is for a fleet, but this command names no fleet"),
+                "add `--fleet 'inventory/*'`; `runbook explain fleet-options` has more".to_owned(),
+            )),
+            _ => Ok(self.names_a_fleet()),
+        }
+    }
+
+    /// Whether `--cluster` selects each of these names. Every pattern must match one.
+    pub fn select(&self, names: &[&str]) -> Result<Vec<bool>, Failure> {
+        let mut selected = vec![self.clusters.is_empty(); names.len()];
+        for pattern in self.clusters.iter().flat_map(|list| list.split(',')) {
+            let matches: Vec<_> = names.iter().map(|n| matches_glob(pattern, n)).collect();
+            if !matches.contains(&true) {
+                return Err(no_cluster("--cluster", pattern, names));
+            }
+            for (is_selected, matches) in selected.iter_mut().zip(matches) {
+                *is_selected |= matches;
+            }
+        }
+        Ok(selected)
+    }
+}
+
+pub fn no_cluster(option: &str, pattern: &str, names: &[&str]) -> Failure {
+    Failure::input(
+        format!("`{option} {}` matches no cluster", escape(pattern)),
+        format!(
+            "the clusters are {}",
+            escape(&runbook_report::fleet::name_list(names, 20))
+        ),
+    )
+}

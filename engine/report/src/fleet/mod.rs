@@ -1,0 +1,64 @@
+//! Shows many clusters at once: a row for each, the worst first.
+
+mod status;
+
+pub use status::{Concern, StatusRow, status_table};
+
+use crate::review::Tone;
+use crate::style::Style;
+use crate::text::{escape, pad};
+
+/// A cluster in a table. Its cells are escaped when it is drawn.
+#[derive(Clone, Debug, serde::Serialize)]
+pub struct Row {
+    pub tone: Tone,
+    pub cells: Vec<String>,
+}
+
+/// Aligns the columns. Each row is one line, however long, so that `grep` finds all of it.
+pub fn table(headers: &[&str], rows: &[Row], style: Style) -> String {
+    let header = (Tone::Plain, headers.iter().map(|h| escape(h)).collect());
+    let rows = rows
+        .iter()
+        .map(|row| (row.tone, row.cells.iter().map(|c| escape(c)).collect()));
+    let rows: Vec<(Tone, Vec<String>)> = std::iter::once(header).chain(rows).collect();
+    let width = |column: usize| {
+        let cells = rows.iter().filter_map(|(_, cells)| cells.get(column));
+        cells.map(|cell| console::measure_text_width(cell)).max()
+    };
+    let widths: Vec<_> = (0..headers.len()).filter_map(width).collect();
+    let mut out = String::new();
+    for (tone, cells) in &rows {
+        let cells = cells.iter().zip(&widths);
+        let line: String = cells.map(|(cell, width)| pad(cell, width + 2)).collect();
+        out += &match tone {
+            Tone::Bad => style.bad(line.trim_end()),
+            Tone::Warn => style.warn(line.trim_end()),
+            Tone::Plain | Tone::Good => line.trim_end().to_owned(),
+        };
+        out.push('\n');
+    }
+    out
+}
+
+/// `1 cluster`, `12 clusters`.
+pub fn count_clusters(count: usize) -> String {
+    format!("{count} cluster{}", if count == 1 { "" } else { "s" })
+}
+
+/// `12 clusters: 11 ok, 1 failed`, as a line.
+pub fn count_line(counts: &[(usize, &str)]) -> String {
+    let total = counts.iter().map(|(count, _)| count).sum();
+    let present = counts.iter().filter(|(count, _)| *count > 0);
+    let parts: Vec<_> = present.map(|(n, word)| format!("{n} {word}")).collect();
+    format!("{}: {}\n", count_clusters(total), parts.join(", "))
+}
+
+/// `a, b and 7 more`, with at most `limit` names. They aren't escaped.
+pub fn name_list(names: &[impl AsRef<str>], limit: usize) -> String {
+    let shown: Vec<_> = names.iter().take(limit).map(AsRef::as_ref).collect();
+    match names.len() - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
