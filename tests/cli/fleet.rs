@@ -2,6 +2,8 @@
 
 mod input;
 mod real;
+mod review;
+mod waves;
 
 use std::fs;
 
@@ -10,29 +12,40 @@ use crate::support::{CommandOutput, Sandbox};
 
 pub const FLEET: [&str; 2] = ["--fleet", "inventory/*"];
 
-/// Clusters of one member each. Their inventories are in the directory `inventory`.
+/// Clusters whose inventories are in the directory `inventory`.
 pub struct LocalFleet {
     members: LocalCluster,
     pub names: Vec<String>,
 }
 
 impl LocalFleet {
-    /// Deploys nothing. Names end with a port, because locks are stored outside of the sandbox.
+    /// Clusters of one member each. Deploys nothing.
     pub fn prepare(names: &[&str], variables: &str) -> Self {
-        let members = LocalCluster::prepare(names.len(), "");
+        Self::with_size(names, 1, variables)
+    }
+
+    /// Names end with a port, because locks are stored outside of the sandbox.
+    pub fn with_size(names: &[&str], size: usize, variables: &str) -> Self {
+        let members = LocalCluster::prepare(names.len() * size, "");
         let root = members.sandbox.path().display().to_string();
         fs::create_dir(members.sandbox.path().join("inventory")).unwrap();
         let mut all = Vec::new();
-        for (at, (name, (client, peer))) in names.iter().zip(&members.ports).enumerate() {
-            let (name, dir) = (format!("{name}-{client}"), format!("{root}/e{}", at + 1));
-            // All hosts have the same name, as in many real inventories.
-            let text = format!(
-                "[etcd]\netcd1 etcd_client_port={client} etcd_peer_port={peer} etcd_data_dir={dir}/data etcd_config={dir}/etcd.conf etcd_pki_dir={dir}/pki\n\
-                [etcd:vars]\nansible_connection=local\netcd_address=127.0.0.1\netcd_service_manager=process\n{}",
-                variables.replace("DIR", &dir)
-            );
+        for (at, (name, ports)) in names.iter().zip(members.ports.chunks(size)).enumerate() {
+            let (name, mut text) = (format!("{name}-{}", ports[0].0), "[etcd]\n".to_owned());
+            // All clusters use the same names for their hosts, as many real inventories do.
+            for (number, (client, peer)) in (1..).zip(ports) {
+                let dir = format!("{root}/e{}", at * size + number);
+                text += &format!(
+                    "etcd{number} etcd_client_port={client} etcd_peer_port={peer} etcd_data_dir={dir}/data etcd_config={dir}/etcd.conf etcd_pki_dir={dir}/pki"
+                );
+                if variables.contains("etcd_install=archive") {
+                    text += &format!(" etcd_bin_dir={dir}/bin");
+                }
+                text.push('\n');
+            }
+            text += "[etcd:vars]\nansible_connection=local\netcd_address=127.0.0.1\netcd_service_manager=process\n";
             let file = format!("inventory/{name}.inv");
-            members.sandbox.write(&file, text.as_bytes());
+            members.sandbox.write(&file, (text + variables).as_bytes());
             all.push(name);
         }
         Self {
@@ -72,6 +85,12 @@ impl LocalFleet {
     #[track_caller]
     pub fn succeeds(&self, words: &[&str]) -> CommandOutput {
         self.members.succeeds(words)
+    }
+
+    /// Adds to an inventory.
+    pub fn append(&self, at: usize, text: &str) {
+        let path = self.sandbox().path().join(self.inventory(at));
+        fs::write(&path, fs::read_to_string(&path).unwrap() + text).unwrap();
     }
 
     pub fn kill(&self, at: usize) {

@@ -379,8 +379,25 @@ fn review_upgrade_and_downgrade() {
 
 #[test]
 fn fleet() {
-    let fleet = LocalFleet::new(&["eu", "us"], "");
+    let variables = "etcd_install=archive\netcd_archive=../archives\nbackup_keep=all 24h\n";
+    let fleet = LocalFleet::with_size(&["ap", "eu"], 3, variables);
+    let archives = fleet.sandbox().path().join("archives");
+    fill(&archives, &["3.5.36"]);
+    fleet.deploy();
+    fill(&archives, &["3.5.36", "3.6.17"]);
     follow("fleet", fleet.sandbox(), |typed| {
         typed.replace("schedule ", "schedule -C ");
+        typed.replace("--bake 2h", "--bake 2s");
+        if typed.has("HEX") {
+            let (_, rest) = typed.previous_output.split_once("--digest ").unwrap();
+            assert!(
+                typed
+                    .previous_output
+                    .contains("2 clusters: 3.5.36 to 3.6.17")
+            );
+            let digest = rest.split_whitespace().next().unwrap().to_owned();
+            typed.replace("HEX", &digest);
+        }
     });
+    assert_eq!(fleet.all(&["status"]).stdout.matches(" 3.6.17 ").count(), 2);
 }

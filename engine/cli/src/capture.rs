@@ -6,6 +6,7 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use runbook_model::event::Event;
+use runbook_report::fleet::describe_end;
 
 thread_local! {
     static CURRENT: RefCell<Option<Capture>> = const { RefCell::new(None) };
@@ -23,6 +24,8 @@ pub struct Captured {
     pub position: String,
     /// Whether a run has taken its locks, so that no other process has that run.
     pub has_locked: bool,
+    /// How that run has ended, in words.
+    pub why_it_ended: String,
     /// The titles of the run's steps.
     titles: Vec<String>,
 }
@@ -46,6 +49,7 @@ impl Capture {
                 }
             }
             Event::RollbackStarted { .. } => "rolling back".clone_into(&mut state.position),
+            Event::RunEnded { end } => state.why_it_ended = describe_end(end),
             _ => {}
         }
     }

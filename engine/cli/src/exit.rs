@@ -20,6 +20,8 @@ pub const EXISTS: u8 = 8;
 pub const STALE: u8 = 8;
 /// Runbook, inventory, parameter or snapshot is bad.
 pub const BAD_INPUT: u8 = 10;
+/// A rollout has to wait, and was told not to.
+pub const WAITING: u8 = 11;
 /// `plan --detailed-exitcode`: something would change; `plan diff`: the plans differ.
 pub const WOULD_CHANGE: u8 = 20;
 /// The command line is wrong.

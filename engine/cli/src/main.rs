@@ -147,12 +147,27 @@ fn answer_ssh(socket: &std::path::Path) -> ExitCode {
     }
 }
 
-/// A suggestion for an option that only Ansible has.
+/// A suggestion for an option that only Ansible or another command has.
 fn suggest_option(error: &clap::Error) -> Option<String> {
     let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) else {
         return None;
     };
     let option = option.split('=').next()?;
+    let is_plan = std::env::args_os()
+        .nth(1)
+        .is_some_and(|word| word == "plan");
+    match option {
+        "--waves" | "--bake" | "--bake-check" => {
+            return Some(format!(
+                "`{option}` is part of a fleet's plan: pass it to `runbook plan RUNBOOK --fleet PATTERN -o FILE`"
+            ));
+        }
+        "--check" if is_plan => {
+            let tip = "a plan changes nothing, so it needs no `--check`; `--bake-check PROGRAM` tests the waves of a fleet";
+            return Some(tip.to_owned());
+        }
+        _ => {}
+    }
     Some(format!(
         "there is no `{option}`: {}",
         ansible::instead_of(option)?

@@ -19,11 +19,13 @@ struct Screen {
     run: Option<ProgressView>,
     /// The cursor is after a line that has to be erased.
     has_line: bool,
+    is_stopped: bool,
 }
 
 static SCREEN: Mutex<Screen> = Mutex::new(Screen {
     run: None,
     has_line: false,
+    is_stopped: false,
 });
 
 fn screen() -> MutexGuard<'static, Screen> {
@@ -47,6 +49,7 @@ pub fn start(is_terminal: bool) {
             });
             let mut screen = screen();
             match (screen.run.clone(), text) {
+                _ if screen.is_stopped => return,
                 (Some(run), text) => {
                     drop(screen);
                     run.tick(text);
@@ -72,6 +75,13 @@ pub fn set_run(run: Option<ProgressView>) {
     let mut screen = screen();
     screen.erase();
     screen.run = run;
+}
+
+/// Leaves the terminal to the view of a fleet's waves.
+pub fn stop() {
+    let mut screen = screen();
+    screen.erase();
+    screen.is_stopped = true;
 }
 
 /// Makes room for other output.

@@ -43,6 +43,14 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "The cluster's name. Default: the group's name.",
     ),
     (
+        "etcd_stage",
+        "A number. In a fleet's plan, clusters with a lower one finish first. Default: after all clusters that have one.",
+    ),
+    (
+        "etcd_failure_domain",
+        "A name, or a list of names. In a fleet's plan, clusters that have one in common change one after another.",
+    ),
+    (
         "etcd_address",
         "Address in the advertised URLs. Default: `ansible_host`.",
     ),
@@ -270,6 +278,30 @@ const FLEET_OPTIONS: &[Entry] = &[
         "--spread",
         "`exec` of a backup: each cluster starts at its own time within this duration. Default: 0s; `schedule` sets half of its interval, at most 30m.",
     ),
+    (
+        "--waves",
+        "`plan`: the sizes of the waves in each stage, as numbers or percentages. The last size is repeated. Default: `1,10%,rest`.",
+    ),
+    (
+        "--bake",
+        "`plan`: how long the clusters of a wave must stay healthy, without alarms or restarts. Default: 0s.",
+    ),
+    (
+        "--bake-check",
+        "`plan`: a shell command that must succeed on this machine for each cluster, once its wave has baked. It gets RUNBOOK_CLUSTER, RUNBOOK_INVENTORY and RUNBOOK_GROUP, and has 10 minutes.",
+    ),
+    (
+        "--skip",
+        "`plan`, `exec`: leave out the clusters whose names match. Requires --reason. Repeatable.",
+    ),
+    (
+        "--wave",
+        "`exec` of a saved plan: only run the wave with this number.",
+    ),
+    (
+        "--no-wait",
+        "`exec` of a saved plan: exit with 11 instead of waiting for a wave to bake, or for another process.",
+    ),
 ];
 
 const ANSIBLE_OPTIONS: &[Entry] = &[
@@ -480,6 +512,10 @@ const EXIT_CODES: &[Entry] = &[
     (
         "10",
         "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
+    ),
+    (
+        "11",
+        "A fleet's rollout has to wait: a wave is baking, or another process has to finish a cluster first. Run the same command again later.",
     ),
     (
         "20",

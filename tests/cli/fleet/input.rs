@@ -6,11 +6,6 @@ use super::{FLEET, LocalFleet, row};
 use crate::environment::isolated;
 use crate::support::PATH;
 
-fn append(fleet: &LocalFleet, at: usize, line: &str) {
-    let path = fleet.sandbox().path().join(fleet.inventory(at));
-    fs::write(&path, fs::read_to_string(&path).unwrap() + line).unwrap();
-}
-
 #[test]
 fn refuses_options_that_select_nothing_or_contradict_each_other() {
     let fleet = LocalFleet::prepare(&["eu", "us"], "");
@@ -38,6 +33,12 @@ fn refuses_options_that_select_nothing_or_contradict_each_other() {
             64,
             "--cluster PATTERN",
         ),
+        (
+            "status --fleet inventory/",
+            64,
+            "use `--fleet 'inventory/*'`",
+        ),
+        ("exec p.plan --bake 2h", 64, "part of a fleet's plan"),
         ("status -i FIRST --cluster us-*", 64, "names no fleet"),
         ("exec backup -i FIRST --spread 5m", 64, "names no fleet"),
         (
@@ -82,7 +83,7 @@ fn refuses_two_clusters_with_one_name_or_store() {
 fn a_broken_inventory_is_a_row_and_other_files_are_passed_over() {
     let fleet = LocalFleet::prepare(&["eu", "us", "ap"], "");
     let sandbox = fleet.sandbox();
-    append(&fleet, 1, "[etcd\n");
+    fleet.append(1, "[etcd\n");
     fs::create_dir(sandbox.path().join("inventory/group_vars")).unwrap();
     sandbox.write("inventory/README.md", b"# Our clusters\n");
     let variable = [("RUNBOOK_INVENTORY", "other.inv")];

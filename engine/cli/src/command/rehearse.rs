@@ -20,7 +20,7 @@ use runbook_report::rehearsal::{rehearsal_times, table};
 use runbook_run::RunState;
 
 use super::CommandResult;
-use super::exec::{ExecArgs, ExecFormat, show_or_run};
+use super::exec::{ExecArgs, show_or_run};
 use super::{rollback, unlock};
 use crate::args::{ProgressFormat, RunArgs, RunHostsArgs, RunbookArgs, VariableArgs};
 use crate::command_line::{connection_flags, quoted};
@@ -124,18 +124,11 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
     let ended = runner::block_on(async {
         let planned = plan_rehearsal(runbook_args, &inputs, environment).await?;
         let exec = ExecArgs {
-            common: runbook_args.clone(),
-            fleet: Default::default(),
             dry_run: args.dry_run,
             yes: true,
-            list_hosts: false,
-            syntax_check: false,
-            digest: None,
-            format: ExecFormat::Human,
-            step: false,
-            start_at_step: None,
             output: Some(args.format.progress_format()),
             quiet: args.quiet,
+            ..ExecArgs::new(runbook_args.clone())
         };
         show_or_run(&exec, planned, None, environment).await
     });

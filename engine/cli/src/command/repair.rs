@@ -12,7 +12,7 @@ use runbook_report::text::escape;
 use serde_json::{Value, json};
 
 use super::CommandResult;
-use super::exec::{ExecArgs, ExecFormat, start_run};
+use super::exec::{ExecArgs, start_run};
 use crate::advice::{Allowed, PlannedRemedy, plan_remedy};
 use crate::args::Format;
 use crate::discovery::allow_host_certificate;
@@ -233,18 +233,9 @@ impl Repair<'_> {
 
     async fn start(&self, remedy: PlannedRemedy) -> CommandResult {
         let args = ExecArgs {
-            common: remedy.args,
-            fleet: Default::default(),
-            dry_run: false,
             yes: self.args.yes,
-            format: ExecFormat::Human,
-            step: false,
-            start_at_step: None,
-            list_hosts: false,
-            syntax_check: false,
-            digest: None,
-            output: None,
             quiet: self.args.quiet,
+            ..ExecArgs::new(remedy.args)
         };
         Box::pin(start_run(&args, remedy.planned, None, self.environment)).await
     }

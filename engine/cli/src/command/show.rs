@@ -1,5 +1,7 @@
 //! `runbook show`.
 
+mod fleet;
+
 use clap::{Args, ValueEnum};
 use runbook_model::event::Record;
 use runbook_report::review::{Footer, html, markdown, review_run};
@@ -15,16 +17,20 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::host_runs::{InventoryHosts, copy_failure, no_journal, resolve_run};
 use crate::output::{print, print_json};
+use crate::plan_file::read_if_fleet_plan;
 use crate::runner;
 use crate::stored_runs::{find_run, no_plan, runs_dir};
 
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
-    /// Run ID, or `last`
+    /// Run ID, `last`, or the saved plan of a fleet
     #[arg(value_name = "RUN")]
     pub run: String,
     #[command(flatten)]
     pub hosts: RunHostsArgs,
+    /// Only ask the clusters of a fleet's plan whose names match
+    #[arg(long, value_name = "PATTERN")]
+    pub cluster: Vec<String>,
     /// Output format
     #[arg(long, value_enum, default_value_t = ShowFormat::Table)]
     pub format: ShowFormat,
@@ -43,6 +49,13 @@ pub enum ShowFormat {
 }
 
 pub fn run(args: &ShowArgs, environment: &Environment) -> CommandResult {
+    if let Some(file) = read_if_fleet_plan(&args.run)? {
+        return fleet::show(args, file, environment).map(|()| exit::OK);
+    }
+    if !args.cluster.is_empty() {
+        let message = "`--cluster` is for the saved plan of a fleet, not for a run";
+        return Err(Failure::with_message(exit::USAGE, message, None));
+    }
     let (run, records) = runner::block_on(Box::pin(read(args, environment)))?;
     let page = || {
         let review = review_run(&records).ok_or_else(no_plan)?;

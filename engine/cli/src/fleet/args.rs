@@ -1,8 +1,11 @@
 //! The options that name a fleet. `--help` has room for only one; `topics.rs` describes all.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use runbook_inventory::matches_glob;
 use runbook_report::text::escape;
+use runbook_text::literal::duration;
 
 use crate::exit;
 use crate::failure::Failure;
@@ -57,21 +60,49 @@ impl FleetArgs {
 
     /// Whether `--cluster` selects each of these names. Every pattern must match one.
     pub fn select(&self, names: &[&str]) -> Result<Vec<bool>, Failure> {
-        let mut selected = vec![self.clusters.is_empty(); names.len()];
-        for pattern in self.clusters.iter().flat_map(|list| list.split(',')) {
-            let matches: Vec<_> = names.iter().map(|n| matches_glob(pattern, n)).collect();
-            if !matches.contains(&true) {
-                return Err(no_cluster("--cluster", pattern, names));
-            }
-            for (is_selected, matches) in selected.iter_mut().zip(matches) {
-                *is_selected |= matches;
-            }
-        }
-        Ok(selected)
+        let matching = matching("--cluster", &self.clusters, names)?;
+        let is_selected = |at| self.clusters.is_empty() || matching.contains(&at);
+        Ok((0..names.len()).map(is_selected).collect())
     }
 }
 
-pub fn no_cluster(option: &str, pattern: &str, names: &[&str]) -> Failure {
+#[derive(Args, Clone, Debug, Default)]
+pub struct SkipArgs {
+    /// Leave these clusters out of a rollout; requires --reason
+    #[arg(long, value_name = "NAMES", hide = true, requires = "reason")]
+    pub skip: Vec<String>,
+}
+
+impl SkipArgs {
+    pub fn positions(&self, names: &[&str]) -> Result<BTreeSet<usize>, Failure> {
+        matching("--skip", &self.skip, names)
+    }
+}
+
+/// The positions of the names that match any pattern in these lists.
+fn matching(option: &str, lists: &[String], names: &[&str]) -> Result<BTreeSet<usize>, Failure> {
+    let mut all = BTreeSet::new();
+    for pattern in lists.iter().flat_map(|list| list.split(',')) {
+        let matches = |at: &usize| match pattern.contains(['*', '?', '[']) {
+            true => matches_glob(pattern, names[*at]),
+            false => pattern == names[*at],
+        };
+        let found: Vec<_> = (0..names.len()).filter(matches).collect();
+        if found.is_empty() {
+            return Err(no_cluster(option, pattern, names));
+        }
+        all.extend(found);
+    }
+    Ok(all)
+}
+
+pub fn seconds(text: &str) -> Result<u64, &'static str> {
+    let ms = if text == "0" { Some(0) } else { duration(text) };
+    ms.map(|ms| ms / 1000)
+        .ok_or("use a duration such as `90s`, `30m` or `2h`")
+}
+
+fn no_cluster(option: &str, pattern: &str, names: &[&str]) -> Failure {
     Failure::input(
         format!("`{option} {}` matches no cluster", escape(pattern)),
         format!(

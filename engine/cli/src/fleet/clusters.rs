@@ -216,6 +216,19 @@ fn check_options(args: &FleetArgs, given: &ExaminedCluster) -> Result<(), Failur
 
 /// The inventory and the group of each cluster.
 fn sources(args: &FleetArgs, given: &ExaminedCluster) -> Result<Vec<ExaminedCluster>, Failure> {
+    // That would merge the inventories in it, and mix up their hosts.
+    if let [only] = args.fleet.as_slice()
+        && Path::new(only).is_dir()
+    {
+        let dir = escape(only.trim_end_matches('/'));
+        return Err(Failure::with_message(
+            exit::USAGE,
+            format!("`--fleet {dir}` names one directory, which would be a single inventory"),
+            format!(
+                "for the inventories in it, use `--fleet '{dir}/*'`; for one cluster, use `-i {dir}`"
+            ),
+        ));
+    }
     let mut paths = BTreeSet::new();
     for pattern in &args.fleet {
         paths.extend(pattern::inventories(pattern)?);

@@ -5,14 +5,21 @@
 //! - `args` and `pattern` say which inventories are meant, and `clusters` reads them.
 //! - `workers` runs the work, within the limits of this machine and of shared hosts.
 //! - `outcomes` sums up commands that have one result per cluster.
+//! - `placement` reads stages and failure domains, and `planned` holds the plans of all clusters.
 
 mod args;
 mod clusters;
 mod outcomes;
 mod pattern;
+mod placement;
+mod planned;
+mod runbook_kind;
 mod workers;
 
-pub use args::FleetArgs;
+pub use args::{FleetArgs, SkipArgs, seconds};
 pub use clusters::{Fleet, FleetCluster, check_cluster_ids};
-pub use outcomes::Outcomes;
-pub use workers::{Interrupt, summary_of};
+pub use outcomes::{Outcome, Outcomes};
+pub use placement::placement;
+pub use planned::PlannedFleet;
+pub use runbook_kind::{has_outage, only_saves_snapshots};
+pub use workers::{Interrupt, Workers, summary_of};

@@ -19,7 +19,7 @@ use reader::MemberReader;
 pub use backup_settings::BackupSettings;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 35] = [
+pub const VARIABLES: [&str; 37] = [
     "backup_conditional_writes",
     "backup_identity",
     "backup_keep",
@@ -39,6 +39,7 @@ pub const VARIABLES: [&str; 35] = [
     "etcd_config",
     "etcd_data_dir",
     "etcd_extra",
+    "etcd_failure_domain",
     "etcd_install",
     "etcd_name",
     "etcd_password_file",
@@ -49,6 +50,7 @@ pub const VARIABLES: [&str; 35] = [
     "etcd_quota_bytes",
     "etcd_scheme",
     "etcd_service_manager",
+    "etcd_stage",
     "etcd_unit",
     "etcd_user",
     "etcd_username",

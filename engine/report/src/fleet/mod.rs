@@ -1,8 +1,10 @@
 //! Shows many clusters at once: a row for each, the worst first.
 
 mod status;
+mod waves;
 
 pub use status::{Concern, StatusRow, status_table};
+pub use waves::{LiveWaves, progress_line, progress_table, waves_text};
 
 use crate::review::Tone;
 use crate::style::Style;
@@ -61,4 +63,11 @@ pub fn name_list(names: &[impl AsRef<str>], limit: usize) -> String {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),
     }
+}
+
+/// How a cluster's run has ended, in one line.
+pub fn describe_end(end: &runbook_model::event::RunEnd) -> String {
+    let text = crate::run::describe_run_end(end);
+    // That word already stands next to it.
+    text.trim_start_matches("failed: ").to_owned()
 }

@@ -4,11 +4,13 @@
 //! that shows it.
 
 mod escaping;
+mod fleet;
 mod sections;
 
 use super::{Footer, Review};
 use crate::text::escape_lines;
 use escaping::{code, code_block};
+pub use fleet::fleet_markdown;
 use sections::Sections;
 
 /// Maximum size of a page in bytes. A GitHub comment can have 65,536 characters.
@@ -91,14 +93,14 @@ fn page(review: &Review, footer: Option<&Footer>, limits: SectionLimits) -> Stri
     out += &sections.hosts(limits.hosts);
     out += &sections.steps(limits.steps);
     out += &sections.parameters(limits.other);
-    out + &render_footer(review, footer)
+    out + &render_footer(review.ran, footer)
 }
 
-fn render_footer(review: &Review, footer: Option<&Footer>) -> String {
+fn render_footer(has_run: bool, footer: Option<&Footer>) -> String {
     let Some(footer) = footer else {
         return String::new();
     };
-    let title = if review.ran {
+    let title = if has_run {
         "Full data"
     } else {
         "To run this plan"

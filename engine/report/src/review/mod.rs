@@ -4,6 +4,7 @@
 //! render. Its texts are untrusted: each format escapes them in its own way.
 
 mod entries;
+mod fleet;
 mod guards;
 mod hosts;
 mod html;
@@ -17,10 +18,11 @@ mod timeline;
 use serde::Serialize;
 
 pub use entries::{ActionRow, DiffRow, ReviewEntry, StepResult, StepRow};
+pub use fleet::{ChangeGroup, Exception, FleetReview, Outline, WaveRow, fleet_text, review_fleet};
 pub use guards::GuardCheckRow;
 pub use hosts::{HostAction, HostRow, HostStep};
-pub use html::html;
-pub use markdown::{LIMIT, markdown};
+pub use html::{fleet_html, html};
+pub use markdown::{LIMIT, fleet_markdown, markdown};
 pub use plan_review::review_plan;
 pub use quorum::{QuorumDots, QuorumRow};
 pub use run_review::review_run;

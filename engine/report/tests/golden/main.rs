@@ -5,6 +5,7 @@
 
 mod details;
 mod escaping;
+mod fleet;
 mod live_view;
 mod plan;
 mod rehearsal;

@@ -39,7 +39,7 @@ use crate::reconnect::connection_record;
 use crate::runner::{self, run_with_progress};
 use crate::stored_runs::runs_dir;
 
-pub use fleet::{ExecFleetArgs, only_saves_snapshots};
+pub use fleet::{ExecFleetArgs, print_review as print_fleet_review, progress as fleet_progress};
 pub use format::ExecFormat;
 
 #[derive(Args, Clone, Debug)]
@@ -89,6 +89,26 @@ pub struct ExecArgs {
     pub quiet: bool,
 }
 
+impl ExecArgs {
+    /// As if no other option were given.
+    pub fn new(common: RunbookArgs) -> Self {
+        Self {
+            common,
+            fleet: ExecFleetArgs::default(),
+            dry_run: false,
+            yes: false,
+            format: ExecFormat::Human,
+            step: false,
+            start_at_step: None,
+            list_hosts: false,
+            syntax_check: false,
+            digest: None,
+            output: None,
+            quiet: false,
+        }
+    }
+}
+
 pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
     if args.syntax_check {
         let files = vec![args.common.runbook.clone()];
@@ -105,6 +125,9 @@ pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
         allow_host_certificate(environment);
     }
     check_can_ask_steps(args.step, environment)?;
+    if let Some(file) = plan_file::read_if_fleet_plan(&args.common.runbook)? {
+        return fleet::run_saved(args, file, environment);
+    }
     let is_for_fleet = args.fleet.is_used()?;
     if is_for_fleet {
         plan_file::refuse_plan(&args.common)?;
@@ -276,7 +299,11 @@ pub(super) async fn start_run(
     let runs = runs_dir(environment);
     if let Some(digest) = saved {
         let forks = args.common.connection.forks;
-        single_use::mark_used(&runs, digest, &plan, &world, forks, environment).await?;
+        single_use::check_not_started(&plan, &world, forks).await?;
+        // A cluster of a fleet has no state but that on its hosts.
+        if !args.fleet.is_part {
+            single_use::mark_used(&runs, digest, &plan, environment)?;
+        }
     }
     let saved = saved.map(str::to_owned);
     let journal = runs

@@ -28,7 +28,7 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::library::{EMBEDDED, find, template};
 use crate::output::print_json;
-use crate::plan_file::{format_drift, timestamp};
+use crate::plan_file::{check_digest, format_drift, timestamp};
 use crate::planning::{Inputs, unreachable_failure};
 use crate::real_hosts::{HostAccess, PlannedRun, RealHosts};
 use crate::reconnect::{apply_saved_login, apply_saved_variables, check_given_again};
@@ -38,19 +38,14 @@ use crate::version;
 
 pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> CommandResult {
     check_file(args, file, environment)?;
-    let moved = in_this_checkout(&file.saved, &args.common.inventory.inventory);
-    let is_moved = moved.is_some();
-    let file = &PlanFile {
-        saved: moved.unwrap_or_else(|| file.saved.clone()),
-        digest: file.digest.clone(),
-    };
-    let args = &with_saved_inputs(args, &file.saved, is_moved)?;
+    let (args, file, is_moved) = localized(args, file)?;
+    let (args, file) = (&args, &file);
     if args.list_hosts {
         print_json(&serde_json::json!(file.saved.plan.targets))?;
         return Ok(exit::OK);
     }
     let check = DriftCheck {
-        file: &args.common.runbook,
+        args,
         saved: &file.saved,
         is_moved,
         environment,
@@ -62,7 +57,8 @@ pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Comma
     check.check_sources()?;
     let mut inputs = Inputs::read(runbook, true, environment)?;
     check_secrets(&inputs, args, &file.saved)?;
-    let secrets = inputs.arguments;
+    let mut secrets = inputs.arguments;
+    secrets.retain(|name, _| file.saved.asked.secrets.contains(name));
     inputs.arguments = file.saved.asked.arguments.clone();
     inputs.arguments.extend(secrets);
     inputs.overrides = file.saved.asked.overrides.clone();
@@ -74,25 +70,54 @@ pub fn run(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Comma
     })
 }
 
+/// The command line and the plan for this checkout, and whether the plan was made in another one.
+pub(super) fn localized(
+    args: &ExecArgs,
+    file: &PlanFile,
+) -> Result<(ExecArgs, PlanFile, bool), Failure> {
+    let moved = in_this_checkout(&file.saved, &args.common.inventory.inventory);
+    let is_moved = moved.is_some();
+    let file = PlanFile {
+        saved: moved.unwrap_or_else(|| file.saved.clone()),
+        digest: file.digest.clone(),
+    };
+    Ok((
+        with_saved_inputs(args, &file.saved, is_moved)?,
+        file,
+        is_moved,
+    ))
+}
+
+/// Fails if the command line lacks what the plan needs, or tries to change it.
+pub(super) fn check_command_line(
+    args: &ExecArgs,
+    file: &PlanFile,
+    environment: &Environment,
+) -> Result<(), Failure> {
+    let (args, file, _) = localized(args, file)?;
+    let runbook = RunbookArgs {
+        runbook: file.saved.asked.runbook.clone(),
+        ..args.common.clone()
+    };
+    // A broken inventory or runbook is reported as its cluster's failure.
+    let inputs = Inputs::read_offline(&runbook, true, environment);
+    inputs.map_or(Ok(()), |inputs| check_secrets(&inputs, &args, &file.saved))
+}
+
+/// The command that makes the plan again.
+fn again(args: &ExecArgs, saved: &SavedPlan) -> String {
+    match args.fleet.is_part {
+        true => "runbook plan RUNBOOK --fleet PATTERN -o FILE".to_owned(),
+        false => plan_again(&saved.asked, &args.common.runbook),
+    }
+}
+
 /// Everything that can be checked without the inventory.
 fn check_file(args: &ExecArgs, file: &PlanFile, environment: &Environment) -> Result<(), Failure> {
     let saved = &file.saved;
-    let help = || {
-        format!(
-            "make a new one: {}",
-            plan_again(&saved.asked, &args.common.runbook)
-        )
-    };
+    let help = || format!("make a new one: {}", again(args, saved));
     let stale = |message: String| Err(Failure::with_message(exit::STALE, message, help()));
-    if let Some(wanted) = &args.digest
-        && !wanted.eq_ignore_ascii_case(&file.digest)
-    {
-        return Err(Failure::with_message(
-            exit::STALE,
-            format!("the plan's digest is {}, not {wanted}", file.digest),
-            "run the file that was approved, or have this one approved".to_owned(),
-        ));
-    }
+    check_digest(args.digest.as_deref(), &file.digest)?;
     // Checked before the plan's age: that it was used matters more.
     check_unused(&runs_dir(environment), &file.digest)?;
     if Timestamp::now().as_second() >= saved.expires_s {
@@ -109,17 +134,15 @@ fn is_fixed(what: &str, args: &ExecArgs, saved: &SavedPlan) -> Failure {
     Failure::with_message(
         exit::USAGE,
         format!("a saved plan includes its own {what}"),
-        format!(
-            "to change that, {}",
-            plan_again(&saved.asked, &args.common.runbook)
-        ),
+        format!("to change that, {}", again(args, saved)),
     )
 }
 
 /// `-e` has to give the plan's secrets, and no other parameter.
 fn check_secrets(inputs: &Inputs, args: &ExecArgs, saved: &SavedPlan) -> Result<(), Failure> {
     let (given, asked) = (&inputs.arguments, &saved.asked);
-    if let Some(name) = given.keys().find(|name| !asked.secrets.contains(name)) {
+    let is_fixed_name = |name: &&String| !asked.secrets.contains(name) && !args.fleet.is_unsaved;
+    if let Some(name) = given.keys().find(is_fixed_name) {
         return Err(is_fixed(
             &format!("parameters: omit `-e {name}=...`"),
             args,
@@ -201,8 +224,7 @@ impl Observer for SavedHosts<'_> {
 
 /// Compares a saved plan with the current runbook, inventory and hosts.
 struct DriftCheck<'a> {
-    /// Path of the plan file.
-    file: &'a str,
+    args: &'a ExecArgs,
     saved: &'a SavedPlan,
     /// The plan was made in another checkout.
     is_moved: bool,
@@ -349,6 +371,9 @@ impl DriftCheck<'_> {
         if self.is_moved || self.saved.operator != self.environment.operator {
             found.retain(|drift| !drift.is_about_login());
         }
+        // A fleet's plan waits for days, and hosts reboot in that time. What a reboot has changed
+        // is still compared.
+        found.retain(|drift| !(self.args.fleet.is_part && drift.property == "boot id"));
         if found.is_empty() {
             return Ok(());
         }
@@ -374,10 +399,7 @@ impl DriftCheck<'_> {
         Err(Failure::with_message(
             exit::STALE,
             format!("the plan is stale: {count}; nothing was changed{versions}"),
-            format!(
-                "make a new one: {}",
-                plan_again(&self.saved.asked, self.file)
-            ),
+            format!("make a new one: {}", again(self.args, self.saved)),
         ))
     }
 

@@ -20,15 +20,11 @@ pub(super) fn check_unused(runs: &RunsDir, digest: &str) -> Result<(), Failure> 
     }
 }
 
-/// Marks a plan as used. Refuses if it already was: on this machine, or from another one, which
-/// left receipts on the hosts.
-pub(super) async fn mark_used(
-    runs: &RunsDir,
-    digest: &str,
+/// Refuses a plan that was used from another machine, which left receipts on the hosts.
+pub(super) async fn check_not_started(
     plan: &Plan,
     world: &Arc<RealWorld>,
     forks: usize,
-    environment: &Environment,
 ) -> Result<(), Failure> {
     let hosts = started_hosts(world, plan, forks).await;
     if !hosts.is_empty() {
@@ -46,6 +42,16 @@ pub(super) async fn mark_used(
             ),
         ));
     }
+    Ok(())
+}
+
+/// Marks a plan as used. Refuses if it already was on this machine.
+pub(super) fn mark_used(
+    runs: &RunsDir,
+    digest: &str,
+    plan: &Plan,
+    environment: &Environment,
+) -> Result<(), Failure> {
     let by = PlanUse {
         run: plan.run.clone(),
         operator: environment.operator.clone(),

@@ -1,10 +1,12 @@
 //! `runbook plan`.
 
 mod diff;
+mod fleet;
 mod save;
 
 use std::path::PathBuf;
 
+use clap::builder::ArgPredicate;
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
 
 use super::CommandResult;
@@ -12,11 +14,14 @@ use crate::args::{PlanFormat, RunbookArgs};
 use crate::command_line::footer;
 use crate::environment::Environment;
 use crate::exit;
+use crate::fleet::FleetArgs;
 use crate::output::{print_plan, print_unfinished};
 use crate::plan_file;
 use crate::planning::Inputs;
 use crate::real_hosts::{exit_code, make_plan};
 use crate::runner;
+
+pub use fleet::{FleetRequest, WaveArgs};
 
 #[derive(Args, Clone, Debug)]
 #[command(
@@ -28,18 +33,30 @@ Examples:
   runbook plan deploy.etcdrb -i prod.inv --diff
   runbook plan restore.etcdrb -i prod.inv -e snapshot=backup.db -o change.plan
   runbook plan restore.etcdrb -i prod.inv -e snapshot=backup.db --format markdown > change.md
-  runbook plan restore.etcdrb -i prod.inv -e snapshot=backup.db --format html > change.html"
+  runbook plan restore.etcdrb -i prod.inv -e snapshot=backup.db --format html > change.html
+  runbook plan upgrade.etcdrb --fleet 'inventory/*' -e version=3.6.17 --bake 2h -o upgrade.plan"
 )]
 pub struct PlanArgs {
     #[command(subcommand)]
     pub command: Option<PlanCommand>,
     #[command(flatten)]
     pub common: OptionalRunbook,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
+    #[command(flatten)]
+    pub waves: WaveArgs,
     /// Save the plan to a file that `runbook exec FILE` can run
     #[arg(short = 'o', long, value_name = "FILE")]
     pub out: Option<PathBuf>,
-    /// How long the saved plan can be run
-    #[arg(long, value_name = "DURATION", default_value = "24h", requires = "out")]
+    /// How long the saved plan can be run; for a fleet 7d
+    #[arg(
+        long,
+        value_name = "DURATION",
+        default_value = "24h",
+        default_value_if("fleet", ArgPredicate::IsPresent, "7d"),
+        default_value_if("fleet_groups", ArgPredicate::IsPresent, "7d"),
+        requires = "out"
+    )]
     pub valid_for: String,
     /// Output format
     #[arg(long, value_enum, default_value_t = PlanFormat::Human)]
@@ -96,6 +113,10 @@ pub fn run(args: &PlanArgs, environment: &Environment) -> CommandResult {
 /// Prints the plan, and saves it if asked to.
 fn plan(args: &PlanArgs, runbook: &RunbookArgs, environment: &Environment) -> CommandResult {
     plan_file::refuse_plan(runbook)?;
+    args.fleet.is_used_with(&args.waves.given())?;
+    if args.fleet.is_used()? {
+        return fleet::run(args, runbook, environment);
+    }
     let valid_ms = save::valid_ms(&args.valid_for)?;
     let runbook = match &args.out {
         Some(_) => &save::with_absolute_paths(runbook, environment)?,

@@ -1,6 +1,5 @@
 //! `runbook plan -o FILE`.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -59,10 +58,10 @@ pub(super) fn with_absolute_paths(
 
 /// A plan that was saved.
 pub(super) struct SavedFile {
-    file: PathBuf,
-    digest: String,
-    expires_s: i64,
-    command: String,
+    pub(super) file: PathBuf,
+    pub(super) digest: String,
+    pub(super) expires_s: i64,
+    pub(super) command: String,
 }
 
 impl SavedFile {
@@ -88,14 +87,13 @@ impl SavedFile {
     }
 }
 
-pub(super) fn save(
-    file: &Path,
+pub(super) fn saved_plan(
     valid_ms: u64,
     args: &RunbookArgs,
     inputs: &Inputs,
     planned: &PlannedRun,
     environment: &Environment,
-) -> Result<SavedFile, Failure> {
+) -> SavedPlan {
     let made_s = Timestamp::now().as_second();
     let valid_s = i64::try_from(valid_ms / 1000).unwrap_or(i64::MAX);
     let parameters = saved_arguments(
@@ -104,7 +102,7 @@ pub(super) fn save(
         &planned.plan.parameters,
         &*inputs.files,
     );
-    let saved = SavedPlan {
+    SavedPlan {
         made_s,
         expires_s: made_s.saturating_add(valid_s),
         operator: environment.operator.clone(),
@@ -121,12 +119,21 @@ pub(super) fn save(
         },
         facts: collect_facts(&planned.view, &planned.plan, &planned.access.connections),
         plan: planned.plan.clone(),
-    };
+    }
+}
+
+pub(super) fn save(
+    file: &Path,
+    valid_ms: u64,
+    args: &RunbookArgs,
+    inputs: &Inputs,
+    planned: &PlannedRun,
+    environment: &Environment,
+) -> Result<SavedFile, Failure> {
+    let saved = saved_plan(valid_ms, args, inputs, planned, environment);
     let (text, digest) =
         write_plan_file(&saved).map_err(|e| Failure::with_message(exit::INTERNAL, e, None))?;
-    write(file, &text).map_err(|error| {
-        Failure::input(format!("cannot write `{}`: {error}", file.display()), None)
-    })?;
+    write(file, &text)?;
     let name = file.display().to_string();
     let command = exec_saved(&name, &digest, &saved.asked.secrets, args);
     Ok(SavedFile {
@@ -138,11 +145,13 @@ pub(super) fn save(
 }
 
 /// Writes atomically, readable only by its owner: a plan reveals a lot about the hosts.
-fn write(file: &Path, text: &str) -> io::Result<()> {
+pub(super) fn write(file: &Path, text: &str) -> Result<(), Failure> {
+    let failure = |why: &dyn std::fmt::Display| {
+        Failure::input(format!("cannot write `{}`: {why}", file.display()), None)
+    };
     // Don't overwrite a runbook or a device because of a typo.
     if file.symlink_metadata().is_ok() && !(file.is_file() && looks_like_plan(file)) {
-        let why = "it exists and isn't a plan file";
-        return Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
+        return Err(failure(&"it exists and isn't a plan file"));
     }
-    replace(file, text.as_bytes(), 0o600)
+    replace(file, text.as_bytes(), 0o600).map_err(|error| failure(&error))
 }

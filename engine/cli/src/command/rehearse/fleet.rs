@@ -38,7 +38,10 @@ pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
             true => clean(&args, Some(&cluster.name), environment)?,
             false => super::run(&args, environment)?,
         };
-        Ok((code, note(code)))
+        Ok(match code {
+            exit::OK if args.dry_run => (code, "no guard refuses it".to_owned()),
+            code => (code, note(code)),
+        })
     }));
     match args.format {
         RehearseFormat::Json => outcomes.print_json("rehearsal"),

@@ -3,9 +3,10 @@
 use jiff::civil::DateTime;
 
 use super::run_tool;
-use crate::command::exec::{ExecArgs, only_saves_snapshots};
+use crate::command::exec::ExecArgs;
 use crate::environment::Environment;
 use crate::failure::Failure;
+use crate::fleet::only_saves_snapshots;
 use crate::runbooks;
 
 const OPTION: &str = "--spread=";

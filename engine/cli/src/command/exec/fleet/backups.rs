@@ -3,8 +3,6 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use runbook_dsl::catalogue::Verb;
-use runbook_dsl::checked::{CheckedRunbook, Item};
 use runbook_model::action::Action;
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::plan::Plan;
@@ -23,26 +21,17 @@ use crate::real_hosts::PlannedRun;
 /// Each backup needs a core, and room for a snapshot on this machine.
 const DEFAULT_PARALLEL: usize = 10;
 
-pub fn only_saves_snapshots(runbook: &CheckedRunbook) -> bool {
-    fn verbs(items: &[Item]) -> Vec<Verb> {
-        let of_item = |item: &Item| match item {
-            Item::Step(step) => step.calls.iter().map(|call| call.verb).collect(),
-            Item::Outage { items, .. }
-            | Item::For { items, .. }
-            | Item::ProcedureCall { items, .. } => verbs(items),
-            _ => Vec::new(),
-        };
-        items.iter().flat_map(of_item).collect()
-    }
-    let verbs = verbs(runbook.body());
-    !verbs.is_empty() && verbs.iter().all(|verb| *verb == Verb::SaveSnapshot)
-}
-
 pub fn run(args: &ExecArgs, environment: &Environment) -> CommandResult {
     let mut fleet = Fleet::for_runbook(&args.fleet.clusters, &args.common, environment)?;
     if args.fleet.clusters.parallel.is_none() {
         fleet.workers.count = fleet.workers.count.min(DEFAULT_PARALLEL);
     }
+    let names: Vec<_> = fleet.clusters.iter().map(|c| c.name.as_str()).collect();
+    let skipped = args.fleet.skip.positions(&names)?;
+    skipped
+        .into_iter()
+        .rev()
+        .for_each(|at| drop(fleet.clusters.remove(at)));
     let spread_s = args.fleet.spread.unwrap_or(0);
     fleet.clusters.sort_by_key(|c| delay(&c.name, spread_s));
     Interrupt::watch()?;

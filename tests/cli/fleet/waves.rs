@@ -1,0 +1,239 @@
+//! Plans for a fleet of running clusters, and their rollout.
+
+use std::fs;
+use std::process::Stdio;
+
+use serde_json::Value as Json;
+
+use super::{LocalFleet, row};
+use crate::support::CommandOutput;
+
+/// Appends its cluster's name to the file `log`. It fails, or hangs, while a file with that name
+/// and the ending `.fails` or `.hangs` exists.
+const MARK: &str = r#"runbook mark {
+  about   "Leaves a mark."
+  edition 1
+  param dir: path = "."
+  target members = group(etcd)
+  require cluster-healthy(members)
+  step "Mark" on members parallel {
+    shell """
+      cd "$folder" && [ ! -e "$name.fails" ] || exit 1
+      echo "$name" >>log
+      while [ -e "$name.hangs" ]; do sleep 0.1; done
+      """ with folder = dir, name = cluster
+  }
+  on failure { pause }
+}
+"#;
+
+impl LocalFleet {
+    /// Saves the plan of `MARK` as `p.plan`.
+    fn planned(names: &[&str], options: &[&str]) -> Self {
+        let fleet = Self::new(names, "");
+        fleet.sandbox().write("mark.etcdrb", MARK.as_bytes());
+        let output = fleet.all(&[&["plan", "mark.etcdrb", "-o", "p.plan"], options].concat());
+        output.assert_stderr(0, &["Saved p.plan"]);
+        fleet
+    }
+
+    /// Runs the plan on a machine that shares no state with the others.
+    fn exec_on(&self, machine: &str, options: &[&str]) -> CommandOutput {
+        let state = self.sandbox().path().join(machine);
+        let variables = [("RUNBOOK_STATE_DIR", state.to_str().unwrap())];
+        let words = [&["exec", "p.plan", "--yes"], options].concat();
+        self.sandbox().runbook_with(&variables, &words)
+    }
+
+    /// The first letters of the clusters that have changed, in order.
+    fn marks(&self) -> String {
+        let log = fs::read_to_string(self.sandbox().path().join("log")).unwrap_or_default();
+        log.lines().map(|name| &name[..1]).collect()
+    }
+
+    fn set_flag(&self, at: usize, ending: &str, is_set: bool) {
+        let path = self
+            .sandbox()
+            .path()
+            .join(format!("{}.{ending}", self.names[at]));
+        match is_set {
+            true => fs::write(path, "").unwrap(),
+            false => fs::remove_file(path).unwrap(),
+        }
+    }
+}
+
+#[test]
+fn continues_from_any_machine() {
+    let fleet = LocalFleet::planned(&["a", "b", "c"], &["--waves", "1,rest"]);
+    let [a, b, c] = &fleet.names[..] else {
+        panic!()
+    };
+    let output = fleet.exec_on("ann", &["--wave", "2"]);
+    output.assert_stderr(11, &["wave 1 isn't finished"]);
+
+    fleet.set_flag(1, "fails", true);
+    let output = fleet.exec_on("ann", &[]);
+    output.assert_stderr(
+        2,
+        &[&format!("stopped by {b}"), &format!("--skip {b} --reason")],
+    );
+    assert_eq!(fleet.marks(), "a");
+    let shown = fleet.succeeds(&["show", "p.plan"]);
+    assert_eq!(row(&shown, a), format!("{a} 1 done"));
+    assert!(row(&shown, b).starts_with(&format!("{b} 2 failed ")));
+    assert_eq!(row(&shown, c), format!("{c} 2 waiting after {b}"));
+
+    fleet.set_flag(1, "fails", false);
+    let output = fleet.exec_on("bob", &[]);
+    assert!(
+        output.stdout.ends_with("3 clusters: 3 done\n"),
+        "{}",
+        output.stderr
+    );
+    assert_eq!(fleet.exec_on("ann", &[]).code, 0);
+    assert_eq!(fleet.marks(), "abc");
+}
+
+#[test]
+fn two_operators_change_each_cluster_once() {
+    let fleet = LocalFleet::planned(&["a", "b", "c"], &[]);
+    std::thread::scope(|scope| {
+        for machine in ["ann", "bob", "bob"] {
+            let fleet = &fleet;
+            scope.spawn(move || fleet.exec_on(machine, &[]).assert_stderr(0, &[]));
+        }
+    });
+    assert_eq!(fleet.marks(), "abc");
+}
+
+#[test]
+fn a_wave_must_stay_healthy_while_it_bakes() {
+    let fleet = LocalFleet::planned(&["a", "b"], &["--bake", "1h"]);
+    let output = fleet.exec_on("ci", &["--no-wait"]);
+    output.assert_stderr(11, &["wave 1 isn't finished"]);
+    assert!(
+        row(&output, &fleet.names[0]).contains("baking"),
+        "{}",
+        output.stdout
+    );
+
+    fleet.kill(0);
+    let output = fleet.exec_on("ci", &[]);
+    assert!(
+        row(&output, &fleet.names[0]).contains("unhealthy"),
+        "{}",
+        output.stdout
+    );
+    assert_eq!(output.code, 2);
+
+    fleet.succeeds(&["exec", "start", "-i", &fleet.inventory(0)]);
+    let output = fleet.exec_on("ci", &["--no-wait"]);
+    assert!(
+        output
+            .stdout
+            .contains("since the member on etcd1 restarted"),
+        "{}",
+        output.stdout
+    );
+    assert_eq!((output.code, fleet.marks().as_str()), (11, "a"));
+}
+
+#[test]
+fn the_next_cluster_replaces_a_skipped_canary() {
+    let check = "echo \"$RUNBOOK_CLUSTER is slow\"; test -e \"$RUNBOOK_INVENTORY\" && test -e good";
+    let fleet = LocalFleet::planned(
+        &["a", "b", "c"],
+        &["--waves", "1,rest", "--bake-check", check],
+    );
+    let skip = ["--skip", "a-*", "--reason", "frozen"];
+    let output = fleet.exec_on("ci", &skip);
+    output.assert_stderr(2, &["frozen", &format!("{} is slow", fleet.names[1])]);
+    assert_eq!(fleet.marks(), "b");
+    fleet.sandbox().write("good", b"");
+    fleet.exec_on("ci", &skip).assert_stderr(0, &[]);
+    assert_eq!(fleet.marks(), "bc");
+}
+
+#[test]
+fn refuses_what_was_not_reviewed() {
+    let fleet = LocalFleet::planned(&["a", "b"], &[]);
+    for (options, code, message) in [
+        (&["--digest", "abc"][..], 8, "not abc"),
+        (&["-e", "dir=/tmp"], 64, "its own parameters"),
+        (&["--parallel", "11"], 64, "made for 10 clusters at once"),
+        (&["--skip", "z", "--reason", "x"], 10, "matches no cluster"),
+        (&["-i", "x.inv"], 64, "its own inventories"),
+    ] {
+        fleet.exec_on("ci", options).assert_stderr(code, &[message]);
+    }
+    assert_eq!(fleet.exec_on("ci", &["-C"]).code, 0);
+    fleet.kill(1);
+    assert_eq!(fleet.exec_on("ci", &["-C"]).code, 8);
+    fleet
+        .exec_on("ci", &[])
+        .assert_stderr(8, &["stale", "--fleet PATTERN"]);
+    assert_eq!(fleet.marks(), "a");
+
+    let plan = ["plan", "mark.etcdrb", "-o", "new.plan", "--format", "json"];
+    fleet
+        .all(&plan)
+        .assert_stderr(3, &[&format!("--skip {}", fleet.names[1])]);
+    assert!(!fleet.sandbox().path().join("new.plan").exists());
+    let output = fleet.all(&[&plan[..], &["--skip", "b-*", "--reason", "down"]].concat());
+    let json: Json = serde_json::from_str(&output.stdout).unwrap();
+    assert_eq!(json["skipped"][0]["reason"], "down");
+    let valid_s = json["expires_s"].as_i64().unwrap() - json["made_s"].as_i64().unwrap();
+    assert_eq!(valid_s, 7 * 86_400);
+
+    let unsaved = ["exec", "mark.etcdrb", "-e", "dir=.", "--cluster", "a-*"];
+    fleet.all(&unsaved).assert_stderr(64, &["--yes"]);
+    fleet
+        .all(&[&unsaved[..], &["--yes"]].concat())
+        .assert_stderr(0, &[]);
+    assert_eq!(fleet.marks(), "aa");
+}
+
+#[test]
+fn shows_waves_live_and_stops_at_ctrl_c() {
+    let fleet = LocalFleet::planned(&["a", "b"], &[]);
+    fleet.set_flag(0, "hangs", true);
+    let mut terminal = fleet
+        .sandbox()
+        .on_terminal(&[("TERM", "xterm")], &["exec", "p.plan"]);
+    terminal.wait_for("Run mark on 2 clusters, without further questions? (y/N) ");
+    terminal.type_line("y");
+    terminal.wait_for("running  step 1/1 Mark");
+    terminal.wait_for("wave 2  ░");
+    terminal.interrupt();
+    fleet.set_flag(0, "hangs", false);
+    assert_eq!(terminal.wait().0, 130);
+    assert!(!fleet.marks().contains('b'));
+    fleet.exec_on("bob", &[]).assert_stderr(0, &[]);
+    assert_eq!(fleet.marks(), "ab");
+}
+
+#[test]
+fn takes_over_from_a_process_that_was_killed() {
+    let fleet = LocalFleet::planned(&["a", "b"], &[]);
+    fleet.set_flag(1, "hangs", true);
+    let mut command = fleet
+        .sandbox()
+        .command(".", &[], &["exec", "p.plan", "--yes"]);
+    let mut ann = command
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    while fleet.marks() != "ab" {
+        assert_eq!(ann.try_wait().unwrap(), None);
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    ann.kill().unwrap();
+    ann.wait().unwrap();
+    fleet.set_flag(1, "hangs", false);
+    fleet
+        .exec_on("bob", &[])
+        .assert_stderr(0, &["continuing its run"]);
+    assert_eq!(fleet.marks(), "ab");
+}
