@@ -27,6 +27,8 @@ fn looks_at_a_fleet_and_backs_it_up() {
     let output = fleet.all(&["exec", "backup", "-e", "to=all.db", "--cluster", "ap*,eu*"]);
     output.assert_stderr(64, &["in one file"]);
 
+    check_backups(&fleet);
+
     let output = fleet.all(&["status"]);
     assert_eq!(output.code, 3);
     assert!(
@@ -69,4 +71,38 @@ fn looks_at_a_fleet_and_backs_it_up() {
     let output = fleet.all(&["status"]);
     output.assert_stderr(10, &[ap, "`copy`", "have the same cluster ID"]);
     assert!(output.stdout.contains("4 clusters"));
+}
+
+/// All clusters have a backup, except for the last.
+fn check_backups(fleet: &LocalFleet) {
+    let [ap, eu, us] = &fleet.names[..] else {
+        panic!()
+    };
+    let output = fleet.all(&["backups"]);
+    assert!(
+        row(&output, ap).starts_with(&format!("{ap} ok 1 ")),
+        "{}",
+        output.stdout
+    );
+    assert!(
+        row(&output, us).ends_with("there is no backup"),
+        "{}",
+        output.stdout
+    );
+    let output = fleet.all(&["backups", "verify"]);
+    assert!(
+        output.code == 10 && row(&output, eu).ends_with(": valid"),
+        "{}",
+        output.stdout
+    );
+    let output = fleet.all(&["rehearse", "restore", "--cluster", "eu-*"]);
+    assert!(
+        row(&output, eu).contains("ok the rehearsed steps"),
+        "{}",
+        output.stderr
+    );
+    let json: Json =
+        serde_json::from_str(&fleet.all(&["backups", "--format", "json"]).stdout).unwrap();
+    let proof = |at: usize| &json["clusters"][at]["listing"]["backups"][0]["proven_restore"];
+    assert!(proof(0).is_null() && proof(1).is_object(), "{json}");
 }

@@ -1,5 +1,7 @@
 //! `runbook backups`.
 
+mod fleet;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -18,6 +20,7 @@ use crate::backups::of_group;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
+use crate::fleet::FleetArgs;
 use crate::inventories::{group_hosts, read};
 use crate::output::{print, print_json};
 use crate::rehearsals::{ProvenRestore, ProvenRestores, last_in_store, proven_restores};
@@ -38,6 +41,8 @@ pub struct BackupsArgs {
     pub command: Option<BackupsCommand>,
     #[command(flatten)]
     pub cluster: ClusterArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
@@ -101,6 +106,8 @@ pub struct VerifyArgs {
     pub backup: String,
     #[command(flatten)]
     pub cluster: ClusterArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
     /// Verify all backups
     #[arg(long)]
     pub all: bool,
@@ -110,12 +117,17 @@ pub struct VerifyArgs {
 pub struct PruneArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
     /// Show what would be removed, without removing it
     #[arg(short = 'C', long, visible_short_alias = 'n', visible_alias = "check")]
     pub dry_run: bool,
 }
 
 pub fn run(args: &BackupsArgs, environment: &Environment) -> CommandResult {
+    if let Some(code) = fleet::run(args, environment)? {
+        return Ok(code);
+    }
     match &args.command {
         None => list(args, environment),
         Some(BackupsCommand::Get(args)) => get(args),
