@@ -9,13 +9,14 @@ acknowledged writes in seconds, and acknowledged writes that were lost.
 import base64
 import http.client
 import json
+import os
 import select
 import ssl
 import sys
 import time
 
 PATIENCE = 2
-PAUSE = 0.02
+PAUSE = float(os.environ.get("PAUSE", "0.02"))
 
 
 class Cluster:
