@@ -6,11 +6,12 @@ use runbook_report::text::wrap;
 /// Names, separated by commas, and what they mean. The meaning may end with `Default: ...`.
 type Entry = (&'static str, &'static str);
 
-const TOPICS: [(&str, &[Entry]); 6] = [
+const TOPICS: [(&str, &[Entry]); 7] = [
     ("inventory-variables", INVENTORY_VARIABLES),
     ("connection-variables", CONNECTION_VARIABLES),
     ("ansible-options", ANSIBLE_OPTIONS),
     ("ansible-templates", TEMPLATE_WORDS),
+    ("fleet-options", FLEET_OPTIONS),
     ("environment-variables", ENVIRONMENT_VARIABLES),
     ("exit-codes", EXIT_CODES),
 ];
@@ -40,6 +41,14 @@ const INVENTORY_VARIABLES: &[Entry] = &[
     (
         "etcd_cluster",
         "The cluster's name. Default: the group's name.",
+    ),
+    (
+        "etcd_stage",
+        "A number. In a fleet's plan, clusters with a lower one finish first. Default: after all clusters that have one.",
+    ),
+    (
+        "etcd_failure_domain",
+        "A name, or a list of names. In a fleet's plan, clusters that have one in common change one after another.",
     ),
     (
         "etcd_address",
@@ -248,6 +257,53 @@ const CONNECTION_VARIABLES: &[Entry] = &[
 ];
 
 /// `--help` has no room for these.
+const FLEET_OPTIONS: &[Entry] = &[
+    (
+        "--fleet",
+        "A pattern such as 'inventory/*', in quotes. Each file or directory that matches is the inventory of one cluster. Repeatable.",
+    ),
+    (
+        "--fleet-groups",
+        "A pattern such as 'etcd_*'. Each group of the inventory that matches is one cluster. Repeatable.",
+    ),
+    (
+        "--cluster",
+        "Only the clusters whose names match one of these patterns, separated by commas. Repeatable.",
+    ),
+    (
+        "--parallel",
+        "How many clusters are worked on at once. Default: 50 for looking, 10 for backups and changes, 5 for rehearsals.",
+    ),
+    (
+        "--spread",
+        "`exec` of a backup: each cluster starts at its own time within this duration. Default: 0s; `schedule` sets half of its interval, at most 30m.",
+    ),
+    (
+        "--waves",
+        "`plan`: the sizes of the waves in each stage, as numbers or percentages. The last size is repeated. Default: `1,10%,rest`.",
+    ),
+    (
+        "--bake",
+        "`plan`: how long the clusters of a wave must stay healthy, without alarms or restarts. Default: 0s.",
+    ),
+    (
+        "--bake-check",
+        "`plan`: a shell command that must succeed on this machine for each cluster, once its wave has baked. It gets RUNBOOK_CLUSTER, RUNBOOK_INVENTORY and RUNBOOK_GROUP, and has 10 minutes.",
+    ),
+    (
+        "--skip",
+        "`plan`, `exec`: leave out the clusters whose names match. Requires --reason. Repeatable.",
+    ),
+    (
+        "--wave",
+        "`exec` of a saved plan: only run the wave with this number.",
+    ),
+    (
+        "--no-wait",
+        "`exec` of a saved plan: exit with 11 instead of waiting for a wave to bake, or for another process.",
+    ),
+];
+
 const ANSIBLE_OPTIONS: &[Entry] = &[
     (
         "--vault-password-file",
@@ -456,6 +512,10 @@ const EXIT_CODES: &[Entry] = &[
     (
         "10",
         "Bad input: a runbook, inventory, parameter, snapshot or backup. Nothing was changed. `simulate`: a rule was broken. `fmt --check`: a file isn't formatted.",
+    ),
+    (
+        "11",
+        "A fleet's rollout has to wait: a wave is baking, or another process has to finish a cluster first. Run the same command again later.",
     ),
     (
         "20",
