@@ -5,7 +5,7 @@ import re
 import shlex
 import time
 
-from damage import FORCE_FLAG, QUICK, Cluster
+from damage import FORCE_FLAG, Cluster
 from scenario import DATA, RUNBOOK
 
 # Exit codes of a run that didn't start.

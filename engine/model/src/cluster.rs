@@ -275,6 +275,27 @@ impl ClusterView {
         ids.next().is_some_and(|first| ids.any(|id| id != first))
     }
 
+    /// Whether the hosts are several working clusters that know nothing of each other: then the group
+    /// is wrong, and none of them is broken.
+    pub fn has_separate_clusters(&self) -> bool {
+        let mut owners = BTreeMap::new();
+        let mut is_apart = |status: &MemberStatus| {
+            let mut urls = status
+                .members
+                .iter()
+                .flatten()
+                .flat_map(|member| &member.peer_urls);
+            status.leader != 0
+                && status.members.is_some()
+                && urls.all(|url| {
+                    *owners.entry(url.clone()).or_insert(status.cluster_id) == status.cluster_id
+                })
+        };
+        self.is_split()
+            && self.serving().count() == self.members.len()
+            && self.serving().all(|(_, status)| is_apart(status))
+    }
+
     /// Which cluster each member belongs to, as in "`a`, `b` to c1; `c` to c2".
     pub fn hosts_by_cluster(&self) -> String {
         let mut by_id: BTreeMap<u64, Vec<String>> = BTreeMap::new();

@@ -94,6 +94,7 @@ async fn show(
     }
     Ok(match view.has_quorum() {
         Some(true) => exit::OK,
+        Some(false) if view.cluster.has_separate_clusters() => exit::UNREACHABLE,
         Some(false) => exit::REFUSED,
         None => exit::UNREACHABLE,
     })

@@ -86,7 +86,7 @@ fn near_quota(view: &View) -> Option<Finding> {
     (!uses.is_empty()).then(|| {
         Finding::new(Cause::NearQuota, "the database is almost as large as its quota")
             .shown_by(uses)
-            .with_task("if compaction and defragmentation free too little, delete keys or raise `etcd_quota_bytes` in the inventory")
+            .with_task("if compaction and defragmentation free too little, delete keys or raise `etcd_quota_bytes` in the inventory; `runbook keys top --from live` shows the largest prefixes")
     })
 }
 

@@ -208,3 +208,15 @@ fn a_person_decides_between_disks_that_contradict_each_other() {
         assert_eq!(verdict(&guard, &view).1.contains("have the hash"), differs);
     }
 }
+
+#[test]
+fn separate_clusters_list_none_of_each_others_members() {
+    let mut view = three(|view| status(view, 3).cluster_id += 1);
+    assert!(!view.cluster.has_separate_clusters());
+    status(&mut view, 3).members.as_mut().unwrap().drain(..2);
+    assert!(!view.cluster.has_separate_clusters());
+    for n in [1, 2] {
+        status(&mut view, n).members.as_mut().unwrap().pop();
+    }
+    assert!(view.cluster.has_separate_clusters());
+}
