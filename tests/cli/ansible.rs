@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use crate::environment::isolated;
 use crate::support::{CommandOutput, Fixture, PATH, Sandbox, install_fake_sudo};
@@ -441,8 +441,16 @@ fn without_ansible_plugins_are_named_and_its_saved_output_is_read() {
     );
 }
 
+/// Returns the directory with Ansible's commands.
+fn install_ansible() -> String {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/setup/install.sh");
+    let installed = Command::new(script).arg("ansible").output().unwrap();
+    assert!(installed.status.success(), "{installed:?}");
+    let directory = String::from_utf8(installed.stdout).unwrap();
+    directory.trim().to_owned()
+}
+
 #[test]
-#[ignore = "needs ansible-core; `./test ansible` runs it"]
 fn asks_ansible_about_plugins() {
     let sandbox = repository("");
     write(
@@ -453,7 +461,7 @@ fn asks_ansible_about_plugins() {
             ("inventory/group_vars/later/vault.yml", VAULT),
         ],
     );
-    let path = format!("{PATH}:{}", std::env::var("PATH").unwrap());
+    let path = format!("{PATH}:{}", install_ansible());
     let run =
         |words: &[&str]| sandbox.runbook_with(&[("PATH", &path), ("LC_ALL", "C.UTF-8")], words);
     let shown = run(&[&["vars", "node1"], &WITH_PASSWORD[..]].concat());
