@@ -14,6 +14,8 @@ pub enum Operation {
     /// Deletes the data directory of a stopped member.
     Forget(usize),
     Put(usize, String),
+    /// Writes a value that takes many pages of the database.
+    PutLarge(usize, String),
     Delete(usize, String),
     /// Through, member, as a learner.
     Add(usize, usize, bool),
@@ -91,6 +93,8 @@ pub const SETTLE_TIME: Duration = Duration::from_millis(6_200);
 pub const UNSETTLED_TIME: Duration = Duration::from_millis(3_500);
 /// Sizes of the values that fill a database. After the last, no page is free.
 pub const VALUE_SIZES: [usize; 3] = [1_000_000, 20_000, 1_000];
+/// Size of the value of [`Operation::PutLarge`].
+pub const LARGE_VALUE: usize = 400_000;
 /// From this size on, a database counts as large.
 pub const LARGE: i64 = 8 << 20;
 /// Quota of all members.

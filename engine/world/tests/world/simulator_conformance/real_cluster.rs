@@ -14,7 +14,9 @@ use runbook_run::{ChangeError, ChangeTarget};
 use runbook_world::etcd::{CredentialFiles, Members, NoForward};
 
 use super::observation::MemberNames;
-use super::operations::{Operation, OperationResult, StartOptions, VALUE_SIZES, at_port};
+use super::operations::{
+    LARGE_VALUE, Operation, OperationResult, StartOptions, VALUE_SIZES, at_port,
+};
 use crate::etcd::TestCluster;
 
 /// Timeout for calls that aren't answered, according to the simulator.
@@ -117,6 +119,7 @@ impl RealCluster {
         };
         let through = match operation {
             Operation::Put(t, _)
+            | Operation::PutLarge(t, _)
             | Operation::Delete(t, _)
             | Operation::Add(t, _, _)
             | Operation::Promote(t, _)
@@ -164,6 +167,10 @@ impl RealCluster {
         match operation {
             Operation::Put(_, key) => {
                 let put = client.put(key.as_str(), "a value", None);
+                within(limit, put).await?;
+            }
+            Operation::PutLarge(_, key) => {
+                let put = client.put(key.as_str(), "7".repeat(LARGE_VALUE), None);
                 within(limit, put).await?;
             }
             Operation::Delete(_, key) => {

@@ -345,13 +345,9 @@ fn planned(pair: &ClusterPair) -> Vec<Operation> {
     let leader = ClusterChange::MoveLeader { from: host(0) };
     let compact = |keep| ClusterChange::Compact { keep };
     let disarm = ClusterChange::DisarmNospace { member: host(0) };
-    let defragment = |above| ClusterChange::Defragment {
-        member: host(1),
-        above,
-    };
-    let rewrite = |n| ClusterChange::Defragment {
+    let defragment = |n, above| ClusterChange::Defragment {
         member: host(n),
-        above: 0,
+        above,
     };
     let changes = [
         leader.clone(),
@@ -361,7 +357,9 @@ fn planned(pair: &ClusterPair) -> Vec<Operation> {
         add.clone(),
         add,
     ];
-    let mut all: Vec<_> = changes.into_iter().map(|c| Change(0, c)).collect();
+    // A small database may have no free page at all, which leaves nothing to defragment.
+    let mut all = vec![PutLarge(0, "a".to_owned()), put(0, "a"), Compact(0, 0)];
+    all.extend(changes.into_iter().map(|c| Change(0, c)));
     all.push(Start(3, existing(&[0, 1, 2, 3])));
     all.push(Change(1, promote.clone()));
     all.push(Change(0, promote));
@@ -370,10 +368,9 @@ fn planned(pair: &ClusterPair) -> Vec<Operation> {
     for keep in [1, 1, 100] {
         all.push(Change(3, compact(keep)));
     }
-    all.push(Change(1, defragment(1 << 30)));
-    all.push(Change(1, defragment(0)));
-    // One of them is the leader, which first hands over.
-    all.extend((0..3).map(|n| Change(n, rewrite(n))));
+    all.push(Change(1, defragment(1, 1 << 30)));
+    // The leader refuses: it would have to hand over first, and no other member is asked.
+    all.extend((0..3).map(|n| Change(n, defragment(n, 0))));
     all.push(Change(0, disarm));
     all.push(Change(0, remove.clone()));
     all.push(Change(2, remove.clone()));

@@ -12,7 +12,9 @@ use runbook_run::world::{Observe, Order, World};
 use runbook_sim::{EtcdError, File, Model, SimWorld, config_text, unit_text};
 
 use super::observation::{MemberNames, statuses};
-use super::operations::{Operation, OperationResult, QUOTA, StartOptions, VALUE_SIZES, at_port};
+use super::operations::{
+    LARGE_VALUE, Operation, OperationResult, QUOTA, StartOptions, VALUE_SIZES, at_port,
+};
 
 const RUN: &str = "r1";
 const SNAPSHOT: &str = "/var/tmp/saved.db";
@@ -143,6 +145,10 @@ impl SimulatedCluster {
             Operation::Put(t, key) => {
                 let t = self.host(*t);
                 result_of(self.edit(|m| m.write(&t, key, Some("a value"))))
+            }
+            Operation::PutLarge(t, key) => {
+                let (t, value) = (self.host(*t), "7".repeat(LARGE_VALUE));
+                result_of(self.edit(|m| m.write(&t, key, Some(&value))))
             }
             Operation::Delete(t, key) => {
                 let t = self.host(*t);
