@@ -227,6 +227,18 @@ impl View {
         each.collect()
     }
 
+    /// The other hosts with a sound database that couldn't be compared with this host's.
+    pub fn uncompared(&self, host: &HostName) -> Vec<&HostName> {
+        let is_compared = |other| {
+            let mut comparisons = self.comparisons(host);
+            comparisons.any(|(with, _, hashes)| with == other && hashes.is_some())
+        };
+        let hosts = self.sound_databases().map(|(other, _)| other);
+        hosts
+            .filter(|other| *other != host && !is_compared(*other))
+            .collect()
+    }
+
     /// The hosts whose disks have to be read to know whose data is the newest, or why a member
     /// doesn't answer.
     pub fn disks_to_read(&self, reading: DiskReading) -> Vec<&HostName> {

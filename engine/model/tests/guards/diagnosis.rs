@@ -205,7 +205,9 @@ fn a_person_decides_between_disks_that_contradict_each_other() {
             members: all(3),
             chosen: vec![host(1)],
         };
-        assert_eq!(verdict(&guard, &view).1.contains("have the hash"), differs);
+        let text = verdict(&guard, &view).1;
+        assert_eq!(text.contains("have the hash"), differs);
+        assert_eq!(text.contains("couldn't be compared"), compact_revision != 0);
     }
 }
 
