@@ -5,16 +5,14 @@ use runbook_model::host::MemberSpec;
 use runbook_snapshot::Wal;
 
 use super::names::{BadValue, normalize_path};
-use super::{PRELUDE, ProgramContext, wrap_program};
+use super::{ProgramContext, wrap_program};
 use crate::quote::words;
 
 const DISK: &str = include_str!("sh/disk.sh");
 
 fn program(context: &ProgramContext<'_>, call: &[String]) -> Result<String, BadValue> {
     let (assignments, call) = (context.assignments()?, words(call)?);
-    Ok(wrap_program(&format!(
-        "{PRELUDE}{DISK}{assignments}{call}\nexit"
-    )))
+    Ok(wrap_program(&[DISK], &format!("{assignments}{call}\nexit")))
 }
 
 /// A program that sends the files of the log, and before them the database if `with_database`.

@@ -1,6 +1,6 @@
 //! Compiles the programs for a host's lock, and for its journals and history.
 
-use super::{PRELUDE, ProgramContext, wrap_program};
+use super::{LOCK, MEMBER, ProgramContext, wrap_program};
 use crate::quote::{NulByte, words};
 
 const LOCKING: &str = include_str!("sh/locking.sh");
@@ -32,10 +32,11 @@ pub fn lock(context: &ProgramContext<'_>, command: LockCommand<'_>) -> Result<St
         LockCommand::ShowRun => "show_run".to_owned(),
         LockCommand::ShowHistory => "show_history".to_owned(),
     };
-    Ok(wrap_program(&format!(
-        "{PRELUDE}{}{}{LOCKING}{}state\n{call}\nframe end",
-        context.member_library()?,
-        context.lock_library()?,
+    let body = format!(
+        "{}{}{}state\n{call}\nframe end",
+        context.member_variables()?,
+        context.lock_variables()?,
         context.assignments()?,
-    )))
+    );
+    Ok(wrap_program(&[MEMBER, LOCK, LOCKING], &body))
 }

@@ -12,6 +12,7 @@
 //! | `answers`, `api_server`, `clock` | turn a probe's frames into facts |
 //! | `disk` | the programs that send a member's data |
 //! | `lock` | the programs for locks, and for the hosts' journals and histories |
+//! | `link` | adds the functions of `sh/` that a program calls |
 //! | `names` | checks paths and names |
 
 mod action;
@@ -19,6 +20,7 @@ mod answers;
 mod api_server;
 mod clock;
 mod disk;
+mod link;
 mod lock;
 mod names;
 mod order;
@@ -82,21 +84,21 @@ impl ProgramContext<'_> {
         ))
     }
 
-    /// `member.sh` with its variables.
-    fn member_library(&self) -> Result<String, NulByte> {
+    /// The variables of `member.sh`.
+    fn member_variables(&self) -> Result<String, NulByte> {
         let data_dir = word(self.data_dir)?;
         let is_local = if self.is_local { "1" } else { "" };
         Ok(format!(
-            "{MEMBER}DATA_DIR={data_dir}\nRESOLVED=\nIS_LOCAL={is_local}\n"
+            "DATA_DIR={data_dir}\nRESOLVED=\nIS_LOCAL={is_local}\n"
         ))
     }
 
-    /// `lock.sh` with its variables.
-    fn lock_library(&self) -> Result<String, NulByte> {
+    /// The variables of `lock.sh`.
+    fn lock_variables(&self) -> Result<String, NulByte> {
         let none = JournalUpdate::default();
         let journal = self.journal.unwrap_or(&none);
         Ok(format!(
-            "{LOCK}TURN={}\nOFFSET={}\nRECORDS={}\nSUMMARY={}\n",
+            "TURN={}\nOFFSET={}\nRECORDS={}\nSUMMARY={}\n",
             journal.turn,
             journal.offset,
             word(&journal.text)?,
@@ -105,8 +107,10 @@ impl ProgramContext<'_> {
     }
 }
 
-/// Wraps a program in a function. A shell runs a program while it reads it; wrapped, it runs
-/// completely, or not at all if the connection breaks while it is sent.
-fn wrap_program(body: &str) -> String {
+/// Adds the prelude and these libraries to a program, and wraps it in a function. A shell runs a
+/// program while it reads it; wrapped, it runs completely, or not at all if the connection breaks
+/// while it is sent.
+fn wrap_program(libraries: &[&str], body: &str) -> String {
+    let body = link::link(&[&[PRELUDE], libraries].concat(), body);
     format!("main() {{\n{body}\n}}\nmain\n")
 }

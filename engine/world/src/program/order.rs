@@ -3,8 +3,9 @@
 use runbook_model::action::{Access, Action, FileContent};
 
 use super::action::{FILES, access_words, compile, compile_file_action};
+use super::link::link;
 use super::names::{BadValue, check_name, normalize_path};
-use super::{PRELUDE, ProgramContext, wrap_program};
+use super::{LOCK, PRELUDE, ProgramContext, wrap_program};
 use crate::quote::{NulByte, word, words};
 
 const ACTION: &str = include_str!("sh/action.sh");
@@ -142,9 +143,10 @@ impl PartKey {
 pub fn receipt(context: &ProgramContext<'_>, key: &PartKey) -> Result<String, NulByte> {
     let assignments = context.assignments()?;
     let key = key.assignments()?;
-    Ok(wrap_program(&format!(
-        "{PRELUDE}{RUNNING}{RECEIPT}{assignments}{key}receipt"
-    )))
+    Ok(wrap_program(
+        &[RUNNING, RECEIPT],
+        &format!("{assignments}{key}receipt"),
+    ))
 }
 
 /// What to do about a reboot that hasn't begun.
@@ -169,10 +171,9 @@ pub fn reboot(
         RebootMode::Start { control_boot_id } => words(["start", control_boot_id])?,
     };
     let (assignments, key) = (context.assignments()?, key.assignments()?);
-    let lock = context.lock_library()?;
-    Ok(wrap_program(&format!(
-        "{PRELUDE}{lock}{REBOOT}{assignments}{key}I={at}\nreboot_host {arguments}"
-    )))
+    let lock = context.lock_variables()?;
+    let body = format!("{lock}{assignments}{key}I={at}\nreboot_host {arguments}");
+    Ok(wrap_program(&[LOCK, REBOOT], &body))
 }
 
 /// A program that runs the actions detached from the connection, within the time limit, and only
@@ -186,8 +187,8 @@ pub fn detached(
     let first = actions.first().map_or(0, |(at, _)| *at);
     let assignments = context.assignments().map_err(|e| (first, e.into()))?;
     let key = key.assignments().map_err(|e| (first, e.into()))?;
-    let lock = context.lock_library().map_err(|e| (first, e.into()))?;
-    let mut libraries: Vec<&str> = Vec::new();
+    let lock = context.lock_variables().map_err(|e| (first, e.into()))?;
+    let mut libraries = vec![PRELUDE, OUTER, ACTION];
     let (mut bodies, mut calls) = (String::new(), String::new());
     // Files that are written by the same call.
     let mut batch = Vec::new();
@@ -218,13 +219,11 @@ pub fn detached(
     }
     let limit = format!("{}.{:03}", limit_ms / 1000, limit_ms % 1000);
     let program = format!(
-        "{PRELUDE}{assignments}LIMIT={limit}\n{OUTER}{ACTION}{}{bodies}case $1 in\nouter) outer ;;\ninner){calls}\nsettle\nframe stopped\n;;\nesac\n",
-        libraries.concat()
+        "{assignments}LIMIT={limit}\n{bodies}case $1 in\nouter) outer ;;\ninner){calls}\nsettle\nframe stopped\n;;\nesac\n"
     );
-    let program = word(&program).map_err(|e| (first, e.into()))?;
-    Ok(wrap_program(&format!(
-        "{PRELUDE}{lock}{RUNNING}{LAUNCH}{assignments}{key}PROGRAM={program}\nlaunch"
-    )))
+    let program = word(&link(&libraries, &program)).map_err(|e| (first, e.into()))?;
+    let body = format!("{lock}{assignments}{key}PROGRAM={program}\nlaunch");
+    Ok(wrap_program(&[LOCK, RUNNING, LAUNCH], &body))
 }
 
 /// The path of the text file that an action writes.
@@ -270,8 +269,8 @@ pub fn uploads(
     let first = steps.first().map_or(0, UploadStep::index);
     let assignments = context.assignments().map_err(|e| (first, e.into()))?;
     let key = key.assignments().map_err(|e| (first, e.into()))?;
-    let lock = context.lock_library().map_err(|e| (first, e.into()))?;
-    let mut body = format!("{PRELUDE}{lock}{ACTION}{FILES}{RUNNING}{UPLOAD}{assignments}{key}");
+    let lock = context.lock_variables().map_err(|e| (first, e.into()))?;
+    let mut body = format!("{lock}{assignments}{key}");
     let mut calls = String::new();
     for step in steps {
         let index = step.index();
@@ -292,9 +291,8 @@ pub fn uploads(
         body.push_str(&format!("a{index}() {{ {call}; }}\n"));
         calls.push_str(&format!("upload_step {index} a{index}\n"));
     }
-    Ok(wrap_program(&format!(
-        "{body}begin_uploads\n{calls}end_uploads"
-    )))
+    let body = format!("{body}begin_uploads\n{calls}end_uploads");
+    Ok(wrap_program(&[LOCK, ACTION, FILES, RUNNING, UPLOAD], &body))
 }
 
 impl UploadStep<'_> {

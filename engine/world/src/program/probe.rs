@@ -13,7 +13,7 @@ use runbook_model::systemd::unit_name;
 
 use super::api_server::MANIFEST_LIMIT;
 use super::names::{check_name, normalize_path, path_component, sysctl_path};
-use super::{KnownTools, PRELUDE, ProgramContext, wrap_program};
+use super::{KnownTools, MEMBER, ProgramContext, wrap_program};
 use crate::quote::{NulByte, script_with, word, words};
 
 const PROBE: &str = concat!(
@@ -26,7 +26,7 @@ const V2_STORE: &str = include_str!("sh/v2_store.sh");
 
 /// The fixed parts of the program.
 #[cfg(test)]
-pub(super) const SOURCES: [&str; 4] = [PRELUDE, PROBE, V2_STORE, super::MEMBER];
+pub(super) const SOURCES: [&str; 4] = [super::PRELUDE, PROBE, V2_STORE, MEMBER];
 
 /// Time for one connection attempt in seconds, which allows for one lost packet. All attempts run
 /// at the same time.
@@ -71,7 +71,6 @@ pub fn probe(
     call_indexed(&mut calls, "data_dir", &request.data_dirs)?;
     if let Some(query) = &request.v2_store {
         let dirs = normalize_paths([&query.snap_dir, &query.wal_dir]);
-        calls.push_str(V2_STORE);
         call(&mut calls, "v2_keys", &dirs)?;
     }
     call(&mut calls, "disks", &normalize_paths(&request.disks))?;
@@ -113,16 +112,14 @@ pub fn probe(
         calls.push_str(&compile_evidence(query)?);
     }
     if request.cluster.is_some() {
-        calls.push_str(&context.member_library()?);
+        calls.push_str(&context.member_variables()?);
         calls.push_str("held_lock\n");
     }
     calls.push_str(&compile_connects(&request.endpoints)?);
     compile_own_programs(&mut calls, request)?;
     calls.push_str("frame end\n");
-    Ok(wrap_program(&format!(
-        "{PRELUDE}{PROBE}{}{calls}",
-        context.assignments()?
-    )))
+    let libraries = [PROBE, V2_STORE, MEMBER, OWN_PROGRAM, IMAGE_TOOL];
+    Ok(wrap_program(&libraries, &(context.assignments()? + &calls)))
 }
 
 fn compile_evidence(query: &EvidenceQuery) -> Result<String, NulByte> {
@@ -172,7 +169,7 @@ fn compile_tools(request: &ProbeRequest, known_tools: &KnownTools) -> Result<Str
     let can_restore = if can_restore { "yes" } else { "''" };
     let helpers = words(HELPERS)?;
     let mut calls = format!(
-        "{IMAGE_TOOL}server_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n\
+        "server_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n\
          missing_programs {helpers}\netcd_files {dirs}\n"
     );
     if request.etcdutl_version {
@@ -236,9 +233,6 @@ fn compile_contents(calls: &mut String, request: &ProbeRequest) -> Result<(), Nu
 }
 
 fn compile_own_programs(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {
-    if !request.programs.is_empty() {
-        calls.push_str(OWN_PROGRAM);
-    }
     for (at, program) in request.programs.iter().enumerate() {
         let (bytes, text) = (
             OUTPUT_LIMIT + 1,

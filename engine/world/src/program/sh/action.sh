@@ -58,20 +58,19 @@ must() { "$@" || fail "\`$1\` failed on this host" $?; }
 bounded() {
   unbuffered=
   ! command -v stdbuf >/dev/null || unbuffered='stdbuf -o0'
-  rm -f "$D/$I.rc"
+  [ ! -e "$D/$I.rc" ] || rm -f "$D/$I.rc"
   { "$@"; printf '%s\n' $? >"$D/$I.rc"; } 2>&1 | {
     $unbuffered head -c 65536
     mkfifo "$D/$I.fifo"
     wc -c <"$D/$I.fifo" >"$D/$I.count" &
     tee "$D/$I.fifo" | tail -c 65536 >"$D/$I.tail"
     wait
-    rm -f "$D/$I.fifo"
     if [ -s "$D/$I.tail" ]; then
       read -r more <"$D/$I.count"
       frame more "$I" "$more"
       cat "$D/$I.tail"
     fi
-    rm -f "$D/$I.tail" "$D/$I.count"
+    rm -f "$D/$I.fifo" "$D/$I.tail" "$D/$I.count"
   }
   BOUNDED=255
   [ ! -s "$D/$I.rc" ] || read -r BOUNDED <"$D/$I.rc"

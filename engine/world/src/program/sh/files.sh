@@ -263,9 +263,8 @@ keep_files() {
   done
   [ $# -gt 1 ] || return 0
   copies=$D/kept
-  [ -d "${KEPT%/*}" ] || must mkdir -m 700 -- "${KEPT%/*}"
-  must rm -rf -- "$copies"
-  must mkdir -m 700 -- "$copies"
+  [ ! -e "$copies" ] || must rm -rf -- "$copies"
+  must mkdir -p -m 700 -- "${KEPT%/*}" "$copies"
   # Elsewhere, cp of coreutils 9.1 doesn't find the parents.
   (cd / && exec cp -a --parents -t "$copies" -- "$@") || fail "files cannot be copied to \`$copies\` (is the disk full?)" $?
   for P do

@@ -14,7 +14,8 @@ lists_of() {
   case $PACKAGE_MANAGER in apt) KIND=deb ;; *) KIND=rpm ;; esac
 }
 
-# recorded CHANGE KEY ARGUMENT...: a later attempt of the step keeps the first one's list.
+# recorded SUFFIX KEY ARGUMENT...: calls the function of this kind of package with that suffix. A later
+# attempt of the step keeps the first one's list.
 recorded() {
   change=$1
   lists_of "$2"
@@ -25,14 +26,14 @@ recorded() {
   fi
   rm -f -- "$LISTS.after"
   trap '[ "$KIND" != deb ] || keep_marks; list_packages "$LISTS.after"' EXIT
-  "${KIND}_$change" "$@"
+  "$KIND$change" "$@"
 }
 
 # package_install KEY NAME VERSION NAME VERSION ...: fails rather than remove a package that conflicts.
-package_install() { recorded install "$@"; }
+package_install() { recorded _install "$@"; }
 
 # package_remove KEY NAME: fails if other packages need it.
-package_remove() { recorded remove "$@"; }
+package_remove() { recorded _remove "$@"; }
 
 # package_restore KEY
 package_restore() {

@@ -13,10 +13,14 @@ base() {
   [ ! -r /proc/sys/kernel/hostname ] || IFS= read -r name </proc/sys/kernel/hostname
   [ ! -r /proc/sys/kernel/osrelease ] || IFS= read -r kernel </proc/sys/kernel/osrelease
   [ ! -r /proc/meminfo ] || read -r _ memory _ </proc/meminfo
+  # Starting a program takes longer than all of the above. Only newer kernels have the file.
+  arch= user=root
+  [ ! -r /proc/sys/kernel/arch ] || IFS= read -r arch </proc/sys/kernel/arch
+  [ "$WHO" = 0 ] || user=$(id -un)
   systemd=0
   [ ! -d /run/systemd/system ] || systemd=1
   frame base
-  printf '%s\n' "$machine" "$boot" "$name" "$(uname -m)" "$(nproc)" "$memory" "$(id -un)" "$systemd" "$kernel"
+  printf '%s\n' "$machine" "$boot" "$name" "${arch:-$(uname -m)}" "$(nproc)" "$memory" "$user" "$systemd" "$kernel"
   frame os
   [ ! -r /etc/os-release ] || while IFS= read -r os_line; do
     case $os_line in ID=* | VERSION_ID=*) printf '%s\n' "$os_line" ;; esac

@@ -94,6 +94,7 @@ unit_start() {
     *) unit_failed "$2" 'did not start' $status ;;
   esac
   unit_state "$2"
+  before=$RESTARTS
   # A service that reports its readiness is running, and timers have no type. Watch any other for a
   # second.
   case $TYPE in
@@ -106,18 +107,22 @@ unit_reload() {
   changed
   timeout "$2" systemctl reload -- "$1" || unit_failed "$1" 'did not reload' $?
   # Most reloads only send a signal, and a service may exit when it reads the new configuration.
+  before=$RESTARTS
+  unit_state "$1"
   unit_watch "$1" 10
 }
 
-# unit_watch UNIT LOOKS: fails if it exits. The looks are a tenth of a second apart.
+# unit_watch UNIT LOOKS: fails if it exits, or has restarted more often than $before. The first look
+# is the state that was just read, and the others are a tenth of a second apart.
 unit_watch() {
-  before=$RESTARTS looks=$2
-  while [ "$looks" -gt 0 ]; do
-    unit_state "$1"
+  looks=$2
+  while :; do
     case $ACTIVE.$TYPE in active.* | reloading.* | inactive.oneshot) ;; *) unit_failed "$1" 'did not stay active' ;; esac
     [ "$RESTARTS" = "$before" ] || unit_failed "$1" 'restarts in a loop'
     looks=$((looks - 1))
-    [ "$looks" = 0 ] || sleep 0.1
+    [ "$looks" -gt 0 ] || return 0
+    sleep 0.1
+    unit_state "$1"
   done
 }
 
