@@ -17,6 +17,7 @@ use crate::guard::running_probe;
 use crate::host::{HostName, MemberSpec, Scheme};
 use crate::installation::differences::address_difference;
 use crate::installation::{own_process, several_etcds};
+use crate::quorum::Quorum;
 use crate::view::View;
 
 const WAITS_FOR_LEADER: &str = "etcd is running, and its log says that it waits for a leader";
@@ -81,6 +82,19 @@ impl View {
                 self.unusable_certificates = Some(detail);
             }
         }
+    }
+
+    /// The quorum if the hosts show that no member runs, even if no member was asked.
+    pub fn quorum_if_all_down(&self) -> Option<Quorum> {
+        let is_down = |(host, spec)| {
+            let facts = self.facts(host);
+            facts.is_some_and(|facts| absence(spec, facts, self).is_some())
+        };
+        (!self.specs.is_empty() && self.specs.iter().all(is_down)).then_some(Quorum {
+            voters: self.specs.len(),
+            healthy: 0,
+            unknown: 0,
+        })
     }
 
     /// Why this machine lacks the certificates to ask a member, now or once the member runs again.

@@ -42,9 +42,9 @@ pub fn choose(step: &PlanStep, pending: &[HostName], view: &View) -> Batch {
     }
 }
 
-/// Whether the order of a step's hosts depends on what the members report.
-pub fn needs_members(step: &PlanStep) -> bool {
-    step.leader_last || step.strategy == Strategy::RollingQuorumSafe
+/// Whether the choice among these hosts depends on what the members report.
+pub fn needs_members(step: &PlanStep, pending: &[HostName]) -> bool {
+    (step.leader_last && pending.len() > 1) || step.strategy == Strategy::RollingQuorumSafe
 }
 
 /// Members that don't answer go first: work on them costs no quorum. Then as many healthy voters as

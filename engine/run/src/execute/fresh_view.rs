@@ -1,5 +1,6 @@
 //! Observes the cluster: for guards, and once more at the end of the run.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use runbook_model::event::Event;
@@ -9,6 +10,7 @@ use runbook_model::quorum::Quorum;
 use runbook_model::view::{Needs, View};
 use tokio::time::Instant;
 
+use super::last_view::LastView;
 use super::{Executor, RunError};
 use crate::observe::{observe, observe_guards};
 use crate::stop::Stop;
@@ -24,10 +26,12 @@ impl<W: World> Executor<W> {
     pub(super) async fn fresh_view(
         &mut self,
         guards: &[&PlannedGuard],
-        more: Needs,
-    ) -> Result<Option<View>, RunError> {
+        mut asked: Needs,
+    ) -> Result<Option<Arc<View>>, RunError> {
+        self.last_view = None;
         let mut stop = self.options.stop.clone();
         let specs = &self.plan.members;
+        let more = asked.clone();
         let view = tokio::select! {
             view = observe_guards(&self.world, guards, more, specs, self.options.forks) => view,
             () = stop.at_least(Stop::Finish) => {
@@ -35,8 +39,20 @@ impl<W: World> Executor<W> {
                 return Ok(None);
             }
         };
-        if !specs.is_empty() && all_queried(&view) {
-            self.record_quorum(view.quorum())?;
+        let quorum = match !specs.is_empty() && all_queried(&view) {
+            true => Some(view.quorum()),
+            false => view.quorum_if_all_down(),
+        };
+        if let Some(quorum) = quorum {
+            self.record_quorum(quorum)?;
+        }
+        let view = Arc::new(view);
+        let passive = guards.iter().map(|guard| self.passive_needs(guard));
+        // A program or a write test may have taken long since the view was made.
+        if let Some(all) = passive.collect::<Option<Vec<_>>>() {
+            all.into_iter().for_each(|needs| asked.merge(needs));
+            let (needs, view) = (asked, view.clone());
+            self.last_view = Some(LastView { needs, view });
         }
         Ok(Some(view))
     }
@@ -58,13 +74,16 @@ impl<W: World> Executor<W> {
         let mut needs = needs(&Guard::QuorumLost { members }, &specs);
         // Only the hosts of members that don't answer are asked.
         needs.hosts.clear();
+        let is_electing = |view: &View| view.cluster.serving().any(|(_, s)| s.leader == 0);
+        if let Some(view) = self.last_view(&needs).filter(|view| !is_electing(view)) {
+            return self.record_quorum(view.quorum());
+        }
         let since = Instant::now();
         let mut stop = self.options.stop.clone();
         let observe_until_settled = async {
             loop {
                 let view = observe(&self.world, &needs, &specs, self.options.forks).await;
-                let electing = view.cluster.serving().any(|(_, status)| status.leader == 0);
-                if !electing || since.elapsed() >= ELECTION_TIMEOUT {
+                if !is_electing(&view) || since.elapsed() >= ELECTION_TIMEOUT {
                     return view;
                 }
                 self.world.sleep(ELECTION_POLL_MS).await;

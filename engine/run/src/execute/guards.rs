@@ -81,12 +81,23 @@ impl<W: World> Executor<W> {
         Ok(failure)
     }
 
-    /// Checks a condition until it holds, within the plan's time limit.
+    /// Checks a condition until it holds, within the plan's time limit. See
+    /// [`Self::needs_ahead`] for `ahead`.
     pub(super) async fn wait_for_guard(
         &mut self,
         step: Option<usize>,
         guard: &PlannedGuard,
+        ahead: &Needs,
     ) -> Result<Option<RunFailure>, RunError> {
+        let needs = self.passive_needs(guard);
+        let last = needs.as_ref().and_then(|needs| self.last_view(needs));
+        let verdict = last.map(|view| evaluate_planned(guard, &[], &view));
+        if let Some(verdict) = verdict.filter(Verdict::holds) {
+            self.record(vec![guard_event(step, guard, &[], verdict)])?;
+            return Ok(None);
+        }
+        // Only the first look is for later checks, too: it would be repeated for nothing.
+        let mut more = needs.map(|_| ahead.clone());
         let started = Instant::now();
         let limit = guard
             .within_ms
@@ -95,7 +106,8 @@ impl<W: World> Executor<W> {
         let mut pause = FIRST_PAUSE_MS;
         let mut shown = None;
         loop {
-            let Some(view) = self.fresh_view(&[guard], Needs::default()).await? else {
+            let more = more.take().unwrap_or_default();
+            let Some(view) = self.fresh_view(&[guard], more).await? else {
                 return Ok(Some(RunFailure::Interrupted));
             };
             let verdict = evaluate_planned(guard, &[], &view);

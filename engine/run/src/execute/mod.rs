@@ -5,6 +5,7 @@ mod copies;
 mod deliver;
 mod fresh_view;
 mod guards;
+mod last_view;
 mod locks;
 mod orders;
 mod reconcile;
@@ -36,6 +37,7 @@ use crate::stop::{Stop, StopSignal};
 use crate::world::World;
 
 use copies::HostCopies;
+use last_view::LastView;
 pub use locks::lock_hosts;
 
 /// How the reason for a rollback begins if no failure caused it.
@@ -257,6 +259,8 @@ struct Executor<W> {
     new_snapshots: BTreeMap<String, SnapshotFacts>,
     /// The quorum as this process last saw it: an earlier process's view may be outdated.
     quorum: Option<Quorum>,
+    /// None once the run has sent an order or has waited.
+    last_view: Option<LastView>,
 }
 
 impl<W: World> Executor<W> {
@@ -281,6 +285,7 @@ impl<W: World> Executor<W> {
             retries: BTreeMap::new(),
             new_snapshots: BTreeMap::new(),
             quorum: None,
+            last_view: None,
         }
     }
 
@@ -421,7 +426,10 @@ impl<W: World> Executor<W> {
                     return Ok(RunEnd::Interrupted);
                 }
                 Next::Step(step) => self.run_step(step).await?.into(),
-                Next::Ensure(guard) => self.wait_for_guard(None, guard).await?.into(),
+                Next::Ensure(guard) => {
+                    let ahead = self.needs_ahead(self.next_ensures(self.state.cursor));
+                    self.wait_for_guard(None, guard, &ahead).await?.into()
+                }
                 Next::Undo(step, hosts) => self.undo_step(step, hosts).await?.into(),
                 Next::End(end) => Flow::End(end),
             };
@@ -460,6 +468,7 @@ impl<W: World> Executor<W> {
         &mut self,
         question: impl FnOnce() -> bool + Send + 'static,
     ) -> Result<Option<bool>, RunError> {
+        self.last_view = None;
         let mut stop = self.options.stop.clone();
         let answer = tokio::select! {
             answer = tokio::task::spawn_blocking(question) => answer.unwrap_or(false),
@@ -512,6 +521,7 @@ impl<W: World> Executor<W> {
 
     /// Waits; false: the operator wants to stop.
     async fn pause(&mut self, ms: u64) -> Result<bool, RunError> {
+        self.last_view = None;
         let mut stop = self.options.stop.clone();
         tokio::select! {
             () = self.world.sleep(ms) => {}

@@ -84,6 +84,7 @@ impl<W: World> Executor<W> {
         &mut self,
         tasks: Vec<Task>,
     ) -> Result<BTreeMap<HostName, OrderEnd>, RunError> {
+        self.last_view = None;
         let mut waiting: VecDeque<_> = tasks.into();
         let mut running = JoinSet::new();
         let mut in_flight: BTreeMap<HostName, Order> = BTreeMap::new();

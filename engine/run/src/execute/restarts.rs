@@ -66,31 +66,50 @@ impl<W: World> Executor<W> {
         Some(RunFailure::Refused(format!("{why}; {help}")))
     }
 
-    /// Checks that the members on these hosts run with the binary and the settings that the run gave
-    /// them, if the step has started them.
-    pub(super) async fn check_starts(
-        &mut self,
+    /// The members on these hosts that the step starts.
+    fn starts<'h>(
+        &self,
         step: &PlanStep,
-        hosts: &[HostName],
-    ) -> Result<Option<RunFailure>, RunError> {
+        hosts: &'h [HostName],
+    ) -> Vec<(&'h HostName, PlannedStart)> {
         let planned = |host| Some((host, PlannedStart::of(&self.plan, step.number, host)?));
-        let starts: Vec<_> = hosts.iter().filter_map(planned).collect();
+        hosts.iter().filter_map(planned).collect()
+    }
+
+    /// What [`Self::check_starts`] has to know about these hosts.
+    pub(super) fn start_needs(&self, step: &PlanStep, hosts: &[HostName]) -> Needs {
         let mut needs = Needs::default();
-        needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
-        for (host, spec) in &self.plan.members {
-            if starts.iter().any(|(started, _)| *started == host) {
+        for (host, _) in self.starts(step, hosts) {
+            if let Some(spec) = self.plan.members.get(host) {
+                needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
                 needs.hosts.insert(host.clone(), installation_probe(spec));
                 needs.members.insert(host.clone(), spec.clone());
             }
         }
-        if starts.is_empty() {
+        needs
+    }
+
+    /// Checks that the members on these hosts run with the binary and the settings that the run gave
+    /// them, if the step has started them. See [`Self::needs_ahead`] for `ahead`.
+    pub(super) async fn check_starts(
+        &mut self,
+        step: &PlanStep,
+        hosts: &[HostName],
+        ahead: &Needs,
+    ) -> Result<Option<RunFailure>, RunError> {
+        let (starts, mut needs) = (self.starts(step, hosts), self.start_needs(step, hosts));
+        let difference = |view: &View| {
+            let mut starts = starts.iter();
+            starts.find_map(|(host, start)| start.difference(view, host))
+        };
+        let last = self.last_view(&needs);
+        if starts.is_empty() || last.is_some_and(|view| difference(&view).is_none()) {
             return Ok(None);
         }
-        let Some(view) = self.fresh_view(&[], needs).await? else {
-            return Ok(Some(RunFailure::Interrupted));
-        };
-        let mut starts = starts.iter();
-        let difference = starts.find_map(|(host, start)| start.difference(&view, host));
-        Ok(difference.map(RunFailure::NotEnsured))
+        needs.merge(ahead.clone());
+        Ok(match self.fresh_view(&[], needs).await? {
+            Some(view) => difference(&view).map(RunFailure::NotEnsured),
+            None => Some(RunFailure::Interrupted),
+        })
     }
 }

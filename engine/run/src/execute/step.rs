@@ -1,6 +1,7 @@
 //! One step: batches in order, each after its guards; then its `ensure` conditions.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use runbook_model::event::{Event, StepEnd};
 use runbook_model::facts::HostError;
@@ -9,7 +10,7 @@ use runbook_model::host::HostName;
 use runbook_model::plan::{
     Change, HostWork, OnUnreachable, PlanStep, PlannedAction, PlannedGuard, Strategy,
 };
-use runbook_model::view::{Needs, View};
+use runbook_model::view::Needs;
 use tokio::time::Instant;
 
 use super::deliver::{Mode, OrderEnd};
@@ -98,15 +99,9 @@ impl<W: World> Executor<W> {
                 .iter()
                 .any(|host| self.must_finish_first(step, host));
             if (check_due && rolling && !retries) || (finished && (check_due || !ensured)) {
-                for mut guard in step.ensures.iter().cloned() {
-                    guard.guard.skip_programs_on(&self.unfinished(step));
-                    if let Some(failure) = self.wait_for_guard(Some(step.number), &guard).await? {
-                        return Ok(Some(failure));
-                    }
-                }
                 let mut done = self.done_hosts(step);
                 done.retain(|host| !checked.contains(host));
-                if let Some(failure) = self.check_starts(step, &done).await? {
+                if let Some(failure) = self.check_results(step, &done, finished).await? {
                     return Ok(Some(failure));
                 }
                 checked.extend(done);
@@ -127,6 +122,30 @@ impl<W: World> Executor<W> {
                 return Ok(failure);
             }
         }
+    }
+
+    /// Checks the step's `ensure` conditions, and the members that it has started on the hosts in
+    /// `done`.
+    async fn check_results(
+        &mut self,
+        step: &PlanStep,
+        done: &[HostName],
+        is_last_batch: bool,
+    ) -> Result<Option<RunFailure>, RunError> {
+        let mut ensures = step.ensures.clone();
+        for guard in &mut ensures {
+            guard.guard.skip_programs_on(&self.unfinished(step));
+        }
+        let next = self.next_ensures(self.state.cursor + 1);
+        let mut ahead = self.needs_ahead(ensures.iter().chain(next.filter(|_| is_last_batch)));
+        ahead.merge(self.start_needs(step, done));
+        for guard in &ensures {
+            let failure = self.wait_for_guard(Some(step.number), guard, &ahead);
+            if let Some(failure) = failure.await? {
+                return Ok(Some(failure));
+            }
+        }
+        self.check_starts(step, done, &ahead).await
     }
 
     /// Whether a host failed or may be rebooting: its member may be the reason why an `ensure` isn't
@@ -240,12 +259,12 @@ impl<W: World> Executor<W> {
         let guards = self.step_guards(step);
         let guards: Vec<_> = guards.iter().collect();
         let mut needs = self.stop_needs(step, &fresh);
-        if needs_members(step) {
+        if needs_members(step, &fresh) {
             needs.members = self.plan.members.clone();
             needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
         }
         let view = if guards.is_empty() && needs == Needs::default() {
-            View::default()
+            Arc::default()
         } else {
             match self.fresh_view(&guards, needs).await? {
                 Some(view) => view,

@@ -1,5 +1,7 @@
 //! Undoes steps on hosts: in a rollback, or where a step with `on failure undo` failed.
 
+use std::sync::Arc;
+
 use std::time::Duration;
 
 use runbook_model::action::{Action, ServiceState};
@@ -152,7 +154,7 @@ impl<W: World> Executor<W> {
     }
 
     /// What the members report now; none: the operator wants to stop.
-    async fn member_view(&mut self) -> Result<Option<View>, RunError> {
+    async fn member_view(&mut self) -> Result<Option<Arc<View>>, RunError> {
         let mut needs = Needs {
             members: self.plan.members.clone(),
             ..Needs::default()

@@ -25,6 +25,7 @@ mod rollback;
 mod rolling;
 mod saved_plan;
 mod scenario;
+mod shared_views;
 mod stop;
 mod takeover;
 mod undo_on_failure;

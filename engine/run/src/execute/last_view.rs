@@ -1,0 +1,56 @@
+//! Checks that follow each other share one look at the cluster.
+//!
+//! Only the checks after a change do, and only while the run neither acts nor waits. A shared view
+//! can let a check pass. If it doesn't, the check looks again, as it would have anyway.
+
+use std::sync::Arc;
+
+use runbook_model::guard::{Guard, needs};
+use runbook_model::plan::{PlanItem, PlannedGuard};
+use runbook_model::view::{Needs, View};
+
+use super::Executor;
+use crate::world::World;
+
+pub(super) struct LastView {
+    /// What was asked.
+    pub(super) needs: Needs,
+    pub(super) view: Arc<View>,
+}
+
+impl<W: World> Executor<W> {
+    /// The last view, if it is still current and shows all of this.
+    pub(super) fn last_view(&self, needs: &Needs) -> Option<Arc<View>> {
+        let last = self.last_view.as_ref()?;
+        let mut both = last.needs.clone();
+        both.merge(needs.clone());
+        (both == last.needs).then(|| last.view.clone())
+    }
+
+    /// What a guard needs; none if it writes or runs a program, which must happen in its own turn.
+    pub(super) fn passive_needs(&self, guard: &PlannedGuard) -> Option<Needs> {
+        let is_active = matches!(guard.guard, Guard::Writable { .. } | Guard::Succeeds { .. });
+        (!is_active).then(|| needs(&guard.guard, &self.plan.members))
+    }
+
+    /// What the first of these checks should observe, so that the others needn't look again.
+    pub(super) fn needs_ahead<'g>(&self, guards: impl Iterator<Item = &'g PlannedGuard>) -> Needs {
+        let mut all = Needs::default();
+        for needs in guards.map_while(|guard| self.passive_needs(guard)) {
+            all.merge(needs);
+        }
+        all
+    }
+
+    /// The plan's own `ensure` conditions from this item on, until anything else happens.
+    pub(super) fn next_ensures(&self, from: usize) -> impl Iterator<Item = &PlannedGuard> {
+        let items = self.plan.items.iter().skip(from);
+        let checks = items.map_while(|item| match item {
+            PlanItem::Ensure(guard) => Some(Some(&**guard)),
+            PlanItem::OutageBegins { .. } | PlanItem::OutageEnds => Some(None),
+            PlanItem::Step(step) if step.skipped.is_some() => Some(None),
+            PlanItem::Step(_) | PlanItem::Confirm { .. } | PlanItem::Irreversible { .. } => None,
+        });
+        checks.flatten()
+    }
+}
