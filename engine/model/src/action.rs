@@ -413,6 +413,18 @@ impl Action {
         }
     }
 
+    /// Whether it only touches a path that contains the run's id, which no one else uses.
+    pub fn is_scratch_work(&self, run: &str) -> bool {
+        match self {
+            Action::Directory { path, .. }
+            | Action::Upload { dest: path, .. }
+            | Action::RemoveUpload { path }
+            | Action::RemoveCreated { path, .. }
+            | Action::TrialRestore { scratch: path, .. } => path.contains(run),
+            _ => false,
+        }
+    }
+
     /// Whether it runs on the host itself: not on the control host, and not through etcd's API.
     pub const fn is_on_host(&self) -> bool {
         !matches!(

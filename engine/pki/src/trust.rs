@@ -25,7 +25,7 @@ pub fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, Certifica
 
 /// The certificates that a cluster trusts: one CA, or several during a rotation. A certificate that
 /// isn't a CA stands only for itself.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trust {
     roots: Vec<CertificateDer<'static>>,
     ca_certificates: Vec<CertificateInfo>,

@@ -157,19 +157,8 @@ struct RehearsalBuilder<'a> {
 impl RehearsalBuilder<'_> {
     /// Whether the work touches only what the run itself creates.
     fn is_harmless(&self, work: &HostWork) -> bool {
-        work.actions.iter().all(|planned| match &planned.action {
-            Action::Directory { path, .. }
-            | Action::Upload { dest: path, .. }
-            | Action::RemoveUpload { path }
-            | Action::RemoveCreated { path, .. }
-            | Action::TrialRestore { scratch: path, .. } => self.is_own_path(path),
-            _ => false,
-        })
-    }
-
-    /// Whether a path contains the run's id: then no one else uses it.
-    fn is_own_path(&self, path: &str) -> bool {
-        path.split('/').any(|part| part.contains(&self.plan.run))
+        let mut actions = work.actions.iter();
+        actions.all(|planned| planned.action.is_scratch_work(&self.plan.run))
     }
 
     /// The guards that a rehearsal needs. Those that protect the running cluster don't apply.

@@ -37,7 +37,8 @@ pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 /// A connection to one member. It never reconnects on its own, and never switches to another
-/// member.
+/// member. Clones share it.
+#[derive(Clone)]
 pub struct MemberConnection {
     client: Client,
     /// Sends no token, and only asks a member that has a leader: others can't log anyone in.
@@ -114,6 +115,29 @@ impl MemberConnection {
     /// When the time ends that was allowed for connecting.
     pub(crate) const fn deadline(&self) -> Instant {
         self.deadline
+    }
+
+    /// The same connection, as if it had just been opened with this time limit.
+    pub(super) fn with_limit(self, limit: Duration) -> Self {
+        let deadline = Instant::now() + limit;
+        Self { deadline, ..self }
+    }
+
+    pub(super) fn credentials(&self) -> &Credentials {
+        &self.credentials
+    }
+
+    pub(super) const fn route(&self) -> Route {
+        self.endpoint.route
+    }
+
+    /// Returns after `limit` if the member sends nothing until then, and otherwise never.
+    pub(super) async fn stays_silent(&self, limit: Duration) {
+        let before = self.recorder.record().received;
+        tokio::time::sleep(limit).await;
+        if self.recorder.record().received != before {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// The client for this member's API.

@@ -180,6 +180,18 @@ impl Credentials {
         }
     }
 
+    /// Whether both trust the same members, and are the same client to them.
+    pub(crate) fn is_same_client(&self, other: &Self) -> bool {
+        let is_same_tls = match (&self.tls, &other.tls) {
+            (Some(a), Some(b)) => {
+                let chains = [a, b].map(|tls| tls.identity.as_ref().map(|own| &own.chain));
+                a.trust == b.trust && a.server_name == b.server_name && chains[0] == chains[1]
+            }
+            (a, b) => a.is_none() && b.is_none(),
+        };
+        is_same_tls && self.login.as_ref().map(Arc::as_ptr) == other.login.as_ref().map(Arc::as_ptr)
+    }
+
     /// Whether there is only a CA.
     pub(crate) fn lacks_client_certificate(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.identity.is_none())

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `members` | entry point: finds the credentials and the route for each call |
 //! | `route`, `connection`, `tls` | open a connection, directly or through SSH |
+//! | `kept` | keeps connections for the next call |
 //! | `login` | logs in if etcd's authentication is enabled |
 //! | `probe` | reads one member's state |
 //! | `cluster_api` | makes the calls of planned changes |
@@ -20,6 +21,7 @@ mod connection;
 mod credentials;
 mod endpoint;
 mod error;
+mod kept;
 mod key_api;
 mod login;
 mod members;

@@ -14,8 +14,9 @@ use tokio::time::Instant;
 
 use super::connection::MemberConnection;
 use super::credentials::Credentials;
+use super::endpoint::ClientEndpoint;
 use super::error::{CallError, ConnectError, ShortDuration, one_line};
-use super::route::{Forward, Routes};
+use super::route::{Forward, Route, Routes};
 
 /// etcdctl's own default.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(5);
@@ -37,25 +38,23 @@ pub async fn member_probe<F: Forward>(
         0 => DEFAULT_LIMIT,
         ms => Duration::from_millis(ms),
     };
-    let error = match routes.connect(spec, credentials, limit).await {
-        Ok(connection) => match read_member(&connection, query, connection.deadline()).await {
-            Ok(mut status) => {
-                status.certificate_issued = issued_serial(spec);
-                return MemberProbe::Serving(Box::new(status));
-            }
-            Err(CallError::Timeout { .. }) => ConnectError::new(
-                SilentCause::Timeout,
-                format!(
-                    "{} accepted the request but didn't answer within {}",
-                    connection.endpoint(),
-                    ShortDuration(limit)
-                ),
-            ),
-            Err(error) => error.into_connect_error(),
-        },
-        Err(error) => error,
-    };
-    error.into()
+    let read = |connection| read_member(connection, query);
+    match routes.reusing(spec, credentials, limit, read).await {
+        Ok(mut status) => {
+            status.certificate_issued = issued_serial(spec);
+            MemberProbe::Serving(Box::new(status))
+        }
+        Err(CallError::Timeout { .. }) => {
+            let (endpoint, limit) = (
+                ClientEndpoint::new(spec, Route::Direct),
+                ShortDuration(limit),
+            );
+            let detail =
+                format!("{endpoint} accepted the request but didn't answer within {limit}");
+            ConnectError::new(SilentCause::Timeout, detail).into()
+        }
+        Err(error) => error.into_connect_error().into(),
+    }
 }
 
 /// Serial number of the server certificate that the control host has for a member.
@@ -66,19 +65,50 @@ fn issued_serial(spec: &MemberSpec) -> Option<String> {
 }
 
 async fn read_member(
-    connection: &MemberConnection,
+    connection: MemberConnection,
     query: MemberQuery,
-    deadline: Instant,
 ) -> Result<MemberStatus, CallError> {
-    let time_left = || deadline.saturating_duration_since(Instant::now());
+    // Calls that are sent together would each log in.
+    let asks_at_once = query.hash_at.is_none() && connection.credentials().login.is_none();
+    let early = async {
+        Ok(match asks_at_once {
+            true => Some(ask_details(&connection, None, 0).await),
+            false => None,
+        })
+    };
+    let (mut status, early) = tokio::try_join!(ask_status(&connection), early)?;
+    let size = status.db_size.unsigned_abs();
+    let wanted = query
+        .hash_at
+        .filter(|_| query.hash_up_to.is_none_or(|limit| size <= limit));
+    // The hashes show who is corrupt. etcd's alarm may blame a sound member, or none.
+    let wanted = wanted.or(status.has_alarm("CORRUPT").then_some(0));
+    let details = match early.filter(|_| wanted.is_none()) {
+        Some(details) => details,
+        None => ask_details(&connection, wanted, size).await,
+    };
+    status.members = details.members;
+    status.hash = details.hash;
+    status.denied = details.denied;
+    Ok(status)
+}
+
+fn time_left(connection: &MemberConnection) -> Duration {
+    let deadline = connection.deadline();
+    deadline.saturating_duration_since(Instant::now())
+}
+
+async fn ask_status(connection: &MemberConnection) -> Result<MemberStatus, CallError> {
     let started = Instant::now();
     let answer = connection
-        .call("status", time_left(), |mut client| async move {
+        .call("status", time_left(connection), |mut client| async move {
             client.status().await
         })
         .await;
     let answer = match answer {
-        Err(error) if error.is_denied() && connection.reports_no_leader(time_left()).await => {
+        Err(error)
+            if error.is_denied() && connection.reports_no_leader(time_left(connection)).await =>
+        {
             return Err(ConnectError::no_leader().into());
         }
         answer => answer?,
@@ -89,29 +119,35 @@ async fn read_member(
     status.certificate_not_after = connection.certificate().map(|c| c.not_after);
     status.certificate_serial = connection.certificate().map(|c| c.serial.clone());
     status.has_other_ca = connection.certificate().is_some_and(|c| c.has_other_ca);
+    Ok(status)
+}
 
-    // If these are refused, their results are unknown, but the member is up.
-    let members = connection.call("member list", time_left(), |mut client| async move {
+/// What a member may refuse to tell although it is up.
+struct Details {
+    members: Option<Vec<Member>>,
+    hash: Option<HashKv>,
+    denied: Option<String>,
+}
+
+/// Asks for the member list, and for the hash of a database of `size` bytes at a revision.
+async fn ask_details(connection: &MemberConnection, hash_at: Option<i64>, size: u64) -> Details {
+    let limit = time_left(connection);
+    let members = connection.call("member list", limit, |mut client| async move {
         client.member_list().await
     });
     // Without the role `root`, etcd refuses this before it looks at the revision.
-    let size = status.db_size.unsigned_abs();
-    let wanted = query
-        .hash_at
-        .filter(|_| query.hash_up_to.is_none_or(|limit| size <= limit));
-    // The hashes show who is corrupt. etcd's alarm may blame a sound member, or none.
-    let wanted = wanted.or(status.has_alarm("CORRUPT").then_some(0));
-    let revision = wanted.unwrap_or(NO_REVISION);
-    let hashing = Duration::from_secs(wanted.map_or(0, |_| size / HASHED_PER_SECOND));
-    let hash = connection.call("hashkv", time_left() + hashing, |mut client| async move {
+    let revision = hash_at.unwrap_or(NO_REVISION);
+    let hashing = Duration::from_secs(hash_at.map_or(0, |_| size / HASHED_PER_SECOND));
+    let hash = connection.call("hashkv", limit + hashing, |mut client| async move {
         client.hash_kv(revision).await
     });
     let (members, hash) = tokio::join!(members, hash);
     let denied = hash.as_ref().err().filter(|error| error.is_denied());
-    status.denied = denied.map(|error| error.clone().into_connect_error().detail);
-    status.members = members.ok().map(|answer| read_members(&answer));
-    status.hash = hash.ok().map(|answer| read_hash(&answer, revision));
-    Ok(status)
+    Details {
+        denied: denied.map(|error| error.clone().into_connect_error().detail),
+        members: members.ok().map(|answer| read_members(&answer)),
+        hash: hash.ok().map(|answer| read_hash(&answer, revision)),
+    }
 }
 
 fn read_status(answer: &StatusResponse) -> MemberStatus {

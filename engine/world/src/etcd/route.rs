@@ -18,12 +18,16 @@ use tokio::time::{Instant, timeout_at};
 use super::connection::{MemberConnection, Stream, open_tcp};
 use super::credentials::Credentials;
 use super::endpoint::ClientEndpoint;
-use super::error::ConnectError;
+use super::error::{CallError, ConnectError};
+use super::kept::KeptConnections;
 use crate::transport::{PipeError, SilentHosts};
 
 /// Time for a direct connection before SSH is tried, but never more than a third of the caller's
 /// limit.
 const DIRECT_LIMIT: Duration = Duration::from_millis(1500);
+
+/// Time for a first sign of life on a kept connection. A host that has lost power closes nothing.
+const KEPT_LIMIT: Duration = Duration::from_secs(1);
 
 /// How often a pipe must reach a member that forwarding didn't reach, before forwarding is given
 /// up. The first time, the member may have started between the two attempts.
@@ -108,6 +112,7 @@ struct Experience {
 pub struct Routes<F> {
     forward: F,
     by_host: Mutex<HashMap<HostName, Experience>>,
+    kept: KeptConnections,
 }
 
 impl<F: Forward> Routes<F> {
@@ -115,7 +120,48 @@ impl<F: Forward> Routes<F> {
         Self {
             forward,
             by_host: Mutex::default(),
+            kept: KeptConnections::default(),
         }
+    }
+
+    /// Makes calls that do no harm if they're repeated: on the connection of earlier calls, and if
+    /// that is broken or silent, on a new one.
+    pub(super) async fn reusing<T, C: Future<Output = Result<T, CallError>>>(
+        &self,
+        spec: &MemberSpec,
+        credentials: &Arc<Credentials>,
+        limit: Duration,
+        calls: impl Fn(MemberConnection) -> C,
+    ) -> Result<T, CallError> {
+        // Boxed, because calls are large futures, and so is every future that awaits them.
+        let calls = |connection: &MemberConnection| Box::pin(calls(connection.clone()));
+        if let Some(kept) = self.kept.get(spec, credentials) {
+            let kept = kept.with_limit(limit);
+            let answer = tokio::select! {
+                biased;
+                () = kept.stays_silent(KEPT_LIMIT.min(limit / 3)) => None,
+                answer = calls(&kept) => Some(answer),
+            };
+            if !matches!(answer, Some(Ok(_))) {
+                self.kept.close(&spec.host);
+            }
+            match answer {
+                None | Some(Err(CallError::Connection(_))) => {}
+                Some(answer) => return answer,
+            }
+        }
+        let connection = self.connect(spec, credentials, limit).await?;
+        let answer = calls(&connection).await?;
+        // A pipe would hold one of sshd's sessions.
+        if connection.route() != Route::Piped {
+            self.kept.keep(spec, connection);
+        }
+        Ok(answer)
+    }
+
+    /// All further calls open new connections.
+    pub fn close_kept(&self) {
+        self.kept.close_all();
     }
 
     /// Connects to a member by the first route that reaches it. The time for logging in to its host

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::SnapshotStreaming;
+use etcd_client::{Client, SnapshotStreaming};
 use runbook_backups::{
     Backup, BackupError, BackupKeys, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
     TemporaryFile,
@@ -18,7 +18,7 @@ use tokio::io::{AsyncWriteExt, BufWriter};
 
 use super::connection::MemberConnection;
 use super::credentials::{Credentials, CredentialsError};
-use super::error::{CallError, ConnectError, ShortDuration};
+use super::error::{CallError, ShortDuration};
 use super::part_file::PartFile;
 use super::route::{Forward, Routes};
 
@@ -177,17 +177,13 @@ pub async fn save_snapshot<F: Forward>(
         member: spec.name.clone(),
         source,
     };
-    let connect_error = |error: ConnectError| call_error(error.into());
-    let connection = routes
-        .connect(spec, credentials, CALL_LIMIT)
-        .await
-        .map_err(connect_error)?;
-    let status = connection
-        .call("status", CALL_LIMIT, |mut client| async move {
-            client.status().await
-        })
-        .await
-        .map_err(call_error)?;
+    let ask_status = |connection: MemberConnection| async move {
+        let status = |mut client: Client| async move { client.status().await };
+        let status = connection.call("status", CALL_LIMIT, status).await?;
+        Ok((connection, status))
+    };
+    let asked = routes.reusing(spec, credentials, CALL_LIMIT, ask_status);
+    let (connection, status) = asked.await.map_err(call_error)?;
     let part = PartFile::create(destination.path)?;
     part.check_room(u64::try_from(status.db_size()).unwrap_or(0))?;
     let sha256 = receive(&connection, spec, &part, destination.idle, progress).await?;

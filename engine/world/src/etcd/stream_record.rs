@@ -11,6 +11,8 @@ use tokio::sync::watch;
 pub(crate) struct StreamRecord {
     /// The first bytes received.
     pub(crate) first_bytes: Vec<u8>,
+    /// Number of all bytes received.
+    pub(crate) received: usize,
     /// The other side closed the stream.
     pub(crate) closed: bool,
     /// The TLS alert that the other side sent.
@@ -88,6 +90,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for RecordingStream<S> {
                 let had_room = buf.remaining() > 0 || !received.is_empty();
                 self.recorder.update(|record| {
                     record.closed |= received.is_empty() && had_room;
+                    record.received = record.received.wrapping_add(received.len());
                     let missing = FIRST_BYTES.saturating_sub(record.first_bytes.len());
                     let kept = missing.min(received.len());
                     record.first_bytes.extend_from_slice(&received[..kept]);

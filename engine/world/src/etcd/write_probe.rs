@@ -2,9 +2,11 @@
 
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use etcd_client::Client;
+use futures_util::future::join_all;
 use runbook_model::host::MemberSpec;
 use tokio::time::Instant;
 
@@ -53,21 +55,31 @@ pub async fn write_probe<F: Forward>(
     limit: Duration,
 ) -> Result<String, WriteProbeError> {
     let deadline = Instant::now() + limit;
-    let ((first, credentials), others) = members.split_first().ok_or(WriteProbeError::NoMembers)?;
+    let (first, others) = members.split_first().ok_or(WriteProbeError::NoMembers)?;
     let key = ProbeKey {
         name: format!("runbook/probe/{run}"),
         value: format!("{run} {}", jiff::Timestamp::now()),
     };
-    let writer = connect(routes, first, credentials, "write", deadline).await?;
+    let was_sent = AtomicBool::new(false);
+    let put = |connection| {
+        was_sent.store(true, Ordering::Relaxed);
+        key.put(connection, deadline)
+    };
     let result = async {
-        let revision = with_member("write", first, key.put(&writer, deadline)).await?;
-        read_all(routes, others, &key, revision, deadline).await?;
-        Ok(summary(first, others, revision))
+        let revision = through(routes, first, "write", deadline, put).await?;
+        let read = |member| read_back(routes, member, &key, revision, deadline);
+        let reads = join_all(others.iter().map(read)).await;
+        reads.into_iter().collect::<Result<(), _>>()?;
+        Ok(summary(&first.0, others, revision))
     }
     .await;
-    // Delete the key in any case: a write without an answer may have taken effect.
-    let delete_deadline = deadline.max(Instant::now() + DELETE_LIMIT);
-    let deleted = with_member("delete", first, key.delete(&writer, delete_deadline)).await;
+    if !was_sent.load(Ordering::Relaxed) {
+        return result;
+    }
+    // Delete the key even after an error: a write without an answer may have taken effect.
+    let deadline = deadline.max(Instant::now() + DELETE_LIMIT);
+    let delete = |connection| key.delete(connection, deadline);
+    let deleted = through(routes, first, "delete", deadline, delete).await;
     result.and_then(|summary| deleted.map(|()| summary))
 }
 
@@ -86,50 +98,38 @@ fn summary(first: &MemberSpec, others: &[(MemberSpec, Arc<Credentials>)], revisi
     )
 }
 
-async fn read_all<F: Forward>(
+async fn read_back<F: Forward>(
     routes: &Routes<F>,
-    others: &[(MemberSpec, Arc<Credentials>)],
+    member: &(MemberSpec, Arc<Credentials>),
     key: &ProbeKey,
     revision: i64,
     deadline: Instant,
 ) -> Result<(), WriteProbeError> {
-    for (spec, credentials) in others {
-        let reader = connect(routes, spec, credentials, "read", deadline).await?;
-        let found = with_member("read", spec, key.get(&reader, deadline)).await?;
+    let get = |connection| key.get(connection, deadline);
+    let found = through(routes, member, "read", deadline, get).await?;
+    let found = match found {
         // A retried put may have taken effect twice, so the revision can be higher.
-        let matches = |(value, at): &(String, i64)| *value == key.value && *at >= revision;
-        if !found.as_ref().is_some_and(matches) {
-            return Err(WriteProbeError::Mismatch {
-                member: spec.name.clone(),
-                revision,
-                found: found.map_or_else(
-                    || "the key is missing".to_owned(),
-                    |(_, at)| format!("the key as of revision {at}"),
-                ),
-            });
-        }
-    }
-    Ok(())
+        Some((value, at)) if value == key.value && at >= revision => return Ok(()),
+        Some((_, at)) => format!("the key as of revision {at}"),
+        None => "the key is missing".to_owned(),
+    };
+    Err(WriteProbeError::Mismatch {
+        member: member.0.name.clone(),
+        revision,
+        found,
+    })
 }
 
-async fn connect<F: Forward>(
+/// Makes a call through a member, and adds the member's name to its error.
+async fn through<F: Forward, T, C: Future<Output = Result<T, CallError>>>(
     routes: &Routes<F>,
-    spec: &MemberSpec,
-    credentials: &Arc<Credentials>,
+    (spec, credentials): &(MemberSpec, Arc<Credentials>),
     doing: &'static str,
     deadline: Instant,
-) -> Result<MemberConnection, WriteProbeError> {
-    let connected = routes.connect(spec, credentials, attempt_limit(deadline));
-    with_member(doing, spec, async { Ok(connected.await?) }).await
-}
-
-/// Adds the member's name to a call's error.
-async fn with_member<T>(
-    doing: &'static str,
-    spec: &MemberSpec,
-    call: impl Future<Output = Result<T, CallError>>,
+    call: impl Fn(MemberConnection) -> C,
 ) -> Result<T, WriteProbeError> {
-    call.await.map_err(|source| WriteProbeError::Member {
+    let answer = routes.reusing(spec, credentials, attempt_limit(deadline), call);
+    answer.await.map_err(|source| WriteProbeError::Member {
         doing,
         member: spec.name.clone(),
         source,
@@ -150,11 +150,8 @@ struct ProbeKey {
 
 impl ProbeKey {
     /// Returns the revision. A timeout may be retried: writing the same value twice does no harm.
-    async fn put(
-        &self,
-        connection: &MemberConnection,
-        deadline: Instant,
-    ) -> Result<i64, CallError> {
+    async fn put(&self, connection: MemberConnection, deadline: Instant) -> Result<i64, CallError> {
+        let connection = &connection;
         retry_transient(deadline, || async move {
             let put = |mut client: Client| async move {
                 client
@@ -169,9 +166,10 @@ impl ProbeKey {
 
     async fn get(
         &self,
-        connection: &MemberConnection,
+        connection: MemberConnection,
         deadline: Instant,
     ) -> Result<Option<(String, i64)>, CallError> {
+        let connection = &connection;
         retry_transient(deadline, || async move {
             let get = |mut client: Client| async move { client.get(self.name.clone(), None).await };
             let answer = connection.call("get", attempt_limit(deadline), get).await?;
@@ -185,9 +183,10 @@ impl ProbeKey {
 
     async fn delete(
         &self,
-        connection: &MemberConnection,
+        connection: MemberConnection,
         deadline: Instant,
     ) -> Result<(), CallError> {
+        let connection = &connection;
         retry_transient(deadline, || async move {
             let delete =
                 |mut client: Client| async move { client.delete(self.name.clone(), None).await };

@@ -45,7 +45,16 @@ impl World for RealWorld {
             progress: &progress,
             deadline: Instant::now() + Duration::from_millis(order.timeout_ms),
         };
+        // Before, because etcd waits for its clients when it stops. After, because only a new
+        // connection shows what a member now offers to clients.
+        let disconnect = || {
+            if !order.actions.iter().all(|a| spares_members(a, &order.run)) {
+                self.members.routes().close_kept();
+            }
+        };
+        disconnect();
         let outcomes = executor.run().await;
+        disconnect();
         if order.actions.iter().any(replaces_data) {
             self.members.log_out();
         }
@@ -65,7 +74,10 @@ impl World for RealWorld {
             progress: &progress,
             deadline: Instant::now() + Duration::from_millis(order.timeout_ms),
         };
-        executor.look_up_receipt().await
+        let receipt = executor.look_up_receipt().await;
+        // The order may have ended only now.
+        self.members.routes().close_kept();
+        receipt
     }
 
     async fn lock(
@@ -109,6 +121,11 @@ impl World for RealWorld {
         let result = self.members.write_probe(members, WRITE_LIMIT).await;
         result.map_err(|error| error.to_string())
     }
+}
+
+/// Whether an action only reads, or only works with the run's own files.
+fn spares_members(action: &Action, run: &str) -> bool {
+    matches!(action, Action::SaveSnapshot { .. }) || action.is_scratch_work(run)
 }
 
 /// Whether the member may be in another cluster afterwards.

@@ -159,10 +159,10 @@ impl RealWorld {
         let first_ms = if was_leaderless { 200 } else { 1_000 };
         for pause_ms in [first_ms, 1_000, 1_000] {
             self.sleep(pause_ms).await;
-            let facts = self
-                .probe(&spec.host, &spec.leaderless_probe())
-                .await
-                .ok()?;
+            // A task goes on if the member answers first. A cancelled probe would lose its shell.
+            let (world, host, request) = (self.clone(), spec.host.clone(), spec.leaderless_probe());
+            let probe = tokio::spawn(async move { world.probe(&host, &request).await });
+            let facts = probe.await.ok()?.ok()?;
             if let Some(probe) = spec.if_leaderless(&facts) {
                 self.state.leaderless.lock().await.insert(spec.host.clone());
                 return Some(probe);

@@ -446,3 +446,53 @@ async fn explains_dropped_packets() {
         )
     );
 }
+
+/// The local ports of this machine's connections to a member.
+fn connections_to(spec: &MemberSpec) -> Vec<String> {
+    let member = format!("{}:{}", spec.address, spec.client_port);
+    let words = ["-Htnp", "state", "established", "dst", &member];
+    let listed = std::process::Command::new("ss").args(words).output();
+    let listed = String::from_utf8(listed.unwrap().stdout).unwrap();
+    let own = format!("pid={},", std::process::id());
+    let lines = listed.lines().filter(|line| line.contains(&own));
+    let ports = lines.map(|line| line.split_whitespace().nth(2).unwrap().to_owned());
+    ports.collect()
+}
+
+#[tokio::test]
+async fn a_kept_connection_is_reused_and_hides_nothing() {
+    let mut cluster = TestCluster::start(&ClusterOptions {
+        members: 1,
+        ..ClusterOptions::default()
+    });
+    let (spec, routes) = (cluster.specs().remove(0), Routes::new(NoForward));
+    let look = async || member_probe(&routes, &spec, &credentials(&spec), query(5_000)).await;
+    let first = serving(look().await);
+    let kept = connections_to(&spec);
+    serving(look().await);
+    assert_eq!((kept.len(), &kept), (1, &connections_to(&spec)));
+
+    cluster.signal(0, "STOP");
+    assert_eq!(silent(look().await).0, SilentCause::Timeout);
+    cluster.signal(0, "CONT");
+    serving(look().await);
+
+    cluster.kill(0);
+    assert_eq!(silent(look().await).0, SilentCause::Refused);
+    cluster.start_member(0, "existing");
+    cluster.wait_healthy();
+    serving(look().await);
+
+    // The new process knows nothing of the connection.
+    cluster.kill(0);
+    cluster.start_member(0, "existing");
+    cluster.wait_healthy();
+    assert!(serving(look().await).raft_term > first.raft_term);
+
+    // Another CA, which doesn't know the member's certificate.
+    let stranger = TestCluster::prepare(&ClusterOptions::default());
+    stranger.issue_certificates(support::now());
+    let untrusting = credentials(&stranger.specs()[0]);
+    let refused = member_probe(&routes, &spec, &untrusting, query(5_000)).await;
+    assert_eq!(silent(refused).0, SilentCause::CertificateUntrusted);
+}

@@ -1,0 +1,61 @@
+//! Connections that stay open for the next look at a member. A new one takes two round trips.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use runbook_model::host::{HostName, MemberSpec};
+use tokio::time::Instant;
+
+use super::connection::MemberConnection;
+use super::credentials::Credentials;
+
+/// Only a new connection shows the member's current certificate, and that it still accepts clients.
+const MAX_AGE: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(super) struct KeptConnections(Mutex<HashMap<HostName, KeptConnection>>);
+
+#[derive(Debug)]
+struct KeptConnection {
+    connection: MemberConnection,
+    url: String,
+    opened: Instant,
+}
+
+impl KeptConnections {
+    fn by_host(&self) -> MutexGuard<'_, HashMap<HostName, KeptConnection>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The member's connection, if it was opened as a new one would be.
+    pub(super) fn get(
+        &self,
+        spec: &MemberSpec,
+        credentials: &Credentials,
+    ) -> Option<MemberConnection> {
+        let by_host = self.by_host();
+        let kept = by_host.get(&spec.host)?;
+        let is_usable = kept.opened.elapsed() < MAX_AGE
+            && kept.url == spec.client_url()
+            && kept.connection.credentials().is_same_client(credentials);
+        is_usable.then(|| kept.connection.clone())
+    }
+
+    pub(super) fn keep(&self, spec: &MemberSpec, connection: MemberConnection) {
+        let kept = KeptConnection {
+            connection,
+            url: spec.client_url(),
+            opened: Instant::now(),
+        };
+        self.by_host().insert(spec.host.clone(), kept);
+    }
+
+    pub(super) fn close(&self, host: &HostName) {
+        self.by_host().remove(host);
+    }
+
+    pub(super) fn close_all(&self) {
+        self.by_host().clear();
+    }
+}
