@@ -71,6 +71,7 @@ ROWS = [
         "restore": RESTORE + " -e snapshot={snapshot}",
         "save": RUNBOOK + " backup -i {work}/save.ini",
         "recover": RESTORE + " -i {work}/read.ini",
+        "far-backup": RUNBOOK + " backup -e to={saved}",
         "start": "{runbook} --version",
         "check": "{runbook} check {work}/many.etcdrb",
     }),
@@ -80,14 +81,18 @@ ROWS.append(Row(STATIC, {workload: command.replace("{runbook}", "{static}") for 
 # The targets: at most this factor slower than the best of these rows, or a number of seconds.
 TARGETS = {
     "w1": (1.2, (NATIVE_MUX,)),
-    "w2a": (1.2, (NATIVE_MUX,)),
+    "w2a": (1.0, (NATIVE_MUX,)),
     "w2b": (1.2, (NATIVE_MUX,)),
     "w4": (1.15, BULK_WAYS),
-    "restore": (1.5, (SHELL_RESTORE,)),
+    "restore": (1.1, (SHELL_RESTORE,)),
+    "restore-large": (1.3, (SHELL_RESTORE,)),
     "backup": (1.2, (PLAIN_FILES,)),
     "start": 0.010,
     "check": 0.050,
 }
+# The time that a link with this round trip adds, in round trips.
+FAR_MS = 100
+ROUND_TRIPS = {"far-restore": 45, "far-backup": 8}
 MEMORY_MB = 64
 # The static binary must be as fast as the other one, apart from noise. Its start is in seconds.
 STATIC_FACTOR, STATIC_START = 1.1, 0.005

@@ -207,7 +207,7 @@ need_azure() { command -v npm >/dev/null || install_packages npm; }
 
 need_lab() {
   install_packages systemd-container mmdebstrap debian-archive-keyring iproute2 nftables util-linux procps curl jq \
-    openssh-client openssh-server
+    openssh-client openssh-server vde-wirefilter vdeplug
   need_pip
 }
 

@@ -4,7 +4,7 @@ import argparse
 import os
 import sys
 
-from . import access, base, machine, network
+from . import access, base, machine, network, wire
 from . import lab as whole
 from .names import LABS, Lab, LabError
 
@@ -68,6 +68,9 @@ def parser():
                                  ("rejoin", "put the network cable back", do_rejoin)):
         sub = command(name, text, function)
         sub.add_argument("hosts", nargs="+", metavar="HOST")
+
+    sub = command("delay", "put a slow link between the controller and the hosts", do_delay)
+    sub.add_argument("round_trip_ms", type=int, metavar="MILLISECONDS", help="of a round trip")
 
     sub = command("smalldisk", "mount an empty disk of a given size at a path of a host", do_smalldisk)
     add_host(sub)
@@ -181,6 +184,11 @@ def do_cut(lab, options):
 def do_rejoin(lab, options):
     for host in selected(lab, options.hosts):
         network.set_link(host, "up")
+
+
+def do_delay(lab, options):
+    lab.require_up()
+    wire.set_delay(lab, options.round_trip_ms)
 
 
 def do_smalldisk(lab, options):
