@@ -36,10 +36,13 @@ pub(super) fn link(libraries: &[&str], main: &str) -> String {
 /// Removes the functions that a word may call. `"${MANAGER}_install"` may call any whose name ends
 /// with `_install`.
 fn take_called<'a>(unused: &mut BTreeSet<&'a str>, word: &str) -> Vec<&'a str> {
-    match word.starts_with('_') {
-        true => unused.extract_if(.., |name| name.ends_with(word)).collect(),
-        false => Vec::from_iter(unused.take(word)),
+    if !word.starts_with('_') {
+        return Vec::from_iter(unused.take(word));
     }
+    let called = unused.iter().copied().filter(|name| name.ends_with(word));
+    let called: Vec<_> = called.collect();
+    unused.retain(|name| !called.contains(name));
+    called
 }
 
 const fn is_name(c: char) -> bool {

@@ -1,13 +1,10 @@
 //! The cluster's lock on a host, and the journals and the history that are kept with it.
 
-use std::time::Duration;
-
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Format;
 use runbook_model::history::RunSummary;
 use runbook_model::host::HostName;
 use runbook_run::world::{JournalUpdate, KeptJournal, KeptRun};
-use tokio::time::timeout;
 
 use super::receipt::connection_error;
 use super::world::RealWorld;
@@ -162,11 +159,7 @@ impl RealWorld {
         let limit_s = self.state.settings.probe_timeout_s;
         let link = self.state.link(target.host)?;
         let with_retry = link.with_retry(|| self.run_once(target, command, journal));
-        let answer = timeout(Duration::from_secs(limit_s), Box::pin(with_retry)).await;
-        let frames = answer.map_err(|_| HostError::Timeout {
-            host: target.host.clone(),
-            limit_s,
-        })??;
+        let frames = link.within(limit_s, Box::pin(with_retry)).await?;
         frames.iter().try_for_each(|f| check(target.host, f))?;
         Ok(frames)
     }

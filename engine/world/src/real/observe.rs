@@ -14,7 +14,6 @@ use runbook_model::stored::StoredData;
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{KeptRun, Observe};
 use runbook_snapshot::hash_kv;
-use tokio::time::timeout;
 
 use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
@@ -36,13 +35,7 @@ impl Observe for RealWorld {
                 None => Ok(facts),
             }
         };
-        match timeout(Duration::from_secs(limit_s), with_retry).await {
-            Ok(result) => result,
-            Err(_) => Err(HostError::Timeout {
-                host: host.clone(),
-                limit_s,
-            }),
-        }
+        link.within(limit_s, Box::pin(with_retry)).await
     }
 
     async fn member(&self, spec: &MemberSpec, query: MemberQuery) -> MemberProbe {

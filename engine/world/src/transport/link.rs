@@ -316,6 +316,21 @@ impl Link {
         })
     }
 
+    /// Gives the host `limit_s` seconds for some work, once it is connected. A login has its own
+    /// limit, and may first wait for others.
+    pub async fn within<T>(
+        &self,
+        limit_s: u64,
+        work: impl Future<Output = Result<T, HostError>>,
+    ) -> Result<T, HostError> {
+        self.connect().await?;
+        let done = timeout(Duration::from_secs(limit_s), work).await;
+        done.map_err(|_| HostError::Timeout {
+            host: self.host.clone(),
+            limit_s,
+        })?
+    }
+
     /// Does something that may be repeated. Tries again after a lost connection, and with a terminal
     /// if sudo wants one.
     pub async fn with_retry<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, HostError>

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 use super::command::BadConnection;
 use super::connection_event::ConnectionEvent;
 use super::login::{Login, LoginEnd, needs_passphrase};
+use super::login_queue::in_turn;
 use super::ssh_failure::SshFailure;
 use crate::settings::WorldSettings;
 
@@ -176,7 +177,7 @@ async fn start_master(
     };
     for attempt in 0.. {
         let started = Instant::now();
-        let LoginEnd::Failed(logs) = login.attempt(attempt).await? else {
+        let LoginEnd::Failed(logs) = in_turn(Box::pin(login.attempt(attempt))).await? else {
             settings.log_connection(host, || ConnectionEvent::Connected {
                 took_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
             });

@@ -11,6 +11,7 @@ mod connection_event;
 mod known_logins;
 mod link;
 mod login;
+mod login_queue;
 mod master;
 mod pipe;
 mod silent_hosts;
