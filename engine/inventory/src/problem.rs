@@ -121,7 +121,10 @@ fn redact(text: &str) -> String {
         }
         secret_block = None;
         let start = out.len();
-        out.extend(line.chars().map(mask_control));
+        match line.bytes().all(|b| matches!(b, b' '..=b'~' | b'\n')) {
+            true => out.push_str(line),
+            false => out.extend(line.chars().map(mask_control)),
+        }
         for value in secret_values(line) {
             if matches!(line[value.clone()].chars().next(), Some('|' | '>')) {
                 secret_block = Some(indent);

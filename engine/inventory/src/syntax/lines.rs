@@ -9,31 +9,18 @@ pub struct TextLine<'a> {
 }
 
 /// Python's `str.splitlines`.
-pub fn lines(text: &str) -> Vec<TextLine<'_>> {
-    let mut found = Vec::new();
-    let mut start = 0;
-    let mut chars = text.char_indices().peekable();
-    while let Some((at, c)) = chars.next() {
-        if !is_line_end(c) {
-            continue;
-        }
-        found.push(TextLine {
-            start,
-            text: &text[start..at],
-        });
-        start = at + c.len_utf8();
-        if c == '\r' && chars.peek().is_some_and(|(_, n)| *n == '\n') {
-            chars.next();
-            start += 1;
-        }
-    }
-    if start < text.len() {
-        found.push(TextLine {
-            start,
-            text: &text[start..],
-        });
-    }
-    found
+pub fn lines(text: &str) -> impl Iterator<Item = TextLine<'_>> {
+    let mut next = 0;
+    std::iter::from_fn(move || {
+        let (start, rest) = (next, text.get(next..).filter(|rest| !rest.is_empty())?);
+        let (line, after) = rest.split_at(rest.find(is_line_end).unwrap_or(rest.len()));
+        let end = match after.starts_with("\r\n") {
+            true => 2,
+            false => after.chars().next().map_or(0, char::len_utf8),
+        };
+        next += line.len() + end;
+        Some(TextLine { start, text: line })
+    })
 }
 
 fn is_line_end(c: char) -> bool {
@@ -56,12 +43,7 @@ mod tests {
 
     #[test]
     fn splits_like_python() {
-        let split = |t| {
-            lines(t)
-                .into_iter()
-                .map(|l| (l.start, l.text))
-                .collect::<Vec<_>>()
-        };
+        let split = |t| lines(t).map(|l| (l.start, l.text)).collect::<Vec<_>>();
         assert_eq!(
             split("a\r\nb\rc\n\nd"),
             [(0, "a"), (3, "b"), (5, "c"), (7, ""), (8, "d")]

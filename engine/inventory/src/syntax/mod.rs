@@ -7,3 +7,4 @@ pub mod python_literal;
 pub mod words;
 pub mod yaml;
 mod yaml_scalar;
+mod yaml_size;

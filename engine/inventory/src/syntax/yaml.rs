@@ -10,12 +10,11 @@ use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use super::yaml_scalar;
+use super::yaml_size::{MAX_NODES, excess};
 use crate::value::{VAULT_KEY, VarValue, mark_unsafe, without_marks};
 
 /// Maximum nesting of a document.
 const MAX_DEPTH: usize = 100;
-/// Maximum number of nodes of a document. Each use of an alias counts.
-const MAX_NODES: usize = 1_000_000;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct YamlNode {
@@ -166,6 +165,9 @@ pub fn parse_yaml(text: &str) -> Result<Value, YamlError> {
 pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
     let is_json = text.trim_start().starts_with(['{', '['])
         && serde_json::from_str::<IgnoredAny>(text).is_ok();
+    if let Some(at) = excess(text, is_json) {
+        return Err(too_many_nodes(at..at));
+    }
     let mut builder = YamlBuilder {
         text,
         is_json,
@@ -208,6 +210,11 @@ pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
             }
         }
     }
+}
+
+fn too_many_nodes(span: Range<usize>) -> YamlError {
+    let reason = "the document expands to more than a million nodes".into();
+    YamlError { reason, span }
 }
 
 fn scan_error(text: &str, error: &ScanError) -> YamlError {
@@ -313,10 +320,7 @@ impl YamlBuilder<'_> {
     fn count(&mut self, nodes: usize, span: &Range<usize>) -> Result<(), YamlError> {
         self.nodes = self.nodes.saturating_add(nodes);
         if self.nodes > MAX_NODES {
-            return Err(YamlError {
-                reason: "the document expands to more than a million nodes".into(),
-                span: span.clone(),
-            });
+            return Err(too_many_nodes(span.clone()));
         }
         Ok(())
     }
