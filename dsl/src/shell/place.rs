@@ -141,6 +141,7 @@ pub enum Refusal {
 
 impl Refusal {
     pub const OPEN_SUBSTITUTION: Self = Self::Ambiguous("a lone `$(` in backticks");
+    pub const OPEN_QUOTE: Self = Self::Ambiguous("a lone `'` after `$(` in backticks");
     pub const ESCAPED_QUOTE: Self =
         Self::Ambiguous("`\\\"` in backticks in `${...}` or in a here-document");
 

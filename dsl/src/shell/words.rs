@@ -233,8 +233,8 @@ impl Scanner<'_> {
         loop {
             let item = self.next().ok_or(Refusal::Unclosed("backtick"))?;
             if item == Item::Char('`') {
-                if around != Around::Nothing && has_open_substitution(&program) {
-                    return Err(Refusal::OPEN_SUBSTITUTION);
+                if around != Around::Nothing {
+                    check_substitutions(&program)?;
                 }
                 return self.include(&program);
             }
@@ -263,15 +263,22 @@ impl Scanner<'_> {
     }
 }
 
-/// Whether a `$(` has no `)`. In quoted backticks, bash looks for one even if the `$(` is only text.
-fn has_open_substitution(program: &[Item]) -> bool {
-    let mut depth = 0_usize;
+/// In quoted backticks, bash looks for the `)` of each `$(`, even if that is only text. Meanwhile, it
+/// takes any `'` for a quote, because it hasn't removed the backslashes yet.
+fn check_substitutions(program: &[Item]) -> Scanned {
+    let (mut depth, mut in_quotes) = (0_usize, false);
     for pair in program.windows(2) {
         match pair {
+            [_, Item::Char('\'')] if depth > 0 => in_quotes = !in_quotes,
+            _ if in_quotes => {}
             [Item::Char('$'), Item::Char('(')] => depth += 1,
             [_, Item::Char(')')] => depth = depth.saturating_sub(1),
             _ => {}
         }
     }
-    depth > 0
+    match (depth, in_quotes) {
+        (0, _) => Ok(()),
+        (_, true) => Err(Refusal::OPEN_QUOTE),
+        (_, false) => Err(Refusal::OPEN_SUBSTITUTION),
+    }
 }

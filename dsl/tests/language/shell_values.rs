@@ -222,7 +222,9 @@ fn refuses_places_where_no_value_arrives() {
         ("echo ${§}", Refusal::Name),
         ("echo ${a§:-b}", Refusal::Name),
         (r#"echo "${u:-"`echo \"§\"`"}""#, Refusal::ESCAPED_QUOTE),
-        (r#"echo "`echo '$(' §`""#, Refusal::OPEN_SUBSTITUTION),
+        (r#"echo "`echo \"\\$(\" §`""#, Refusal::OPEN_SUBSTITUTION),
+        (r#"echo "`echo '$(' §`""#, Refusal::OPEN_QUOTE),
+        (r#"echo "`echo § $(echo \\')`""#, Refusal::OPEN_QUOTE),
         ("echo it's §", Refusal::Unclosed("`'`")),
         ("echo $(echo §", Refusal::Unclosed("`(`")),
         (r"echo $'it\'s' §", Refusal::Ambiguous("`\\'` in `$'...'`")),
@@ -311,7 +313,8 @@ proptest! {
 
     #[test]
     fn any_value_arrives_in_generated_programs(program in programs()) {
-        prop_assume!(!places_in(&program).contains(&Err(Refusal::ESCAPED_QUOTE)));
+        let (places, ambiguous) = (places_in(&program), [Refusal::ESCAPED_QUOTE, Refusal::OPEN_QUOTE]);
+        prop_assume!(!ambiguous.iter().any(|refusal| places.contains(&Err(*refusal))));
         // Shells have faults of their own with deeply nested text.
         prop_assume!(SHELLS.iter().all(|shell| run(shell, &program.replace(HOLE, WORD), "").is_some()));
         prop_assert_eq!(assert_arrives(&program), VALUES.len());
