@@ -1,6 +1,9 @@
 //! The live view, drawn on a terminal in memory.
 
-use indicatif::{InMemoryTerm, MultiProgress, ProgressDrawTarget};
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use indicatif::{InMemoryTerm, MultiProgress, ProgressDrawTarget, TermLike};
 use insta::assert_snapshot;
 use runbook_model::event::{Event, StepEnd};
 use runbook_report::run::{LiveView, Tracker};
@@ -8,9 +11,72 @@ use runbook_report::style::Style;
 
 use crate::support::{TimedEvent, host, is_start_of, recorded_events};
 
+/// A terminal that only shows complete frames. Spinners erase and draw from threads of their own.
+#[derive(Clone, Debug)]
+struct FrameTerm {
+    term: InMemoryTerm,
+    frame: Arc<Mutex<String>>,
+}
+
+impl FrameTerm {
+    fn new(height: u16, width: u16) -> Self {
+        Self {
+            term: InMemoryTerm::new(height, width),
+            frame: Arc::default(),
+        }
+    }
+
+    fn contents(&self) -> String {
+        self.frame.lock().unwrap().clone()
+    }
+}
+
+impl TermLike for FrameTerm {
+    fn width(&self) -> u16 {
+        self.term.width()
+    }
+
+    fn height(&self) -> u16 {
+        self.term.height()
+    }
+
+    fn move_cursor_up(&self, n: usize) -> io::Result<()> {
+        self.term.move_cursor_up(n)
+    }
+
+    fn move_cursor_down(&self, n: usize) -> io::Result<()> {
+        self.term.move_cursor_down(n)
+    }
+
+    fn move_cursor_right(&self, n: usize) -> io::Result<()> {
+        self.term.move_cursor_right(n)
+    }
+
+    fn move_cursor_left(&self, n: usize) -> io::Result<()> {
+        self.term.move_cursor_left(n)
+    }
+
+    fn write_line(&self, text: &str) -> io::Result<()> {
+        self.term.write_line(text)
+    }
+
+    fn write_str(&self, text: &str) -> io::Result<()> {
+        self.term.write_str(text)
+    }
+
+    fn clear_line(&self) -> io::Result<()> {
+        self.term.clear_line()
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        *self.frame.lock().unwrap() = self.term.contents();
+        Ok(())
+    }
+}
+
 /// A terminal in memory, and the view that draws on it.
 struct Window {
-    term: InMemoryTerm,
+    term: FrameTerm,
     live: LiveView,
     tracker: Tracker,
     width: u16,
@@ -18,7 +84,7 @@ struct Window {
 
 impl Window {
     fn new(width: u16) -> Self {
-        let term = InMemoryTerm::new(40, width);
+        let term = FrameTerm::new(40, width);
         let target = ProgressDrawTarget::term_like(Box::new(term.clone()));
         let style = Style {
             color: false,
