@@ -91,7 +91,7 @@ pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &V
         text += &format!("; {note}");
     }
     for other in view.uncompared(host) {
-        text += &format!("; its keys couldn't be compared with those of `{other}`");
+        text += &format!("; its keys couldn't be compared with the keys of `{other}`");
     }
     holds(text)
 }

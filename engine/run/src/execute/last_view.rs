@@ -1,7 +1,7 @@
 //! Checks that follow each other share one look at the cluster.
 //!
-//! Only the checks after a change do, and only while the run neither acts nor waits. A shared view
-//! can let a check pass. If it doesn't, the check looks again, as it would have anyway.
+//! Guards before a change always look again. Other checks use the last view until the run acts or
+//! waits. That view can only let a check pass: before a check fails, it looks again.
 
 use std::sync::Arc;
 

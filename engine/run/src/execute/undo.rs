@@ -1,7 +1,6 @@
 //! Undoes steps on hosts: in a rollback, or where a step with `on failure undo` failed.
 
 use std::sync::Arc;
-
 use std::time::Duration;
 
 use runbook_model::action::{Action, ServiceState};

@@ -45,8 +45,8 @@ impl World for RealWorld {
             progress: &progress,
             deadline: Instant::now() + Duration::from_millis(order.timeout_ms),
         };
-        // Before, because etcd waits for its clients when it stops. After, because only a new
-        // connection shows what a member now offers to clients.
+        // Connections are closed before the order, because etcd waits for its clients when it stops.
+        // They are closed again after it, because only a new connection shows the order's effect.
         let disconnect = || {
             if !order.actions.iter().all(|a| spares_members(a, &order.run)) {
                 self.members.routes().close_kept();
