@@ -250,18 +250,35 @@ impl ClusterPair {
                 ready: Instant::now(),
             });
         }
-        let after = self.probes();
-        let grew = |value: fn(&[MemberProbe]) -> u64| Both {
-            simulated: value(&after.simulated) > value(&before.simulated),
-            real: value(&after.real) > value(&before.real),
-        };
-        // A real cluster may hold more elections, and append more entries, than necessary.
-        for (what, Both { simulated, real }) in [("term", grew(terms)), ("index", grew(indexes))] {
-            if simulated && !real && !statuses(&after.real).all(|(_, s)| s.leader == 0) {
-                return Err(self.difference(&format!("the {what} grew"), &simulated, &real));
-            }
+        self.wait_for_growth("term", terms, &before)?;
+        self.wait_for_growth("index", indexes, &before)
+    }
+
+    /// Waits until a value that grew in the simulator has grown in the real cluster, too. A member
+    /// names its new leader at once, but reports the term only after it has applied an entry.
+    ///
+    /// A real cluster may hold more elections, and append more entries, than necessary.
+    fn wait_for_growth(
+        &mut self,
+        what: &str,
+        value: fn(&[MemberProbe]) -> u64,
+        before: &Both<Vec<MemberProbe>>,
+    ) -> Result<(), Difference> {
+        if value(&self.simulated.probes(None)) <= value(&before.simulated) {
+            return Ok(());
         }
-        Ok(())
+        let limit = Instant::now() + AGREEMENT_LIMIT;
+        loop {
+            let after = self.real.probes(None);
+            if value(&after) > value(&before.real) || statuses(&after).all(|(_, s)| s.leader == 0) {
+                return Ok(());
+            }
+            if Instant::now() >= limit {
+                let text = self.difference(&format!("the {what} grew"), &true, &false);
+                return Err(format!("{text}  before: {before:?}\n  after: {after:?}\n"));
+            }
+            std::thread::sleep(PAUSE);
+        }
     }
 
     /// Waits until it's certain whether etcd accepts the operation, which may depend on how long
