@@ -63,6 +63,22 @@ fn a_log_as_an_inventory_shows_its_first_errors() {
 }
 
 #[test]
+fn a_first_line_of_plain_text_decides_against_yaml_only_without_a_key() {
+    let sandbox = Sandbox::new();
+    for text in [
+        "h1:2222 note=a:b\n",
+        "# all: none\n\nh1\n",
+        "all: {hosts: {h1: }}\n",
+        "all\t:\r\n  hosts:\r\n    h1:\r\n",
+    ] {
+        sandbox.write("hosts", text.as_bytes());
+        let listed = sandbox.runbook(&["inventory", "list", "-i", "hosts"]);
+        assert_eq!(listed.code, 0, "{text:?}: {}", listed.stderr);
+        assert!(listed.stdout.contains("h1"), "{text:?}: {}", listed.stdout);
+    }
+}
+
+#[test]
 fn what_a_small_input_expands_to_is_limited() {
     let mut doubled = "let a0 = \"0123456789\"\n".to_owned();
     for n in 1..=40 {

@@ -274,7 +274,7 @@ fn read_file(
         return script::read_listing(&input, &listing, builder);
     }
     let named_like_yaml = matches!(extension.as_str(), "yml" | "yaml" | "json");
-    if !named_like_yaml && path.extension().is_some() {
+    if !named_like_yaml && (path.extension().is_some() || starts_with_plain_text(input.text())) {
         ini_inventory::read(&input, builder);
         return Ok(());
     }
@@ -296,6 +296,16 @@ fn read_file(
         builder.report(ProblemKind::IniInYaml, Location::new(&input, 0..1));
     }
     Ok(())
+}
+
+/// Whether YAML would read a text here instead of a mapping. To the parser, a whole log is one text.
+fn starts_with_plain_text(text: &str) -> bool {
+    let mut lines = text.split(['\n', '\r']).map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
+    first.is_some_and(|line| {
+        let has_key = line.split_whitespace().any(|word| word.ends_with(':'));
+        line.starts_with(char::is_alphanumeric) && !has_key
+    })
 }
 
 fn looks_like_yaml(text: &str, named_like_yaml: bool) -> bool {
