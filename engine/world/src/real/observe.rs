@@ -155,7 +155,11 @@ impl RealWorld {
             // A task goes on if the member answers first. A cancelled probe would lose its shell.
             let (world, host, request) = (self.clone(), spec.host.clone(), spec.leaderless_probe());
             let probe = tokio::spawn(async move { world.probe(&host, &request).await });
-            let facts = probe.await.ok()?.ok()?;
+            let facts = match probe.await {
+                Ok(facts) => facts.ok()?,
+                // A panic in a probe is a bug in runbook: don't hide it.
+                Err(error) => std::panic::resume_unwind(error.try_into_panic().ok()?),
+            };
             if let Some(probe) = spec.if_leaderless(&facts) {
                 self.state.leaderless.lock().await.insert(spec.host.clone());
                 return Some(probe);
