@@ -9,8 +9,8 @@ use runbook_model::view::{Needs, View};
 use runbook_plan::{
     Observer, PlanError, PlannedCluster, PlanningError, PreparedRequest, Request, plan_cluster,
 };
-use runbook_run::observe;
 use runbook_run::world::Observe;
+use runbook_run::{Observation, observe};
 use runbook_sim::{Model, SimWorld};
 
 const SIMULATED_FORKS: usize = 200;
@@ -27,7 +27,7 @@ pub async fn observe_request<W: Observe>(
     prepared: &PreparedRequest<'_>,
     forks: usize,
     announce: impl Fn(&Needs),
-) -> View {
+) -> Observation {
     let members = members(prepared);
     let mut needs = prepared.needs().clone();
     let mut ended: BTreeMap<HostName, Vec<_>> = BTreeMap::new();
@@ -50,9 +50,22 @@ pub async fn observe_request<W: Observe>(
         let before = needs.clone();
         needs.merge(prepared.needs_after(&view));
         if needs == before {
-            return view;
+            return Observation { needs, view };
         }
     }
+}
+
+/// An earlier observation, with the files that discovery has found. `None` if the request needs more.
+pub async fn complete_request<W: Observe>(
+    world: &Arc<W>,
+    prepared: &PreparedRequest<'_>,
+    earlier: Observation,
+) -> Option<Observation> {
+    let members = members(prepared);
+    let completed = earlier.complete(world, &members, prepared.needs().clone());
+    let completed = completed.await?;
+    let more = prepared.needs_after(&completed.view);
+    completed.needs.covers(more).then_some(completed)
 }
 
 /// Plans for simulated hosts. `assume` may change what was observed.
@@ -84,7 +97,10 @@ impl<F: Fn(&PreparedRequest<'_>, &mut View)> Observer for SimulatedHosts<'_, F> 
 }
 
 async fn observe_simulated(world: &SimWorld, prepared: &PreparedRequest<'_>) -> View {
-    observe_request(&Arc::new(world.clone()), prepared, SIMULATED_FORKS, |_| {}).await
+    let world = Arc::new(world.clone());
+    observe_request(&world, prepared, SIMULATED_FORKS, |_| {})
+        .await
+        .view
 }
 
 /// The units other than etcd that the runbook names on each host. Their names may depend on what

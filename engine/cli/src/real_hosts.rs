@@ -14,7 +14,7 @@ use runbook_plan::{Files as _, Observer, PlannedCluster, PreparedRequest, plan_c
 use runbook_report::plan::host_list;
 use runbook_report::review::LabeledValue;
 use runbook_report::text::escape;
-use runbook_run::{refusal, unfinished_run};
+use runbook_run::{Observation, refusal, unfinished_run};
 use runbook_world::RealWorld;
 
 use crate::ansible::directory_in_use;
@@ -25,7 +25,7 @@ use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
 use crate::inventories::{self, connections};
-use crate::observation::{members, observe_request};
+use crate::observation::{complete_request, members, observe_request};
 use crate::planning::{Inputs, check_snapshots};
 use crate::runner;
 
@@ -115,6 +115,8 @@ pub struct RealHosts<'a> {
     discovery: Discovery,
     /// None until the request has named its hosts.
     access: Option<HostAccess>,
+    /// The previous round of discovery, which often only lacks some files.
+    last: Option<Observation>,
 }
 
 impl<'a> RealHosts<'a> {
@@ -125,6 +127,7 @@ impl<'a> RealHosts<'a> {
             environment,
             discovery: Discovery::for_runbook(&inputs.checked),
             access: None,
+            last: None,
         }
     }
 
@@ -165,6 +168,14 @@ impl<'a> RealHosts<'a> {
         mut access: HostAccess,
         prepared: &PreparedRequest<'_>,
     ) -> View {
+        access.members = members(prepared);
+        let world = access.world.clone();
+        self.access = Some(access);
+        if let Some(last) = self.last.take()
+            && let Some(completed) = complete_request(&world, prepared, last).await
+        {
+            return self.last.insert(completed).view.clone();
+        }
         // Hash the files to upload in the meantime: that is the slowest part of planning.
         let (files, sources) = (Arc::clone(&self.inputs.files), prepared.upload_sources());
         let reading = tokio::task::spawn_blocking(move || {
@@ -174,11 +185,9 @@ impl<'a> RealHosts<'a> {
             }
         });
         let forks = self.args.forks;
-        let view = observe_request(&access.world, prepared, forks, announce_programs).await;
+        let observation = observe_request(&world, prepared, forks, announce_programs).await;
         let _ = reading.await;
-        access.members = members(prepared);
-        self.access = Some(access);
-        view
+        self.last.insert(observation).view.clone()
     }
 }
 

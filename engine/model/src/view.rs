@@ -46,6 +46,13 @@ impl Needs {
         all
     }
 
+    /// Whether a view that was observed for these needs also shows what `other` needs.
+    pub fn covers(&self, other: Needs) -> bool {
+        let mut both = self.clone();
+        both.merge(other);
+        both == *self
+    }
+
     /// Adds what `other` needs.
     pub fn merge(&mut self, other: Needs) {
         for (host, request) in other.hosts {

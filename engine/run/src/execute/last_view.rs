@@ -22,9 +22,7 @@ impl<W: World> Executor<W> {
     /// The last view, if it is still current and shows all of this.
     pub(super) fn last_view(&self, needs: &Needs) -> Option<Arc<View>> {
         let last = self.last_view.as_ref()?;
-        let mut both = last.needs.clone();
-        both.merge(needs.clone());
-        (both == last.needs).then(|| last.view.clone())
+        last.needs.covers(needs.clone()).then(|| last.view.clone())
     }
 
     /// What a guard needs; none if it writes or runs a program, which must happen in its own turn.

@@ -8,6 +8,7 @@
 mod basics;
 mod campaign;
 mod crash;
+mod discovery;
 mod faults;
 mod final_quorum;
 mod incidents;
