@@ -393,11 +393,9 @@ static_pods() {
 
 # Prints the units, their drop-ins, and the files from which they read settings.
 settings_files() {
-  {
-    printf '%s\n' "$shown" | sed -n -e 's/^FragmentPath=//p' -e 's/^DropInPaths=//p' | tr ' ' '\n'
-    printf '%s\n' "$shown" | sed -n -e 's/^EnvironmentFiles=\(.*\) (ignore_errors=[a-z]*)$/\1/p' \
-      -e 's/^ExecStart=.*[ -]-config-file[= ]["'\'']\{0,1\}\([^ ;"'\'']*\).*/\1/p' -e 's/^Environment=.*ETCD_CONFIG_FILE=\([^ "]*\).*/\1/p'
-  } | while IFS= read -r file; do
+  printf '%s\n' "$shown" | sed -n -e 's/^FragmentPath=//p' -e '/^DropInPaths=/{s///;y/ /\n/;p;}' \
+    -e 's/^EnvironmentFiles=\(.*\) (ignore_errors=[a-z]*)$/\1/p' -e 's/^Environment=.*ETCD_CONFIG_FILE=\([^ "]*\).*/\1/p' \
+    -e 's/^ExecStart=.*[ -]-config-file[= ]["'\'']\{0,1\}\([^ ;"'\'']*\).*/\1/p' | while IFS= read -r file; do
     [ -f "$file" ] || continue
     if [ ! -r "$file" ]; then
       frame unreadable-file

@@ -60,9 +60,19 @@ service_systemd() {
   [ -z "$at_boot" ] || tell_systemd
 }
 
-# What starts at boot depends only on files. While systemd reloads them, it answers no one for a
-# tenth of a second, so this is done later, when the run has probably moved on.
-tell_systemd() { (sleep 2; systemctl daemon-reload) >/dev/null 2>&1 & }
+# What starts at boot depends only on files. While systemd reloads them, it answers no one for
+# tenths of a second. So it reloads once for all changes, when the run has ended or after 30 seconds.
+tell_systemd() {
+  pending=${D%/*}/reload-pending
+  [ ! -e "$pending" ] || return 0
+  : >"$pending"
+  (
+    looks=15
+    while sleep 2 && [ -e "$S/lock" ] && [ "$looks" -gt 1 ]; do looks=$((looks - 1)); done
+    rm -f -- "$pending"
+    systemctl daemon-reload
+  ) >/dev/null 2>&1 &
+}
 
 unit_stop() {
   case $ACTIVE in inactive | failed) return ;; esac
