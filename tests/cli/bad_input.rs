@@ -275,3 +275,45 @@ fn schedules_take_no_secrets() {
     output.assert_stderr(64, &["`password` is a secret", "-e @FILE"]);
     assert!(!(output.stdout + &output.stderr).contains("canary"));
 }
+
+#[test]
+fn names_the_setting_of_a_bucket_that_is_invalid() {
+    let sandbox = Sandbox::new();
+    // Nothing listens there.
+    let valid = [
+        ("AWS_ENDPOINT_URL", "http://127.0.0.1:9"),
+        ("AWS_ACCESS_KEY_ID", "key"),
+        ("AWS_SECRET_ACCESS_KEY", "hunter2"),
+        ("AZURE_STORAGE_ENDPOINT", "http://127.0.0.1:9"),
+        ("AZURE_STORAGE_ACCOUNT", "account"),
+        ("AZURE_STORAGE_KEY", "aHVudGVyMg=="),
+    ];
+    let list = |store: &str, change: (&str, &str)| {
+        let inventory = format!("{INVENTORY}backup_store={store}\n");
+        sandbox.write("bucket.inv", inventory.as_bytes());
+        let environment = [&valid[..], &[change]].concat();
+        sandbox.runbook_with(&environment, &["backups", "-i", "bucket.inv"])
+    };
+    for (scheme, variable, value) in [
+        ("s3", "AWS_ENDPOINT_URL", "127.0.0.1:9"),
+        ("s3", "AWS_ENDPOINT_URL", "localhost:9"),
+        ("s3", "AWS_ENDPOINT_URL", ""),
+        ("s3", "AWS_ENDPOINT_URL", "http://127.0.0.1:9\r"),
+        ("s3", "AWS_ENDPOINT_URL", "http://127.0.0.1:99999"),
+        ("s3", "AWS_ENDPOINT_URL_S3", "\"http://127.0.0.1:9\""),
+        ("s3", "AWS_REGION", "EU (Frankfurt)"),
+        ("s3", "AWS_DEFAULT_REGION", "eu-west-1\n"),
+        ("s3", "AWS_ACCESS_KEY_ID", "key\n"),
+        ("s3", "AWS_SECRET_ACCESS_KEY", "hunter2\n"),
+        ("s3", "AWS_SESSION_TOKEN", "hunter2\r"),
+        ("az", "AZURE_STORAGE_ENDPOINT", "localhost:9"),
+        ("az", "AZURE_STORAGE_ACCOUNT", "account\n"),
+        ("az", "AZURE_STORAGE_TOKEN", "hunter2\n"),
+        ("gs", "GOOGLE_BASE_URL", "127.0.0.1:9"),
+    ] {
+        let refused = list(&format!("{scheme}://lab/etcd"), (variable, value));
+        refused.assert_stderr(10, &[variable, "is invalid"]);
+        assert!(!refused.stderr.contains("hunter2"), "{}", refused.stderr);
+    }
+    list("s3://my lab/etcd", valid[0]).assert_stderr(10, &["isn't the URL of a bucket"]);
+}

@@ -10,6 +10,8 @@ use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 use serde::Deserialize;
 
+use crate::bucket_settings::is_credential;
+
 /// Credentials are renewed this long before they expire.
 const MARGIN: SignedDuration = SignedDuration::from_mins(5);
 
@@ -95,6 +97,12 @@ fn run(command: &[String]) -> Result<Current, String> {
     // The parser's error could quote a key.
     let printed: Printed = serde_json::from_slice(&output.stdout)
         .map_err(|_| format!("`{program}` didn't print credentials as JSON"))?;
+    let token = printed.session_token.as_deref().unwrap_or_default();
+    if !is_credential(&printed.access_key_id) || !is_credential(token) {
+        return Err(format!(
+            "`{program}` printed credentials with a control character"
+        ));
+    }
     let credentials = AwsCredential {
         key_id: printed.access_key_id,
         secret_key: printed.secret_access_key,

@@ -14,6 +14,7 @@ use runbook_model::backup_name::is_id;
 use crate::backup::{MANIFEST, is_written_first};
 use crate::bucket_client::{self, BucketClient, wait};
 use crate::bucket_error::{bucket_error, has_code, is_bucket_missing, is_taken};
+use crate::bucket_settings::is_bucket_name;
 use crate::error::BackupError;
 use crate::provider::Provider;
 use crate::upload::Upload;
@@ -228,7 +229,7 @@ fn connect_for(url: &Path, is_conditional: bool) -> Result<(BucketClient, Key), 
     let (provider, text) = Provider::of(url).ok_or_else(invalid)?;
     let (bucket, key) = text.split_once('/').unwrap_or((text, ""));
     let key = Key::parse(key).map_err(|_| invalid())?;
-    if bucket.is_empty() {
+    if !is_bucket_name(bucket) {
         return Err(invalid());
     }
     Ok((

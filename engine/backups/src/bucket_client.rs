@@ -17,6 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::aws_profile::AwsProfile;
 use crate::bucket_error::bucket_error;
+use crate::bucket_settings::{check_azure, check_google, check_s3};
 use crate::error::BackupError;
 use crate::http::Connector;
 use crate::provider::Provider;
@@ -119,6 +120,7 @@ fn retries() -> RetryConfig {
 
 fn connect_to_google(bucket: &str, url: &Path) -> Result<BucketClient, BackupError> {
     let builder = GoogleCloudStorageBuilder::from_env();
+    check_google(&builder)?;
     let endpoint = builder.get_config_value(&GoogleConfigKey::BaseUrl);
     let client = builder
         .with_bucket_name(bucket)
@@ -148,6 +150,7 @@ fn connect_to_azure(container: &str, url: &Path) -> Result<BucketClient, BackupE
     {
         return Err(no_credentials(Provider::Azure, url));
     }
+    check_azure(&builder)?;
     let endpoint = builder.get_config_value(&AzureConfigKey::Endpoint);
     let client = builder
         .with_container_name(container)
@@ -197,6 +200,7 @@ fn connect_to_s3(
             builder = builder.with_config(setting, value);
         }
     }
+    check_s3(&builder)?;
     let is_set = |setting| builder.get_config_value(&setting).is_some();
     // As for AWS' own tools, the environment comes before a profile that no one has named.
     let has_own_login = has_keys || !profile.is_named() && is_set(Setting::WebIdentityTokenFile);

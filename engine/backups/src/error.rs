@@ -34,6 +34,11 @@ pub enum BackupError {
     },
     #[error("the server of `{}` {what} conditional writes (`If-None-Match`), which keep a backup from being overwritten", url.display())]
     NoConditions { url: PathBuf, what: &'static str },
+    #[error("the value of {setting} is invalid")]
+    InvalidSetting {
+        setting: &'static str,
+        help: &'static str,
+    },
     #[error("AWS' files have no profile `{0}`")]
     NoProfile(String),
     #[error("the AWS profile `{profile}` logs in with `{setting}`, but {why}")]
@@ -161,7 +166,9 @@ impl BackupError {
             Self::File { .. } => {
                 "check that the directory exists, is writable and has enough free space"
             }
-            Self::Bucket { help, .. } | Self::NoCredentials { help, .. } => help,
+            Self::Bucket { help, .. }
+            | Self::NoCredentials { help, .. }
+            | Self::InvalidSetting { help, .. } => help,
             Self::InvalidUrl(_) => {
                 "write it as `s3://bucket/path`, `gs://bucket/path` or `az://container/path`"
             }

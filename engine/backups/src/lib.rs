@@ -19,6 +19,7 @@ mod backups;
 mod bucket;
 mod bucket_client;
 mod bucket_error;
+mod bucket_settings;
 mod chain;
 mod choice;
 mod directory;

@@ -130,6 +130,8 @@ impl Inventory {
 /// A path, or the URL of a bucket. None for other URLs.
 fn store_path(text: &str) -> Option<&str> {
     match text.split_once("://") {
+        // `s3:bucket` is rclone's spelling, and wouldn't be meant as a directory.
+        None if matches!(text.split_once(':'), Some(("s3" | "gs" | "az", _))) => None,
         None => Some(text),
         Some(("s3" | "gs" | "az", rest)) => (!rest.is_empty()).then_some(text),
         Some(("file", path)) => path.starts_with('/').then_some(path),
@@ -149,6 +151,8 @@ mod tests {
             ("s3://bucket/etcd", Some("s3://bucket/etcd")),
             ("file://host/backups", None),
             ("s3://", None),
+            ("s3:bucket/etcd", None),
+            ("gs:/bucket", None),
             ("gs://bucket", Some("gs://bucket")),
             ("az://container/etcd", Some("az://container/etcd")),
             ("https://bucket.example.com", None),
