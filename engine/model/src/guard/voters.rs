@@ -61,6 +61,17 @@ impl View {
         self.quorum().is_lost() && self.cluster.led_member().is_some() && !self.cluster.is_split()
     }
 
+    /// The members that report a leader, if quorum depends on members that didn't answer.
+    pub fn unconfirmed_led_members(&self) -> Vec<HostName> {
+        let (seen, mut probes) = (self.quorum(), self.cluster.members.values());
+        let is_any_silent = probes.any(|probe| matches!(probe, MemberProbe::Silent { .. }));
+        if seen.holds() || seen.is_lost() || !is_any_silent {
+            return Vec::new();
+        }
+        let led = self.cluster.serving().filter(|(_, s)| s.leader != 0);
+        led.map(|(host, _)| host.clone()).collect()
+    }
+
     /// None if too few members could be checked.
     pub fn has_quorum(&self) -> Option<bool> {
         let current = self.quorum();

@@ -27,6 +27,7 @@ mod rolling;
 mod saved_plan;
 mod scenario;
 mod shared_views;
+mod stale_leader;
 mod stop;
 mod takeover;
 mod undo_on_failure;
