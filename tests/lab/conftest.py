@@ -17,7 +17,14 @@ HERE = Path(__file__).resolve().parent
 # Shell scripts that are one test each, and have no `--list`.
 SCRIPTS = "selftest", "world"
 # By program. Scenarios of other programs have no marker.
-MARKERS = {"kubernetes": "kubernetes", "container": "kubernetes", "objects": "kubernetes", "install": "release", "releases": "gate"}
+MARKERS = {
+    "kubernetes": "kubernetes",
+    "container": "kubernetes",
+    "objects": "kubernetes",
+    "install": "release",
+    "releases": "gate",
+    "fleet": "alone",
+}
 # These also run with EVERY=1, as `NAME[every]`: whole programs, or single scenarios.
 MATRIX = "foreign", "kubernetes::static-pods", "kubernetes::api-servers"
 # The times of a fresh clone, and the times on this machine, which replace them.
