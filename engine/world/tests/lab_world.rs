@@ -436,15 +436,13 @@ async fn f02_an_order_with_sudo_survives_its_connection() {
         read_only: false,
     };
     let cutter = async {
-        while Command::new("true").status().is_ok() && exec_as_root(&["test", "-d", &dir]).is_err()
-        {
-            tokio::task::yield_now().await;
-        }
+        await_file("-d", &dir).await;
         lab.new_world().disconnect().await;
         exec_as_root(&["touch", &format!("{dir}/go")]).unwrap();
+        Ok(())
     };
-    let (outcomes, ()) = tokio::join!(lab.apply(step(1, vec![slow])), cutter);
-    assert_eq!(outcomes.unwrap(), [done(true)]);
+    let (outcomes, ()) = tokio::try_join!(lab.apply(step(1, vec![slow])), cutter).unwrap();
+    assert_eq!(outcomes, [done(true)]);
     assert_eq!(
         exec_as_root(&["cat", &format!("{dir}/count")]).unwrap(),
         "x"
@@ -465,6 +463,18 @@ fn exec_as_root(command: &[&str]) -> Result<String, String> {
     }
 }
 
+/// Waits until `test` says yes for a path on the host. It asks from another thread: an order in the
+/// same task would stand still meanwhile, and miss its timeouts.
+async fn await_file(condition: &'static str, path: &str) {
+    let (path, began) = (path.to_owned(), Instant::now());
+    let waiting = tokio::task::spawn_blocking(move || {
+        while exec_as_root(&["test", condition, &path]).is_err() {
+            assert!(began.elapsed().as_secs() < 120, "`{path}` didn't appear");
+        }
+    });
+    waiting.await.unwrap();
+}
+
 /// F05: after a power cut the outcome is unknown, and nothing is done twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f05_a_power_cut_leaves_an_unknown_outcome() {
@@ -483,13 +493,12 @@ async fn f05_a_power_cut_leaves_an_unknown_outcome() {
         read_only: false,
     };
     let power = async {
-        while exec_as_root(&["test", "-s", &format!("{dir}/count")]).is_err() {
-            tokio::task::yield_now().await;
-        }
+        await_file("-s", &format!("{dir}/count")).await;
         crate::lab(&["kill", "etcd1"]);
+        Ok(())
     };
-    let (outcomes, ()) = tokio::join!(lab.apply(step(1, vec![endless()])), power);
-    assert!(matches!(outcomes.unwrap()[..], [Outcome::Unknown { .. }]));
+    let (outcomes, ()) = tokio::try_join!(lab.apply(step(1, vec![endless()])), power).unwrap();
+    assert!(matches!(outcomes[..], [Outcome::Unknown { .. }]));
     crate::lab(&["boot", "etcd1"]);
     let outcomes = lab.apply(step(1, vec![endless()])).await.unwrap();
     assert!(
