@@ -217,8 +217,8 @@ async fn explain_silences<W: Observe>(world: &Arc<W>, view: &mut View, forks: &A
 /// A member notices the loss of quorum only after its election timeout, and reports a leader until
 /// then. Asks such a member again.
 async fn await_election_timeout<W: Observe>(world: &Arc<W>, needs: &Needs, view: &mut View) {
-    // These answers are as old as the wait for the silent members. Their leader may be real, so
-    // they aren't waited for.
+    // An answer is as old as the wait for the silent members. While quorum is unknown, the leader
+    // may be real, so each member is asked only once more.
     for host in view.unconfirmed_led_members() {
         if let Some(spec) = needs.members.get(&host) {
             let probe = world.member(spec, needs.query).await;

@@ -258,10 +258,11 @@ async fn f02_finds_the_receipt_after_a_lost_connection() {
             tokio::task::yield_now().await;
         }
         proxy.cut_after(0, true);
+        Ok(())
     };
-    let (outcomes, ()) = tokio::join!(lab.apply(slow()), cutter);
+    let (outcomes, ()) = tokio::try_join!(lab.apply(slow()), cutter).unwrap();
     assert!(
-        matches!(&outcomes.unwrap()[..], [Outcome::Unknown { reason }] if reason.contains("connection was lost"))
+        matches!(&outcomes[..], [Outcome::Unknown { reason }] if reason.contains("connection was lost"))
     );
     std::fs::write(&go, "").unwrap();
     proxy.restore();
