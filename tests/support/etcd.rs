@@ -328,6 +328,17 @@ impl TestCluster {
         }
     }
 
+    /// Stops a member as systemd does, and waits until it has exited.
+    pub fn shut_down(&mut self, i: usize) {
+        self.signal(i, "TERM");
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        while !self.has_exited(i) {
+            assert!(Instant::now() < deadline, "still runs: {}", self.log(i));
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        self.kill(i);
+    }
+
     /// Sends a signal, such as `STOP` or `CONT`.
     pub fn signal(&self, i: usize, signal: &str) {
         let pid = self.members[i].process.as_ref().expect("runs").id();

@@ -53,6 +53,10 @@ pub struct ClusterPair {
     added: Instant,
     /// After a compaction, etcd reports the size in use only with the next write.
     in_use_is_current: bool,
+    /// No write has succeeded since the voters changed. etcd only stores that an entry is committed
+    /// with the next entry, or when it shuts down. A killed member would come back with the old
+    /// voters, which the simulator doesn't model.
+    kill_loses_voter_change: bool,
     /// Subtracted from revisions, because the number of large values that fit differs.
     base_revisions: Both<i64>,
     /// Hashes that members reported, by revision.
@@ -108,6 +112,7 @@ impl ClusterPair {
             starts: Vec::new(),
             added: Instant::now(),
             in_use_is_current: true,
+            kill_loses_voter_change: false,
             base_revisions: Both::default(),
             hashes: BTreeMap::new(),
             agreed: 0,
@@ -237,6 +242,10 @@ impl ClusterPair {
             }
             _ => {}
         }
+        if let OperationResult::Done | OperationResult::Changed(true) = simulated {
+            self.kill_loses_voter_change |= operation.may_change_voters();
+            self.kill_loses_voter_change &= !matches!(operation, Operation::Put(..));
+        }
         self.agreed += 1;
         self.counts[match simulated {
             OperationResult::Refused(_) | OperationResult::Exited(_) => 1,
@@ -309,7 +318,11 @@ impl ClusterPair {
             Operation::Start(i, options) => self.start(*i, options),
             Operation::Stop(i) => {
                 self.simulated.stop(*i);
-                self.real.cluster.kill(*i);
+                if self.kill_loses_voter_change {
+                    self.real.cluster.shut_down(*i);
+                } else {
+                    self.real.cluster.kill(*i);
+                }
                 Both::same(OperationResult::Done)
             }
             Operation::Forget(i) => {

@@ -9,7 +9,7 @@ use runbook_model::host::MemberSpec;
 #[derive(Clone, Debug)]
 pub enum Operation {
     Start(usize, StartOptions),
-    /// Kills a member.
+    /// Kills a member. Right after a change of the voters, shuts it down cleanly instead.
     Stop(usize),
     /// Deletes the data directory of a stopped member.
     Forget(usize),
@@ -42,6 +42,22 @@ pub enum Operation {
     Settle,
     /// Through, a planned change as runs make it.
     Change(usize, ClusterChange),
+}
+
+impl Operation {
+    pub fn may_change_voters(&self) -> bool {
+        use ClusterChange::{AddMember, PromoteMember, RemoveMember};
+        matches!(
+            self,
+            Self::Add(_, _, false)
+                | Self::Promote(..)
+                | Self::Remove(..)
+                | Self::Change(
+                    _,
+                    AddMember { learner: false, .. } | PromoteMember { .. } | RemoveMember { .. }
+                )
+        )
+    }
 }
 
 /// How a member is started.

@@ -33,6 +33,7 @@ fn sequences() -> Vec<Sequence> {
         ("two voters in a row", 1, two_in_a_row()),
         ("two voters in a row on three", 3, two_on_three()),
         ("shrink", 3, shrink()),
+        ("restarts after the voters change", 1, restarts()),
         ("the leader goes", 3, leader_goes()),
         ("quorum lost and regained", 3, lost_and_regained()),
         ("history", 3, history()),
@@ -141,6 +142,27 @@ fn shrink() -> Vec<Operation> {
         Remove(0, 0),
         Update(0, 0, 1),
         put(0, "d"),
+    ]
+}
+
+fn restarts() -> Vec<Operation> {
+    vec![
+        Add(0, 1, true),
+        Start(1, existing(&[0, 1])),
+        Promote(0, 1),
+        Stop(1),
+        Stop(0),
+        Start(0, existing(&[0])),
+        Start(1, existing(&[0, 1])),
+        Settle,
+        MoveLeader(None, 0),
+        Remove(0, 1),
+        Stop(0),
+        Start(0, existing(&[0])),
+        put(0, "a"),
+        Stop(0),
+        Start(0, existing(&[0])),
+        put(0, "b"),
     ]
 }
 
