@@ -9,10 +9,12 @@ use crate::s3::S3Server;
 const BACKUP: [&str; 4] = ["exec", "backup.etcdrb", "-i", "1.inv"];
 const AZURE_KEY: &str = "Y2FuYXJ5LWF6dXJl";
 
-/// An S3 server would refuse Google's tokens.
-const PROXY_WITHOUT_LOGIN: &str = "
+/// Puts Google's XML API in front of an S3 server, which would refuse Google's tokens and ignore its
+/// conditions. Arguments: the server's port, and `translate` to send conditions as S3 does.
+const GOOGLE_PROXY: &str = "
 const proxy = http.createServer((request, response) => {
   const { authorization, ...headers } = request.headers;
+  if (process.argv[2] === 'translate' && headers['x-goog-if-generation-match'] === '0') headers['if-none-match'] = '*';
   const to = { host: '127.0.0.1', port: process.argv[1], method: request.method, path: request.url, headers, agent: false };
   request.pipe(http.request(to, answer => answer.pipe(response.writeHead(answer.statusCode, answer.headers))));
 }).listen(0, '127.0.0.1', () => console.log(`http://127.0.0.1:${proxy.address().port}`));
@@ -91,14 +93,12 @@ fn azure_with_azurite() {
 }
 
 /// The client uses Google's XML API, which fake-gcs-server only has for reading. That API is
-/// modeled on S3, except for logins and conditional writes: neither is tested here.
+/// modeled on S3, except for conditional writes, and for logins, which aren't tested here.
 #[test]
 fn google_with_a_public_bucket_of_an_s3_server() {
     let server = S3Server::start(&["lab"]);
-    let (mut proxy, url) = serve(
-        "node",
-        &["-e", PROXY_WITHOUT_LOGIN, &server.port.to_string()],
-    );
+    let port = server.port.to_string();
+    let (mut proxy, url) = serve("node", &["-e", GOOGLE_PROXY, &port, "translate"]);
     let policy = serde_json::json!({ "Version": "2012-10-17", "Statement": [{
         "Effect": "Allow", "Principal": "*", "Action": "s3:*",
         "Resource": ["arn:aws:s3:::lab", "arn:aws:s3:::lab/*"],
@@ -124,5 +124,14 @@ fn google_with_a_public_bucket_of_an_s3_server() {
     ];
     let refused = cluster.sandbox.runbook_with(&no_file, &BACKUP);
     refused.assert_stderr(10, &["cannot load the credentials", "`GOOGLE_`"]);
+    proxy.wait().unwrap();
+
+    let (mut proxy, url) = serve("node", &["-e", GOOGLE_PROXY, &port]);
+    let without_conditions = [("GOOGLE_BASE_URL", url.as_str()), environment[1]];
+    let refused = cluster.sandbox.runbook_with(&without_conditions, &BACKUP);
+    refused.assert_stderr(
+        2,
+        &["ignores conditional writes (`x-goog-if-generation-match`)"],
+    );
     proxy.wait().unwrap();
 }

@@ -127,7 +127,11 @@ impl Bucket {
 
     fn no_conditions(&self, what: &'static str) -> BackupError {
         let url = self.url.clone();
-        BackupError::NoConditions { url, what }
+        let Some((provider, _)) = Provider::of(&url) else {
+            return BackupError::InvalidUrl(url);
+        };
+        let header = provider.condition_header();
+        BackupError::NoConditions { url, what, header }
     }
 
     pub(crate) fn leftovers(&self) -> Result<Vec<PathBuf>, BackupError> {

@@ -32,8 +32,12 @@ pub enum BackupError {
         /// The server's code for the error, if it has answered.
         code: Option<String>,
     },
-    #[error("the server of `{}` {what} conditional writes (`If-None-Match`), which keep a backup from being overwritten", url.display())]
-    NoConditions { url: PathBuf, what: &'static str },
+    #[error("the server of `{}` {what} conditional writes (`{header}`), which keep a backup from being overwritten", url.display())]
+    NoConditions {
+        url: PathBuf,
+        what: &'static str,
+        header: &'static str,
+    },
     #[error("the value of {setting} is invalid")]
     InvalidSetting {
         setting: &'static str,

@@ -23,6 +23,14 @@ impl Provider {
         Some((provider, rest))
     }
 
+    /// The header that asks the server not to overwrite an object.
+    pub(crate) const fn condition_header(self) -> &'static str {
+        match self {
+            Self::S3 | Self::Azure => "If-None-Match",
+            Self::Google => "x-goog-if-generation-match",
+        }
+    }
+
     pub(crate) const fn help_without_credentials(self) -> &'static str {
         match self {
             Self::S3 => {
