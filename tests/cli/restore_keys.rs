@@ -232,3 +232,27 @@ fn restores_the_cluster_to_a_revision_of_a_backup() {
     ];
     assert_eq!(keys(&cluster), expected);
 }
+
+#[test]
+fn a_safety_backup_is_never_the_default_source() {
+    let cluster = plain_member("backup_keep=daily 14d\n");
+    let sandbox = &cluster.sandbox;
+    let text = stdout(sandbox, "view restore-keys").replace("runbook restore-keys", "runbook own");
+    sandbox.write("own.etcdrb", text.as_bytes());
+    put(&cluster, "/app/a", "good");
+    stdout(sandbox, "exec backup -i 1.inv --yes -q");
+    for runbook in ["restore-keys", "own.etcdrb"] {
+        etcdctl(&cluster, &["del", "/app/a"], b"");
+        put(&cluster, "/app/junk", "x");
+        stdout(
+            sandbox,
+            &format!("exec {runbook} -i 1.inv --yes -e prefix=/app/"),
+        );
+        stdout(sandbox, "backups prune -i 1.inv");
+        stdout(
+            sandbox,
+            &format!("{RESTORE} -e prefix=/app/ -e extra=delete"),
+        );
+        assert_eq!(keys(&cluster), ["/app/a=good"], "{runbook}");
+    }
+}

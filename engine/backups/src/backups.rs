@@ -238,14 +238,12 @@ impl Backups {
         if backups.is_empty() {
             return Ok(Pruned::default());
         }
-        let times = backups.iter().filter_map(|b| b.manifest.taken_at());
-        let times: BTreeSet<Timestamp> = times.collect();
         if let Some(future) = backups.iter().find(|b| b.manifest.taken_at() > Some(now)) {
             return Err(BackupError::FromFuture {
                 id: future.id.clone(),
             });
         }
-        let by_rule = rules.select(&times);
+        let by_rule = rules.select(&backups);
         let is_kept = |backup: &Backup| {
             let time = backup.manifest.taken_at();
             time.is_none_or(|time| by_rule.contains(&time))

@@ -78,6 +78,9 @@ impl Backups {
         let unusable = unusable.filter(|backup| is_id(&backup.id) && fits(&backup.id));
         let mut skipped: Vec<Unusable> = unusable.collect();
         for backup in listing.backups.iter().filter(|b| fits(&b.id)) {
+            if *wanted == Wanted::KeySource && backup.manifest.is_safety_backup() {
+                continue;
+            }
             let by_name = matches!(wanted, Wanted::Id(_));
             let is_from_future = backup.manifest.taken_at().is_none_or(|time| time > now);
             let usable = if is_from_future && !by_name {

@@ -6,6 +6,11 @@ use std::str::FromStr;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+use crate::backup::Backup;
+
+/// A safety backup stays until the newest backup is this much later, whatever the rules say.
+const UNDO_SECONDS: i64 = 14 * 86_400;
+
 /// `all 24h, hourly 2d, daily 14d, weekly 8w, monthly 12m`: everything of the last 24 hours, then
 /// the last backup of each of 48 hours, 14 days, 8 weeks and 12 months.
 #[derive(Clone, Debug)]
@@ -88,8 +93,29 @@ impl KeepRule {
 }
 
 impl KeepRules {
-    /// The times of the backups to keep.
-    pub(crate) fn select(&self, times: &BTreeSet<Timestamp>) -> BTreeSet<Timestamp> {
+    /// The times of the backups to keep. A safety backup lacks the keys that its run restored, so it
+    /// never takes the place of another backup.
+    pub(crate) fn select(&self, backups: &[Backup]) -> BTreeSet<Timestamp> {
+        let times = |is_safety| -> BTreeSet<Timestamp> {
+            let manifests = backups.iter().map(|backup| &backup.manifest);
+            let of_kind = manifests.filter(|m| m.is_safety_backup() == is_safety);
+            of_kind.filter_map(|m| m.taken_at()).collect()
+        };
+        let (safety, ordinary) = (times(true), times(false));
+        let all = &safety | &ordinary;
+        let mut kept = &self.select_times(&all) | &self.select_times(&ordinary);
+        let newest = all.last().map_or(0, |time| time.as_second());
+        for time in safety {
+            if newest - time.as_second() <= UNDO_SECONDS {
+                kept.insert(time);
+                // The run's default source, which it needs again if it was killed.
+                kept.extend(ordinary.range(..=time).next_back());
+            }
+        }
+        kept
+    }
+
+    fn select_times(&self, times: &BTreeSet<Timestamp>) -> BTreeSet<Timestamp> {
         let mut kept = BTreeSet::new();
         for rule in &self.0 {
             match *rule {

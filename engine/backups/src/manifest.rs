@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
+use runbook_model::backup_name::is_key_restore;
 use runbook_model::format::{Format, Newer};
 use runbook_text::limited;
 use serde::{Deserialize, Serialize};
@@ -138,6 +139,11 @@ impl Manifest {
 
     pub fn taken_at(&self) -> Option<Timestamp> {
         self.taken_at.parse().ok()
+    }
+
+    /// Whether a run saved it before it restored keys. That run's undo reads it.
+    pub fn is_safety_backup(&self) -> bool {
+        is_key_restore(&self.run)
     }
 
     /// Says whose backup it is, as in "it is ...".

@@ -113,7 +113,7 @@ fn marker_of(manifest: &Manifest) -> String {
 /// Says whether a backup's name fits. Names sort like times.
 pub(crate) fn fits(wanted: &Wanted) -> impl Fn(&str) -> bool + use<> {
     let (until, name) = match wanted {
-        Wanted::New | Wanted::Latest => (None, None),
+        Wanted::New | Wanted::Latest | Wanted::KeySource => (None, None),
         Wanted::Until(time) => (Some(time.strftime("%Y-%m-%dT%H-%M-%SZ").to_string()), None),
         Wanted::Id(id) => (None, Some(id.clone())),
     };

@@ -62,7 +62,7 @@ impl LocalFiles {
             });
         }
         let chosen = backups.choose(wanted, Timestamp::now()).map_err(problem)?;
-        if let (Wanted::Latest, Some(why), Some(earlier)) =
+        if let (Wanted::Latest | Wanted::KeySource, Some(why), Some(earlier)) =
             (wanted, chosen.suspicion(), &chosen.fell_from)
         {
             return Err(BackupProblem {

@@ -10,6 +10,7 @@ use runbook_backups::is_url;
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{CheckedRunbook, Parameter};
 use runbook_inventory::{Arguments, Inventory, Overrides};
+use runbook_model::backup_name::key_restore_name;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::{SnapshotFacts, View};
@@ -105,6 +106,8 @@ impl Inputs {
             // A dry run always gives the same plan.
             run: if dry {
                 "dry-run".to_owned()
+            } else if runbook_plan::restores_keys(&checked) {
+                run_id(&key_restore_name(checked.name()))
             } else {
                 run_id(checked.name())
             },

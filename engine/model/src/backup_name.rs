@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 const RUN_PREFIX: &str = "run=";
+const KEY_RESTORE_MARK: &str = "-restore-keys";
 
 /// A backup in the cluster's store, as a parameter names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,6 +15,9 @@ pub enum Wanted {
     New,
     /// `latest`
     Latest,
+    /// `latest` in a runbook that restores keys. It passes over safety backups: they hold the very
+    /// damage that an earlier run has repaired.
+    KeySource,
     /// The last one taken at or before this time.
     Until(Timestamp),
     /// As `runbook backups` lists it: `2026-12-17T10-00-00Z-r48211`.
@@ -49,6 +53,21 @@ impl Wanted {
     }
 }
 
+/// The name of a runbook that restores keys, as the IDs of its runs have it. A manifest names its
+/// run, so this marks safety backups, whatever the runbook is called.
+pub fn key_restore_name(runbook: &str) -> String {
+    match format!("-{runbook}").ends_with(KEY_RESTORE_MARK) {
+        true => runbook.to_owned(),
+        false => format!("{runbook}{KEY_RESTORE_MARK}"),
+    }
+}
+
+/// Whether the run with this ID restores keys.
+pub fn is_key_restore(run: &str) -> bool {
+    run.rsplit_once('-')
+        .is_some_and(|(start, _random)| start.ends_with(KEY_RESTORE_MARK))
+}
+
 /// Whether a directory's name is that of a backup.
 pub fn is_id(name: &str) -> bool {
     let Some((time, revision)) = name.split_once("Z-r") else {
@@ -72,6 +91,9 @@ impl fmt::Display for Wanted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::New | Self::Latest => f.write_str("backup"),
+            Self::KeySource => {
+                f.write_str("backup (other than the safety backups of `restore-keys`)")
+            }
             Self::Until(time) => write!(f, "backup at or before {time}"),
             Self::Id(id) => write!(f, "backup `{id}`"),
         }

@@ -74,4 +74,4 @@ pub use saved_arguments::{SavedArguments, saved_arguments};
 pub use secrets::{SecretError, supply_secrets};
 pub use select::keep_earlier_choices;
 pub use verbs::certificate_requests;
-pub use walk::moves_peers;
+pub use walk::{moves_peers, restores_keys};

@@ -250,6 +250,10 @@ fn find_backup(
     parameter: &Parameter,
     wanted: &Wanted,
 ) -> PlanResult<String> {
+    let wanted = match wanted {
+        Wanted::Latest if crate::walk::restores_keys(request.checked) => &Wanted::KeySource,
+        other => other,
+    };
     let found = request.files.backup(wanted, request.run);
     found.map_err(|BackupProblem { why, help }| {
         PlanErrorKind::Backup {

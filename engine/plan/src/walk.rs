@@ -95,7 +95,8 @@ pub(crate) fn saved_snapshots(runbook: &CheckedRunbook) -> impl Iterator<Item = 
         .filter_map(|call| call.arguments.get("dest"))
 }
 
-pub(crate) fn restores_keys(runbook: &CheckedRunbook) -> bool {
+/// Whether any step uses the verb `restore-keys`.
+pub fn restores_keys(runbook: &CheckedRunbook) -> bool {
     let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
     calls.any(|call| call.verb == Verb::RestoreKeys)
 }

@@ -427,3 +427,34 @@ fn backups_of_a_newer_release_are_neither_passed_over_nor_removed() {
     assert_eq!(store.files(), before);
     assert_eq!(choose(Wanted::Id(old.clone())).unwrap().backup.id, old);
 }
+
+#[test]
+fn a_safety_backup_displaces_no_backup_and_stays_for_two_weeks() {
+    let store = TestStore::new();
+    store.add("2026-12-01T08:00:00Z", 1);
+    let source = store.add("2026-12-01T09:00:00Z", 2);
+    let safety = store.add("2026-12-01T10:00:00Z", 3);
+    let manifest = store.dir.path().join(&safety).join("manifest.json");
+    let text = fs::read_to_string(&manifest).unwrap();
+    fs::write(
+        manifest,
+        text.replace("run-3", "20261201T100000Z-restore-keys-0a1b2c"),
+    )
+    .unwrap();
+    let choose = |wanted| store.backups.choose(&wanted, now()).unwrap().backup.id;
+    assert_eq!(choose(Wanted::Latest), safety);
+    assert_eq!(choose(Wanted::KeySource), source);
+
+    let prune = |rules: &str| {
+        store
+            .backups
+            .prune(&rules.parse().unwrap(), now(), false)
+            .unwrap();
+        store.ids()
+    };
+    let later = store.add("2026-12-15T10:00:00Z", 4);
+    assert_eq!(prune("daily 1d"), [later.as_str(), &safety, &source]);
+    let last = store.add("2026-12-15T11:00:00Z", 5);
+    assert_eq!(prune("daily 2d"), [last.as_str(), &safety, &source]);
+    assert_eq!(prune("daily 1d"), [last]);
+}
