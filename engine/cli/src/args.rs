@@ -214,13 +214,19 @@ impl RunHostsArgs {
     }
 }
 
-/// What an operator may attest in order to take a run over.
+/// What an operator may attest or accept in order to continue a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum TakeoverOverride {
+pub enum RunOverride {
     /// Don't wait until the run's process has been silent for 30 seconds
     TakeOver,
     /// The hosts that don't answer are dead
     AttestedDead,
+    /// Resume or undo the run although it was unlocked, or a later run has changed the cluster
+    Overtaken,
+    /// Resume or undo the run although that gives up data
+    DiscardData,
+    /// Resume a restore although the cluster has quorum again
+    RestoreOverLive,
 }
 
 /// Arguments of `resume`, `rollback` and `unlock`.
@@ -234,14 +240,14 @@ pub struct RunArgs {
     /// Don't ask before taking a run over, or before irreversible steps
     #[arg(short, long)]
     pub yes: bool,
-    /// Take over a run from another machine despite a doubt; requires --reason
+    /// Go on despite the refusal that names this override; requires --reason
     #[arg(
         long = "override",
         value_enum,
         value_name = "NAME",
         requires = "reason"
     )]
-    pub overrides: Vec<TakeoverOverride>,
+    pub overrides: Vec<RunOverride>,
     /// Reason for the override, recorded in the run's history
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,

@@ -10,7 +10,7 @@ use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 use runbook_run::{Journal, JournalCopy, Ledger as _, RunState, RunsDir, Takeover, TakeoverError};
 
-use crate::args::{RunArgs, TakeoverOverride};
+use crate::args::{RunArgs, RunOverride};
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
@@ -67,8 +67,8 @@ impl StoredRun {
         Takeover {
             local: self.copy.as_ref(),
             is_own: self.is_own,
-            skips_dead_hosts: args.overrides.contains(&TakeoverOverride::AttestedDead),
-            skips_waiting: args.overrides.contains(&TakeoverOverride::TakeOver),
+            skips_dead_hosts: args.overrides.contains(&RunOverride::AttestedDead),
+            skips_waiting: args.overrides.contains(&RunOverride::TakeOver),
         }
     }
 
