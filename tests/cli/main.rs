@@ -8,6 +8,7 @@ mod backups;
 mod bad_input;
 mod capacity;
 mod cloud_backups;
+mod data;
 mod dependencies;
 mod documents;
 mod dry_run;

@@ -22,6 +22,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         override_name: None,
     },
     ImpliedGuardEntry {
+        name: "data-kept",
+        doc: "the data that stays has every write of the data that the run gives up",
+        override_name: Some("discard-data"),
+    },
+    ImpliedGuardEntry {
         name: "foreign-files-kept",
         doc: "the run replaces no file that runbook didn't write",
         override_name: Some("replace-files"),

@@ -42,6 +42,8 @@ pub struct Backups {
 pub struct Pruned {
     pub kept: Vec<Backup>,
     pub removed: Vec<Backup>,
+    /// The names of backups that no rule keeps, each with what would be lost without it.
+    pub spared: Vec<(String, String)>,
     /// Files of runs that were killed while they saved a backup.
     pub leftovers: Vec<PathBuf>,
 }
@@ -225,12 +227,13 @@ impl Backups {
         now: Timestamp,
         is_dry: bool,
     ) -> Result<Pruned, BackupError> {
+        let listing = self.list()?;
         let Listing {
             backups,
             unusable,
             chain,
             ..
-        } = self.list()?;
+        } = listing.clone();
         if let Some(newer) = unusable.iter().find(|b| b.doubt == Some(Doubt::Newer)) {
             return Err(BackupError::NewerInStore(newer.clone()));
         }
@@ -253,29 +256,42 @@ impl Backups {
             let newest = self.choose(&Wanted::Latest, now)?.backup;
             kept.extend(removed.extract_if(.., |backup| backup.id == newest.id));
         }
+        let mut spared = Vec::new();
+        kept.extend(removed.extract_if(.., |backup| {
+            let loss = (!rules.discards_data).then(|| self.loss_without(backup, &listing));
+            loss.flatten()
+                .map(|why| spared.push((backup.id.clone(), why)))
+                .is_some()
+        }));
         let pruned = Pruned {
+            spared,
             kept,
             removed,
             leftovers: self.store.leftovers()?,
         };
         if !is_dry {
-            for file in &pruned.leftovers {
-                self.store.remove_path(file)?;
-            }
-            let going = pruned.removed.iter().map(|backup| backup.link.clone());
-            self.record_removal(&chain, &going.collect())?;
-            let names = self.names()?;
-            for backup in &pruned.removed {
-                // Without its manifest, it doesn't exist.
-                self.remove_manifest(&backup.id)?;
-                self.store.remove_path(&backup.path)?;
-                self.remove_if_present(&format!("{}/{CLAIM}", backup.id))?;
-                if let Some(marker) = names.marker(&backup.manifest) {
-                    self.store.remove(&marker)?;
-                }
-            }
+            self.remove(&pruned, &chain)?;
         }
         Ok(pruned)
+    }
+
+    fn remove(&self, pruned: &Pruned, chain: &Chain) -> Result<(), BackupError> {
+        for file in &pruned.leftovers {
+            self.store.remove_path(file)?;
+        }
+        let going = pruned.removed.iter().map(|backup| backup.link.clone());
+        self.record_removal(chain, &going.collect())?;
+        let names = self.names()?;
+        for backup in &pruned.removed {
+            // Without its manifest, it doesn't exist.
+            self.remove_manifest(&backup.id)?;
+            self.store.remove_path(&backup.path)?;
+            self.remove_if_present(&format!("{}/{CLAIM}", backup.id))?;
+            if let Some(marker) = names.marker(&backup.manifest) {
+                self.store.remove(&marker)?;
+            }
+        }
+        Ok(())
     }
 
     /// Records that a missing backup is gone for good, so that it's no longer reported.

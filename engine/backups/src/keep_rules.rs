@@ -14,7 +14,11 @@ const UNDO_SECONDS: i64 = 14 * 86_400;
 /// `all 24h, hourly 2d, daily 14d, weekly 8w, monthly 12m`: everything of the last 24 hours, then
 /// the last backup of each of 48 hours, 14 days, 8 weeks and 12 months.
 #[derive(Clone, Debug)]
-pub struct KeepRules(Vec<KeepRule>);
+pub struct KeepRules {
+    rules: Vec<KeepRule>,
+    /// Whether a backup may go although it has writes that the later ones lack.
+    pub discards_data: bool,
+}
 
 #[derive(Clone, Copy, Debug)]
 enum KeepRule {
@@ -58,7 +62,10 @@ impl FromStr for KeepRules {
         text.split(',')
             .map(parse)
             .collect::<Result<_, _>>()
-            .map(Self)
+            .map(|rules| Self {
+                rules,
+                discards_data: false,
+            })
     }
 }
 
@@ -117,7 +124,7 @@ impl KeepRules {
 
     fn select_times(&self, times: &BTreeSet<Timestamp>) -> BTreeSet<Timestamp> {
         let mut kept = BTreeSet::new();
-        for rule in &self.0 {
+        for rule in &self.rules {
             match *rule {
                 KeepRule::All { hours } => {
                     let newest = times.last().map_or(0, |time| time.as_second());

@@ -49,11 +49,16 @@ impl BackupKeys {
             .map_or(Ok(()), |file| check_identity(file, self))
     }
 
-    pub(crate) fn can_decrypt_without_asking(&self) -> bool {
-        let silent = Self {
+    /// The same keys, but a passphrase that isn't at hand is an error.
+    #[must_use]
+    pub fn without_asking(&self) -> Self {
+        Self {
             ask_passphrase: None,
             ..self.clone()
-        };
-        self.identity.is_some() && silent.unlock_identity().is_ok()
+        }
+    }
+
+    pub(crate) fn can_decrypt_without_asking(&self) -> bool {
+        self.identity.is_some() && self.without_asking().unlock_identity().is_ok()
     }
 }

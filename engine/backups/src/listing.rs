@@ -10,7 +10,6 @@ use crate::backup::{Backup, Doubt, Unusable};
 use crate::backups::Backups;
 use crate::chain::Chain;
 use crate::error::BackupError;
-use crate::manifest::Manifest;
 use crate::names::{LEAST_WIDTH, Names};
 use crate::signature::Signers;
 use crate::store::Store;
@@ -44,18 +43,6 @@ impl Listing {
             .iter()
             .filter(|other| Some(&other.id) > newest);
         newer.find(|other| other.doubt == Some(Doubt::Refused))
-    }
-
-    /// The earlier backup with the highest revision, if this one's is lower. Revisions only fall if a
-    /// cluster has lost its data, or was restored on purpose.
-    pub fn fell_from(&self, manifest: &Manifest) -> Option<&Backup> {
-        let earlier = self.backups.iter().rev().filter(|other| {
-            let other = &other.manifest;
-            other.position() < manifest.position()
-                && other.revision > manifest.revision
-                && (!manifest.was_restored || other.cluster_id == manifest.cluster_id)
-        });
-        earlier.max_by_key(|other| other.manifest.revision)
     }
 }
 

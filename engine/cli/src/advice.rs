@@ -1,7 +1,7 @@
 //! Turns remedies into advice. A command is only suggested after it was planned, and no guard refused.
 
 use runbook_model::diagnosis::{Override, Remedy, remedies};
-use runbook_report::status::{Advice, AdvisedRun, NotChosen};
+use runbook_report::status::{Advice, AdvisedRun, Choice, NotChosen};
 
 use crate::args::RunbookArgs;
 use crate::command_line::quoted;
@@ -36,8 +36,7 @@ pub async fn advise(
         .0
 }
 
-/// Plans the remedies in order, until one is allowed. The plan refuses to run if the advice has an
-/// override that isn't `allowed`.
+/// Plans the remedies in order, until one is allowed. If none is, plans the choices that a person has.
 pub async fn plan_remedy(
     cluster: &ExaminedCluster,
     examination: &Examination,
@@ -55,23 +54,31 @@ pub async fn plan_remedy(
     }
     let found = remedies(&examination.view, &examination.findings);
     let mut not_chosen = found.not_chosen;
-    let mut chosen = None;
-    for remedy in found.candidates {
-        let args = run_args(cluster, &remedy, allowed);
-        match Box::pin(try_remedy(&args, &remedy, environment)).await {
-            Ok((planned, needed)) => {
-                advice.run = Some(advised(cluster, remedy, &needed, environment));
-                chosen = Some(PlannedRemedy { args, planned });
-                break;
+    let mut first_of = async |candidates: Vec<Remedy>| {
+        for remedy in candidates {
+            let args = run_args(cluster, &remedy, allowed);
+            match Box::pin(try_remedy(&args, &remedy, environment)).await {
+                Ok((planned, needed)) => {
+                    let run = advised(cluster, remedy, &needed, environment);
+                    return Some((run, PlannedRemedy { args, planned }));
+                }
+                Err(reason) => not_chosen.push((remedy.runbook, reason)),
             }
-            Err(reason) => not_chosen.push((remedy.runbook, reason)),
         }
+        None
+    };
+    let (run, chosen) = first_of(found.candidates).await.unzip();
+    let has_choices = !found.choices.is_empty();
+    for candidates in found.choices.into_iter().filter(|_| run.is_none()) {
+        let choice = first_of(candidates).await.map(|(run, _)| Choice::from(run));
+        advice.choices.extend(choice);
     }
     let not_chosen = not_chosen.into_iter();
     advice.not_chosen = not_chosen
         .map(|(runbook, reason)| NotChosen { runbook, reason })
         .collect();
-    advice.task = found.task;
+    advice.task = found.task.filter(|_| run.is_none() || !has_choices);
+    advice.run = run;
     (advice, chosen)
 }
 

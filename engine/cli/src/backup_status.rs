@@ -21,14 +21,14 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 /// A backup that is further in the future would hide that no new ones are taken.
 const CLOCK_TOLERANCE_S: i64 = 3600;
 
-/// Also returns the backup that a restore should use, among the backups from before `until`.
+/// Also returns the backups that a recovery has to consider, among the backups from before `until`.
 pub fn read(
     backups: Backups,
     settings: &BackupSettings,
     until: Timestamp,
     is_patient: bool,
     environment: &Environment,
-) -> (BackupStatus, Option<KnownBackup>) {
+) -> (BackupStatus, Vec<KnownBackup>) {
     let store = backups.store().place().to_owned();
     let listing = list(
         backups,
@@ -59,7 +59,7 @@ pub fn read(
     };
     (
         status,
-        listing.and_then(|listing| to_restore(&listing, until)),
+        listing.map_or_else(Vec::new, |listing| to_compare(&listing, until)),
     )
 }
 
@@ -96,18 +96,12 @@ fn newest(listing: &Listing) -> i64 {
     times.max().unwrap_or(0)
 }
 
-fn to_restore(listing: &Listing, until: Timestamp) -> Option<KnownBackup> {
+fn to_compare(listing: &Listing, until: Timestamp) -> Vec<KnownBackup> {
     // Manifests have whole seconds. A backup from after the members answered is ahead of them.
     let is_earlier = |at: Timestamp| at.as_second() < until.as_second();
     let mut backups = listing.backups.iter();
-    let latest = backups.find(|backup| backup.manifest.taken_at().is_some_and(is_earlier))?;
-    let earlier = listing.fell_from(&latest.manifest);
-    let backup = earlier.unwrap_or(latest);
-    Some(KnownBackup {
-        id: backup.id.clone(),
-        revision: backup.manifest.revision,
-        is_latest: earlier.is_none(),
-    })
+    let latest = backups.find(|backup| backup.manifest.taken_at().is_some_and(is_earlier));
+    latest.map_or_else(Vec::new, |latest| listing.to_compare(latest))
 }
 
 /// Journals don't show all failures: a run has none if it's refused, or can't reach the store.

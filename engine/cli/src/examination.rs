@@ -72,7 +72,6 @@ pub async fn examine(
         ..MemberQuery::default()
     };
     let (mut view, world) = observe_all(args, query, environment).await?;
-    gather_evidence(&world, &mut view, is_deep).await;
     view.unfinished = unfinished_run(&world, &view)
         .await
         .map(|run| UnfinishedRun {
@@ -85,8 +84,9 @@ pub async fn examine(
     } else {
         Timestamp::MAX
     };
-    let (backups, backup) = read_backups(args, until, is_deep, environment).unzip();
-    view.backup = backup.flatten();
+    let (backups, known) = read_backups(args, until, is_deep, environment).unzip();
+    view.backups = known.unwrap_or_default();
+    gather_evidence(&world, &mut view, is_deep).await;
     let findings = diagnose(&view);
     Ok(Examination {
         view,
@@ -100,7 +100,7 @@ fn read_backups(
     until: Timestamp,
     is_patient: bool,
     environment: &Environment,
-) -> Option<(BackupStatus, Option<KnownBackup>)> {
+) -> Option<(BackupStatus, Vec<KnownBackup>)> {
     let inventory = read(&args.inventory).ok()?;
     let sources = &args.inventory.sources();
     let found = backups::of_group(sources, &inventory, &args.group, &args.connection);
@@ -174,12 +174,15 @@ async fn observe_members(
     };
     let mut specs = members(inventory)?;
     let connections = connections(inventory, &hosts, &args.connection)?;
+    // Invalid settings for backups are reported by the commands that need backups.
+    let settings = inventory.backup_settings(&hosts);
+    let keys = settings.map_or_else(|_| BackupKeys::default(), |found| backups::keys(&found));
     let mut world = runner::real_world(
         connections,
         specs.clone(),
         &args.connection,
         inventory,
-        BackupKeys::default(),
+        keys,
         environment,
     )?;
     let mut discovery = Discovery::default();

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use jiff::Timestamp;
 use runbook_backups::{BackupError, BackupKeys, Backups, Wanted, is_url};
+use runbook_model::snapshot::KnownBackup;
 use runbook_plan::{BackupProblem, FileDigest, Files};
 use runbook_text::limited;
 
@@ -22,6 +23,7 @@ pub struct LocalFiles {
     digests: Mutex<BTreeMap<String, Result<FileDigest, String>>>,
     backups: Option<Backups>,
     found_backups: Mutex<BTreeMap<Wanted, Result<FoundBackup, BackupProblem>>>,
+    compared: OnceLock<Result<Vec<KnownBackup>, String>>,
 }
 
 impl LocalFiles {
@@ -171,6 +173,21 @@ impl Files for LocalFiles {
         found.clone().map(|found| found.path)
     }
 
+    fn backups_to_compare(&self) -> Vec<KnownBackup> {
+        let read = || {
+            let listing = self.backups.as_ref().map(Backups::list_recent).transpose();
+            let listing = listing
+                .map_err(|error| error.to_string())?
+                .unwrap_or_default();
+            Ok(listing
+                .backups
+                .first()
+                .map_or_else(Vec::new, |latest| listing.to_compare(latest)))
+        };
+        // `skipped_backups` reports a store that can't be read.
+        self.compared.get_or_init(read).clone().unwrap_or_default()
+    }
+
     fn check_new_backup_is_readable(&self) -> Result<(), BackupProblem> {
         let keys = self.backup_keys();
         match keys.identity {
@@ -190,7 +207,12 @@ impl Files for LocalFiles {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let found = known.values().flatten();
-        found.flat_map(|found| found.skipped.clone()).collect()
+        let unread = self.compared.get().and_then(|read| read.as_ref().err());
+        let unread = unread.map(|why| format!("if there is one: {why}"));
+        found
+            .flat_map(|found| found.skipped.clone())
+            .chain(unread)
+            .collect()
     }
 
     fn is_chosen_backup(&self, path: &str) -> bool {

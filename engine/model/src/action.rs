@@ -8,6 +8,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::change::ClusterChange;
+use crate::data::ReplayBase;
 use crate::facts::{DataDirOrigin, FileFacts, FileKind, sha256};
 use crate::host::{HostName, ServiceManager};
 use crate::key_restore::KeyRestore;
@@ -369,6 +370,9 @@ pub enum Action {
         /// the log to a temporary copy there.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         from_disk_with: Option<String>,
+        /// The database that the log is applied to, if not the member's own.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        onto: Option<ReplayBase>,
     },
     /// Changes the cluster through etcd's own API.
     ChangeCluster {

@@ -126,6 +126,15 @@ impl HostFacts {
         self.tools.iter().find(|tool| tool.name == name)
     }
 
+    /// The tool that restores snapshots: preferably one that can bump revisions, and then preferably
+    /// etcdutl. An etcdctl of 3.6 can't restore.
+    pub fn restore_tool(&self) -> Option<&Tool> {
+        let rank = |tool: &&Tool| (tool.restore_bump, tool.name == "etcdutl");
+        let candidates = self.tools.iter().filter(|t| t.can_restore);
+        // If several are equal, the first one wins: `max_by_key` returns the last.
+        candidates.rev().max_by_key(rank)
+    }
+
     /// Whether the host has one of etcd's tools, by name or path, or one of the [`HELPERS`].
     pub fn has_program(&self, program: &str) -> bool {
         let is_helper = HELPERS.contains(&program) && !self.binaries.missing.contains(program);
@@ -472,6 +481,18 @@ pub struct DataDirFacts {
     pub aside: Vec<String>,
     /// Whether it is a mount point (then only its content can be moved).
     pub mount_point: bool,
+    /// When the receipt was written, in seconds since the epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_s: Option<i64>,
+    /// A process holds the lock on its database, as every running etcd does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_locked: bool,
+    /// It can't be listed, so `has_member` says nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unreadable: bool,
+    /// The mount point of a volume that should hold it, but isn't mounted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_mount: Option<String>,
 }
 
 /// Where a data directory came from: written next to it (`<data-dir>.runbook.json`) by the run that

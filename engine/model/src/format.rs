@@ -25,7 +25,7 @@ impl Format {
     /// A plan, also in a journal or a plan file. [`plan_version`] says which version it gets.
     pub const PLAN: Self = Self {
         subject: "its plan's format",
-        newest: 2,
+        newest: 3,
     };
     /// The document around a saved plan.
     pub const SAVED_PLAN: Self = Self::of_file(2);
@@ -136,6 +136,16 @@ fn is_empty(value: &Json) -> bool {
 /// The oldest version that can express a plan. So a colleague with an earlier release can still
 /// resume a run that uses nothing new.
 pub fn plan_version(plan: &Plan) -> u32 {
+    let needs_3 = !plan.losses.is_empty()
+        || plan
+            .guards()
+            .any(|planned| matches!(planned.guard, Guard::DataKept { .. }))
+        || plan
+            .actions()
+            .any(|planned| is_action_of_3(&planned.action));
+    if needs_3 {
+        return 3;
+    }
     let mut members = plan.members.values();
     let needs_2 = members.any(|m| m.peer_address.is_some() || !m.more_peer_urls.is_empty())
         || plan.guards().any(|planned| is_guard_of_2(&planned.guard))
@@ -176,4 +186,8 @@ fn is_action_of_2(action: &Action) -> bool {
                 ..
             }
     )
+}
+
+const fn is_action_of_3(action: &Action) -> bool {
+    matches!(action, Action::SaveSnapshot { onto: Some(_), .. })
 }

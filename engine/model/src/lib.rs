@@ -8,7 +8,7 @@
 //!    [`facts`] about hosts and the answers of the members ([`cluster`]). [`installation`] says
 //!    how etcd is installed on a host.
 //! 3. [`guard`]: conditions on a view. [`evaluate()`] returns a [`Verdict`]. [`diagnosis`] says
-//!    what is wrong with a cluster, and what would help.
+//!    what is wrong with a cluster, and what would help. [`data`] says what a run would lose.
 //! 4. [`plan`]: the steps of a run, each a list of [`action`]s; [`saved_plan`] is the file format.
 //!    [`effects`] says what an action does to its host.
 //! 5. [`event`]: what happens in a run, and its exit code. [`history`] is what hosts remember of
@@ -29,6 +29,7 @@ pub mod agreement;
 pub mod backup_name;
 pub mod change;
 pub mod cluster;
+pub mod data;
 pub mod diagnosis;
 pub mod effects;
 pub mod endpoint_url;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::action::Action;
+use crate::data::Loss;
 use crate::guard::{Guard, Verdict};
 use crate::host::{HostName, MemberSpec};
 use crate::program::Program;
@@ -59,6 +60,9 @@ pub struct Plan {
     /// The runbook's own programs that ran while the plan was made, and where.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs_run: Vec<(Program, Vec<HostName>)>,
+    /// The members' data that the run may give up. The executor allows no greater loss.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<Loss>,
     /// Warnings for the reviewer.
     pub warnings: Vec<String>,
 }
@@ -218,6 +222,18 @@ impl PlannedGuard {
     /// Whether the run stops if the guard doesn't hold.
     pub fn is_binding(&self) -> bool {
         !self.warn_only && self.overridden.is_none()
+    }
+
+    /// Whether it says that the cluster is broken, which is why its data may go.
+    pub const fn is_reason_for_loss(&self) -> bool {
+        let says_broken = match self.guard {
+            Guard::QuorumLost { .. } => !self.negated,
+            Guard::ClusterHealthy { .. } | Guard::AnyServing { .. } | Guard::AllServing { .. } => {
+                self.negated
+            }
+            _ => false,
+        };
+        says_broken && !self.warn_only
     }
 
     /// Whether the run continues after this verdict.

@@ -5,7 +5,7 @@
 //!
 //! | the host shows | cause |
 //! |---|---|
-//! | no etcd process of the member, and nothing on its ports | [`SilentCause::Down`] |
+//! | no etcd process of the member, nothing on its ports, and no lock on its database | [`SilentCause::Down`] |
 //! | that the last starts ended with an error | [`SilentCause::Down`], even if a process exists |
 //! | an etcd that logs that it has no leader | [`SilentCause::NoLeader`] |
 //! | an etcd that listens on another address | [`SilentCause::Elsewhere`] |
@@ -161,7 +161,15 @@ fn explain(
     let is_closed = matches!(cause, SilentCause::Refused | SilentCause::NoRoute);
     let Some(process) = own_process(spec, facts, view) else {
         let several = several_etcds(spec, facts, view).filter(|_| is_closed);
-        return several.map(|why| (SilentCause::Elsewhere, why));
+        let dir = &spec.data_dir;
+        let locked = is_locked(spec, view).then(|| {
+            format!(
+                "a process holds the lock on the database in {dir}: etcd may run in a container"
+            )
+        });
+        return several
+            .or(locked.filter(|_| is_closed))
+            .map(|why| (SilentCause::Elsewhere, why));
     };
     if let Some(why) = listens_elsewhere(spec, process).filter(|_| is_closed) {
         return Some((SilentCause::Elsewhere, why));
@@ -180,6 +188,10 @@ fn explain(
     (cause == SilentCause::Refused).then(|| (cause, format!("{detail}, but {seen}")))
 }
 
+fn is_locked(spec: &MemberSpec, view: &View) -> bool {
+    view.data_dir(&spec.host).is_some_and(|dir| dir.is_locked)
+}
+
 /// How the host shows that the member isn't running, if it does.
 fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> {
     // A unit may run etcd under another name, or in a container with a network of its own.
@@ -187,7 +199,8 @@ fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> 
     let may_run = service.is_running() && service.pid != 0
         || own_process(spec, facts, view).is_some()
         || several_etcds(spec, facts, view).is_some()
-        || facts.etcd_processes.iter().any(|p| p.data_dir.is_none());
+        || facts.etcd_processes.iter().any(|p| p.data_dir.is_none())
+        || is_locked(spec, view);
     if may_run {
         return None;
     }

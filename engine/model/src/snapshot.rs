@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::Alarm;
 use crate::facts::{HostFacts, sha256};
 use crate::host::{HostName, MemberSpec};
+use crate::stored::StoredDatabase;
 use crate::view::View;
 
 /// What the snapshot reader found in a file on the control host.
@@ -94,9 +95,23 @@ impl SnapshotFacts {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownBackup {
     pub id: String,
+    /// Its file or URL.
+    pub path: String,
     pub revision: i64,
-    /// False if there are later ones, with a lower revision.
+    /// Zero if it is unknown.
+    pub cluster_id: u64,
+    /// Bytes of the snapshot.
+    pub size: u64,
+    /// Seconds since the epoch.
+    pub taken_s: Option<i64>,
+    /// Greater for backups that were saved later, whatever the clocks said.
+    pub position: i64,
+    /// Whether a run had restored its cluster.
+    pub was_restored: bool,
+    /// Whether `latest` chooses it.
     pub is_latest: bool,
+    /// Its content, if that was read.
+    pub database: Option<StoredDatabase>,
 }
 
 /// Who can log in to a cluster that is restored from a snapshot.

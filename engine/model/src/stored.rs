@@ -1,22 +1,23 @@
-//! What the members have on their disks, and whose data is the newest.
+//! What was read from databases and write-ahead logs. [`crate::data`] compares it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::Alarm;
-use crate::host::HostName;
-use crate::view::View;
+use crate::keys::KeyName;
 
-/// What a person has to do about [`View::contradictions`].
-pub const SETTLE_CONTRADICTION: &str = "decide whose data is right; then stop the members whose data is wrong, and move their data away";
+/// runbook's own test writes have keys that start with this. They are no one's data.
+pub const PROBE_PREFIX: &str = "runbook/probe";
 
-/// Whether to read members' disks. A database has to be copied to this machine for that.
+/// How much to read from the disks of members that don't work as part of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum DiskReading {
     #[default]
     None,
-    /// Only data directories up to [`DiskReading::QUICK_BYTES`].
+    Headers,
+    /// Whole data directories up to [`DiskReading::QUICK_BYTES`], and the headers of larger ones.
     Quick,
     All,
 }
@@ -26,43 +27,129 @@ impl DiskReading {
     pub const QUICK_BYTES: u64 = 320 << 20;
 }
 
+/// What to read from one disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskQuery {
+    /// A few pages of the database, and the end of the log.
+    Header,
+    /// The database, which is copied to this machine and verified, and the log.
+    Whole,
+    /// Only the part of the log that has the entries between these indexes.
+    Entries(u64, u64),
+}
+
 /// A member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredData {
-    /// None if there is none, or if it wasn't needed; an error if it is damaged.
+    /// None if there is no database; an error if it is damaged.
     pub database: Option<Result<StoredDatabase, String>>,
+    /// What a damaged database still shows.
+    pub remains: Option<StoredDatabase>,
     pub log: Option<StoredLog>,
+    /// Only a part was read, so there may be damage that wasn't seen.
+    pub is_partial: bool,
+    /// When the database file last changed, in seconds since the epoch.
+    pub changed_s: Option<i64>,
+}
+
+impl StoredData {
+    pub fn sound_database(&self) -> Option<&StoredDatabase> {
+        self.database.as_ref()?.as_ref().ok()
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredDatabase {
     pub revision: i64,
-    /// The Raft index of the last entry that is in it.
+    /// The Raft index of the last entry that is in it. etcd 3.4 only stores it with a write.
     pub applied_index: u64,
     /// That entry's term, in etcd 3.5 and later.
     pub term: Option<u64>,
     pub size: u64,
+    /// Including former members.
     pub member_ids: Vec<u64>,
     pub alarms: Vec<Alarm>,
     /// -1 if there is none.
     pub compact_revision: i64,
-    /// HashKV by revision, for [`View::revisions_to_compare`].
-    pub hashes: BTreeMap<i64, u32>,
+    /// The last writes of clients, the oldest first. None if they weren't read.
+    pub last_writes: Option<Vec<Write>>,
+    pub found: Found,
 }
 
 impl StoredDatabase {
-    /// Whether both are of one cluster, as far as that is known.
-    fn is_related(&self, other: &Self) -> bool {
-        let (own, others) = (&self.member_ids, &other.member_ids);
-        own.is_empty() || others.is_empty() || others.iter().any(|id| own.contains(id))
+    /// The database of a cluster that has just been created.
+    pub fn blank() -> Self {
+        Self {
+            revision: 1,
+            last_writes: Some(Vec::new()),
+            ..Self::default()
+        }
     }
 
-    /// The last revision that both have, if their hashes can be compared at all.
-    fn common_revision(&self, other: &Self) -> Option<i64> {
-        let is_comparable =
-            self.is_related(other) && self.compact_revision == other.compact_revision;
-        is_comparable.then(|| self.revision.min(other.revision))
+    pub fn writes(&self) -> &[Write] {
+        self.last_writes.as_deref().unwrap_or_default()
     }
+
+    /// Whether it is known to have nothing that a client wrote.
+    pub fn is_blank(&self) -> bool {
+        self.revision <= 1 || self.last_writes.as_ref().is_some_and(Vec::is_empty)
+    }
+}
+
+/// A put or a deletion. The same write at the same revision shows that two copies share a history.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Write {
+    /// None for a put in a log, which has no revision yet.
+    pub revision: Option<i64>,
+    pub key: KeyName,
+    /// A checksum of key and value. None for a deletion.
+    pub digest: Option<u32>,
+}
+
+/// Whether a copy has a write of another copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    Present,
+    /// The key was written at that revision, but with another value.
+    OtherValue,
+    Missing,
+    /// The copy has reached that revision, and shows nothing for or against the write.
+    Possible,
+}
+
+impl Write {
+    /// Judges by the revision and digest of the key in another copy. `is_exact` says that the key
+    /// was read at this write's revision. After a compaction, only a later state can be read.
+    pub fn presence(&self, key: Option<(i64, u32)>, is_exact: bool) -> Presence {
+        let Some((revision, digest)) = key else {
+            return match is_exact && self.digest.is_some() {
+                true => Presence::Missing,
+                false => Presence::Possible,
+            };
+        };
+        match (self.revision, Some(digest) == self.digest) {
+            (None, true) => Presence::Present,
+            (Some(own), true) if revision == own => Presence::Present,
+            (Some(own), false) if revision == own => Presence::OtherValue,
+            (Some(own), _) if revision < own => Presence::Missing,
+            _ => Presence::Possible,
+        }
+    }
+}
+
+/// What to look for in one copy, in order to compare it with the others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Search {
+    pub writes: Vec<Write>,
+    /// The revisions at which to compute HashKV.
+    pub hashes: Vec<i64>,
+}
+
+/// The answer to a [`Search`]. Whatever couldn't be read is left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Found {
+    pub writes: BTreeMap<Write, Presence>,
+    pub hashes: BTreeMap<i64, u32>,
 }
 
 /// The sound part of a write-ahead log.
@@ -70,190 +157,98 @@ impl StoredDatabase {
 pub struct StoredLog {
     /// Zero if the damage comes first.
     pub cluster_id: u64,
+    pub member_id: u64,
+    /// It has all entries after this index.
+    pub base_index: u64,
     pub last_index: u64,
     pub last_term: u64,
-    /// etcd can't apply the entries up to this index anymore.
+    /// Entries up to this index were confirmed. Later ones may have been.
+    pub commit_index: u64,
+    /// etcd doesn't start with a database that is older than this index.
     pub snapshot_index: u64,
+    /// Each term, by the index of its first entry.
+    pub terms: BTreeMap<u64, u64>,
+    /// The entries that clients wrote, in order.
+    pub writes: Arc<[LoggedWrite]>,
+    /// The index and the [`Write::digest`] of each put, including conditional ones.
+    pub puts: Arc<[(u64, u32)]>,
+    /// The last write and the last confirmed write by index, if they are puts that occur only once.
+    pub last_puts: BTreeMap<u64, Write>,
     pub damage: Option<String>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoggedWrite {
+    pub index: u64,
+    pub term: u64,
+    /// etcd's id of the request, which no other entry of any history has.
+    pub request: u64,
+}
+
+impl LoggedWrite {
+    /// Whether the member that took the request had started by then. The middle 40 bits of a
+    /// request's id count on from the time of that start, in milliseconds.
+    pub(crate) fn was_started_by(self, time_s: i64) -> bool {
+        let time_ms = time_s.unsigned_abs().saturating_mul(1_000);
+        time_ms.wrapping_sub(self.request >> 8) & (1 << 39) == 0
+    }
+}
+
 impl StoredLog {
-    /// How many entries etcd can add to a database from this log.
-    pub fn entries_after(&self, database: &StoredDatabase) -> u64 {
-        let continues =
-            self.snapshot_index <= database.applied_index && Some(self.last_term) >= database.term;
-        let later = self.last_index.saturating_sub(database.applied_index);
-        if continues { later } else { 0 }
-    }
-}
-
-/// The data that can be taken from a member, through its API or from its disk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UsableData<'a> {
-    pub host: &'a HostName,
-    pub is_serving: bool,
-    pub database: StoredDatabase,
-    /// Entries that are only in its log. Each adds at most one revision.
-    pub pending: u64,
-    pub log: Option<&'a StoredLog>,
-}
-
-/// Greater for newer data: the revision that its cluster has reached, the term and index of its last
-/// entry, and its own revision. In Raft, the log that is greatest by term and index has every
-/// committed entry that any of the others has.
-pub type Recency = (i64, u64, u64, i64);
-
-impl UsableData<'_> {
-    fn term(&self) -> Option<u64> {
-        let log = self.log.filter(|log| log.last_index == self.index());
-        log.map(|log| log.last_term).or(self.database.term)
+    pub fn writes_after(&self, index: u64) -> &[LoggedWrite] {
+        &self.writes[self.writes.partition_point(|write| write.index <= index)..]
     }
 
-    pub const fn index(&self) -> u64 {
-        self.database.applied_index + self.pending
+    /// None if the log doesn't cover the entry's index.
+    pub(crate) fn has(&self, write: LoggedWrite) -> Option<bool> {
+        let is_covered = self.base_index < write.index && write.index <= self.last_index;
+        is_covered.then(|| self.writes_after(write.index - 1).first() == Some(&write))
     }
 
-    pub fn log_damage(&self) -> Option<&str> {
-        self.log?.damage.as_deref()
+    /// Whether the database is, or was, one of this member's cluster.
+    pub(crate) fn is_of(&self, database: &StoredDatabase) -> bool {
+        let ids = &database.member_ids;
+        // A restore writes entries of term 1. On etcd 3.4, only a start adds the new ids.
+        self.member_id == 0
+            || self.last_term <= 1
+            || ids.is_empty()
+            || ids.contains(&self.member_id)
     }
 
-    /// As in "it is at ...".
-    pub fn position(&self) -> String {
-        let revision = self.database.revision;
-        match self.pending {
-            0 => format!("revision {revision}"),
-            1 => format!("revision {revision}, with 1 more entry in its log"),
-            n => format!("revision {revision}, with {n} more entries in its log"),
-        }
-    }
-}
-
-impl View {
-    /// What was read from a member's disk.
-    pub fn stored_data(&self, host: &HostName) -> Option<&StoredData> {
-        self.stored.get(host)?.as_ref().ok()
+    /// Whether the database is a state that this log leads through, so that its later entries can
+    /// be applied to that database.
+    pub fn continues(&self, database: &StoredDatabase) -> bool {
+        let index = database.applied_index;
+        let term = self.terms.range(..=index).next_back();
+        let terms = term.zip(database.term.filter(|_| index > self.base_index));
+        (self.base_index..=self.last_index).contains(&index)
+            && terms.is_none_or(|((_, own), theirs)| *own == theirs || theirs == 0)
+            && self.is_of(database)
+            && self.explains_last_put(database)
     }
 
-    pub fn usable_data<'a>(&'a self, host: &'a HostName) -> Option<UsableData<'a>> {
-        let stored = self.stored_data(host);
-        let status = self.cluster.status(host);
-        let database = match status {
-            Some(status) => StoredDatabase {
-                revision: status.revision,
-                applied_index: status.raft_applied_index,
-                term: None,
-                size: status.db_size.unsigned_abs(),
-                member_ids: status.members.iter().flatten().map(|m| m.id).collect(),
-                alarms: status.alarms.clone(),
-                ..StoredDatabase::default()
-            },
-            None => stored?.database.clone()?.ok()?,
+    /// Whether the database's last put first occurs after the database's index. That index is then
+    /// one of another log, as in a snapshot that an earlier recovery has saved.
+    pub(crate) fn repeats(&self, database: &StoredDatabase) -> bool {
+        let last = database
+            .writes()
+            .iter()
+            .rev()
+            .find_map(|write| write.digest);
+        let first = self.puts.iter().find(|(_, digest)| Some(*digest) == last);
+        first.is_some_and(|(index, _)| *index > database.applied_index)
+    }
+
+    /// Ids, terms and indexes all repeat after a restore or a loss of data, but writes don't.
+    fn explains_last_put(&self, database: &StoredDatabase) -> bool {
+        let writes = database.writes().iter();
+        let mut recent = writes.filter(|write| write.revision > Some(database.compact_revision));
+        let Some(digest) = recent.rfind(|w| w.digest.is_some()).and_then(|w| w.digest) else {
+            return true;
         };
-        let log = stored.and_then(|stored| stored.log.as_ref());
-        Some(UsableData {
-            host,
-            is_serving: status.is_some(),
-            pending: log.map_or(0, |log| log.entries_after(&database)),
-            database,
-            log,
-        })
-    }
-
-    /// The usable data of these hosts, the newest first. If equal, one that answers, or one with a
-    /// sound log, or the first.
-    pub fn newest_data<'a>(
-        &'a self,
-        hosts: impl IntoIterator<Item = &'a HostName>,
-    ) -> Vec<(Recency, UsableData<'a>)> {
-        let all = hosts.into_iter().filter_map(|host| self.usable_data(host));
-        let all: Vec<_> = all.collect();
-        let recency = |data: &UsableData<'_>| {
-            // Terms and indexes start anew after a restore, so they only compare within a cluster.
-            let related = all
-                .iter()
-                .filter(|other| other.database.is_related(&data.database));
-            let revision = related.clone().map(|other| other.database.revision).max();
-            // What was applied is committed, so no later term has replaced it.
-            let term = data.term().or(related.filter_map(UsableData::term).max());
-            let (revision, term) = (revision.unwrap_or(0), term.unwrap_or(0));
-            (revision, term, data.index(), data.database.revision)
-        };
-        let mut ranked: Vec<_> = all.iter().map(|d| (recency(d), d.clone())).collect();
-        ranked.sort_by_key(|(recency, data)| {
-            std::cmp::Reverse((*recency, data.is_serving, data.log_damage().is_none()))
-        });
-        ranked
-    }
-
-    fn sound_databases(&self) -> impl Iterator<Item = (&HostName, &StoredDatabase)> {
-        self.stored.keys().filter_map(|host| {
-            Some((
-                host,
-                self.stored_data(host)?.database.as_ref()?.as_ref().ok()?,
-            ))
-        })
-    }
-
-    /// The revisions at which a host's database has to be hashed to compare it with the others.
-    pub fn revisions_to_compare(&self, host: &HostName) -> BTreeSet<i64> {
-        self.comparisons(host)
-            .map(|(_, revision, ..)| revision)
-            .collect()
-    }
-
-    /// The other hosts, each with a revision and both hashes at it.
-    fn comparisons(
-        &self,
-        host: &HostName,
-    ) -> impl Iterator<Item = (&HostName, i64, Option<(&u32, &u32)>)> {
-        let own = self.sound_databases().find(|(other, _)| *other == host);
-        self.sound_databases().filter_map(move |(other, theirs)| {
-            let (_, own) = own.filter(|_| other != host)?;
-            let revision = own.common_revision(theirs)?;
-            Some((
-                other,
-                revision,
-                own.hashes.get(&revision).zip(theirs.hashes.get(&revision)),
-            ))
-        })
-    }
-
-    /// How the databases on other disks contradict this host's. Without quorum, etcd doesn't notice.
-    pub fn contradictions(&self, host: &HostName) -> Vec<String> {
-        let each = self.comparisons(host).filter_map(|(other, revision, hashes)| {
-            let (own, theirs) = hashes.filter(|(own, theirs)| own != theirs)?;
-            Some(format!("at revision {revision}, the keys of `{host}` have the hash {own:08x}, and those of `{other}` {theirs:08x}"))
-        });
-        each.collect()
-    }
-
-    /// The other hosts with a sound database that couldn't be compared with this host's.
-    pub fn uncompared(&self, host: &HostName) -> Vec<&HostName> {
-        let is_compared = |other| {
-            let mut comparisons = self.comparisons(host);
-            comparisons.any(|(with, _, hashes)| with == other && hashes.is_some())
-        };
-        let hosts = self.sound_databases().map(|(other, _)| other);
-        hosts
-            .filter(|other| *other != host && !is_compared(*other))
-            .collect()
-    }
-
-    /// The hosts whose disks have to be read to know whose data is the newest, or why a member
-    /// doesn't answer.
-    pub fn disks_to_read(&self, reading: DiskReading) -> Vec<&HostName> {
-        let has_quorum = self.quorum().holds();
-        let is_wanted = |host: &&HostName| {
-            let (spec, facts) = (&self.specs[*host], self.hosts.get(*host));
-            let dirs = facts.and_then(|facts| facts.as_ref().ok());
-            let dir = dirs.and_then(|facts| facts.data_dirs.get(&spec.data_dir));
-            let is_worth_it = dir.is_some_and(|dir| match reading {
-                DiskReading::None => false,
-                DiskReading::Quick => dir.has_member && dir.bytes <= DiskReading::QUICK_BYTES,
-                DiskReading::All => dir.has_member,
-            });
-            is_worth_it && (!has_quorum || self.cluster.status(host).is_none())
-        };
-        self.specs.keys().filter(is_wanted).collect()
+        let puts = self.puts.iter();
+        let mut applied = puts.take_while(|(index, _)| *index <= database.applied_index);
+        // Without any put up to the database's index, its last put is older than the log.
+        applied.clone().next().is_none() || applied.any(|(_, logged)| *logged == digest)
     }
 }

@@ -13,7 +13,7 @@ use crate::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use crate::program::Program;
 use crate::snapshot::KnownBackup;
 pub use crate::snapshot::SnapshotFacts;
-use crate::stored::{DiskReading, StoredData};
+use crate::stored::{DiskReading, Found, StoredData, StoredDatabase};
 
 /// What must be observed to build a [`View`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +29,12 @@ pub struct Needs {
     /// See [`View::disks_to_read`].
     #[serde(skip)]
     pub disks: DiskReading,
+    /// Also read the disks of members that work as part of the cluster.
+    #[serde(skip)]
+    pub disks_of_replicas: bool,
+    /// Backups to compare with the members' data.
+    #[serde(skip)]
+    pub backups: Vec<KnownBackup>,
     /// Keys to compare.
     #[serde(skip)]
     pub keys: BTreeSet<KeyQuery>,
@@ -63,6 +69,10 @@ impl Needs {
         self.query.timeout_ms = self.query.timeout_ms.max(other.query.timeout_ms);
         self.keys.extend(other.keys);
         self.disks = self.disks.max(other.disks);
+        self.disks_of_replicas |= other.disks_of_replicas;
+        if self.backups.is_empty() {
+            self.backups = other.backups;
+        }
         for (path, sha256) in other.snapshots {
             let known = self.snapshots.entry(path).or_default();
             *known = known.take().or(sha256);
@@ -85,6 +95,12 @@ pub struct View {
     /// What members have on their disks, or why that couldn't be read.
     #[serde(skip)]
     pub stored: BTreeMap<HostName, Result<StoredData, String>>,
+    /// Which writes of other copies each member has, as its API answers.
+    #[serde(skip)]
+    pub served: BTreeMap<HostName, Found>,
+    /// The databases in [`View::snapshots`], if they were compared with the members' data.
+    #[serde(skip)]
+    pub snapshot_data: BTreeMap<String, StoredDatabase>,
     /// Keys in snapshots and in the cluster, or why they couldn't be read.
     #[serde(skip)]
     pub keys: BTreeMap<KeyQuery, Result<Arc<ComparedKeys>, KeysProblem>>,
@@ -94,9 +110,9 @@ pub struct View {
     /// If a saved plan is made again: the member that it takes its snapshot from.
     #[serde(skip)]
     pub earlier_source: Option<HostName>,
-    /// The backup that a restore should use, if the store was read.
+    /// If the store was read: the latest backup, and then an earlier one that has more.
     #[serde(skip)]
-    pub backup: Option<KnownBackup>,
+    pub backups: Vec<KnownBackup>,
     /// Snapshot files on the control host, by path as in the runbook.
     pub snapshots: BTreeMap<String, SnapshotFacts>,
     /// Seconds since the epoch on the control host.

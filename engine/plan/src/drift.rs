@@ -110,8 +110,24 @@ pub fn detect_drift(before: (&Facts, &Plan), now: (&Facts, &Plan)) -> Vec<Drift>
         });
     }
     out.extend(plans);
+    out.extend(diff_losses(before.1, now.1));
     out.sort();
     out
+}
+
+/// A saved plan accepts only the loss that it shows.
+fn diff_losses(before: &Plan, now: &Plan) -> Vec<Drift> {
+    let each = before.losses.iter().filter_map(|then| {
+        let now = now.losses.iter().find(|loss| loss.host == then.host)?;
+        (now.lacks.is_some() && now.until != then.until).then(|| Drift {
+            location: DriftLocation::Host(then.host.clone()),
+            resource: "loss".to_owned(),
+            property: String::new(),
+            before: then.lacks.clone(),
+            now: now.lacks.clone(),
+        })
+    });
+    each.collect()
 }
 
 /// The differences between two plan files, except for run ids, times and operators.

@@ -6,6 +6,7 @@ use runbook_dsl::catalogue::{ArgumentType, GuardName};
 use runbook_dsl::checked::GuardUse;
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::{Node, Span};
+use runbook_model::data::DISCARD_DATA;
 use runbook_model::guard::{Guard, Verdict, evaluate};
 use runbook_model::host::HostName;
 use runbook_model::plan::PlannedGuard;
@@ -429,6 +430,7 @@ pub(crate) fn implied_guard(
         Guard::SnapshotOwned { .. } => Some(OTHER_CLUSTER),
         Guard::SnapshotUncorrupted { .. } => Some(CORRUPT_SNAPSHOT),
         Guard::SnapshotGrantsAccess { .. } => Some(WITHOUT_LOGIN),
+        Guard::DataKept { .. } => Some(DISCARD_DATA),
         Guard::OneCluster { .. } => Some(SEVERAL_CLUSTERS_OVERRIDE),
         _ => None,
     };
@@ -460,6 +462,7 @@ pub(crate) fn implied_guard(
         Guard::SnapshotWithinQuota { snapshot, .. } => format!("snapshot-within-quota({snapshot})"),
         Guard::SnapshotGrantsAccess { path, .. } => format!("snapshot-grants-access({path})"),
         Guard::ClusterHealthy { members } => format!("cluster-healthy({})", join_names(members)),
+        Guard::DataKept { stake } => format!("data-kept({})", join_names(&stake.hosts)),
         Guard::OneCluster { members } => format!("one-cluster({})", join_names(members)),
         Guard::RoomToDefragment { members } => {
             format!("room-to-defragment({})", join_names(members))

@@ -21,6 +21,7 @@
 
 mod archives;
 mod build;
+mod data_needs;
 mod drift;
 mod error;
 mod eval;

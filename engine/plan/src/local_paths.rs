@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::action::Action;
+use runbook_model::data::ReplayBase;
 use runbook_model::guard::needs;
 use runbook_model::plan::{Plan, PlanItem, PlannedGuard};
 use serde_json::Value as Json;
@@ -79,6 +80,11 @@ fn move_path(path: &mut String, moves: &BTreeMap<String, String>) {
 
 fn action_paths(action: &mut Action) -> Vec<&mut String> {
     match action {
+        Action::SaveSnapshot {
+            dest,
+            onto: Some(ReplayBase::Backup { path }),
+            ..
+        } => vec![dest, path],
         Action::Upload { source: path, .. } | Action::SaveSnapshot { dest: path, .. } => vec![path],
         Action::RestoreKeys { restore, .. } => vec![&mut restore.source, &mut restore.backup],
         Action::IssueCertificates { dir, aside, .. }

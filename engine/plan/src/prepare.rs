@@ -7,6 +7,7 @@ use runbook_dsl::catalogue::{ArgumentType, Verb};
 use runbook_dsl::checked::{CheckedRunbook, Step};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::Node;
+use runbook_model::data::DISCARD_DATA;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{API_SERVER, MEMBER_TIMEOUT_MS, member_probe, needs};
 use runbook_model::host::{HostName, MemberSpec};
@@ -22,7 +23,7 @@ use crate::select::API_SERVERS;
 use crate::targets::{self, join_names};
 use crate::value::Value;
 use crate::verbs::{self, RunContext};
-use crate::{guards, host_values, hosts, loops, walk};
+use crate::{data_needs, guards, host_values, hosts, loops, walk};
 
 /// A request with resolved parameters, targets and members.
 pub struct PreparedRequest<'a> {
@@ -240,6 +241,9 @@ fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
     if walk::saved_snapshots(request.checked).next().is_some() {
         known.insert(guards::SEVERAL_CLUSTERS_OVERRIDE.to_owned());
     }
+    if data_needs::may_lose_data(request.checked) {
+        known.insert(DISCARD_DATA.to_owned());
+    }
     for name in request.overrides.keys() {
         if !known.contains(name) {
             problems.push(
@@ -399,7 +403,7 @@ fn scope_before_probe<'p>(prepared: &'p PreparedRequest<'_>, cluster: &'p str) -
 /// Collects what guards and verbs depend on. Every member is queried, since each plan shows the
 /// quorum.
 fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedError>) {
-    let mut all = Needs::default();
+    let mut all = data_needs::of(&prepared.request);
     all.query.timeout_ms = MEMBER_TIMEOUT_MS;
     let specs: BTreeMap<HostName, MemberSpec> = prepared
         .members

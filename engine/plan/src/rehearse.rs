@@ -10,6 +10,7 @@ use runbook_dsl::checked::CheckedRunbook;
 use runbook_model::action::{Action, Rehearsal, ServiceState};
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::facts::DataDirOrigin;
+use runbook_model::format::plan_version;
 use runbook_model::guard::{Guard, evaluate};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::{
@@ -98,7 +99,7 @@ pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
         step.number = index + 1;
         step.quorum_after = plan.quorum_before;
     }
-    Ok(Plan {
+    let rehearsal = Plan {
         runbook: format!("rehearse {}", plan.runbook),
         about: "Runs what it can while the cluster is running. Nothing in the cluster is stopped or changed.".to_owned(),
         cluster: rehearsal_cluster(&plan.cluster),
@@ -111,7 +112,13 @@ pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
             .collect(),
         on_failure: OnFailure::Rollback, failure_steps: Vec::new(),
         warnings: builder.warnings(),
+        losses: Vec::new(),
         ..plan.clone()
+    };
+    let version = plan_version(&rehearsal);
+    Ok(Plan {
+        version,
+        ..rehearsal
     })
 }
 

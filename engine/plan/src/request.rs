@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::{Inventory, Overrides};
 use runbook_model::backup_name::Wanted;
+use runbook_model::snapshot::KnownBackup;
 use serde_json::Value as Json;
 
 /// Everything that determines a plan, except for the state of the cluster.
@@ -51,6 +52,11 @@ pub trait Files {
             why: "there is no backup store".to_owned(),
             help: "name a file".to_owned(),
         })
+    }
+
+    /// The backups that may have more than a surviving member.
+    fn backups_to_compare(&self) -> Vec<KnownBackup> {
+        Vec::new()
     }
 
     /// Checks that a run could decrypt the backup that it saves.

@@ -174,7 +174,7 @@ fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
 /// The member with the newest data, leader or not; if equal, the first in inventory order.
 fn furthest(hosts: &[HostName], view: &View) -> Option<HostName> {
     let ranked = view.newest_data(hosts);
-    ranked.first().map(|(_, data)| data.host.clone())
+    ranked.first()?.host().cloned()
 }
 
 #[cfg(test)]

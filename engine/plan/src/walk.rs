@@ -97,8 +97,12 @@ pub(crate) fn saved_snapshots(runbook: &CheckedRunbook) -> impl Iterator<Item = 
 
 /// Whether any step uses the verb `restore-keys`.
 pub fn restores_keys(runbook: &CheckedRunbook) -> bool {
+    uses(runbook, Verb::RestoreKeys)
+}
+
+pub(crate) fn uses(runbook: &CheckedRunbook, verb: Verb) -> bool {
     let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
-    calls.any(|call| call.verb == Verb::RestoreKeys)
+    calls.any(|call| call.verb == verb)
 }
 
 fn works_on_member(call: &Call) -> bool {

@@ -14,7 +14,7 @@ use runbook_model::units::bytes;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
-pub use self::advice::{Advice, AdvisedRun, NotChosen, findings_text};
+pub use self::advice::{Advice, AdvisedRun, Choice, NotChosen, findings_text};
 pub(crate) use self::certificates::SOON_S;
 use crate::plan::host_list;
 use crate::style::Style;

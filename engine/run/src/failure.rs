@@ -10,6 +10,10 @@ use crate::state::RunState;
 pub enum RunFailure {
     /// A guard refused, or the operator did.
     Refused(String),
+    /// The run would give up more data than was accepted.
+    WouldLoseData(String),
+    /// Its undo would give up data.
+    UndoWouldLoseData(String),
     /// Another run holds the lock of a host that is needed now.
     Locked(String),
     /// A step failed.
@@ -30,7 +34,10 @@ impl RunFailure {
     /// How the step ends in which it happens.
     pub const fn step_end(&self) -> StepEnd {
         match self {
-            RunFailure::Refused(_) | RunFailure::Locked(_) => StepEnd::Refused,
+            RunFailure::Refused(_)
+            | RunFailure::WouldLoseData(_)
+            | RunFailure::UndoWouldLoseData(_)
+            | RunFailure::Locked(_) => StepEnd::Refused,
             RunFailure::Failed(_) | RunFailure::Stuck(_) => StepEnd::Failed,
             RunFailure::NotEnsured(_) => StepEnd::NotEnsured,
             RunFailure::Unreachable(_) => StepEnd::Unreachable,
@@ -58,8 +65,17 @@ pub fn after_failure(plan: &Plan, state: &RunState, failure: RunFailure) -> Poli
         RunFailure::Stuck(reason) => return Policy::End(RunEnd::Stuck { reason }),
         // Whoever holds the lock now would block the undo as well.
         RunFailure::Locked(reason) => return Policy::End(RunEnd::LockLost { reason }),
-        RunFailure::Refused(reason) if !state.touched_anything() => {
+        RunFailure::Refused(reason) | RunFailure::WouldLoseData(reason)
+            if !state.touched_anything() =>
+        {
             return Policy::End(RunEnd::Refused { reason });
+        }
+        // Whatever `on failure` says, the members that the run has stopped start again.
+        RunFailure::WouldLoseData(reason) if state.points_of_no_return == 0 => {
+            return Policy::Rollback(reason);
+        }
+        RunFailure::WouldLoseData(reason) | RunFailure::UndoWouldLoseData(reason) => {
+            return Policy::End(RunEnd::Failed { reason });
         }
         RunFailure::Unreachable(reason) => RunEnd::Unreachable { reason },
         RunFailure::Refused(reason)

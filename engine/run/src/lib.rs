@@ -24,6 +24,7 @@ mod local_lock;
 mod next;
 mod observation;
 mod observe;
+mod observe_data;
 mod plan_use;
 mod refusal;
 mod runs_dir;

@@ -9,11 +9,12 @@ use runbook_model::facts::{HostError, HostFacts};
 use runbook_model::guard::Guard;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::PlannedGuard;
-use runbook_model::stored::{DiskReading, StoredData};
+use runbook_model::stored::DiskReading;
 use runbook_model::view::{Needs, SnapshotFacts, View};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::observe_data::read_copies;
 use crate::world::{Observe, World};
 
 /// Together three seconds: etcd's election timeout is one to two by default.
@@ -109,10 +110,7 @@ pub async fn observe<W: Observe>(
         let keys = Box::pin(world.keys(query, &voters)).await;
         view.keys.insert(query.clone(), keys.map(Arc::new));
     }
-    // With quorum, no run takes data from a disk.
-    if !view.quorum().holds() {
-        read_disks(world, &mut view, needs.disks).await;
-    }
+    Box::pin(read_copies(world, &mut view, needs)).await;
     view
 }
 
@@ -142,35 +140,6 @@ async fn align_hashes<W: Observe>(world: &Arc<W>, query: MemberQuery, view: &mut
     }
 }
 
-async fn read_disks<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskReading) {
-    let mut tasks = JoinSet::new();
-    let hosts = view.disks_to_read(reading);
-    for host in &hosts {
-        let (world, spec) = (world.clone(), view.specs[*host].clone());
-        // The database of a member that answers is only needed to compare it with others.
-        let with_database = view.cluster.status(host).is_none() || hosts.len() > 1;
-        tasks.spawn(async move {
-            let stored = world.stored_data(&spec, with_database).await?;
-            Some((spec.host, stored))
-        });
-    }
-    view.stored = tasks.join_all().await.into_iter().flatten().collect();
-    let mut tasks = JoinSet::new();
-    for host in view.stored.keys().cloned() {
-        let (world, revisions) = (world.clone(), view.revisions_to_compare(&host));
-        tasks.spawn(async move { (world.stored_hashes(&host, revisions).await, host) });
-    }
-    for (hashes, host) in tasks.join_all().await {
-        if let Some(Ok(StoredData {
-            database: Some(Ok(database)),
-            ..
-        })) = view.stored.get_mut(&host)
-        {
-            database.hashes = hashes;
-        }
-    }
-}
-
 /// Adds to a view what a diagnosis needs: logs, the paths between members, and data on disks. Unless
 /// `is_deep`, it asks nothing of a healthy cluster, and leaves out large databases.
 pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_deep: bool) {
@@ -180,11 +149,16 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
         tasks.spawn(async move { (world.probe(&host, &request).await, host) });
     }
     // With quorum, a large database isn't worth copying: the log says why a member doesn't start.
-    let reading = match is_deep && !view.quorum().holds() {
+    let disks = match is_deep && !view.quorum().holds() {
         true => DiskReading::All,
         false => DiskReading::Quick,
     };
-    read_disks(world, view, reading).await;
+    let needs = Needs {
+        disks,
+        backups: view.backups.clone(),
+        ..Needs::default()
+    };
+    Box::pin(read_copies(world, view, &needs)).await;
     for (answer, host) in tasks.join_all().await {
         if let (Ok(answer), Some(Ok(facts))) = (answer, view.hosts.get_mut(&host)) {
             (facts.log, facts.endpoints) = (answer.log, answer.endpoints);

@@ -4,7 +4,6 @@
 //! Reading and writing are separate traits: `check`, `plan`, `--dry-run` and `status` get an
 //! [`Observe`], so they can't change anything.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 
 use runbook_model::action::{Action, Outcome};
@@ -12,7 +11,7 @@ use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
-use runbook_model::stored::StoredData;
+use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -44,25 +43,22 @@ pub trait Observe: Send + Sync + 'static {
         None
     }
 
-    /// Reads a member's log from its disk, and also its database if `with_database`. None if this
-    /// world has no disks.
+    /// Reads a member's database and log from its disk.
     fn stored_data(
         &self,
-        _spec: &MemberSpec,
-        _with_database: bool,
-    ) -> impl Future<Output = Option<Result<StoredData, String>>> + Send {
-        async { None }
-    }
+        spec: &MemberSpec,
+        query: DiskQuery,
+    ) -> impl Future<Output = Result<StoredData, String>> + Send;
 
-    /// HashKV at these revisions, of the database that [`Self::stored_data`] has just read. That call
-    /// must be followed by this one, which lets go of the database.
-    fn stored_hashes(
+    /// Where the database in a snapshot or backup ends. None if it can't be read.
+    fn snapshot_data(&self, path: &str) -> impl Future<Output = Option<StoredDatabase>> + Send;
+
+    /// None if the copy can't be read.
+    fn search(
         &self,
-        _host: &HostName,
-        _revisions: BTreeSet<i64>,
-    ) -> impl Future<Output = BTreeMap<i64, u32>> + Send {
-        async { BTreeMap::new() }
-    }
+        place: &SearchPlace,
+        search: Search,
+    ) -> impl Future<Output = Option<Found>> + Send;
 
     /// Verifies a snapshot file on the control host.
     fn snapshot(
@@ -94,6 +90,17 @@ pub trait Observe: Send + Sync + 'static {
 
     /// Waits on the monotonic clock.
     fn sleep(&self, ms: u64) -> impl Future<Output = ()> + Send;
+}
+
+/// A copy of the data in which writes can be looked up.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SearchPlace {
+    /// Through the member's API.
+    Member(MemberSpec),
+    /// The whole database that [`Observe::stored_data`] has just fetched. The search lets go of it.
+    Disk(MemberSpec),
+    /// A snapshot or a backup.
+    File(String),
 }
 
 /// What a host keeps of a run.

@@ -213,6 +213,7 @@ pub(crate) fn save_snapshot(model: &mut Model, action: &Action) -> ActionResult 
         member,
         dest,
         from_disk_with,
+        ..
     } = action
     else {
         return Ok(false);

@@ -2,7 +2,8 @@
 
 use runbook_model::facts::{EvidenceQuery, LogFacts};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
+use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase, StoredLog};
+use runbook_run::world::SearchPlace;
 
 use crate::cluster::MemberData;
 use crate::maintenance::nospace_alarm;
@@ -31,7 +32,7 @@ impl Model {
         self.hosts.get(host)?.data.get(dir)?.member.as_ref()
     }
 
-    pub(crate) fn stored_data(&self, spec: &MemberSpec, with_database: bool) -> StoredData {
+    pub(crate) fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> StoredData {
         let Some(member) = self.member_on_disk(&spec.host, &spec.data_dir) else {
             return StoredData::default();
         };
@@ -39,24 +40,41 @@ impl Model {
         let damage =
             |kind: DataDamage| (member.damage == Some(kind)).then(|| kind.message().to_owned());
         let database = StoredDatabase {
-            revision: member.store.revision,
             applied_index: position.index,
             term: Some(position.term),
             size: member.size(),
             member_ids: member.members.iter().map(|listed| listed.id).collect(),
             alarms: member.alarms.iter().copied().map(nospace_alarm).collect(),
-            ..StoredDatabase::default()
+            ..member.store.describe()
         };
         StoredData {
-            database: with_database.then(|| damage(DataDamage::Database).map_or(Ok(database), Err)),
+            database: Some(damage(DataDamage::Database).map_or(Ok(database), Err)),
+            is_partial: query != DiskQuery::Whole,
             log: Some(StoredLog {
                 cluster_id: member.cluster_id,
                 last_index: position.index,
                 last_term: position.term,
-                snapshot_index: 0,
                 damage: damage(DataDamage::Log),
+                ..StoredLog::default()
             }),
+            ..StoredData::default()
         }
+    }
+
+    pub(crate) fn search(&self, place: &SearchPlace, search: &Search) -> Option<Found> {
+        let store = match place {
+            SearchPlace::Member(spec) => &self.running_member(&spec.host)?.store,
+            SearchPlace::Disk(spec) => &self.member_on_disk(&spec.host, &spec.data_dir)?.store,
+            SearchPlace::File(path) => self.control.get(path)?.snapshot.as_ref()?,
+        };
+        let writes = search
+            .writes
+            .iter()
+            .map(|write| (write.clone(), store.presence(write)));
+        Some(Found {
+            writes: writes.collect(),
+            ..Found::default()
+        })
     }
 
     pub(crate) fn add_evidence(&self, host: &HostName, query: &EvidenceQuery, log: &mut LogFacts) {

@@ -424,7 +424,7 @@ impl SimHost {
             owner: owner.clone(),
             origin: origin.clone(),
             aside,
-            mount_point: false,
+            ..DataDirFacts::default()
         }
     }
 }

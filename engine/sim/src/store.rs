@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::key_restore::StoredKey;
+use runbook_model::keys::KeyName;
+use runbook_model::stored::{self, PROBE_PREFIX, Presence, StoredDatabase};
+use runbook_snapshot::put_digest;
 use sha2::{Digest, Sha256};
 
 /// Bytes that each stored revision takes in addition to its key and value.
@@ -117,6 +120,37 @@ impl Store {
             version: write.version,
             has_lease: false,
         })
+    }
+
+    /// Where it ends, for a comparison with other copies.
+    pub(crate) fn describe(&self) -> StoredDatabase {
+        let writes = self
+            .writes
+            .iter()
+            .filter(|(_, w)| !w.key.starts_with(PROBE_PREFIX));
+        let last = writes.rev().take(8).map(|(revision, write)| stored::Write {
+            revision: Some(*revision),
+            key: KeyName(write.key.clone().into_bytes()),
+            digest: write
+                .value
+                .as_ref()
+                .map(|v| put_digest(write.key.as_bytes(), v.as_bytes())),
+        });
+        StoredDatabase {
+            revision: self.revision,
+            last_writes: Some(Vec::from_iter(last.collect::<BTreeSet<_>>())),
+            ..StoredDatabase::default()
+        }
+    }
+
+    pub(crate) fn presence(&self, write: &stored::Write) -> Presence {
+        let revision = write.revision.unwrap_or(self.revision);
+        if revision > self.revision {
+            return Presence::Missing;
+        }
+        let key = self.stored_at(&String::from_utf8_lossy(&write.key.0), revision);
+        let key = key.map(|key| (key.mod_revision, put_digest(&write.key.0, &key.value)));
+        write.presence(key, revision >= self.compacted)
     }
 
     /// Every key in its history.

@@ -10,9 +10,11 @@ use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
-use runbook_model::stored::StoredData;
+use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
-use runbook_run::world::{JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, World};
+use runbook_run::world::{
+    JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World,
+};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, sleep};
 
@@ -421,16 +423,18 @@ impl Observe for SimWorld {
         probe
     }
 
-    async fn stored_data(
-        &self,
-        spec: &MemberSpec,
-        with_database: bool,
-    ) -> Option<Result<StoredData, String>> {
-        let arrived = self
-            .cross_network(&spec.host)
-            .await
-            .map_err(|error| error.to_string());
-        Some(arrived.map(|()| self.with(|model| model.stored_data(spec, with_database))))
+    async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
+        let arrived = self.cross_network(&spec.host).await;
+        arrived.map_err(|error| error.to_string())?;
+        Ok(self.with(|model| model.stored_data(spec, query)))
+    }
+
+    async fn snapshot_data(&self, path: &str) -> Option<StoredDatabase> {
+        self.with(|model| Some(model.control.get(path)?.snapshot.as_ref()?.describe()))
+    }
+
+    async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {
+        self.with(|model| model.search(place, &search))
     }
 
     async fn snapshot(&self, path: &str, _sha256: Option<&str>) -> SnapshotFacts {

@@ -291,9 +291,9 @@ pub(crate) fn is_after(key: &[u8], revision: i64) -> bool {
     parse_revision_key(key).is_some_and(|key| key.revision.main > revision)
 }
 
-struct Events<F> {
-    until: i64,
-    visit: F,
+pub(crate) struct Events<F> {
+    pub(crate) until: i64,
+    pub(crate) visit: F,
 }
 
 impl<F: FnMut(KeyEvent<'_>)> TreeVisitor for Events<F> {

@@ -48,6 +48,7 @@ mod records;
 mod report;
 mod small_buckets;
 mod source;
+mod tail;
 mod tree;
 mod verify;
 mod wal;
@@ -77,6 +78,7 @@ pub use records::KeyStatistics;
 pub use report::{Database, SnapshotReport, SnapshotVerdict, to_json};
 pub use small_buckets::{Auth, Downgrade, MAX_LISTED, RaftMeta, StoredAlarm, StoredMember, User};
 pub use source::ReadAt;
+pub use tail::{Tail, TailWrite, put_digest};
 pub use verify::{
     Allow, InvalidSha256, VerifiedSnapshot, VerifyError, parse_sha256, verify, verify_with_progress,
 };

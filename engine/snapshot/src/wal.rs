@@ -3,6 +3,12 @@
 //! A log is a series of files with records. Each record has a length, padding to eight bytes, and a
 //! CRC-32C of all data so far. Zeros follow the last one. Source: etcd's `server/storage/wal`.
 
+mod entries;
+mod request;
+mod writer;
+
+use self::entries::Entries;
+use self::request::{Request, part};
 use crate::protobuf::{Field, parse_message};
 
 const METADATA: u64 = 1;
@@ -26,22 +32,20 @@ pub struct Wal {
     pub snapshot_index: u64,
     /// What follows the sound part, unless that is the end.
     pub damage: Option<String>,
-    /// The file in which the sound part ends.
-    pub end_file: String,
-    /// The bytes of that file that belong to the sound part.
-    pub end_offset: u64,
-    term: u64,
-    crc: u32,
+    /// It has all entries after this index.
+    pub base_index: u64,
+    /// Entries up to this index are known to be committed.
+    pub commit_index: u64,
+    pub entries: Entries,
+    /// None before the first record.
+    crc: Option<u32>,
 }
 
 impl Wal {
-    /// A record for the end of the sound part that marks all entries as committed.
-    ///
-    /// A member doesn't sync its commit index, and `--force-new-cluster` drops the entries after it.
-    /// Without this record, writes that were confirmed just before a crash would be lost.
-    pub fn commit_record(&self) -> Vec<u8> {
-        let term = self.term.max(self.last_term);
-        frame(STATE, self.crc, &integers(&[term, 0, self.last_index]))
+    /// Forgets all entries: the log goes on after this index.
+    fn skip_to(&mut self, index: u64) {
+        (self.base_index, self.last_index) = (index, index);
+        self.entries = Entries::default();
     }
 }
 
@@ -56,19 +60,57 @@ pub struct WalReader {
     offset: u64,
     buffer: Vec<u8>,
     has_file_ended: bool,
+    /// Damage in a file before those that are in `wal`.
+    earlier_damage: Option<String>,
+    ignored: &'static [u8],
+    keep_after: Option<u64>,
 }
 
 impl WalReader {
+    /// Puts and deletions of keys that start with `ignored` don't count as writes.
+    pub fn new(ignored: &'static [u8]) -> Self {
+        Self {
+            ignored,
+            ..Self::default()
+        }
+    }
+
+    /// Also keeps the requests after this index, for [`Wal::for_replay`].
+    #[must_use]
+    pub fn keeping(self, index: u64) -> Self {
+        Self {
+            keep_after: Some(index),
+            ..self
+        }
+    }
+
+    /// The log so far.
+    pub const fn wal(&self) -> &Wal {
+        &self.wal
+    }
+
+    /// Each file can be read without the ones before it, so damage there doesn't end the log.
+    fn start_anew(&mut self) {
+        self.earlier_damage = std::mem::take(&mut self.wal).damage;
+        // A file's name is its number and the index of its first entry.
+        let index = self.file.trim_end_matches(".wal").rsplit('-').next();
+        let index = index.and_then(|hex| u64::from_str_radix(hex, 16).ok());
+        self.wal.skip_to(index.unwrap_or(0).saturating_sub(1));
+    }
+
     pub fn start_file(&mut self, name: &str, size: u64, is_last: bool) {
         self.end_file();
         name.clone_into(&mut self.file);
         (self.size, self.is_last_file) = (size, is_last);
         (self.offset, self.has_file_ended) = (0, false);
+        if self.wal.crc.is_none() || self.wal.damage.is_some() {
+            self.start_anew();
+        }
     }
 
     /// Whether further bytes would change nothing. Most of the last file is usually zeros.
     pub const fn is_done(&self) -> bool {
-        self.wal.damage.is_some() || self.is_last_file && self.has_file_ended
+        self.is_last_file && (self.has_file_ended || self.wal.damage.is_some())
     }
 
     pub fn feed(&mut self, chunk: &[u8]) {
@@ -86,6 +128,10 @@ impl WalReader {
 
     pub fn finish(mut self) -> Wal {
         self.end_file();
+        // etcd reads the log from its last snapshot on.
+        if self.wal.snapshot_index <= self.wal.base_index {
+            self.wal.damage = self.wal.damage.or(self.earlier_damage);
+        }
         self.wal
     }
 
@@ -120,8 +166,6 @@ impl WalReader {
             .is_some()
         {
             self.offset += LENGTH_BYTES as u64 + length + padding;
-            self.wal.end_offset = self.offset;
-            self.wal.end_file.clone_from(&self.file);
         } else if self.is_last_file && is_torn(self.offset + LENGTH_BYTES as u64, padded) {
             // It was never synced, so never confirmed. etcd drops it at its next start.
             self.has_file_ended = true;
@@ -134,11 +178,15 @@ impl WalReader {
     /// None if it is invalid.
     fn read_record(&mut self, record: &[u8]) -> Option<()> {
         let ([kind, stored_crc, _], data) = read_message(record)?;
+        if kind == CRC && self.wal.crc.is_some_and(|crc| u64::from(crc) != stored_crc) {
+            self.report("records are missing before the one");
+            self.start_anew();
+        }
         let wal = &mut self.wal;
         let crc = match kind {
             // Each file starts with the CRC of the one before, which may have been purged.
-            CRC if wal.end_file.is_empty() => u32::try_from(stored_crc).ok()?,
-            _ => crc32c::crc32c_append(wal.crc, &data),
+            CRC => u32::try_from(stored_crc).ok()?,
+            _ => crc32c::crc32c_append(wal.crc?, &data),
         };
         if u64::from(crc) != stored_crc {
             return None;
@@ -146,19 +194,45 @@ impl WalReader {
         match (kind, read_message(&data)?.0) {
             (CRC, _) => {}
             (METADATA, [member, cluster, _]) => (wal.member_id, wal.cluster_id) = (member, cluster),
-            // A later entry with a lower index replaces the end of the log.
-            (ENTRY, [_, term, index]) => (wal.last_term, wal.last_index) = (term, index),
-            (STATE, [term, ..]) => wal.term = term,
+            (ENTRY, [0, term, index]) => self.add_entry(term, index, part(&data, 4)),
+            // A change of the membership.
+            (ENTRY, [_, term, index]) => self.add_entry(term, index, &[]),
+            (STATE, [_, _, commit]) => wal.commit_index = commit,
             (SNAPSHOT, [index, term, _]) => {
                 wal.snapshot_index = index;
-                if index > wal.last_index {
-                    (wal.last_term, wal.last_index) = (term, index);
+                // The leader has sent a database, or a restore has made one: no leader has term 1.
+                if index > wal.last_index || term == 1 && index == wal.last_index {
+                    wal.skip_to(index);
+                    wal.last_term = term;
                 }
             }
             _ => return None,
         }
-        wal.crc = crc;
+        self.wal.crc = Some(crc);
         Some(())
+    }
+
+    fn add_entry(&mut self, term: u64, index: u64, data: &[u8]) {
+        let wal = &mut self.wal;
+        if index > wal.last_index.saturating_add(1) || index <= wal.base_index {
+            wal.skip_to(index.saturating_sub(1));
+        } else if index <= wal.last_index {
+            // A later entry with a lower index replaces the end of the log.
+            wal.entries.truncate(index);
+        }
+        (wal.last_term, wal.last_index) = (term, index);
+        if wal.entries.terms.values().next_back() != Some(&term) {
+            wal.entries.terms.insert(index, term);
+        }
+        let Some(request) = Request::read(data) else {
+            return;
+        };
+        if request.is_write(self.ignored) {
+            wal.entries.add_write(index, term, &request);
+        }
+        if self.keep_after.is_some_and(|after| index > after) {
+            wal.entries.requests.insert(index, data.to_vec());
+        }
     }
 }
 
@@ -184,45 +258,16 @@ fn is_torn(offset: u64, record: &[u8]) -> bool {
     sectors.any(|sector| sector.iter().all(|byte| *byte == 0))
 }
 
-/// A message with these integers in its first fields.
-fn integers(values: &[u64]) -> Vec<u8> {
-    let mut out = Vec::new();
-    for (number, value) in (1..).zip(values) {
-        out.push(number << 3);
-        push_varint(&mut out, *value);
-    }
-    out
-}
-
-fn push_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value.to_le_bytes()[0] | 0x80);
-        value >>= 7;
-    }
-    out.push(value.to_le_bytes()[0]);
-}
-
-/// A record with its length and padding. `crc` is that of the record before.
-fn frame(kind: u64, crc: u32, data: &[u8]) -> Vec<u8> {
-    let mut record = integers(&[kind, crc32c::crc32c_append(crc, data).into()]);
-    record.push(3 << 3 | 2);
-    push_varint(&mut record, data.len() as u64);
-    record.extend_from_slice(data);
-    let padding = record.len().next_multiple_of(8) - record.len();
-    let mark = if padding == 0 { 0 } else { 0x80 | padding };
-    let field = record.len() as u64 | (mark as u64) << 56;
-    [&field.to_le_bytes()[..], &record, &[0; 7][..padding]].concat()
-}
-
 #[cfg(test)]
 mod tests {
+    use super::writer::{frame, integers, with_bytes};
     use super::*;
 
     /// A log with entries of these terms and indexes, and where each record ends.
     fn log(entries: &[(u64, u64)]) -> (Vec<u8>, Vec<usize>) {
         let entry = |(term, index): &(u64, u64)| {
-            let payload = [&[4 << 3 | 2, 100][..], &[7; 100]].concat();
-            (ENTRY, [integers(&[0, *term, *index]), payload].concat())
+            let put = with_bytes(Vec::new(), 4, &with_bytes(Vec::new(), 1, &[7; 96]));
+            (ENTRY, with_bytes(integers(&[0, *term, *index]), 4, &put))
         };
         let start = [(CRC, Vec::new()), (METADATA, integers(&[11, 22]))];
         let (mut bytes, mut ends, mut crc) = (Vec::new(), Vec::new(), 0);
@@ -236,7 +281,7 @@ mod tests {
     }
 
     fn read(bytes: &[u8], chunk: usize) -> Wal {
-        let mut reader = WalReader::default();
+        let mut reader = WalReader::new(b"probe").keeping(1);
         reader.start_file("0.wal", bytes.len() as u64, true);
         bytes.chunks(chunk).for_each(|chunk| reader.feed(chunk));
         reader.finish()
@@ -244,12 +289,12 @@ mod tests {
 
     #[test]
     fn finds_the_last_entry_in_chunks_of_any_size() {
-        let (bytes, ends) = log(&[(1, 1), (1, 2), (1, 3), (2, 2)]);
+        let (bytes, _) = log(&[(1, 1), (1, 2), (1, 3), (2, 2)]);
         for chunk in [1, 7, 100, 4096] {
             let wal = read(&bytes, chunk);
             assert_eq!((wal.member_id, wal.cluster_id), (11, 22));
             assert_eq!((wal.last_term, wal.last_index, wal.damage), (2, 2, None));
-            assert_eq!(wal.end_offset, ends[5] as u64);
+            assert_eq!(wal.entries.writes, [(1, 1, 0), (2, 2, 0)]);
         }
     }
 
@@ -260,7 +305,7 @@ mod tests {
             let mut bytes = bytes.clone();
             bytes[at] ^= 0x55;
             let wal = read(&bytes, 64);
-            assert_eq!((wal.last_index, wal.end_offset), (1, ends[2] as u64));
+            assert_eq!(wal.last_index, 1);
             assert!(wal.damage.is_some_and(|text| text.ends_with("of 0.wal")));
         }
     }
@@ -275,13 +320,27 @@ mod tests {
     }
 
     #[test]
-    fn the_commit_record_continues_the_log() {
-        let (mut bytes, ends) = log(&[(3, 1), (3, 2)]);
-        let record = read(&bytes, 64).commit_record();
-        bytes.truncate(ends[3]);
-        bytes.extend(record);
-        let wal = read(&bytes, 64);
-        assert_eq!((wal.term, wal.damage), (3, None));
-        assert_eq!(wal.end_offset, bytes.len() as u64);
+    fn a_log_for_replay_has_the_kept_requests_and_commits_them() {
+        let (bytes, _) = log(&[(3, 1), (3, 2), (3, 3), (3, 4), (4, 3)]);
+        let wal = read(&read(&bytes, 64).for_replay(5, 6), 64);
+        assert_eq!(
+            (wal.base_index, wal.last_index, wal.commit_index),
+            (1, 3, 3)
+        );
+        assert_eq!((wal.entries.writes.len(), wal.damage), (2, None));
+    }
+
+    #[test]
+    fn a_damaged_file_hides_no_later_file() {
+        let (mut first, ends) = log(&[(2, 1), (2, 2)]);
+        first[ends[2] + 60] ^= 0x55;
+        let mut reader = WalReader::new(b"probe");
+        for (name, bytes) in [("0-0.wal", first), ("1-3.wal", log(&[(2, 3), (2, 4)]).0)] {
+            reader.start_file(name, 4096, name == "1-3.wal");
+            reader.feed(&bytes);
+        }
+        let wal = reader.finish();
+        assert_eq!((wal.base_index, wal.last_index), (2, 4));
+        assert!(wal.damage.is_some_and(|text| text.ends_with("of 0-0.wal")));
     }
 }

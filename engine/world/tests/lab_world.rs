@@ -550,6 +550,7 @@ async fn reaches_a_member_through_ssh() {
     let dest = lab.path("saved.db");
     let save = Action::SaveSnapshot {
         from_disk_with: None,
+        onto: None,
         member: spec.host.clone(),
         dest: dest.clone(),
     };

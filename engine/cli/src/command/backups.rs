@@ -10,6 +10,7 @@ use runbook_backups::{
     Backup, BackupError, Backups, Chosen, Doubt, KeepRules, Listing, Unusable, Wanted,
 };
 use runbook_inventory::BackupSettings;
+use runbook_model::data::DISCARD_DATA;
 use runbook_model::units::{age, bytes, duration};
 use runbook_report::text::escape;
 use serde_json::json;
@@ -125,6 +126,12 @@ pub struct PruneArgs {
     /// Show what would be removed, without removing it
     #[arg(short = 'C', long, visible_short_alias = 'n', visible_alias = "check")]
     pub dry_run: bool,
+    /// Also remove backups with writes that the later ones lack; requires --reason
+    #[arg(long = "override", value_name = "NAME", requires = "reason", value_parser = [DISCARD_DATA])]
+    pub overrides: Vec<String>,
+    /// Reason for the override
+    #[arg(long, value_name = "TEXT")]
+    pub reason: Option<String>,
 }
 
 pub fn run(args: &BackupsArgs, environment: &Environment) -> CommandResult {
@@ -372,14 +379,15 @@ fn prune(args: &PruneArgs) -> CommandResult {
                 .to_owned(),
         ));
     };
-    let rules: KeepRules = keep
-        .parse()
-        .map_err(|error: runbook_backups::InvalidKeepRules| {
-            Failure::input(
-                format!("`backup_keep`: {}", escape(&error.to_string())),
-                error.help().to_owned(),
-            )
-        })?;
+    let mut rules: KeepRules =
+        keep.parse()
+            .map_err(|error: runbook_backups::InvalidKeepRules| {
+                Failure::input(
+                    format!("`backup_keep`: {}", escape(&error.to_string())),
+                    error.help().to_owned(),
+                )
+            })?;
+    rules.discards_data = !args.overrides.is_empty();
     let pruned = backups.prune(&rules, Timestamp::now(), args.dry_run)?;
     let verb = if args.dry_run {
         "would remove"
@@ -391,6 +399,11 @@ fn prune(args: &PruneArgs) -> CommandResult {
     }
     for file in &pruned.leftovers {
         print(&format!("{verb} {}\n", escape(&file.display().to_string())))?;
+    }
+    for (id, why) in &pruned.spared {
+        print(&format!(
+            "kept {id}, although no rule keeps it: {why}\n  to remove it, add `--override {DISCARD_DATA} --reason TEXT`\n"
+        ))?;
     }
     let freed = pruned.removed.iter().map(|backup| backup.stored.size).sum();
     print(&format!(

@@ -56,7 +56,10 @@ pub struct RepairArgs {
 }
 
 /// The overrides that remedies may need.
-const OVERRIDES: [&str; 6] = [
+const OVERRIDES: [&str; 9] = [
+    "discard-data",
+    "behind-another",
+    "several-clusters",
     "corrupt-snapshot",
     "brief-outage",
     "attested-dead",
@@ -176,7 +179,8 @@ impl Repair<'_> {
             return Err(stopped(exit::REFUSED, "no run can repair this"));
         };
         self.say(&advice.choice_text(style))?;
-        if exit_code(&remedy.planned) != exit::OK {
+        let is_allowed = |name| self.args.overrides.contains(name);
+        if exit_code(&remedy.planned) != exit::OK || !run.overrides.iter().all(is_allowed) {
             return Err(Failure::with_message(
                 exit::REFUSED,
                 "this run needs an override, so it wasn't started",

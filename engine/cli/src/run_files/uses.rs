@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::Action;
+use runbook_model::data::ReplayBase;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlanItem, PlanStep};
 use runbook_plan::snapshot_paths;
@@ -111,7 +112,12 @@ impl RunFiles<'_> {
                             source.is_needed |= is_needed;
                             source.sha256.clone_from(&restore.sha256);
                         }
-                        Action::SaveSnapshot { dest, .. } => {
+                        Action::SaveSnapshot { dest, onto, .. } => {
+                            if let Some(ReplayBase::Backup { path }) = onto {
+                                let base = uses.entry(path.clone()).or_default();
+                                base.is_snapshot = true;
+                                base.is_needed |= is_needed;
+                            }
                             let usage = uses.entry(dest.clone()).or_default();
                             usage.is_snapshot = true;
                             usage.is_saved_later |= is_pending;

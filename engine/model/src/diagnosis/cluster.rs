@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::log::{RECENT_S, recent_elections};
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
+use crate::data::{DataCopy, Gap, Kept, Stake};
 use crate::guard::{
     alarm_text, certificates, expiry, hints, host_of, listed_member, member_text, quota_use,
 };
@@ -16,6 +17,7 @@ const UNSTABLE_ELECTIONS: usize = 6;
 
 pub(super) fn findings(view: &View) -> Vec<Finding> {
     let mut all = different_data(view);
+    all.extend(unique_data(view));
     all.extend(alarm(
         "CORRUPT",
         Cause::Corrupt,
@@ -59,13 +61,33 @@ fn different_data(view: &View) -> Vec<Finding> {
 }
 
 fn different_disks(view: &View) -> Option<Finding> {
+    if view.quorum().holds() {
+        return None;
+    }
     let ranked = view.newest_data(view.specs.keys());
-    let contradictions = view.contradictions(ranked.first()?.1.host);
+    let mut gaps = view.gaps(ranked.get(..1)?, view.specs.keys());
+    gaps.retain(|gap| gap.needs_consent && gap.is_other_history());
     let finding = Finding::new(
         Cause::DataDiffers,
         "the databases on the members' disks differ",
     );
-    (!contradictions.is_empty()).then(|| finding.shown_by(contradictions))
+    (!gaps.is_empty()).then(|| finding.shown_by(gaps.iter().map(Gap::risk)))
+}
+
+/// An emptied or outdated majority elects a leader, too.
+fn unique_data(view: &View) -> Vec<Finding> {
+    if !view.quorum().holds() {
+        return Vec::new();
+    }
+    let hosts = view.specs.keys().filter(|host| !view.is_in_step(host));
+    let (hosts, kept) = (hosts.cloned().collect(), Kept::Others);
+    let mut gaps = Stake { hosts, kept }.gaps(view);
+    gaps.retain(|gap| gap.needs_consent && !gap.is_unknown());
+    let finding = |gap: &Gap| {
+        let finding = Finding::new(Cause::UniqueData, "it has writes that the cluster lacks");
+        Some(finding.on(gap.host.as_ref()?).shown_by([gap.risk()]))
+    };
+    gaps.iter().filter_map(finding).collect()
 }
 
 fn alarm(kind: &str, cause: Cause, effect: &str, view: &View) -> Option<Finding> {
@@ -90,30 +112,34 @@ fn near_quota(view: &View) -> Option<Finding> {
     })
 }
 
+/// The backup that has writes which the working cluster lacks, unless a restore has given them up.
+pub(super) fn lacked_backup(view: &View) -> Option<DataCopy<'_>> {
+    let working = view.working_copies(view.specs.keys());
+    let cluster = working.first().filter(|_| view.quorum().holds())?;
+    let is_lacked = |backup: &DataCopy<'_>| {
+        Gap::between(cluster, backup).is_some_and(|gap| gap.needs_consent && !gap.is_unknown())
+    };
+    view.backup_copies().filter(is_lacked).last()
+}
+
 fn behind_backup(view: &View) -> Option<Finding> {
-    let backup = view.backup.as_ref().filter(|_| view.quorum().holds())?;
+    let backup = lacked_backup(view)?;
     let revision = view
-        .cluster
-        .serving()
-        .map(|(_, status)| status.revision)
-        .max()?;
-    let id = format!("{:x}", view.cluster.main_cluster_id()?);
-    // An older backup may have been restored on purpose.
-    let was_restored = view
-        .restore_receipts()
-        .iter()
-        .any(|receipt| receipt.cluster_id == id);
-    (revision < backup.revision && !was_restored).then(|| {
-        Finding::new(
-            Cause::BehindBackup,
-            "the cluster is behind its backup: it may have lost its data",
-        )
-        .shown_by([format!(
-            "it is at revision {revision}; the backup {} is at {}",
-            backup.id, backup.revision
-        )])
-        .with_task("if it was created anew on purpose, move the old backups out of its store")
-    })
+        .working_copies(view.specs.keys())
+        .first()?
+        .database
+        .revision;
+    let summary = "the cluster is behind its backup: it may have lost its data";
+    let evidence = format!(
+        "it is at revision {revision}; {} is at {}",
+        backup.source, backup.database.revision
+    );
+    let task = "if it was created anew on purpose, move the old backups out of its store";
+    Some(
+        Finding::new(Cause::BehindBackup, summary)
+            .shown_by([evidence])
+            .with_task(task),
+    )
 }
 
 fn expired_certificates(view: &View) -> Option<Finding> {

@@ -17,6 +17,10 @@ pub enum Cause {
     /// It lacks entries that it had confirmed, as after a return to an old disk image.
     OutdatedData,
     NoData,
+    /// The volume for its data isn't mounted.
+    NotMounted,
+    /// It has writes that the working cluster lacks.
+    UniqueData,
     WrongOwner,
     /// It can't open a file, although it owns its data.
     NoPermission,
@@ -75,6 +79,8 @@ impl Cause {
             Self::DamagedDatabase => "damaged-database",
             Self::OutdatedData => "outdated-data",
             Self::NoData => "no-data",
+            Self::NotMounted => "not-mounted",
+            Self::UniqueData => "unique-data",
             Self::WrongOwner => "wrong-owner",
             Self::NoPermission => "no-permission",
             Self::DiskFull => "disk-full",

@@ -3,11 +3,12 @@
 use super::log::{RECENT_S, complaint, last_line, recent_slow_syncs};
 use super::{Cause, Finding, KUBELET};
 use crate::cluster::{MemberProbe, SilentCause};
+use crate::data::DataCopy;
 use crate::facts::{HostError, HostFacts};
 use crate::guard::{CLOCK_LIMIT_MS, blocked_path, listed_member, peers};
 use crate::host::MemberSpec;
 use crate::quorum::quorum;
-use crate::stored::UsableData;
+use crate::stored::{StoredDatabase, StoredLog};
 use crate::units::{bytes, duration};
 use crate::view::View;
 
@@ -65,7 +66,7 @@ impl Member<'_> {
     /// Why it doesn't serve as a voter of the cluster.
     fn state(&self) -> Option<Finding> {
         let probe = self.view.cluster.members.get(&self.spec.host)?;
-        if let Some(finding) = self.membership(probe) {
+        if let Some(finding) = self.unmounted().or_else(|| self.membership(probe)) {
             return Some(finding);
         }
         let (cause, detail) = match probe {
@@ -87,6 +88,16 @@ impl Member<'_> {
         };
         let answer = [Some(detail.clone()), self.service()].into_iter().flatten();
         Some(finding.shown_by([answer.collect::<Vec<_>>().join("; ")]))
+    }
+
+    fn unmounted(&self) -> Option<Finding> {
+        let mount = self.view.missing_mount(&self.spec.host)?;
+        let summary = format!("the volume for its data isn't mounted on {mount}");
+        let task = format!(
+            "stop etcd, run `mount {mount}`, and start etcd again; if the volume is gone for good, \
+             remove it from /etc/fstab, or remove its mount unit"
+        );
+        Some(Finding::new(Cause::NotMounted, summary).with_task(task))
     }
 
     /// Whether it isn't a voter of the cluster at all.
@@ -124,8 +135,8 @@ impl Member<'_> {
     }
 
     fn has_data(&self) -> Option<bool> {
-        let dirs = &self.view.facts(&self.spec.host)?.data_dirs;
-        Some(dirs.get(&self.spec.data_dir)?.has_member)
+        let dir = self.view.data_dir(&self.spec.host)?;
+        (!dir.is_unreadable).then_some(dir.has_member)
     }
 
     fn leaderless(&self) -> Finding {
@@ -147,7 +158,7 @@ impl Member<'_> {
         }
         let summary = match view
             .usable_data(host)
-            .filter(|data| data.log_damage().is_none())
+            .filter(|_| view.log_damage(host).is_none())
         {
             Some(data) => format!(
                 "intact, at {}; it waits for the other members",
@@ -161,7 +172,7 @@ impl Member<'_> {
     /// A kubelet starts a member without its data, too. It then has the log of a new cluster, which
     /// stays in term 1 until its first election.
     fn started_anew(&self) -> Option<Finding> {
-        let is_new = |data: &UsableData<'_>| {
+        let is_new = |data: &DataCopy<'_>| {
             data.database.revision <= 1 && data.log.is_some_and(|log| log.last_term <= 1)
         };
         self.view.usable_data(&self.spec.host).filter(is_new)?;
@@ -169,8 +180,8 @@ impl Member<'_> {
         let mut others = hosts.filter_map(|host| self.view.usable_data(host));
         let other = others.find(|data| data.database.revision > 1)?;
         let evidence = format!(
-            "it has never followed a leader, but `{}` is at {}",
-            other.host,
+            "it has never followed a leader, but {} is at {}",
+            other.source,
             other.position()
         );
         let summary = "it runs, but has started without its data";
@@ -179,10 +190,13 @@ impl Member<'_> {
 
     fn down(&self, facts: &HostFacts) -> Finding {
         if self.has_data() == Some(false) {
-            return Finding::new(
-                Cause::NoData,
-                format!("down: it has no data in {}", self.spec.data_dir),
-            );
+            let moved = self
+                .view
+                .data_dir(&self.spec.host)
+                .and_then(|dir| dir.aside.first());
+            let summary = format!("down: it has no data in {}", self.spec.data_dir);
+            return Finding::new(Cause::NoData, summary)
+                .shown_by(moved.map(|dir| format!("{dir} may hold earlier data; it wasn't read")));
         }
         let logged = complaint(&facts.log);
         let quoted = logged.as_ref().map(|(_, text)| quote(text));
@@ -215,22 +229,27 @@ impl Member<'_> {
             };
             return Some(cannot_start(cause).shown_by(["it has no write-ahead log".to_owned()]));
         };
-        if let Some(Err(damage)) = &stored.database {
-            return Some(cannot_start(Cause::DamagedDatabase).shown_by([damage.clone()]));
-        }
-        let damage = log.damage.clone()?;
-        Some(cannot_start(Cause::DamagedLog).shown_by([damage]))
+        let (cause, evidence) = match (&stored.database, &log.damage) {
+            (Some(Err(damage)), _) => (Cause::DamagedDatabase, damage.clone()),
+            (_, Some(damage)) => (Cause::DamagedLog, damage.clone()),
+            (None, None) => (Cause::DamagedDatabase, "the file is missing".to_owned()),
+            (Some(Ok(database)), None) => mismatch(database, log)?,
+        };
+        Some(cannot_start(cause).shown_by([evidence]))
     }
 
     fn data_left(&self) -> Option<String> {
         let host = &self.spec.host;
-        match self.view.stored.get(host)? {
-            Ok(_) => Some(format!(
-                "its database is intact, at {}",
-                self.view.usable_data(host)?.position()
-            )),
-            Err(why) => Some(format!("its data couldn't be read: {why}")),
-        }
+        let stored = match self.view.stored.get(host)? {
+            Ok(stored) => stored,
+            Err(why) => return Some(format!("its data couldn't be read: {why}")),
+        };
+        let data = self.view.usable_data(host)?;
+        Some(match &data.base {
+            Some(base) => format!("its log can be applied to {base}"),
+            None if stored.is_partial => format!("its database is at {}", data.position()),
+            None => format!("its database is intact, at {}", data.position()),
+        })
     }
 
     fn moved(&self) -> Option<Finding> {
@@ -276,6 +295,8 @@ impl Member<'_> {
     fn of_log(&self, cause: Cause, facts: &HostFacts) -> Option<Finding> {
         let task = match cause {
             Cause::PortTaken => return None,
+            // Both sides log a mismatch. The id on its disk shows who is foreign.
+            Cause::OtherCluster if self.view.stored_data(&self.spec.host).is_some() => return None,
             Cause::DiskFull
                 if facts.disks.contains_key(&self.spec.data_dir) && !is_crash_loop(facts) =>
             {
@@ -422,6 +443,23 @@ impl Member<'_> {
                 .shown_by(evidence)
                 .with_task(task)
         })
+    }
+}
+
+/// How a sound database and a sound log show that they don't belong together. etcd would exit, or
+/// skip writes.
+fn mismatch(database: &StoredDatabase, log: &StoredLog) -> Option<(Cause, String)> {
+    let (applied, last, needed) = (database.applied_index, log.last_index, log.snapshot_index);
+    if applied > last {
+        let text = format!("its log ends at entry {last}, but its database is at entry {applied}");
+        Some((Cause::DamagedLog, text))
+    } else if applied < needed {
+        let text = format!("its database is at entry {applied}, but etcd needs entry {needed}");
+        Some((Cause::DamagedDatabase, text))
+    } else {
+        let text = "its database and its log are of different histories".to_owned();
+        (applied >= log.base_index && !log.continues(database))
+            .then_some((Cause::DamagedDatabase, text))
     }
 }
 

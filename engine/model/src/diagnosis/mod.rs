@@ -9,6 +9,7 @@ mod finding;
 mod last_words;
 mod log;
 mod member;
+mod rebuild;
 mod remedy;
 
 use std::collections::BTreeMap;

@@ -2,13 +2,15 @@
 
 use serde::Serialize;
 
+use super::cluster::lacked_backup;
+use super::rebuild::{DECIDE, DISCARD, from_copy, histories, rebuild};
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
+use crate::data::{Kept, Stake};
 use crate::guard::listed_member;
 use crate::host::HostName;
 use crate::plan::{Plan, PlannedGuard};
 use crate::quorum::quorum;
-use crate::stored::SETTLE_CONTRADICTION;
 use crate::view::View;
 
 /// A run that may help. Whether its guards allow it isn't known yet.
@@ -31,6 +33,8 @@ pub type Override = (&'static str, &'static str);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Remedies {
     pub candidates: Vec<Remedy>,
+    /// If no candidate can run, a person chooses which data stays. Each choice has its own candidates.
+    pub choices: Vec<Vec<Remedy>>,
     /// Runbooks that an operator might think of, and why they aren't candidates.
     pub not_chosen: Vec<(String, String)>,
     /// What a person has to do, beyond the tasks of the findings.
@@ -40,30 +44,13 @@ pub struct Remedies {
 /// What `recover-nospace.etcdrb` leaves of the history, and a few writes since.
 const KEPT_REVISIONS: i64 = 1_100;
 
-const ATTESTED_DEAD: Override = (
-    "attested-dead",
-    "you confirm that the members that don't answer are off for good; writes that only they have are lost",
-);
-const OVER_LIVE: Override = ("restore-over-live", "every write since the backup is lost");
 const BRIEF_OUTAGE: Override = (
     "brief-outage",
     "reads fail too while a member is defragmented",
 );
-const CORRUPT_SNAPSHOT: Override = (
-    "corrupt-snapshot",
-    "you accept data from the time of a CORRUPT alarm, which may be the wrong copy",
-);
-const CLOCK_SKEW: Override = (
-    "clock-skew",
-    "a member whose clock is wrong may refuse certificates",
-);
-const WITHOUT_BUMP: Override = (
-    "without-bump",
-    "Kubernetes' controllers and kubelets have to be restarted afterwards",
-);
 
 impl Remedy {
-    fn new(runbook: &str, effect: impl Into<String>) -> Self {
+    pub(super) fn new(runbook: &str, effect: impl Into<String>) -> Self {
         Self {
             runbook: format!("{runbook}.etcdrb"),
             arguments: Vec::new(),
@@ -87,12 +74,18 @@ impl Remedy {
             let found = known.find(|(name, _)| guard.override_name.as_deref() == Some(name));
             needed.push(*found.ok_or_else(|| refusal(guard))?);
         }
+        // A restore asks no more than its question, but here the operator hasn't chosen it.
+        let mut losses = plan.losses.iter();
+        let loses = losses.any(|loss| loss.lacks.is_some() && loss.until.is_some());
+        if loses && Stake::of(plan).is_some_and(|stake| stake.is_chosen()) {
+            needed.push(DISCARD);
+        }
         needed.dedup();
         Ok(needed)
     }
 
     /// Adds a parameter, unless there are no hosts.
-    fn with_hosts(mut self, name: &str, hosts: &[&HostName]) -> Self {
+    pub(super) fn with_hosts(mut self, name: &str, hosts: &[&HostName]) -> Self {
         let hosts: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
         self.arguments
             .extend((!hosts.is_empty()).then(|| format!("{name}={}", hosts.join(","))));
@@ -114,6 +107,18 @@ pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
     // A run would wait in vain for a pod, perhaps after its point of no return.
     if situation.has(Cause::Locked) || situation.has(Cause::KubeletStopped) {
         return Remedies::default();
+    }
+    if view.cluster.has_separate_clusters() {
+        let task = format!(
+            "if these clusters are meant to be separate, give each its own group in the inventory; otherwise {DECIDE}"
+        );
+        return Remedies {
+            task: Some(task),
+            ..situation.with_unique_data()
+        };
+    }
+    if situation.has(Cause::UniqueData) {
+        return situation.with_unique_data();
     }
     if view.quorum().holds() {
         return Remedies {
@@ -170,7 +175,8 @@ impl<'a> Situation<'a> {
         if hosts.is_empty() {
             hosts.extend(complained.into_iter().filter(has_given_up));
         }
-        let blocked = self.hosts(|cause| matches!(cause, DangerousSetting | DiskFull));
+        let blocked =
+            self.hosts(|cause| matches!(cause, DangerousSetting | DiskFull | Cause::UniqueData));
         hosts.retain(|host| !blocked.contains(host));
         hosts
     }
@@ -211,7 +217,7 @@ impl<'a> Situation<'a> {
             .into_iter();
         let (down, running): (Vec<_>, Vec<_>) =
             moved.partition(|host| view.cluster.status(host).is_none());
-        let mut lost = self.without_usable_data();
+        let mut lost = self.hosts(Cause::needs_new_data);
         lost.extend(
             down.iter()
                 .filter(|host| !view.specs[**host].former_addresses.is_empty()),
@@ -230,11 +236,41 @@ impl<'a> Situation<'a> {
                 Remedy::new("scale-up", format!("adds {}", names(&new))).with_hosts("new", &new),
             );
         }
-        if self.has(Cause::BehindBackup) {
+        if let Some(backup) = lacked_backup(view) {
             // Repairs would only spread the wrong data.
-            return Vec::from_iter(self.restore(OVER_LIVE));
+            let restore = from_copy(&backup, view);
+            return Vec::from_iter(restore.filter(|_| !self.has(Cause::NotMounted)));
         }
         all
+    }
+
+    /// The cluster works, but lacks writes that other members have.
+    fn with_unique_data(&self) -> Remedies {
+        let view = self.view;
+        let unique = view.newest_data(self.hosts(|cause| cause == Cause::UniqueData));
+        let sources = histories(unique.into_iter().chain(lacked_backup(view)));
+        let rebuilds = sources.iter().filter_map(|copy| from_copy(copy, view));
+        let lost = self.hosts(|cause| cause == Cause::UniqueData || cause.needs_new_data());
+        let mut replacements = self.replacements(&lost);
+        for remedy in &mut replacements {
+            remedy.may_override.push(DISCARD);
+        }
+        // If too few members would be left to replace the others, the cluster is made anew.
+        let working = view.newest_data(view.specs.keys().filter(|host| view.is_in_step(host)));
+        replacements.extend(working.first().and_then(|copy| from_copy(copy, view)));
+        Remedies {
+            candidates: self
+                .start()
+                .into_iter()
+                .chain(self.certificates())
+                .collect(),
+            choices: rebuilds
+                .map(|remedy| vec![remedy])
+                .chain([replacements])
+                .collect(),
+            task: Some(DECIDE.to_owned()),
+            ..Remedies::default()
+        }
     }
 
     fn corrupt_alarm(&self) -> Option<Remedy> {
@@ -245,24 +281,6 @@ impl<'a> Situation<'a> {
         };
         let remedy = Remedy::new("recover-corrupt", format!("clears the alarm: {why}"));
         self.has(Cause::Corrupt).then_some(remedy)
-    }
-
-    fn without_usable_data(&self) -> Vec<&'a HostName> {
-        let view = self.view;
-        let own = view
-            .cluster
-            .most_advanced(|_| true)
-            .map_or(0, |status| status.revision);
-        let foreign = self.hosts(|cause| cause == Cause::OtherCluster);
-        let mut hosts = self.hosts(Cause::needs_new_data);
-        // Another cluster that is further ahead may be the one that clients use.
-        hosts.retain(|host| {
-            !foreign.contains(host)
-                || view
-                    .usable_data(host)
-                    .is_none_or(|data| data.database.revision <= own)
-        });
-        hosts
     }
 
     /// etcd adds no member while another one is down, so all failed members have to leave first.
@@ -365,7 +383,17 @@ impl<'a> Situation<'a> {
             .specs
             .keys()
             .filter(|host| !lost.contains(host) && is_voter(host));
-        if view.lacks_voters() || saveable.count() >= needed {
+        let (hosts, kept) = (
+            self.startable().into_iter().cloned().collect(),
+            Kept::Elected,
+        );
+        let outvoted = Stake { hosts, kept }.gaps(view);
+        out.not_chosen.extend(
+            outvoted
+                .first()
+                .map(|gap| ("start.etcdrb".to_owned(), gap.risk())),
+        );
+        if view.lacks_voters() || saveable.count() >= needed && outvoted.is_empty() {
             // Nothing has to be rebuilt: once enough members run, the cluster repairs itself.
             let waiting = self.hosts(|cause| cause == Cause::WaitsForQuorum).len();
             let is_enough = waiting + self.startable().len() >= needed && !view.lacks_voters();
@@ -379,96 +407,8 @@ impl<'a> Situation<'a> {
         }
         // Otherwise the others couldn't join the survivor.
         if !self.has(Cause::CutOff) {
-            self.rebuild(&mut out);
+            rebuild(view, &mut out);
         }
         out
-    }
-
-    /// Too few members can run again, so the cluster has to be made anew from the newest data.
-    fn rebuild(&self, out: &mut Remedies) {
-        let view = self.view;
-        let has_data = |host: &&HostName| {
-            let dir = view
-                .facts(host)
-                .and_then(|facts| facts.data_dirs.get(&view.specs[*host].data_dir));
-            dir.is_some_and(|dir| dir.has_member) && view.cluster.status(host).is_none()
-        };
-        let with_data = || view.specs.keys().filter(has_data);
-        if with_data().any(|host| !view.stored.contains_key(host)) {
-            out.task = Some(
-                "the databases are too large to be compared in passing: add `--deep`".to_owned(),
-            );
-            return;
-        }
-        if let Some(host) = with_data().find(|host| view.stored_data(host).is_none()) {
-            out.task = Some(format!(
-                "make the data of {host} readable: it may be the newest"
-            ));
-            return;
-        }
-        let ranked = view.newest_data(view.specs.keys());
-        let newest = ranked.first().map(|(_, data)| data);
-        // Each entry in a log adds at most one revision.
-        let at_most =
-            newest.map(|data| data.database.revision.saturating_add_unsigned(data.pending));
-        let backup = view.backup.as_ref();
-        let Some(data) = newest.filter(|_| at_most >= backup.map(|backup| backup.revision)) else {
-            let why = match newest {
-                Some(data) => format!(
-                    "the newest data on a disk is older: {} is at {}",
-                    data.host,
-                    data.position()
-                ),
-                None => "no sound database was found on a disk".to_owned(),
-            };
-            out.not_chosen
-                .push(("recover-majority.etcdrb".to_owned(), why));
-            out.candidates.extend(self.restore(ATTESTED_DEAD));
-            if backup.is_none() {
-                let task = "no host that answers has usable data, and no backup was found: look for a snapshot file or a member's disk";
-                out.task = Some(task.to_owned());
-            }
-            return;
-        };
-        if !view.contradictions(data.host).is_empty() {
-            out.task = Some(SETTLE_CONTRADICTION.to_owned());
-            return;
-        }
-        let caveat = data
-            .log_damage()
-            .map_or("", |_| "; its last writes may be lost");
-        let effect = format!(
-            "rebuilds the cluster from {}, at {}{caveat}",
-            data.host,
-            data.position()
-        );
-        let mut remedy =
-            Remedy::new("recover-majority", effect).with_hosts("survivor", &[data.host]);
-        remedy.may_override = vec![ATTESTED_DEAD, CORRUPT_SNAPSHOT];
-        out.candidates.push(remedy);
-        if let Some(backup) = backup {
-            let why = format!("the backup is at revision {}", backup.revision);
-            out.not_chosen.push(("restore.etcdrb".to_owned(), why));
-        }
-    }
-
-    /// `if_running` says what is given up if members may still be running.
-    fn restore(&self, if_running: Override) -> Option<Remedy> {
-        let backup = self.view.backup.as_ref()?;
-        let effect = format!(
-            "restores the backup {}; writes after revision {} are lost",
-            backup.id, backup.revision
-        );
-        let mut remedy = Remedy::new("restore", effect);
-        remedy
-            .arguments
-            .extend((!backup.is_latest).then(|| format!("snapshot={}", backup.id)));
-        remedy.may_override = vec![
-            (OVER_LIVE.0, if_running.1),
-            CLOCK_SKEW,
-            WITHOUT_BUMP,
-            CORRUPT_SNAPSHOT,
-        ];
-        Some(remedy)
     }
 }

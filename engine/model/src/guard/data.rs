@@ -6,9 +6,9 @@ use super::check::{
 };
 use super::members::{serving, silent};
 use crate::cluster::DEFAULT_QUOTA;
+use crate::data::{DataCopy, Gap};
 use crate::facts::HostFacts;
 use crate::host::{HostName, MemberSpec};
-use crate::stored::{SETTLE_CONTRADICTION, UsableData};
 use crate::units::bytes;
 use crate::view::View;
 
@@ -46,64 +46,58 @@ fn check_readable(host: &HostName, view: &View) -> CheckResult {
 
 /// Writes that only another member has would be lost.
 pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &View) -> Verdict {
-    let ranked = view.newest_data(members.iter().chain(chosen));
-    let Some((recency, own)) = ranked.iter().find(|(_, data)| chosen.contains(data.host)) else {
+    let ranked = view.newest_data(chosen);
+    let Some(own) = ranked.first() else {
         return readable(chosen, view);
     };
-    let host = own.host;
-    if let Some((_, newer)) = ranked.first().filter(|(newest, _)| newest > recency) {
-        let lost = match newer.database.revision - own.database.revision {
-            _ if own.pending + newer.pending > 0 => "its last writes".to_owned(),
-            ..=0 => "its last entries".to_owned(),
-            1 => "the revision after it".to_owned(),
-            count => format!("the {count} revisions after it"),
-        };
-        let (own, other, at) = (own.position(), newer.host, newer.position());
-        return violated_help(
-            format!("`{host}` is at {own}, `{other}` at {at}: {lost} would be lost"),
-            format!("choose `{other}`"),
-        );
+    let others = members.iter().filter(|host| own.host() != Some(host));
+    let gaps = view.gaps(std::slice::from_ref(own), others);
+    match verdict_on_gaps(&gaps) {
+        Verdict::Holds { .. } => {
+            let others = match view.stored.is_empty() {
+                true => "all that answer",
+                false => "all that could be read",
+            };
+            let mut text = format!(
+                "{} is at {}, the newest of {others}",
+                own.source,
+                own.position()
+            );
+            for other in view.uncompared(own) {
+                text +=
+                    &format!("; its older keys couldn't be compared with the keys of `{other}`");
+            }
+            holds(text)
+        }
+        Verdict::Violated { observed, help } => {
+            let is_complete =
+                |data: &DataCopy<'_>| view.held_copies().all(|other| data.replaces(&other));
+            let better = view.newest_data(members).into_iter().find(is_complete);
+            let help = better
+                .map(|data| format!("choose {}", data.source))
+                .or(help);
+            Verdict::Violated { observed, help }
+        }
+        unknown @ Verdict::Unknown { .. } => unknown,
     }
-    let contradictions = view.contradictions(host);
-    if !contradictions.is_empty() {
-        return violated_help(list(&contradictions), SETTLE_CONTRADICTION);
-    }
-    let unread = members
-        .iter()
-        .filter(|other| serving(other, view).is_none());
-    let unread = unread.filter_map(|other| {
-        let why = view.stored.get(other)?.as_ref().err()?;
-        Some(format!("`{other}` may have newer data: {why}"))
-    });
-    let unread: Vec<_> = unread.collect();
-    if !unread.is_empty() {
-        return unknown_help(list(&unread), Some("make its data directory readable"));
-    }
-    let others = match view.stored.is_empty() {
-        true => "all that answer",
-        false => "all that could be read",
-    };
-    let mut text = format!("`{host}` is at {}, the newest of {others}", own.position());
-    for note in members
-        .iter()
-        .filter_map(|other| unusable_entries(other, own, view))
-    {
-        text += &format!("; {note}");
-    }
-    for other in view.uncompared(host) {
-        text += &format!("; its keys couldn't be compared with the keys of `{other}`");
-    }
-    holds(text)
 }
 
-/// Entries that are only in the log of a member without a usable database.
-fn unusable_entries(host: &HostName, chosen: &UsableData<'_>, view: &View) -> Option<String> {
-    let log = view.stored_data(host)?.log.as_ref()?;
-    let is_same_cluster = chosen.log?.cluster_id == log.cluster_id;
-    let later = log.last_index.saturating_sub(chosen.index());
-    (later > 0 && is_same_cluster && view.usable_data(host).is_none()).then(|| {
-        format!("the log of `{host}` is longer by {later}, but can't be used without its database")
-    })
+/// The verdict of `data-kept`.
+pub fn verdict_on_gaps(gaps: &[Gap]) -> Verdict {
+    const HELP: &str = "`runbook status` shows the command for each choice";
+    let mut gaps = gaps.iter().filter(|gap| gap.needs_consent);
+    let mut texts: Vec<_> = gaps.clone().map(Gap::risk).collect();
+    texts.dedup();
+    if texts.is_empty() {
+        holds("the data that stays has every write")
+    } else if gaps.all(Gap::is_unknown) {
+        unknown_help(
+            list(&texts),
+            Some("`runbook status` shows what has to be done first"),
+        )
+    } else {
+        violated_help(list(&texts), HELP)
+    }
 }
 
 /// A member's database size and its quota, if less than a tenth of that is left.

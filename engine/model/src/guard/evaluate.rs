@@ -81,6 +81,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::FurthestAhead { members, chosen } => data::furthest_ahead(members, chosen, view),
         Guard::DataPresent { members } => check_each(members, view, "have data", data::present),
         Guard::DataReadable { members } => data::readable(members, view),
+        Guard::DataKept { stake } => data::verdict_on_gaps(&stake.gaps(view)),
         Guard::BelowQuota { members } => data::below_quota(members, view),
         Guard::InventoryMatches { members } => membership::inventory_matches(members, view),
         Guard::Succeeds { programs } => super::programs::succeed(programs, view),

@@ -295,7 +295,7 @@ pub(super) fn all_unlisted(joining: &[HostName], view: &View) -> Verdict {
     if view.cluster.membership().is_none() {
         return no_member_list(view);
     }
-    if let Some(several) = several_clusters(view) {
+    if let Some(several) = several_clusters(view).filter(|_| !joining.is_empty()) {
         return several;
     }
     let known: Vec<_> = joining

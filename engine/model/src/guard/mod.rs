@@ -31,6 +31,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use certificates::{Certificate, certificates, expiry};
+pub use data::verdict_on_gaps;
 pub use evaluate::evaluate;
 pub use membership::{all_queried, listed_member};
 pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, installation_probe, member_probe, needs};
@@ -44,6 +45,7 @@ pub(crate) use membership::{host_of, member_text};
 pub(crate) use needs::{peers, running_probe, service};
 pub(crate) use network::blocked_path;
 
+use crate::data::Stake;
 use crate::host::HostName;
 use crate::program::Program;
 use crate::sizing::SizeClass;
@@ -211,6 +213,8 @@ pub enum Guard {
     DataPresent { members: Vec<HostName> },
     /// Every member answers, or has a sound database on its disk.
     DataReadable { members: Vec<HostName> },
+    /// The data that stays has every write of the data that the run gives up.
+    DataKept { stake: Stake },
     /// Every member's database leaves a tenth of its quota free.
     BelowQuota { members: Vec<HostName> },
     /// No member has newer data than the chosen one, in its answer or on its disk.

@@ -91,8 +91,10 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         }
         Guard::FurthestAhead { members, .. } | Guard::DataReadable { members } => Needs {
             disks: DiskReading::All,
+            disks_of_replicas: true,
             ..and_members(of_hosts(members, specs), members)
         },
+        Guard::DataKept { stake } => stake.needs(specs),
         Guard::BelowQuota { members } => {
             and_members(of_hosts_with(members, specs, installation_probe), members)
         }

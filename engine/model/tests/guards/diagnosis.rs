@@ -39,8 +39,14 @@ fn damage_log(view: &mut View, n: usize, revision: i64) {
         ..StoredLog::default()
     };
     let (database, log) = (Some(Ok(database)), Some(log));
-    view.stored
-        .insert(host(n), Ok(StoredData { database, log }));
+    view.stored.insert(
+        host(n),
+        Ok(StoredData {
+            database,
+            log,
+            ..StoredData::default()
+        }),
+    );
 }
 
 fn backup_at(revision: i64) -> KnownBackup {
@@ -48,6 +54,7 @@ fn backup_at(revision: i64) -> KnownBackup {
         id: "b".to_owned(),
         revision,
         is_latest: true,
+        ..KnownBackup::default()
     }
 }
 
@@ -130,12 +137,12 @@ fn the_newest_of_disks_and_backup_is_chosen() {
         damage_log(view, 2, 30);
         wipe(view, 3);
     });
-    view.backup = Some(backup_at(30));
+    view.backups = vec![backup_at(30)];
     assert_eq!(
         candidates(&view),
         ["recover-majority.etcdrb survivor=etcd2"]
     );
-    view.backup = Some(backup_at(31));
+    view.backups = vec![backup_at(31)];
     assert_eq!(candidates(&view), ["restore.etcdrb"]);
 }
 
@@ -192,7 +199,7 @@ fn a_person_decides_between_disks_that_contradict_each_other() {
             let stored = view.stored.get_mut(&host(n)).unwrap().as_mut().unwrap();
             let database = stored.database.as_mut().unwrap().as_mut().unwrap();
             database.compact_revision = compacted;
-            database.hashes.insert(7, hash);
+            database.found.hashes.insert(7, hash);
         }
         let findings = diagnose(&view);
         assert_eq!(causes(&view).contains(&Cause::DataDiffers), differs);

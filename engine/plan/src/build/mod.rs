@@ -1,6 +1,7 @@
 //! The second half of planning: goes through the runbook on a prediction of the cluster's state.
 
 mod host_values;
+mod losses;
 mod snapshot_warnings;
 mod step;
 mod warnings;
@@ -41,7 +42,11 @@ pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<Pla
     let mut problems = Vec::new();
     let plan = PlanBuilder::new(prepared, &observed, &mut problems).and_then(|b| b.finish());
     match plan {
-        Ok(plan) if problems.is_empty() => Ok(plan),
+        Ok(mut plan) if problems.is_empty() => {
+            losses::add(&mut plan, &observed, prepared.request.overrides);
+            plan.version = plan_version(&plan);
+            Ok(plan)
+        }
         Ok(_) => Err(errors(prepared, problems)),
         Err(problem) => {
             problems.push(problem);
@@ -181,7 +186,7 @@ impl<'a> PlanBuilder<'a> {
         ));
         warnings.extend(warnings::unreachable(&self.unreachable));
         warnings.append(&mut self.warnings);
-        let plan = Plan {
+        Ok(Plan {
             version: 0,
             tool: request.tool.to_owned(),
             run: request.run.to_owned(),
@@ -207,11 +212,8 @@ impl<'a> PlanBuilder<'a> {
                 }
             },
             load_ms: load_ms(self.observed),
+            losses: Vec::new(),
             warnings,
-        };
-        Ok(Plan {
-            version: plan_version(&plan),
-            ..plan
         })
     }
 

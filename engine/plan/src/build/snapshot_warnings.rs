@@ -12,7 +12,7 @@ use crate::prepare::PreparedRequest;
 use crate::rehearse::restores_data;
 use crate::walk;
 
-/// What a restore of this snapshot loses, and what it brings back.
+/// What a restore of this snapshot brings back.
 pub(super) fn of_file(path: &str, view: &View, planned_s: i64) -> Vec<String> {
     let Some(found) = view.snapshots.get(path) else {
         return Vec::new();
@@ -40,7 +40,6 @@ pub(super) fn of_file(path: &str, view: &View, planned_s: i64) -> Vec<String> {
             ));
         }
     }
-    out.extend(lost_revisions(found, view));
     out.extend(skipped_versions(found, view));
     if found.alarms.iter().any(|alarm| alarm.kind == "NOSPACE") {
         out.push(
@@ -74,30 +73,6 @@ fn skipped_versions(found: &SnapshotFacts, view: &View) -> Option<String> {
     (newest > MinorVersion(written.0, written.1 + 1)).then(|| {
         format!("the snapshot is from etcd {written}, and the hosts have {newest}: etcd doesn't support skipping a minor version")
     })
-}
-
-/// The revisions that an earlier restore skipped were never written, so they aren't counted.
-fn lost_revisions(found: &SnapshotFacts, view: &View) -> Option<String> {
-    let now = view.cluster.serving().map(|(_, s)| s.revision).max()?;
-    let then = found.current_revision();
-    let receipts = view.restore_receipts();
-    let lost = match receipts.iter().find(|receipt| receipt.revision > then) {
-        Some(receipt) if receipt.snapshot_sha256 == found.sha256 => {
-            format!(
-                "the revisions since its last restore are lost ({})",
-                now - receipt.revision
-            )
-        }
-        Some(receipt) => format!(
-            "all that run {} restored is replaced, and the revisions since then are lost ({})",
-            receipt.run,
-            now - receipt.revision
-        ),
-        None if now - then == 1 => "1 revision is lost".to_owned(),
-        None => format!("{} revisions are lost", now - then),
-    };
-    (now > then)
-        .then(|| format!("the cluster is at revision {now}, the snapshot at {then}: {lost}"))
 }
 
 /// Warnings for a run that saves or restores a snapshot.

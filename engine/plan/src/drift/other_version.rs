@@ -9,7 +9,7 @@ use runbook_model::plan::{Change, Plan, PlanItem, PlannedGuard};
 use runbook_model::saved_plan::{Facts, Properties, Resources};
 
 use super::plan_resources::{flatten, prefixed};
-use super::{Drift, DriftLocation, diff_facts, diff_locations};
+use super::{Drift, DriftLocation, diff_facts, diff_locations, diff_losses};
 
 /// Like [`super::detect_drift`], without the sources. If there is no difference, the new plan can
 /// run instead of the saved one.
@@ -19,6 +19,7 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
         &without_unread(now.0, before.0),
     );
     out.extend(diff_locations(&changes(before.1), &changes(now.1)));
+    out.extend(diff_losses(before.1, now.1));
     let is_kept = |saved: &&PlannedGuard| {
         now.1.guards().any(|guard| {
             (&guard.guard, guard.negated) == (&saved.guard, saved.negated) && guard.is_binding()

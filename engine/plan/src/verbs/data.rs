@@ -2,7 +2,7 @@
 
 use runbook_model::action::Action;
 use runbook_model::backup_name::EarlierRevision;
-use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, Tool, V2Query};
+use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::host::MemberSpec;
 use runbook_model::plan::Change;
@@ -41,15 +41,6 @@ fn check_dirs(spec: &MemberSpec) -> PlanResult<()> {
     dirs.try_for_each(|dir| paths::check_replaceable(&dir))
 }
 
-/// The tool that restores snapshots: preferably one that can bump revisions, and then preferably
-/// etcdutl. An etcdctl of 3.6 can't restore.
-fn restore_tool(facts: &HostFacts) -> Option<&Tool> {
-    let rank = |tool: &&Tool| (tool.restore_bump, tool.name == "etcdutl");
-    let candidates = facts.tools.iter().filter(|t| t.can_restore);
-    // If several are equal, the first one wins: `max_by_key` returns the last.
-    candidates.rev().max_by_key(rank)
-}
-
 /// Without a tool, nothing can be planned. The guard tells the operator what to install.
 fn missing_tool(spec: &MemberSpec) -> Work {
     Work {
@@ -76,7 +67,7 @@ pub(super) fn trial(context: &VerbContext<'_>) -> PlanResult<Work> {
     paths::check_replaceable(&spec.data_dir)?;
     let snapshot = context.call.required_text("path")?;
     paths::check_absolute(&snapshot)?;
-    let Some(tool) = restore_tool(context.facts) else {
+    let Some(tool) = context.facts.restore_tool() else {
         return Ok(missing_tool(spec));
     };
     let skip_hash_check =
@@ -171,7 +162,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     check_dirs(spec)?;
     let snapshot = call.required_text("source")?;
     paths::check_absolute(&snapshot)?;
-    let Some(tool) = restore_tool(context.facts) else {
+    let Some(tool) = context.facts.restore_tool() else {
         return Ok(missing_tool(spec));
     };
     let found = source_snapshot(context, &snapshot);

@@ -6,7 +6,6 @@ use runbook_model::action::Action;
 use runbook_model::backup_name::{PendingBackup, is_url};
 use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
-use runbook_model::stored::UsableData;
 use runbook_model::units;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes};
@@ -43,9 +42,11 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         .is_some_and(|data| data.is_serving && data.pending == 0);
     let from_disk = call.text("from")?.is_some() && !is_complete;
     let etcd = context.facts.tool("etcd").filter(|_| from_disk);
-    let source = match etcd {
-        Some(_) => format!("the disk of {}", spec.name),
-        None => spec.name.clone(),
+    let onto = etcd.and(data).and_then(|data| data.base);
+    let source = match (etcd, &onto) {
+        (_, Some(base)) => format!("the log of {}, applied to {base},", spec.name),
+        (Some(_), None) => format!("the disk of {}", spec.name),
+        (None, None) => spec.name.clone(),
     };
     let (place, change) = match PendingBackup::parse(Path::new(&dest)) {
         Some(of_run) => (
@@ -70,6 +71,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             member: call.host.clone(),
             dest,
             from_disk_with: etcd.map(|tool| tool.path.clone()),
+            onto,
         },
         undo: Vec::new(),
     }]);
@@ -80,7 +82,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         work.requires
             .extend(context.failing([Guard::ToolsPresent { members, tools }]));
     }
-    if let Some(damage) = data.as_ref().and_then(UsableData::log_damage) {
+    if let Some(damage) = context.view.log_damage(call.host) {
         work.notes.push(format!(
             "the log of {} is damaged, so its last writes may be lost: {damage}",
             spec.name

@@ -10,6 +10,8 @@ use crate::text::{escape, escape_lines, wrap};
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Advice {
     pub run: Option<AdvisedRun>,
+    /// If there is no run, because a person has to decide which data stays.
+    pub choices: Vec<Choice>,
     pub not_chosen: Vec<NotChosen>,
     /// What a person has to do, beyond the tasks of the findings.
     pub task: Option<String>,
@@ -27,6 +29,38 @@ pub struct AdvisedRun {
     pub repair_command: String,
     /// The `runbook exec` that starts only this run.
     pub exec_command: String,
+}
+
+/// Like an [`AdvisedRun`], but `repair` never starts it.
+#[derive(Clone, Debug, Serialize)]
+pub struct Choice {
+    #[serde(flatten)]
+    pub remedy: Remedy,
+    pub overrides: Vec<String>,
+    pub gives_up: Vec<String>,
+    pub exec_command: String,
+}
+
+impl From<AdvisedRun> for Choice {
+    fn from(run: AdvisedRun) -> Self {
+        Self {
+            remedy: run.remedy,
+            overrides: run.overrides,
+            gives_up: run.gives_up,
+            exec_command: run.exec_command,
+        }
+    }
+}
+
+impl Choice {
+    /// What the run does, and what it gives up.
+    fn description(&self, style: Style) -> Vec<String> {
+        let overrides = self.overrides.iter().zip(&self.gives_up);
+        let losses =
+            overrides.map(|(name, loss)| paragraph("  ", &format!("with {name}, {loss}"), style));
+        let effect = paragraph("  it ", &self.remedy.effect, style);
+        [effect].into_iter().chain(losses).collect()
+    }
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -82,11 +116,16 @@ impl Advice {
         if let Some(run) = &self.run {
             let (command, last) = command(run);
             lines.push(format!("{} {}", style.bold("next:"), escape(command)));
-            lines.push(paragraph("  it ", &run.remedy.effect, style));
-            for (name, loss) in run.overrides.iter().zip(&run.gives_up) {
-                lines.push(paragraph("  ", &format!("with {name}, {loss}"), style));
-            }
+            lines.extend(Choice::from(run.clone()).description(style));
             lines.extend(last);
+        }
+        for choice in &self.choices {
+            lines.push(format!(
+                "{} {}",
+                style.bold("choice:"),
+                escape(&choice.exec_command)
+            ));
+            lines.extend(choice.description(style));
         }
         for NotChosen { runbook, reason } in &self.not_chosen {
             lines.push(paragraph(

@@ -164,6 +164,7 @@ fn rolled_back_run_needs_another_file_for_its_snapshot() {
     let (number, work) = (step.number, &mut step.work[0]);
     work.actions[0].action = Action::SaveSnapshot {
         from_disk_with: None,
+        onto: None,
         member: work.host.clone(),
         dest: "/srv/before.db".to_owned(),
     };

@@ -47,7 +47,7 @@ pub(super) fn exclude_own_changes(
 }
 
 /// Why a guard stopped the run.
-fn refusal_reason(guard: &PlannedGuard, verdict: &Verdict) -> String {
+pub(super) fn refusal_reason(guard: &PlannedGuard, verdict: &Verdict) -> String {
     let not = if guard.negated { "not " } else { "" };
     let text = guard.text.strip_prefix(not).unwrap_or(&guard.text);
     let mut reason = format!("`{not}{text}`: {}", verdict.headline());

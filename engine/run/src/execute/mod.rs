@@ -4,6 +4,7 @@
 mod copies;
 mod deliver;
 mod fresh_view;
+mod gate;
 mod guards;
 mod last_view;
 mod locks;
@@ -13,6 +14,7 @@ mod restarts;
 mod snapshot_origin;
 mod step;
 mod undo;
+mod undo_gate;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,6 +39,7 @@ use crate::stop::{Stop, StopSignal};
 use crate::world::World;
 
 use copies::HostCopies;
+use gate::Gate;
 use last_view::LastView;
 pub use locks::lock_hosts;
 
@@ -74,7 +77,7 @@ pub struct RunOptions {
     pub connections: Option<Box<RunConnections>>,
     /// Asked before each step; none: don't ask.
     pub ask_step: Option<AskStep>,
-    /// The overrides that let this process take the run over, for the journal: reasons by name.
+    /// The overrides given to `resume` or `rollback`: reasons by name.
     pub overrides: BTreeMap<String, String>,
 }
 
@@ -261,6 +264,7 @@ struct Executor<W> {
     quorum: Option<Quorum>,
     /// None once the run has sent an order or has waited.
     last_view: Option<LastView>,
+    gate: Gate,
 }
 
 impl<W: World> Executor<W> {
@@ -286,6 +290,7 @@ impl<W: World> Executor<W> {
             new_snapshots: BTreeMap::new(),
             quorum: None,
             last_view: None,
+            gate: Gate::default(),
         }
     }
 
@@ -322,13 +327,14 @@ impl<W: World> Executor<W> {
             Err(LocalLockError::Held(holder)) => (Vec::new(), Some(describe_holder(&holder))),
             Err(error) => return Err(RunError::LocalLock(error)),
         };
-        let refusal = match holder {
-            Some(holder) => Some(RunEnd::Locked { holder }),
-            None => {
-                self.begin_turn(!self.needs_no_locks(undo.as_deref()))
-                    .await?
-            }
-        };
+        let mut refusal = holder.map(|holder| RunEnd::Locked { holder });
+        if refusal.is_none() && undo.is_some() {
+            refusal = Box::pin(self.refuse_rollback()).await;
+        }
+        if refusal.is_none() {
+            let needs_locks = !self.needs_no_locks(undo.as_deref());
+            refusal = self.begin_turn(needs_locks).await?;
+        }
         let end = match refusal {
             // The journal still belongs to an earlier turn, which may be going on elsewhere.
             Some(end) if self.started_ms.is_some() => return Ok(self.end_unrecorded(end)),
@@ -418,10 +424,7 @@ impl<W: World> Executor<W> {
             let flow = match next(&plan, &self.state) {
                 Next::Requires => self.check_requirements().await?,
                 Next::Confirm(prompt) => self.confirm(prompt).await?,
-                Next::Irreversible => {
-                    self.record(vec![Event::IrreversiblePassed])?;
-                    Flow::Continue
-                }
+                Next::Irreversible => self.pass_point_of_no_return().await?.into(),
                 Next::Step(step) if !self.confirm_step(step).await? => {
                     return Ok(RunEnd::Interrupted);
                 }
@@ -468,7 +471,7 @@ impl<W: World> Executor<W> {
         &mut self,
         question: impl FnOnce() -> bool + Send + 'static,
     ) -> Result<Option<bool>, RunError> {
-        self.last_view = None;
+        (self.last_view, self.gate) = (None, Gate::default());
         let mut stop = self.options.stop.clone();
         let answer = tokio::select! {
             answer = tokio::task::spawn_blocking(question) => answer.unwrap_or(false),

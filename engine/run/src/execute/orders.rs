@@ -38,7 +38,11 @@ impl<W: World> Executor<W> {
             _ => Mode::Send,
         };
         let mut actions = if undo {
-            undo_actions(&self.plan, step, host, &self.state)
+            self.keeping_alive(
+                step,
+                host,
+                undo_actions(&self.plan, step, host, &self.state),
+            )
         } else {
             self.forward_actions(work)
         };

@@ -256,6 +256,9 @@ impl<W: World> Executor<W> {
         if fresh.is_empty() {
             return Ok(BatchDecision::Start(in_flight));
         }
+        if let Some(failure) = self.gate_work(step, &fresh).await? {
+            return Ok(BatchDecision::Failed(failure));
+        }
         let guards = self.step_guards(step);
         let guards: Vec<_> = guards.iter().collect();
         let mut needs = self.stop_needs(step, &fresh);

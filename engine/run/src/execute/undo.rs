@@ -183,7 +183,10 @@ impl<W: World> Executor<W> {
             Strategy::Rolling { batch } => batch.max(1),
             Strategy::RollingQuorumSafe => 1,
         });
-        let failure = self.run_batch(step, hosts, true).await?;
+        let failure = match Box::pin(self.gate_undo(step, &hosts)).await? {
+            None => self.run_batch(step, hosts, true).await?,
+            refusal => refusal,
+        };
         Ok(failure.map(|failure| stuck(step, failure)))
     }
 

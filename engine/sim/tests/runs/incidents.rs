@@ -196,12 +196,13 @@ impl OnCall<'_> {
         };
         (needs.query.timeout_ms, needs.query.hash_at) = (MEMBER_TIMEOUT_MS, Some(0));
         let mut view = observe(&self.world, &needs, specs, 50).await;
-        gather_evidence(&self.world, &mut view, true).await;
-        view.backup = self.has_backup.then(|| KnownBackup {
+        view.backups.extend(self.has_backup.then(|| KnownBackup {
             id: BACKUP.to_owned(),
+            path: BACKUP.to_owned(),
             revision: self.world.model().control[BACKUP].facts().revision,
-            is_latest: false,
-        });
+            ..KnownBackup::default()
+        }));
+        gather_evidence(&self.world, &mut view, true).await;
         view
     }
 

@@ -127,6 +127,7 @@ pub fn plan(specs: &BTreeMap<HostName, MemberSpec>, items: Vec<PlanItem>) -> Pla
         items,
         on_failure: OnFailure::Rollback,
         load_ms: 0,
+        losses: Vec::new(),
         failure_steps: Vec::new(),
         programs_run: Vec::new(),
         warnings: vec![],

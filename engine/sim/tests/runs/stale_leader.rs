@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::{Needs, SnapshotFacts, View};
 use runbook_run::observe;
-use runbook_run::world::{KeptRun, Observe};
+use runbook_run::world::{KeptRun, Observe, SearchPlace};
 use runbook_sim::{Model, SimWorld, run};
 
 use super::plans::*;
@@ -31,6 +32,18 @@ impl Observe for JustDamaged {
             MemberProbe::Serving(_) if is_first => self.before.member(spec, query).await,
             probe => probe,
         }
+    }
+
+    async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
+        self.after.stored_data(spec, query).await
+    }
+
+    async fn snapshot_data(&self, path: &str) -> Option<StoredDatabase> {
+        self.after.snapshot_data(path).await
+    }
+
+    async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {
+        self.after.search(place, search).await
     }
 
     async fn snapshot(&self, path: &str, sha256: Option<&str>) -> SnapshotFacts {

@@ -13,6 +13,7 @@
 //! | `probe` | reads one member's state |
 //! | `cluster_api` | makes the calls of planned changes |
 //! | `key_api` | reads and writes keys |
+//! | `search` | looks for the writes of another copy |
 //! | `snapshot` | saves and verifies a snapshot |
 //! | `write_probe` | checks that the cluster accepts writes |
 
@@ -28,6 +29,7 @@ mod members;
 mod part_file;
 mod probe;
 mod route;
+mod search;
 mod snapshot;
 mod stream_record;
 mod tls;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use etcd_client::Client;
 use futures_util::future::join_all;
 use runbook_model::host::MemberSpec;
+use runbook_model::stored::PROBE_PREFIX;
 use tokio::time::Instant;
 
 use super::connection::MemberConnection;
@@ -57,7 +58,7 @@ pub async fn write_probe<F: Forward>(
     let deadline = Instant::now() + limit;
     let (first, others) = members.split_first().ok_or(WriteProbeError::NoMembers)?;
     let key = ProbeKey {
-        name: format!("runbook/probe/{run}"),
+        name: format!("{PROBE_PREFIX}/{run}"),
         value: format!("{run} {}", jiff::Timestamp::now()),
     };
     let was_sent = AtomicBool::new(false);

@@ -2,7 +2,6 @@
 
 use runbook_model::facts::V2Query;
 use runbook_model::host::MemberSpec;
-use runbook_snapshot::Wal;
 
 use super::names::{BadValue, normalize_path};
 use super::{ProgramContext, wrap_program};
@@ -15,18 +14,35 @@ fn program(context: &ProgramContext<'_>, call: &[String]) -> Result<String, BadV
     Ok(wrap_program(&[DISK], &format!("{assignments}{call}\nexit")))
 }
 
-/// A program that sends the files of the log, and before them the database if `with_database`.
+/// How much of a database to send.
+#[derive(Clone, Copy, Debug)]
+pub enum DatabasePart {
+    None,
+    /// The size of a block in bytes, and its number.
+    Block(u64, u64),
+    Whole,
+}
+
+/// A program that sends a part of the database, and then the log from the file with the entry
+/// `log_from` on.
 pub fn send_data(
     context: &ProgramContext<'_>,
     spec: &MemberSpec,
-    with_database: bool,
+    part: DatabasePart,
+    log_from: Option<u64>,
 ) -> Result<String, BadValue> {
     let V2Query { snap_dir, wal_dir } = V2Query::of(spec);
-    let database = match with_database {
-        true => normalize_path(&format!("{snap_dir}/db"))?,
-        false => String::new(),
-    };
-    let call = ["send_data".to_owned(), database, normalize_path(&wal_dir)?];
+    let call = [
+        "send_data".to_owned(),
+        normalize_path(&snap_dir)?,
+        match part {
+            DatabasePart::None => String::new(),
+            DatabasePart::Block(size, number) => format!("{size}:{number}"),
+            DatabasePart::Whole => "whole".to_owned(),
+        },
+        normalize_path(&wal_dir)?,
+        log_from.map_or_else(String::new, |index| index.to_string()),
+    ];
     program(context, &call)
 }
 
@@ -35,24 +51,41 @@ pub fn send_upload(context: &ProgramContext<'_>, path: &str) -> Result<String, B
     program(context, &["send_upload".to_owned(), normalize_path(path)?])
 }
 
-/// A program that sends the database with all sound entries of the log applied.
+/// The arguments of [`replay`].
+#[derive(Debug)]
+pub struct Replay<'a> {
+    pub etcd: &'a str,
+    /// The tool that restores snapshots.
+    pub tool: &'a str,
+    pub log_bytes: u64,
+    /// Zero for an empty database.
+    pub database_bytes: u64,
+    pub limit_s: u64,
+}
+
+impl Replay<'_> {
+    /// The name of the temporary member, and its cluster's token.
+    pub const NAME: &'static str = "replay";
+    /// Nothing listens there: a single member has no peers.
+    pub const PEER_URL: &'static str = "http://127.0.0.1:1";
+}
+
+/// A program that reads a log and a database, and sends the database with the log applied.
 pub fn replay(
     context: &ProgramContext<'_>,
     spec: &MemberSpec,
-    etcd: &str,
-    wal: &Wal,
-    limit_s: u64,
+    replay: &Replay<'_>,
 ) -> Result<String, BadValue> {
-    let record = wal.commit_record().into_iter();
     let call = [
         "replay".to_owned(),
         normalize_path(&spec.data_dir)?,
-        normalize_path(&V2Query::of(spec).wal_dir)?,
-        normalize_path(etcd)?,
-        wal.end_file.clone(),
-        wal.end_offset.to_string(),
-        record.map(|byte| format!("\\{byte:03o}")).collect(),
-        limit_s.to_string(),
+        normalize_path(replay.etcd)?,
+        normalize_path(replay.tool)?,
+        Replay::NAME.to_owned(),
+        Replay::PEER_URL.to_owned(),
+        replay.log_bytes.to_string(),
+        replay.database_bytes.to_string(),
+        replay.limit_s.to_string(),
     ];
     program(context, &call)
 }

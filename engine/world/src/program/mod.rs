@@ -29,7 +29,7 @@ mod rehearse;
 
 pub(crate) use answers::parse_lock;
 pub use answers::{KnownTools, ProbeAnswers};
-pub use disk::{replay, send_data, send_upload};
+pub use disk::{DatabasePart, Replay, replay, send_data, send_upload};
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
 pub use order::{

@@ -19,6 +19,7 @@ use crate::quote::{NulByte, script_with, word, words};
 const PROBE: &str = concat!(
     include_str!("sh/probe.sh"),
     include_str!("sh/logs.sh"),
+    include_str!("sh/mounts.sh"),
     include_str!("sh/package_lists.sh")
 );
 const OWN_PROGRAM: &str = include_str!("sh/own_program.sh");
@@ -126,7 +127,12 @@ fn compile_evidence(query: &EvidenceQuery) -> Result<String, NulByte> {
     let (Ok(name), Ok(data_dir), Ok(user)) = (
         check_name("unit", &query.service.unit),
         normalize_path(&query.data_dir),
-        check_name("user", &query.user),
+        // A plain process may have no user of its own.
+        if query.user.is_empty() {
+            Ok("root")
+        } else {
+            check_name("user", &query.user)
+        },
     ) else {
         return Ok(String::new());
     };

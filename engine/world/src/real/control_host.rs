@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use runbook_model::action::{Action, Outcome};
+use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use runbook_pki::{PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate};
@@ -13,6 +14,7 @@ use tokio::time::timeout_at;
 
 use super::apply::OrderExecutor;
 use super::observe::now_ms;
+use super::salvage::Salvage;
 use crate::etcd::{Destination, save_from_disk};
 
 /// How long a snapshot stream may stall.
@@ -30,7 +32,11 @@ impl OrderExecutor<'_> {
                 member,
                 dest,
                 from_disk_with,
-            } => Box::pin(self.save_snapshot(member, dest, from_disk_with.as_deref())).await,
+                onto,
+            } => {
+                let etcd = from_disk_with.as_deref();
+                Box::pin(self.save_snapshot(member, dest, etcd, onto.as_ref())).await
+            }
             Action::ChangeCluster {
                 change,
                 cluster_id,
@@ -80,6 +86,7 @@ impl OrderExecutor<'_> {
         member: &HostName,
         dest: &str,
         from_disk_with: Option<&str>,
+        onto: Option<&ReplayBase>,
     ) -> Outcome {
         let world = self.world;
         let Some(spec) = world.specs.get(member) else {
@@ -104,7 +111,14 @@ impl OrderExecutor<'_> {
                     .await;
             };
             let limit = Duration::from_millis(self.order.timeout_ms);
-            let salvage = world.salvage(spec, etcd, &self.order.run, limit);
+            let run = &self.order.run;
+            let salvage = Box::pin(world.salvage(Salvage {
+                spec,
+                etcd,
+                onto,
+                run,
+                limit,
+            }));
             save_from_disk(spec, destination, salvage).await
         };
         match timeout_at(self.deadline, saving).await {

@@ -1,43 +1,98 @@
-//! Takes a member's data from its disk, without asking the member.
+//! Reads a member's data from its disk, without asking the member.
 
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::Path;
 
-use runbook_backups::TemporaryFile;
-use runbook_model::diagnosis::last_words;
+use runbook_backups::{TemporaryFile, describe_database};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
-use runbook_snapshot::{Allow, Wal, WalReader, verify};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
-use tokio::time::timeout;
+use runbook_model::keys::KeyName;
+use runbook_model::stored::{DiskQuery, LoggedWrite, StoredData, StoredDatabase, StoredLog, Write};
+use runbook_snapshot::{Allow, KeyHistory, Wal, verify};
 
+use super::disk_blocks::{BLOCK_BYTES, Blocks};
+use super::disk_files::{Sent, Transfer, text};
 use super::snapshot::alarms;
 use super::world::RealWorld;
-use crate::frame;
-use crate::program::{self, BadValue, ProgramContext};
+use crate::program::{self, DatabasePart};
 use crate::text::escape_line;
-use crate::transport::{ChannelOutput, LinkError};
 
-const CHUNK_BYTES: usize = 256 << 10;
-const LINE_BYTES: u64 = 64 << 10;
-
-/// What a host has sent.
-pub(super) struct Disk {
-    pub stored: StoredData,
-    pub database: Option<TemporaryFile>,
-    pub wal: Option<Wal>,
-}
+/// Asks for the log's last file.
+const LAST_ENTRY: u64 = i64::MAX.unsigned_abs();
 
 impl RealWorld {
+    /// Also returns the database, if all of it was fetched.
     pub(super) async fn read_disk(
         &self,
         spec: &MemberSpec,
-        with_database: bool,
-    ) -> Result<Disk, String> {
-        let idle = Duration::from_secs(self.state.settings.probe_timeout_s);
-        let compile =
-            |context: &ProgramContext<'_>| program::send_data(context, spec, with_database);
-        self.receive(spec, "", idle, compile).await
+        query: DiskQuery,
+    ) -> Result<(StoredData, Option<TemporaryFile>), String> {
+        let mut transfer = self.transfer();
+        let (part, from) = match query {
+            DiskQuery::Whole => (DatabasePart::Whole, 0),
+            DiskQuery::Header => (DatabasePart::Block(BLOCK_BYTES, 0), LAST_ENTRY),
+            DiskQuery::Entries(first, last) => {
+                transfer.last_entry = Some(last);
+                (DatabasePart::None, first)
+            }
+        };
+        let mut sent = self.fetch(spec, part, Some(from), transfer).await?;
+        let mut stored = match (&sent.database, sent.block) {
+            (Some(file), _) => {
+                let path = file.path();
+                tokio::task::spawn_blocking(move || examine(&path))
+                    .await
+                    .map_err(text)?
+            }
+            (None, Some(first)) => self.read_header(spec, sent.size, first).await?,
+            (None, None) => StoredData::default(),
+        };
+        stored.is_partial = query != DiskQuery::Whole;
+        let applied = stored.sound_database().map(|found| found.applied_index);
+        let is_short = |wal: &Wal| applied.is_some_and(|applied| applied < wal.base_index);
+        if stored.is_partial && sent.wal.as_ref().is_some_and(is_short) {
+            sent.wal = self
+                .fetch(spec, DatabasePart::None, applied, self.transfer())
+                .await?
+                .wal;
+        }
+        (stored.log, stored.changed_s) = (sent.wal.as_ref().map(describe_log), sent.changed_s);
+        Ok((stored, sent.database))
+    }
+
+    /// Fetches blocks of the database until it shows where it ends.
+    async fn read_header(
+        &self,
+        spec: &MemberSpec,
+        size: u64,
+        first: Vec<u8>,
+    ) -> Result<StoredData, String> {
+        let blocks = Blocks::new(size, first);
+        loop {
+            let stored = describe(KeyHistory::of_source(blocks.clone()).map_err(text), size);
+            let Some(number) = blocks.take_missing() else {
+                return Ok(stored);
+            };
+            let part = DatabasePart::Block(BLOCK_BYTES, number);
+            let sent = self.fetch(spec, part, None, self.transfer()).await?;
+            blocks.add(
+                number,
+                sent.block
+                    .ok_or("its database was removed while it was read")?,
+            );
+        }
+    }
+
+    /// Fetches a part of the database, and the log from the file with the entry `log_from` on.
+    pub(super) async fn fetch(
+        &self,
+        spec: &MemberSpec,
+        part: DatabasePart,
+        log_from: Option<u64>,
+        transfer: Transfer<'_>,
+    ) -> Result<Sent, String> {
+        let sent = self.receive(&spec.host, transfer, |context| {
+            program::send_data(context, spec, part, log_from)
+        });
+        Box::pin(sent).await
     }
 
     /// Fetches a file that a run has uploaded to a host.
@@ -45,226 +100,98 @@ impl RealWorld {
     /// # Errors
     /// If it can't be read there, or stored here.
     pub async fn fetch_upload(&self, host: &HostName, path: &str) -> Result<TemporaryFile, String> {
-        let idle = Duration::from_secs(self.state.settings.probe_timeout_s);
-        let compile = |context: &ProgramContext<'_>| program::send_upload(context, path);
-        let (file, _) = self.receive_files(host, "", idle, compile).await?;
-        file.ok_or_else(|| "the host sent no file".to_owned())
+        let sent = self.receive(host, self.transfer(), |context| {
+            program::send_upload(context, path)
+        });
+        sent.await?
+            .database
+            .ok_or_else(|| "the host sent no file".to_owned())
     }
+}
 
-    /// The member's database with every write that can be saved from its log, and that log.
-    pub(super) async fn salvage(
-        &self,
-        spec: &MemberSpec,
-        etcd: &str,
-        run: &str,
-        limit: Duration,
-    ) -> Result<(TemporaryFile, Wal), String> {
-        let disk = self.read_disk(spec, true).await?;
-        let database = sound_database(&disk)?;
-        let log = disk.stored.log.as_ref();
-        let pending = log.map_or(0, |log| log.entries_after(database));
-        let wal = disk.wal.unwrap_or_default();
-        let mut file = disk.database;
-        if pending > 0 {
-            let compile = |context: &ProgramContext<'_>| {
-                program::replay(context, spec, etcd, &wal, limit.as_secs())
-            };
-            // Make room for the second copy.
-            drop(file);
-            let replayed = self.receive(spec, run, limit, compile).await?;
-            let (reached, wanted) = (sound_database(&replayed)?.applied_index, wal.last_index);
-            if reached < wanted {
-                return Err(format!(
-                    "etcd applied its log only up to entry {reached} of {wanted}"
-                ));
-            }
-            file = replayed.database;
+fn describe(history: Result<KeyHistory, String>, size: u64) -> StoredData {
+    let read = history.and_then(|history| {
+        let database = describe_database(&history).map_err(text)?;
+        Ok((
+            StoredDatabase { size, ..database },
+            history.damage().map(text),
+        ))
+    });
+    let (database, remains) = match read {
+        Ok((database, None)) => (Ok(database), None),
+        Ok((database, Some(damage))) => (Err(damage), Some(database)),
+        Err(damage) => (Err(damage), None),
+    };
+    StoredData {
+        database: Some(database),
+        remains,
+        ..StoredData::default()
+    }
+}
+
+/// Verifies a whole database.
+pub(super) fn examine(path: &Path) -> StoredData {
+    let mut stored = describe(KeyHistory::open(path).map_err(text), 0);
+    match (
+        verify(path, None, Allow { missing_hash: true }),
+        &mut stored.database,
+    ) {
+        (Ok(verified), Some(Ok(database))) => {
+            database.size = verified.database().total_size;
+            database.alarms = alarms(verified.database());
         }
-        Ok((file.ok_or("it has no database")?, wal))
+        (Ok(_), _) => {}
+        (Err(error), database) => {
+            let damage = error.reasons().first().map_or_else(|| text(&error), text);
+            let read = database.replace(Err(damage)).and_then(Result::ok);
+            stored.remains = read.or(stored.remains);
+        }
     }
-
-    /// Runs a program of `disk.sh`. `idle` is how long it may send nothing.
-    async fn receive(
-        &self,
-        spec: &MemberSpec,
-        run: &str,
-        idle: Duration,
-        compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
-    ) -> Result<Disk, String> {
-        let (database, wal) = self.receive_files(&spec.host, run, idle, compile).await?;
-        let examined = match database.as_ref().map(TemporaryFile::path) {
-            Some(path) => Some(
-                tokio::task::spawn_blocking(|| examine(path))
-                    .await
-                    .map_err(text)?,
-            ),
-            None => None,
-        };
-        let stored = StoredData {
-            database: examined,
-            log: wal.as_ref().map(describe),
-        };
-        Ok(Disk {
-            stored,
-            database,
-            wal,
-        })
-    }
-
-    async fn receive_files(
-        &self,
-        host: &HostName,
-        run: &str,
-        idle: Duration,
-        compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
-    ) -> Result<(Option<TemporaryFile>, Option<Wal>), String> {
-        let link = self.state.link(host).map_err(text)?;
-        let nonce = frame::nonce().map_err(text)?;
-        let context = self.context(&nonce, host, "", run);
-        // In a shell of its own, which ends when the channel is dropped before the zeros of the log.
-        let started = link.run_with_input(&compile(&context).map_err(text)?).await;
-        let mut channel = started.map_err(|error| match error {
-            LinkError::NotSent(error) => error.to_string(),
-            LinkError::Lost(detail) => detail,
-        })?;
-        let output = BufReader::with_capacity(CHUNK_BYTES, &mut channel.output);
-        let files = Files {
-            output,
-            nonce: &nonce,
-            idle,
-        };
-        files.read().await
-    }
+    stored
 }
 
-fn text(error: impl ToString) -> String {
-    error.to_string()
-}
-
-fn sound_database(disk: &Disk) -> Result<&StoredDatabase, String> {
-    match &disk.stored.database {
-        Some(Ok(database)) => Ok(database),
-        Some(Err(damage)) => Err(format!("its database is damaged: {damage}")),
-        None => Err("it has no database".to_owned()),
-    }
-}
-
-fn examine(path: PathBuf) -> Result<StoredDatabase, String> {
-    let verified = verify(&path, None, Allow { missing_hash: true }).map_err(|error| {
-        let first = error.reasons().first();
-        first.map_or_else(|| error.to_string(), ToString::to_string)
-    })?;
-    let database = verified.database();
-    Ok(StoredDatabase {
-        // A database that was never written to is at revision 1, but contains no record of it.
-        revision: database.current_revision().max(1),
-        applied_index: database.meta.consistent_index.unwrap_or(0),
-        term: database.meta.term,
-        size: database.total_size,
-        member_ids: database.members.iter().map(|member| member.id).collect(),
-        alarms: alarms(database),
-        compact_revision: database.compact_revision,
-        ..StoredDatabase::default()
-    })
-}
-
-fn describe(wal: &Wal) -> StoredLog {
+pub(super) fn describe_log(wal: &Wal) -> StoredLog {
+    let entries = &wal.entries;
+    let write = |&(index, term, request): &_| LoggedWrite {
+        index,
+        term,
+        request,
+    };
+    let last_put = |until: u64| {
+        let (index, ..) = *entries.writes.iter().rfind(|(index, ..)| *index <= until)?;
+        let (_, key) = entries.recent_keys.iter().rfind(|(own, _)| *own == index)?;
+        let (_, digest) = *entries.puts.iter().rfind(|(own, _)| *own == index)?;
+        let is_unique = entries
+            .puts
+            .iter()
+            .filter(|(_, own)| *own == digest)
+            .count()
+            == 1;
+        let (revision, key, digest) = (None, KeyName(key.clone()), Some(digest));
+        is_unique.then_some((
+            index,
+            Write {
+                revision,
+                key,
+                digest,
+            },
+        ))
+    };
     StoredLog {
         cluster_id: wal.cluster_id,
+        member_id: wal.member_id,
+        base_index: wal.base_index,
         last_index: wal.last_index,
         last_term: wal.last_term,
+        commit_index: wal.commit_index,
         snapshot_index: wal.snapshot_index,
+        terms: entries.terms.clone(),
+        writes: entries.writes.iter().map(write).collect(),
+        puts: entries.puts.as_slice().into(),
+        last_puts: [wal.commit_index, wal.last_index]
+            .into_iter()
+            .filter_map(last_put)
+            .collect(),
         damage: wal.damage.as_ref().map(|text| escape_line(text.as_bytes())),
-    }
-}
-
-/// The output of a program of `disk.sh`.
-struct Files<'a> {
-    output: BufReader<&'a mut ChannelOutput>,
-    nonce: &'a str,
-    idle: Duration,
-}
-
-impl Files<'_> {
-    async fn read(mut self) -> Result<(Option<TemporaryFile>, Option<Wal>), String> {
-        let (mut database, mut log) = (None, None::<WalReader>);
-        while !log.as_ref().is_some_and(WalReader::is_done) {
-            let head = self.next_frame().await?;
-            let (tag, rest) = head.split_once(' ').unwrap_or((&head, ""));
-            let (size, name) = rest.split_once(' ').unwrap_or_default();
-            let mut left = size.parse().unwrap_or(0);
-            match tag {
-                "end" => break,
-                "error" => return Err(escape_line(rest.as_bytes())),
-                "database" => database = Some(self.save(left).await?),
-                "log" | "last-log" => {
-                    let reader = log.get_or_insert_default();
-                    reader.start_file(name, left, tag == "last-log");
-                    while left > 0 && !reader.is_done() {
-                        reader.feed(&self.next_chunk(&mut left).await?);
-                    }
-                }
-                "failed" => {
-                    let said = self.next_chunk(&mut left).await.unwrap_or_default();
-                    let said = last_words(&String::from_utf8_lossy(&said));
-                    let said =
-                        escape_line(said.as_deref().unwrap_or("it gave no reason").as_bytes());
-                    return Err(format!(
-                        "etcd exited while it applied the log to a copy: {said}"
-                    ));
-                }
-                _ => {}
-            }
-        }
-        Ok((database, log.map(WalReader::finish)))
-    }
-
-    async fn save(&mut self, mut left: u64) -> Result<TemporaryFile, String> {
-        let copy = TemporaryFile::create().map_err(text)?;
-        let failed = |error| copy.failed(error).to_string();
-        let mut file = tokio::fs::File::from_std(copy.reopen().map_err(failed)?);
-        while left > 0 {
-            let chunk = self.next_chunk(&mut left).await?;
-            file.write_all(&chunk).await.map_err(failed)?;
-        }
-        file.flush().await.map_err(failed)?;
-        Ok(copy)
-    }
-
-    /// The words of the next frame. Anything before it is noise, such as a login's banner.
-    async fn next_frame(&mut self) -> Result<String, String> {
-        loop {
-            let mut line = Vec::new();
-            let mut limited = (&mut self.output).take(LINE_BYTES);
-            arrived(
-                timeout(self.idle, limited.read_until(b'\n', &mut line))
-                    .await
-                    .ok(),
-            )?;
-            if let Some(words) = String::from_utf8_lossy(&line).strip_prefix(self.nonce) {
-                return Ok(words.trim().to_owned());
-            }
-        }
-    }
-
-    /// The next bytes of a file, of which `left` are still to come.
-    async fn next_chunk(&mut self, left: &mut u64) -> Result<Vec<u8>, String> {
-        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        let mut limited = (&mut self.output).take(*left);
-        arrived(timeout(self.idle, limited.read_buf(&mut chunk)).await.ok())?;
-        *left -= chunk.len() as u64;
-        Ok(chunk)
-    }
-}
-
-/// Checks the result of a read, which is none after a timeout.
-fn arrived(read: Option<std::io::Result<usize>>) -> Result<(), String> {
-    match read {
-        Some(Ok(1..)) => Ok(()),
-        Some(Ok(0)) => Err("its files end early: the disk or the connection has failed".to_owned()),
-        Some(Err(error)) => Err(format!(
-            "the connection failed while its files were read: {error}"
-        )),
-        None => Err("its host stopped sending its files".to_owned()),
     }
 }

@@ -13,6 +13,8 @@
 //! | `receipt_lookup` | finds out the outcome of an earlier order |
 //! | `lock` | the lock, and the journals and the history on a host |
 //! | `client_certificate` | uses a client certificate from a member's host |
+//! | `disk`, `disk_blocks`, `disk_files` | read a member's database and log |
+//! | `salvage` | lets etcd apply a log to a database |
 //! | `observe`, `snapshot` | probes of hosts, members and snapshot files |
 
 mod apply;
@@ -21,6 +23,8 @@ mod control_host;
 mod cut_snapshots;
 mod delivery;
 mod disk;
+mod disk_blocks;
+mod disk_files;
 mod file_sender;
 mod forward;
 mod keys;
@@ -30,6 +34,7 @@ mod reboot;
 mod receipt;
 mod receipt_collector;
 mod receipt_lookup;
+mod salvage;
 mod snapshot;
 mod source_cluster;
 mod upload;

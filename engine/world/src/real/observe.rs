@@ -1,19 +1,18 @@
 //! Reads hosts, members, snapshot files and the clock.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use runbook_backups::{describe_file, search_file};
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::program::TIME_LIMIT_S;
-use runbook_model::stored::StoredData;
+use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
-use runbook_run::world::{KeptRun, Observe};
-use runbook_snapshot::hash_kv;
+use runbook_run::world::{KeptRun, Observe, SearchPlace};
 
 use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
@@ -55,32 +54,35 @@ impl Observe for RealWorld {
         }
     }
 
-    async fn stored_data(
-        &self,
-        spec: &MemberSpec,
-        with_database: bool,
-    ) -> Option<Result<StoredData, String>> {
-        let disk = Box::pin(self.read_disk(spec, with_database)).await;
-        let disk = match disk {
-            Ok(disk) => disk,
-            Err(why) => return Some(Err(why)),
-        };
-        if let (Some(file), Some(Ok(database))) = (disk.database, &disk.stored.database) {
-            let mut databases = self.state.databases.lock().await;
-            databases.insert(spec.host.clone(), (file, database.compact_revision));
+    async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
+        let (stored, file) = Box::pin(self.read_disk(spec, query)).await?;
+        if let Some(file) = file.filter(|_| stored.sound_database().is_some()) {
+            self.state
+                .databases
+                .lock()
+                .await
+                .insert(spec.host.clone(), file);
         }
-        Some(Ok(disk.stored))
+        Ok(stored)
     }
 
-    async fn stored_hashes(&self, host: &HostName, revisions: BTreeSet<i64>) -> BTreeMap<i64, u32> {
-        let Some((file, compacted)) = self.state.databases.lock().await.remove(host) else {
-            return BTreeMap::new();
-        };
-        let hash =
-            move |revision| Some((revision, hash_kv(&file.path(), revision, compacted).ok()?));
-        let hashes =
-            tokio::task::spawn_blocking(|| revisions.into_iter().filter_map(hash).collect());
-        hashes.await.unwrap_or_default()
+    async fn snapshot_data(&self, path: &str) -> Option<StoredDatabase> {
+        self.with_snapshot(path, describe_file).await
+    }
+
+    async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {
+        match place {
+            SearchPlace::Member(spec) => Box::pin(self.members.search(spec, &search.writes)).await,
+            SearchPlace::Disk(spec) => {
+                let file = self.state.databases.lock().await.remove(&spec.host)?;
+                let found = tokio::task::spawn_blocking(move || search_file(&file.path(), &search));
+                found.await.ok()?
+            }
+            SearchPlace::File(path) => {
+                self.with_snapshot(path, move |file| search_file(file, &search))
+                    .await
+            }
+        }
     }
 
     fn client_not_after(&self, spec: &MemberSpec) -> Option<i64> {

@@ -22,6 +22,26 @@ use crate::etcd::{EtcdUser, SaveError};
 use crate::settings::WorldSettings;
 
 impl RealWorld {
+    /// Reads a snapshot or a backup as etcd would get it. None if it can't be unpacked.
+    pub(super) async fn with_snapshot<T: Send + 'static>(
+        &self,
+        path: &str,
+        read: impl FnOnce(&Path) -> Option<T> + Send + 'static,
+    ) -> Option<T> {
+        let (state, path) = (Arc::clone(&self.state), path.to_owned());
+        let open = move || {
+            let (unpacked, keys) = (
+                &state.snapshots,
+                &state.settings.backup_keys.without_asking(),
+            );
+            match EarlierRevision::parse(&path) {
+                Some(earlier) => read(&unpacked.cut(earlier, keys).ok()?.file.path()),
+                None => read(unpacked.open(path.as_ref(), keys).ok()?.path()),
+            }
+        };
+        tokio::task::spawn_blocking(open).await.ok()?
+    }
+
     /// A new snapshot of a member, in a file without a name. It isn't verified.
     pub async fn temporary_snapshot(&self, spec: &MemberSpec) -> Result<TemporaryFile, SaveError> {
         self.members

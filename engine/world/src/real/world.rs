@@ -40,8 +40,8 @@ pub(super) struct RealWorldState {
     pub seen_members: SeenMembers,
     /// The members that last answered nothing because they had no leader.
     pub leaderless: Mutex<BTreeSet<HostName>>,
-    /// The sound databases that were read from disks and not hashed yet, with their compact revisions.
-    pub databases: Mutex<BTreeMap<HostName, (TemporaryFile, i64)>>,
+    /// The sound databases that were read from disks and not searched yet.
+    pub databases: Mutex<BTreeMap<HostName, TemporaryFile>>,
     /// The tools as they were when this command started.
     saved_tools: BTreeMap<HostName, KnownTools>,
 }

@@ -64,6 +64,7 @@ fn start() -> Start {
             items: Vec::new(),
             on_failure: OnFailure::Rollback,
             load_ms: 0,
+            losses: Vec::new(),
             failure_steps: Vec::new(),
             programs_run: Vec::new(),
             warnings: Vec::new(),

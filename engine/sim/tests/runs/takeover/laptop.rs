@@ -7,8 +7,11 @@ use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::event::Event;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
-use runbook_run::world::{JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, World};
+use runbook_run::world::{
+    JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World,
+};
 use runbook_run::{Journal, JournalError, Ledger, RunsDir};
 use runbook_sim::SimWorld;
 use tokio::sync::mpsc::UnboundedSender;
@@ -84,6 +87,18 @@ impl Observe for Laptop {
 
     async fn member(&self, spec: &MemberSpec, query: MemberQuery) -> MemberProbe {
         self.awake().await.member(spec, query).await
+    }
+
+    async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
+        self.awake().await.stored_data(spec, query).await
+    }
+
+    async fn snapshot_data(&self, path: &str) -> Option<StoredDatabase> {
+        self.awake().await.snapshot_data(path).await
+    }
+
+    async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {
+        self.awake().await.search(place, search).await
     }
 
     async fn snapshot(&self, path: &str, sha256: Option<&str>) -> SnapshotFacts {

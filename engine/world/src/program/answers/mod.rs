@@ -119,7 +119,8 @@ impl<'a> ProbeAnswers<'a> {
                     self.facts.certificates.insert(path.clone(), text);
                 }
             }
-            "used" | "data-dir" | "origin" | "aside" => self.read_data_dir(frame),
+            "used" | "data-dir" | "origin" | "aside" | "unreadable-dir" | "locked-dir"
+            | "missing-mount" => self.read_data_dir(frame),
             "v2-keys" => self.facts.has_v2_keys = frame.number(0).map(|found| found == 1),
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),

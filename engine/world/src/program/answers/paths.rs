@@ -6,6 +6,7 @@ use sha2::{Digest, Sha256};
 use super::ProbeAnswers;
 use crate::frame::Frame;
 use crate::program::names::normalize_path;
+use crate::text::escape_line;
 
 /// The first line of files written from runbook's templates.
 const SIGNATURE: &str = "# Written by runbook";
@@ -108,7 +109,13 @@ impl ProbeAnswers<'_> {
                 facts.mount_point =
                     normalize_path(requested).is_ok_and(|p| p != real.trim_end_matches('\n'));
             }
-            "origin" => facts.origin = serde_json::from_slice(&frame.payload).ok(),
+            "origin" => {
+                facts.origin = serde_json::from_slice(&frame.payload).ok();
+                facts.restored_s = frame.head.get(2).and_then(|time| time.parse().ok());
+            }
+            "unreadable-dir" => (facts.is_unreadable, facts.empty) = (true, false),
+            "locked-dir" => facts.is_locked = true,
+            "missing-mount" => facts.missing_mount = Some(escape_line(&frame.payload)),
             _ => facts.aside = newest_first(&frame.payload),
         }
     }

@@ -55,6 +55,7 @@ unused() {
       esac
     done
   done
+  ! is_locked "$1" || fail "a process holds the lock on the database in \`$1\`: is etcd running in a container?"
 }
 
 # move_content FROM TO: moves etcd's files to another directory on the same file system.

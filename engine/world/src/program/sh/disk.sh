@@ -12,18 +12,37 @@ send() {
   head -c "$size" -- "$2" || exit 0
 }
 
-# send_data DATABASE WAL_DIR: only reads. DATABASE may be empty.
+# send_data SNAP_DIR PART WAL_DIR INDEX: only reads. PART is `whole`, SIZE:NUMBER for a block of the
+# database, or empty. The log is sent from the file with the entry INDEX on, unless that is empty.
 send_data() {
-  for dir in "${2%/*}" "$2"; do
-    if [ -d "$dir" ] && ! { [ -r "$dir" ] && [ -x "$dir" ]; }; then refuse "$dir can't be read"; fi
+  for dir in "${1%/*/*}" "${1%/*}" "$1" "$3"; do
+    if [ -d "$dir" ] && ! { [ -x "$dir" ] && ls -- "$dir" >/dev/null 2>&1; }; then refuse "$dir can't be read"; fi
   done
-  [ ! -f "$1" ] || send database "$1"
-  set -- "$2"/*.wal
-  while [ -f "${1:-}" ]; do
-    if [ $# = 1 ]; then send last-log "$1"; else send log "$1"; fi
+  if [ -n "$2" ] && [ -f "$1/db" ]; then send_database "$1/db" "$2"; fi
+  [ -z "$4" ] || send_log "$4" "$3"/????????????????-????????????????.wal
+  frame end
+}
+
+send_database() {
+  { [ -r "$1" ] && facts=$(stat -L -c '%s %Y' -- "$1"); } || refuse "$1 can't be read"
+  frame stat "$facts"
+  [ "$2" != whole ] || { send database "$1"; return; }
+  block=${2%:*} number=${2#*:}
+  left=$((${facts% *} - block * number))
+  frame block $((left > block ? block : left > 0 ? left : 0))
+  dd if="$1" bs="$block" skip="$number" count=1 iflag=fullblock 2>/dev/null || exit 0
+}
+
+# send_log INDEX FILE...: a file's name ends with the index of its first entry.
+send_log() {
+  index=$1
+  shift
+  while [ $# -gt 1 ]; do
+    next=${2##*-}
+    [ $((0x${next%.wal})) -le "$index" ] || send log "$1"
     shift
   done
-  frame end
+  [ ! -f "$1" ] || send last-log "$1"
 }
 
 send_upload() {
@@ -31,39 +50,52 @@ send_upload() {
   frame end
 }
 
-# replay DATA_DIR WAL_DIR ETCD LAST_FILE LENGTH RECORD SECONDS: lets etcd apply the log to a copy of
-# the database, and sends that. The copy's log ends after LENGTH bytes of LAST_FILE with RECORD, which
-# is a format for printf. The member's own files don't change.
+# replay DATA_DIR ETCD TOOL NAME PEER_URL LOG_BYTES DATABASE_BYTES SECONDS: reads a log and a database
+# from standard input, restores the database as a cluster of one, and lets etcd apply the log to it.
+# Sends the result. The member's own files don't change.
 replay() {
+  frame ready
   umask 077
   copy=$1/.runbook-replay-$RUN pid=
   trap '[ -z "$pid" ] || kill "$pid" 2>/dev/null; cd / && rm -rf -- "$copy"' EXIT
   trap 'exit 0' HUP INT PIPE TERM
   rm -rf -- "$copy"
-  { mkdir -p -- "$copy/member/wal" && cp -R -- "$1/member/snap" "$copy/member/" && cd "$copy"; } ||
-    refuse "the database can't be copied to $copy (is the disk full?)"
-  for file in "$2"/*.wal; do
-    [ "${file##*/}" != "$4" ] || break
-    cp -- "$file" member/wal/ || refuse "the log can't be copied to $copy (is the disk full?)"
-  done
-  # shellcheck disable=SC2059 # The format has only octal escapes.
-  { head -c "$5" -- "$2/$4" && printf "$6"; } >"member/wal/$4" || refuse "the log can't be copied to $copy (is the disk full?)"
-  # The copy listens only on sockets in its directory. Without a network, it can't call the others either.
+  { mkdir -p -- "$copy" && cd "$copy" && head -c $(($6 + $7)) >log && [ "$(stat -c %s log)" = $(($6 + $7)) ] &&
+    tail -c +$(($6 + 1)) log >base && truncate -s "$6" log; } || refuse "the data can't be copied to $copy (is the disk full?)"
+  if [ "$7" = 0 ]; then
+    run_alone "$2" "$4" "$8"
+    mv data/member/snap/db base && rm -rf data
+  fi
+  ETCDCTL_API=3 "$3" snapshot restore base --skip-hash-check --data-dir=data --name="$4" --initial-cluster="$4=$5" \
+    --initial-cluster-token="$4" --initial-advertise-peer-urls="$5" </dev/null >etcd.log 2>&1 || give_up
+  { rm base && mv log data/member/wal/*.wal; } || refuse "the log in $copy can't be replaced"
+  run_alone "$2" "$4" "$8"
+  send database data/member/snap/db
+  cd / && rm -rf -- "$copy"
+  frame end
+}
+
+give_up() {
+  grep -aE 'fatal|panic|"error"|^Error| C \| ' etcd.log | head -n 20 >last-words
+  send failed last-words
+  exit 0
+}
+
+# run_alone ETCD NAME SECONDS: runs etcd on the directory `data` until it has applied its log.
+run_alone() {
+  : >etcd.log
+  # The copy listens only on sockets in its directory. Where possible, it has no network at all.
   alone='unshare --net'
   $alone true 2>/dev/null || alone=
   # shellcheck disable=SC2086 # These words are ours.
-  timeout -k 10 "$7" $alone env -i ETCD_DATA_DIR="$copy" ETCD_FORCE_NEW_CLUSTER=true ETCD_QUOTA_BACKEND_BYTES=-1 \
+  timeout -k 10 "$3" $alone env -i ETCD_DATA_DIR="$copy/data" ETCD_NAME="$2" ETCD_QUOTA_BACKEND_BYTES=-1 \
     ETCD_HEARTBEAT_INTERVAL=10 ETCD_ELECTION_TIMEOUT=100 ETCD_LISTEN_PEER_URLS=unix://peer:1 ETCD_LISTEN_CLIENT_URLS=unix://client:1 \
-    ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:1 ETCD_ENABLE_GRPC_GATEWAY=false "$3" </dev/null >etcd.log 2>&1 &
+    ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:1 ETCD_ENABLE_GRPC_GATEWAY=false "$1" </dev/null >etcd.log 2>&1 &
   pid=$!
   start_of "$pid"
   started=$START
   until grep -q 'ready to serve client requests' etcd.log; do
-    if ! alive "$pid" "$started"; then
-      grep -aE 'fatal|panic|"error"| C \| ' etcd.log | head -n 20 >last-words
-      send failed last-words
-      exit 0
-    fi
+    alive "$pid" "$started" || give_up
     frame waiting
     sleep 0.1
   done
@@ -71,7 +103,4 @@ replay() {
   kill "$pid"
   wait "$pid"
   pid=
-  send database member/snap/db
-  cd / && rm -rf -- "$copy"
-  frame end
 }

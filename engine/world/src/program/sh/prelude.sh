@@ -42,3 +42,11 @@ alive() {
   start_of "$1" && [ "$START" = "$2" ] || return 1
   case ${START_LINE##*) } in Z* | X*) return 1 ;; esac
 }
+
+# is_locked DATA_DIR: whether a process holds the lock on the database. That shows an etcd under any
+# name and in any container. An etcd that starts just now waits for this test.
+is_locked() {
+  [ -f "$1/member/snap/db" ] && [ -r "$1/member/snap/db" ] || return 1
+  flock -n -s -E 75 0 2>/dev/null <"$1/member/snap/db"
+  [ $? = 75 ]
+}

@@ -515,9 +515,10 @@ certificate() {
 
 # data_dir INDEX PATH
 data_dir() {
+  member=0
   if [ -d "$2" ]; then
     frame used "$1" "$(used=$(du -sxD -B1 -- "$2" 2>/dev/null) && printf '%s' "${used%%	*}")"
-    member=0 bare=1
+    bare=1
     [ ! -d "$2/member" ] || member=1
     for entry in "$2"/* "$2"/.[!.]* "$2"/..?*; do
       [ -e "$entry" ] || [ -L "$entry" ] || continue
@@ -526,9 +527,12 @@ data_dir() {
     frame data-dir "$1" "$member" "$bare"
     stat -L -c %U -- "$2"
     readlink -f -- "$2"
+    [ "$member" = 1 ] || { [ -x "$2" ] && ls -- "$2" >/dev/null 2>&1; } || frame unreadable-dir "$1"
+    ! is_locked "$2" || frame locked-dir "$1"
   fi
+  missing_mounts "$1" "$2" "$member"
   if [ -f "$2.runbook.json" ] && [ -r "$2.runbook.json" ]; then
-    frame origin "$1"
+    frame origin "$1" "$(stat -L -c %Y -- "$2.runbook.json")"
     head -c 65536 -- "$2.runbook.json"
   fi
   index=$1 path=$2

@@ -225,6 +225,7 @@ impl SimulatedCluster {
     fn save(&mut self, i: usize) -> OperationResult {
         let action = Action::SaveSnapshot {
             from_disk_with: None,
+            onto: None,
             member: self.host(i),
             dest: SNAPSHOT.to_owned(),
         };

@@ -1,0 +1,86 @@
+//! Reads from a database what is needed to compare it with other copies.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use runbook_model::keys::KeyName;
+use runbook_model::stored::{Found, PROBE_PREFIX, Presence, Search, StoredDatabase, Write};
+use runbook_snapshot::{KeyHistory, ReadError, TailWrite, hash_kv, put_digest};
+
+/// Reads only a few pages. Size and alarms are left out.
+///
+/// # Errors
+/// If the file can't be read.
+pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadError> {
+    let tail = history.tail(PROBE_PREFIX.as_bytes())?;
+    let write = |found: TailWrite| Write {
+        revision: Some(found.revision),
+        key: KeyName(found.key),
+        digest: found.digest,
+    };
+    let is_known = tail.is_complete || !tail.writes.is_empty();
+    Ok(StoredDatabase {
+        revision: history.revision(),
+        applied_index: tail.consistent_index,
+        term: tail.term,
+        member_ids: tail.member_ids,
+        compact_revision: compact_revision(history),
+        last_writes: is_known.then(|| tail.writes.into_iter().map(write).collect()),
+        ..StoredDatabase::default()
+    })
+}
+
+/// None if the file can't be read, or is damaged.
+pub fn describe_file(path: &Path) -> Option<StoredDatabase> {
+    let history = KeyHistory::open(path).ok()?;
+    describe_database(&history)
+        .ok()
+        .filter(|_| history.damage().is_none())
+}
+
+fn compact_revision(history: &KeyHistory) -> i64 {
+    Some(history.oldest_revision())
+        .filter(|oldest| *oldest > 1)
+        .unwrap_or(-1)
+}
+
+/// None if the file can't be read.
+pub fn search_file(path: &Path, search: &Search) -> Option<Found> {
+    let history = KeyHistory::open(path).ok()?;
+    let compacted = compact_revision(&history);
+    let hash = |revision: &i64| Some((*revision, hash_kv(path, *revision, compacted).ok()?));
+    Some(Found {
+        writes: find_writes(&history, &search.writes)?,
+        hashes: search.hashes.iter().filter_map(hash).collect(),
+    })
+}
+
+fn find_writes(history: &KeyHistory, writes: &[Write]) -> Option<BTreeMap<Write, Presence>> {
+    let mut events: BTreeMap<&[u8], Vec<(i64, Option<u32>)>> = writes
+        .iter()
+        .map(|write| (write.key.0.as_slice(), Vec::new()))
+        .collect();
+    let until = writes
+        .iter()
+        .map(|write| write.revision.unwrap_or(i64::MAX));
+    let read = history.for_each(until.max().unwrap_or(0), |event| {
+        if let Some(of_key) = events.get_mut(event.key) {
+            of_key.push((
+                event.revision,
+                event.put.map(|_| put_digest(event.key, event.value)),
+            ));
+        }
+    });
+    read.ok().filter(|()| history.damage().is_none())?;
+    let judge = |write: &Write| {
+        let mut of_key = events[write.key.0.as_slice()].iter();
+        let event = match write.revision {
+            Some(wanted) => of_key.rfind(|(revision, _)| *revision <= wanted),
+            None => of_key.find(|(_, digest)| *digest == write.digest),
+        };
+        let key = event.and_then(|(revision, digest)| Some((*revision, (*digest)?)));
+        let is_exact = write.revision.unwrap_or(1) >= history.oldest_revision();
+        (write.clone(), write.presence(key, is_exact))
+    };
+    Some(writes.iter().map(judge).collect())
+}

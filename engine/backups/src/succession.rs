@@ -1,0 +1,106 @@
+//! Whether a later backup has everything that an earlier one has. After a loss of data, it doesn't.
+
+use runbook_model::data::{DataCopy, Gap};
+use runbook_model::snapshot::KnownBackup;
+
+use crate::backup::Backup;
+use crate::backups::Backups;
+use crate::database::{describe_file, search_file};
+use crate::listing::Listing;
+use crate::manifest::Manifest;
+use crate::plain_snapshot::PlainSnapshot;
+use crate::store::Store;
+
+/// `prune` compares larger snapshots by their manifests alone.
+const UNPACKED_BYTES: u64 = 64 << 20;
+
+impl Manifest {
+    fn known(&self) -> KnownBackup {
+        KnownBackup {
+            id: self.id(),
+            revision: self.revision,
+            cluster_id: u64::from_str_radix(&self.cluster_id, 16).unwrap_or(0),
+            size: self.size,
+            taken_s: self.taken_at().map(jiff::Timestamp::as_second),
+            position: self.position(),
+            was_restored: self.was_restored,
+            ..KnownBackup::default()
+        }
+    }
+}
+
+impl Backup {
+    fn known(&self) -> KnownBackup {
+        KnownBackup {
+            id: self.id.clone(),
+            path: self.path.display().to_string(),
+            ..self.manifest.known()
+        }
+    }
+}
+
+/// None if `later` has everything, or if a restore in between has given up the rest.
+fn gap(later: &KnownBackup, earlier: &KnownBackup) -> Option<Gap> {
+    let gap = Gap::between(&DataCopy::of_backup(later), &DataCopy::of_backup(earlier));
+    gap.filter(|gap| gap.needs_consent)
+}
+
+impl Listing {
+    /// The earlier backup with the highest revision, if the manifests show that this one lacks some
+    /// of its writes.
+    pub fn fell_from(&self, manifest: &Manifest) -> Option<&Backup> {
+        let later = manifest.known();
+        let earlier = self.backups.iter().rev().filter(|other| {
+            other.manifest.position() < later.position
+                && gap(&later, &other.manifest.known()).is_some_and(|gap| !gap.is_unknown())
+        });
+        earlier.max_by_key(|other| other.manifest.revision)
+    }
+
+    /// The backups that a recovery has to consider: the latest one, and the one that it fell from.
+    pub fn to_compare(&self, latest: &Backup) -> Vec<KnownBackup> {
+        let earlier = self.fell_from(&latest.manifest).map(Backup::known);
+        let latest = KnownBackup {
+            is_latest: earlier.is_none(),
+            ..latest.known()
+        };
+        [latest].into_iter().chain(earlier).collect()
+    }
+}
+
+impl Backups {
+    /// What would be lost with a backup, because the backups after it don't continue it.
+    pub(crate) fn loss_without(&self, backup: &Backup, listing: &Listing) -> Option<String> {
+        let latest = listing.backups.first()?;
+        let is_advised = listing
+            .fell_from(&latest.manifest)
+            .is_some_and(|b| b.id == backup.id);
+        let next = listing
+            .backups
+            .iter()
+            .take_while(|b| b.id != backup.id)
+            .last()?;
+        let later = if is_advised { latest } else { next };
+        let pair = [later, backup].map(Backup::known);
+        let [later, earlier] = self.with_content(&pair).unwrap_or(pair);
+        gap(&later, &earlier).map(|gap| gap.risk())
+    }
+
+    /// An emptied cluster keeps its id, and a small one soon passes its old revision. Only the keys
+    /// show that. None if they aren't cheap to read.
+    fn with_content(&self, pair: &[KnownBackup; 2]) -> Option<[KnownBackup; 2]> {
+        let is_cheap = |backup: &KnownBackup| backup.size <= UNPACKED_BYTES;
+        if !(matches!(self.store(), Store::Directory(_)) && pair.iter().all(is_cheap)) {
+            return None;
+        }
+        let [mut later, mut earlier] = pair.clone();
+        let keys = self.keys().without_asking();
+        let open = |backup: &KnownBackup| PlainSnapshot::open(backup.path.as_ref(), &keys).ok();
+        let old = describe_file(open(&earlier)?.path())?;
+        let file = open(&later)?;
+        let mut new = describe_file(file.path())?;
+        new.found = search_file(file.path(), &new.search_for(old.writes()))?;
+        (later.database, earlier.database) = (Some(new), Some(old));
+        Some([later, earlier])
+    }
+}

@@ -1,0 +1,282 @@
+//! The copies that a view shows.
+
+use std::cmp::Reverse;
+
+use super::{DataCopy, ReplayBase, Source};
+use crate::agreement::Agreement;
+use crate::cluster::MemberStatus;
+use crate::facts::DataDirFacts;
+use crate::host::HostName;
+use crate::stored::{Presence, StoredData, StoredDatabase, StoredLog};
+use crate::view::View;
+
+impl View {
+    /// What was read from a member's disk.
+    pub fn stored_data(&self, host: &HostName) -> Option<&StoredData> {
+        self.stored.get(host)?.as_ref().ok()
+    }
+
+    pub fn data_dir(&self, host: &HostName) -> Option<&DataDirFacts> {
+        let path = &self.specs.get(host)?.data_dir;
+        self.facts(host)?.data_dirs.get(path)
+    }
+
+    /// The mount point of a volume that should hold a member's data or log, but isn't mounted.
+    pub fn missing_mount(&self, host: &HostName) -> Option<&str> {
+        let (dirs, found) = (self.specs.get(host)?.data_dirs(), self.facts(host)?);
+        let mut dirs = dirs.iter().filter_map(|dir| found.data_dirs.get(dir));
+        dirs.find_map(|dir| dir.missing_mount.as_deref())
+    }
+
+    pub fn log_damage(&self, host: &HostName) -> Option<&str> {
+        self.stored_data(host)?.log.as_ref()?.damage.as_deref()
+    }
+
+    /// Whether a member reports more confirmed entries than its own leader.
+    pub fn is_ahead_of_leader(&self, status: &MemberStatus) -> bool {
+        let mut all = self.cluster.serving();
+        let leader = all.find(|(_, other)| other.member_id == status.leader);
+        leader.is_some_and(|(_, leader)| leader.raft_index < status.raft_index)
+    }
+
+    /// Whether a member has a leader in the main cluster, and nothing shows that it has other data.
+    pub fn is_in_step(&self, host: &HostName) -> bool {
+        self.cluster.status(host).is_some_and(|status| {
+            status.leader != 0
+                && Some(status.cluster_id) == self.cluster.main_cluster_id()
+                && !self.cluster.is_in_minority(host)
+                && !self.is_ahead_of_leader(status)
+        })
+    }
+
+    /// Whether Raft vouches that a member has nothing that the others lack.
+    pub fn is_replica(&self, host: &HostName) -> bool {
+        self.is_in_step(host) && self.cluster.agreement(&[]) != Agreement::NoMajority
+    }
+
+    /// Everything that a member is known to have, even if it can't be recovered. This is what a run
+    /// gives up with its data directory.
+    pub fn held_data<'a>(&'a self, host: &'a HostName) -> Option<DataCopy<'a>> {
+        let stored = self.stored_data(host);
+        let log = stored.and_then(|stored| stored.log.as_ref());
+        let on_disk = stored.and_then(|s| s.sound_database().or(s.remains.as_ref()));
+        let database = match self.cluster.status(host) {
+            Some(status) => self.served_database(host, status),
+            None => on_disk.cloned().or(log.map(|_| StoredDatabase::blank()))?,
+        };
+        let mut copy = self.member_copy(host, database);
+        if let Some(log) = log {
+            let applied = match on_disk {
+                Some(database) if has_applied_from(database, log) => database.applied_index,
+                None => copy.database.applied_index,
+                Some(_) => 0,
+            };
+            copy.log = Some(log);
+            copy.pending = log.last_index.saturating_sub(copy.database.applied_index);
+            copy.pending_writes = log.writes_after(applied);
+        }
+        Some(copy)
+    }
+
+    /// The most that can be taken from a member: through its API, from its database, or by applying
+    /// its log to any database that the log continues.
+    pub fn usable_data<'a>(&'a self, host: &'a HostName) -> Option<DataCopy<'a>> {
+        let stored = self.stored_data(host);
+        let log = stored.and_then(|stored| stored.log.as_ref());
+        let on_disk = stored.and_then(StoredData::sound_database);
+        let is_continued = log
+            .zip(on_disk)
+            .is_some_and(|(log, own)| log.continues(own));
+        if let Some(status) = self.cluster.status(host) {
+            let copy = self.member_copy(host, self.served_database(host, status));
+            return Some(match copy.is_working {
+                true => DataCopy { log, ..copy },
+                false => with_log(copy, log.filter(|_| is_continued)),
+            });
+        }
+        let own = on_disk.map(|database| self.member_copy(host, database.clone()));
+        let has_more = || {
+            !self
+                .held_data(host)
+                .is_none_or(|held| held.pending_writes.is_empty())
+        };
+        match own {
+            Some(own) if is_continued => Some(with_log(own, log)),
+            own => log
+                .filter(|_| has_more())
+                .and_then(|log| self.replayed(host, log))
+                .or(own),
+        }
+    }
+
+    /// A member's log on top of the newest other database that it continues.
+    fn replayed<'a>(&'a self, host: &'a HostName, log: &'a StoredLog) -> Option<DataCopy<'a>> {
+        let blank = StoredDatabase::blank();
+        let of_members = self.stored.keys().filter_map(|other| {
+            let stored = self
+                .stored_data(other)
+                .filter(|stored| !stored.is_partial)?;
+            let base = ReplayBase::Member {
+                host: other.clone(),
+            };
+            Some((base, stored.sound_database()?))
+        });
+        let backups = self
+            .backups
+            .iter()
+            .filter(|b| b.cluster_id == log.cluster_id);
+        let of_backups = backups.filter_map(|backup| {
+            let path = backup.path.clone();
+            Some((ReplayBase::Backup { path }, backup.database.as_ref()?))
+        });
+        let bases = of_members
+            .chain(of_backups)
+            .filter(|(_, database)| !database.is_blank());
+        let (base, database) = bases
+            .chain([(ReplayBase::Nothing, &blank)])
+            .filter(|(_, database)| log.continues(database) && !log.repeats(database))
+            .max_by_key(|(_, database)| database.applied_index)?;
+        let copy = with_log(self.member_copy(host, database.clone()), Some(log));
+        Some(DataCopy {
+            base: Some(base),
+            ..copy
+        })
+    }
+
+    /// What a member reports, with the writes that were read from its disk or through its API.
+    fn served_database(&self, host: &HostName, status: &MemberStatus) -> StoredDatabase {
+        let on_disk = self.stored_data(host).and_then(|stored| {
+            let database = stored.sound_database()?;
+            let is_continued = stored
+                .log
+                .as_ref()
+                .is_some_and(|log| log.continues(database));
+            // Someone may have replaced the file while the member ran.
+            (is_continued || database.revision == status.revision).then_some(database)
+        });
+        let mut database = StoredDatabase {
+            revision: status.revision,
+            applied_index: status.raft_applied_index,
+            term: None,
+            size: status.db_size.unsigned_abs(),
+            member_ids: status.members.iter().flatten().map(|m| m.id).collect(),
+            alarms: status.alarms.clone(),
+            ..on_disk.cloned().unwrap_or_default()
+        };
+        if let Some(found) = self.served.get(host) {
+            for (write, presence) in &found.writes {
+                let known = database.found.writes.entry(write.clone());
+                known.or_insert(*presence);
+            }
+        }
+        database
+    }
+
+    fn member_copy<'a>(&'a self, host: &'a HostName, database: StoredDatabase) -> DataCopy<'a> {
+        let (status, stored) = (self.cluster.status(host), self.stored_data(host));
+        let logged_id = stored.and_then(|stored| Some(stored.log.as_ref()?.cluster_id));
+        self.with_receipt(DataCopy {
+            source: Source::Member(host),
+            cluster_id: status.map(|s| s.cluster_id).or(logged_id).unwrap_or(0),
+            database,
+            is_serving: status.is_some(),
+            is_working: status.is_some_and(|status| status.leader != 0),
+            time_s: stored
+                .and_then(|s| s.changed_s)
+                .filter(|_| status.is_none()),
+            ..DataCopy::default()
+        })
+    }
+
+    /// A receipt outlives its data, and an emptied cluster may get the same id again. So a receipt
+    /// only counts for a copy that has reached its revision.
+    fn with_receipt<'a>(&'a self, mut copy: DataCopy<'a>) -> DataCopy<'a> {
+        let dirs = self.specs.keys().filter_map(|host| self.data_dir(host));
+        let mut receipts = dirs.filter_map(|dir| Some((dir.origin.as_ref()?, dir.restored_s)));
+        let id = format!("{:x}", copy.cluster_id);
+        copy.restored =
+            receipts.find(|(r, _)| r.cluster_id == id && r.revision <= copy.database.revision);
+        copy
+    }
+
+    pub fn backup_copies(&self) -> impl Iterator<Item = DataCopy<'_>> {
+        let copies = self.backups.iter().map(DataCopy::of_backup);
+        copies.map(|copy| self.with_receipt(copy))
+    }
+
+    /// None if the file wasn't read, or is invalid.
+    pub(super) fn snapshot_copy(&self, path: &str) -> Option<DataCopy<'_>> {
+        let facts = self.snapshots.get(path).filter(|f| f.refused.is_empty())?;
+        let by_facts = || StoredDatabase {
+            revision: facts.current_revision(),
+            member_ids: facts.member_ids.clone(),
+            ..StoredDatabase::default()
+        };
+        let id = facts.source.as_ref().map(|source| &source.cluster_id);
+        Some(
+            self.with_receipt(DataCopy {
+                source: Source::Snapshot,
+                cluster_id: id
+                    .and_then(|id| u64::from_str_radix(id, 16).ok())
+                    .unwrap_or(0),
+                database: self
+                    .snapshot_data
+                    .get(path)
+                    .cloned()
+                    .unwrap_or_else(by_facts),
+                time_s: facts.taken_s,
+                ..DataCopy::default()
+            }),
+        )
+    }
+
+    pub fn held_copies(&self) -> impl Iterator<Item = DataCopy<'_>> {
+        self.specs.keys().filter_map(|host| self.held_data(host))
+    }
+
+    /// The usable data of these hosts. The one that can replace the most copies comes first.
+    pub fn newest_data<'a>(
+        &'a self,
+        hosts: impl IntoIterator<Item = &'a HostName>,
+    ) -> Vec<DataCopy<'a>> {
+        let held: Vec<_> = self.held_copies().collect();
+        let all = hosts.into_iter().filter_map(|host| self.usable_data(host));
+        let mut ranked: Vec<_> = all.collect();
+        ranked.sort_by_cached_key(|data| {
+            let replaced = held.iter().filter(|other| data.replaces(other)).count();
+            // An applied entry is confirmed, so no later term has replaced it.
+            let term = data.term().or(held.iter().filter_map(DataCopy::term).max());
+            let is_sound = data.host().and_then(|host| self.log_damage(host)).is_none();
+            let (is_own, revision) = (data.base.is_none(), data.database.revision);
+            Reverse((
+                replaced,
+                is_own,
+                term,
+                data.index(),
+                revision,
+                data.is_serving,
+                is_sound,
+            ))
+        });
+        ranked
+    }
+}
+
+fn with_log<'a>(copy: DataCopy<'a>, log: Option<&'a StoredLog>) -> DataCopy<'a> {
+    let applied = copy.database.applied_index;
+    DataCopy {
+        log,
+        pending: log.map_or(0, |log| log.last_index.saturating_sub(applied)),
+        pending_writes: log.map_or(&[], |log| log.writes_after(applied)),
+        ..copy
+    }
+}
+
+/// Whether the database has the log's entries up to its own index. The log may end before that.
+fn has_applied_from(database: &StoredDatabase, log: &StoredLog) -> bool {
+    let is_missing = |put| database.found.writes.get(put) == Some(&Presence::Missing);
+    match database.applied_index > log.last_index {
+        true => log.is_of(database) && !log.last_puts.values().next().is_some_and(is_missing),
+        false => log.continues(database),
+    }
+}

@@ -1,0 +1,310 @@
+//! What a stake loses, and whether that is still what the operator has accepted.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Comparison, DataCopy, Kept, Source, Stake, compare};
+use crate::cluster::MemberProbe;
+use crate::facts::sha256;
+use crate::host::HostName;
+use crate::quorum::quorum;
+use crate::stored::{Found, StoredDatabase};
+use crate::view::View;
+
+/// A copy that the remaining data doesn't contain, or may not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gap {
+    /// None for a backup.
+    pub host: Option<HostName>,
+    /// The copy, as in "only ... has".
+    name: String,
+    /// Which copy has what.
+    positions: String,
+    comparison: Comparison,
+    /// False if the operator only has to know of it.
+    pub needs_consent: bool,
+}
+
+impl Gap {
+    /// None if `kept` contains `given_up`.
+    pub fn between(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Option<Self> {
+        let comparison = compare(kept, given_up);
+        let remaining = match kept.source {
+            Source::Nothing => "and no other copy stays".to_owned(),
+            same if same == given_up.source => format!("but usable only at {}", kept.position()),
+            other => format!("{other} at {}", kept.dated_position()),
+        };
+        (comparison != Comparison::Contains).then(|| Self {
+            host: given_up.host().cloned(),
+            name: given_up.source.to_string(),
+            positions: format!(
+                "{} is at {}, {remaining}",
+                given_up.source,
+                given_up.dated_position()
+            ),
+            comparison,
+            needs_consent: !kept.supersedes(given_up),
+        })
+    }
+
+    fn unknown(host: &HostName, why: String) -> Self {
+        Self {
+            host: Some(host.clone()),
+            name: format!("`{host}`"),
+            positions: format!("`{host}` may have newer data"),
+            comparison: Comparison::Unknown(why),
+            needs_consent: true,
+        }
+    }
+
+    pub const fn is_unknown(&self) -> bool {
+        matches!(self.comparison, Comparison::Unknown(_))
+    }
+
+    pub const fn is_other_history(&self) -> bool {
+        matches!(self.comparison, Comparison::OtherHistory(_))
+    }
+
+    /// For a finding or a refusal.
+    pub fn risk(&self) -> String {
+        self.text("would be", "would be")
+    }
+
+    /// For a plan that gives the copy up.
+    pub fn consequence(&self) -> String {
+        self.text("is", "are")
+    }
+
+    fn text(&self, is: &str, are: &str) -> String {
+        let Self {
+            positions, name, ..
+        } = self;
+        match &self.comparison {
+            Comparison::Contains => positions.clone(),
+            Comparison::Lacks(what) if what.starts_with("1 ") => {
+                format!("{positions}: {what} {is} lost")
+            }
+            Comparison::Lacks(what) => format!("{positions}: {what} {are} lost"),
+            Comparison::OtherHistory(how) => {
+                format!("{positions}, and {how}: the writes that only {name} has {are} lost")
+            }
+            Comparison::Unknown(why) => format!("{positions}: {why}"),
+        }
+    }
+}
+
+/// A member's data that a plan gives up, as it was when the plan was made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Loss {
+    pub host: HostName,
+    /// What the remaining data lacks of it. None if it lacks nothing.
+    pub lacks: Option<String>,
+    /// None if all writes until the member stops are given up, too.
+    pub until: Option<Mark>,
+}
+
+/// Identifies the last write of a copy, without revealing keys or values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Mark {
+    /// None if the database has no write, or couldn't be read.
+    pub database: Option<String>,
+    /// The same for the write-ahead log.
+    pub log: Option<String>,
+}
+
+impl Mark {
+    pub fn of(host: &HostName, view: &View) -> Self {
+        let Some(copy) = view.held_data(host) else {
+            return Self::default();
+        };
+        let keys = copy.database.writes().iter().flat_map(|write| &write.key.0);
+        let keys = sha256(&keys.copied().collect::<Vec<_>>());
+        let database = format!("revision {} ({keys:.8})", copy.database.revision);
+        let last = copy.log.and_then(|log| log.writes.last());
+        Self {
+            database: (!copy.database.is_blank()).then_some(database),
+            log: last.map(|write| format!("entry {} ({:x})", write.index, write.request)),
+        }
+    }
+}
+
+impl Loss {
+    /// Whether the member has no write that it lacked when the plan was made.
+    pub fn still_holds(&self, view: &View) -> bool {
+        let Some(then) = &self.until else {
+            return true;
+        };
+        if unread(&self.host, view).is_some() {
+            return self.lacks.is_some() && *then == Mark::default();
+        }
+        let now = Mark::of(&self.host, view);
+        let is_within = |now: &Option<String>, then| now.is_none() || now == then;
+        self.is_unchanged(view)
+            || is_within(&now.log, &then.log) && is_within(&now.database, &then.database)
+    }
+
+    /// Whether the member has neither gained nor lost a write. It may have applied its log.
+    pub fn is_unchanged(&self, view: &View) -> bool {
+        let (now, copy) = (Mark::of(&self.host, view), view.held_data(&self.host));
+        let follows_log = copy.is_some_and(|c| c.log.is_some_and(|log| log.continues(&c.database)));
+        self.until.as_ref().is_none_or(|then| {
+            now == *then || now.log.is_some() && now.log == then.log && follows_log
+        })
+    }
+}
+
+/// Why it is unknown what a member's disk has.
+fn unread(host: &HostName, view: &View) -> Option<String> {
+    if let Some(mount) = view.missing_mount(host) {
+        return Some(format!("its volume {mount} isn't mounted"));
+    }
+    let error = view.stored.get(host)?.as_ref().err();
+    error
+        .filter(|_| view.cluster.status(host).is_none())
+        .cloned()
+}
+
+impl Stake {
+    /// What the remaining data lacks.
+    pub fn gaps(&self, view: &View) -> Vec<Gap> {
+        let kept = match &self.kept {
+            Kept::Elected => return self.gaps_of_election(view),
+            Kept::Others => return self.gaps_in_others(view),
+            Kept::Nothing => Some(nothing()),
+            Kept::Snapshot { path } => path.as_ref().and_then(|path| view.snapshot_copy(path)),
+            Kept::Survivor { path, .. } if view.snapshots.contains_key(path) => {
+                view.snapshot_copy(path)
+            }
+            Kept::Survivor { host, .. } => view.usable_data(host),
+        };
+        let mut gaps = view.gaps(kept.as_slice(), &self.hosts);
+        if let Some(kept) = kept.filter(|_| !self.is_chosen()) {
+            let backups = view
+                .backup_copies()
+                .filter(|backup| !kept.supersedes(backup));
+            gaps.extend(backups.filter_map(|backup| Gap::between(&kept, &backup)));
+        }
+        gaps
+    }
+
+    fn gaps_in_others(&self, view: &View) -> Vec<Gap> {
+        let others = || view.specs.keys().filter(|host| !self.hosts.contains(host));
+        let working = view.working_copies(others());
+        if working.is_empty() {
+            let mut kept = view.newest_data(others());
+            kept.push(nothing());
+            return view.gaps(&kept, &self.hosts);
+        }
+        let mut gaps = view.gaps(
+            &working,
+            self.hosts.iter().filter(|host| !view.is_replica(host)),
+        );
+        // A dead disk is why members are replaced. It only matters if the cluster has lost its data.
+        let has_data = working.iter().any(|copy| !copy.is_blank());
+        for gap in &mut gaps {
+            let is_dead = gap
+                .host
+                .as_ref()
+                .is_some_and(|host| unread(host, view).is_some());
+            gap.needs_consent &= !(is_dead && has_data);
+        }
+        gaps
+    }
+
+    /// A leader that lacks confirmed writes makes the other members drop theirs. Raft prevents that,
+    /// unless a majority has lost them.
+    fn gaps_of_election(&self, view: &View) -> Vec<Gap> {
+        let confirmed = view.held_copies().map(DataCopy::confirmed);
+        let working = view.working_copies(view.specs.keys());
+        if let Some(cluster) = working.first() {
+            let is_started = |host: &HostName| self.hosts.contains(host) && !view.is_replica(host);
+            let joining =
+                confirmed.filter(|c| c.host().is_some_and(is_started) && cluster.is_related(c));
+            return joining
+                .filter_map(|copy| gap_in_all(&working, &copy))
+                .collect();
+        }
+        let is_running = |host| {
+            view.cluster
+                .members
+                .get(host)
+                .is_some_and(MemberProbe::has_no_leader)
+        };
+        let voters = view
+            .specs
+            .keys()
+            .filter(|host| self.hosts.contains(host) || is_running(*host));
+        let mut voters: Vec<_> = voters.filter_map(|host| view.usable_data(host)).collect();
+        // A damaged value doesn't hold up a start: the members compare their hashes afterwards.
+        for voter in &mut voters {
+            voter.database.found = Found::default();
+        }
+        let outvoted = confirmed.filter_map(|copy| {
+            let lacking = voters.iter().filter_map(|voter| Gap::between(voter, &copy));
+            let mut lacking = lacking.filter(|gap| gap.needs_consent && !gap.is_unknown());
+            lacking.nth(quorum(view.quorum().voters) - 1)
+        });
+        outvoted.collect()
+    }
+}
+
+impl View {
+    /// The data of those of the hosts that work as the cluster, the furthest first.
+    pub fn working_copies<'a>(
+        &'a self,
+        hosts: impl Iterator<Item = &'a HostName>,
+    ) -> Vec<DataCopy<'a>> {
+        let copies = hosts
+            .filter(|host| self.is_in_step(host))
+            .filter_map(|host| self.usable_data(host));
+        let source = Source::Cluster;
+        let mut copies: Vec<_> = copies.map(|copy| DataCopy { source, ..copy }).collect();
+        copies.sort_by_key(|copy| std::cmp::Reverse(copy.database.revision));
+        copies
+    }
+
+    /// What these hosts have that none of the kept copies contains.
+    pub fn gaps<'h>(
+        &self,
+        kept: &[DataCopy<'_>],
+        hosts: impl IntoIterator<Item = &'h HostName>,
+    ) -> Vec<Gap> {
+        let gap = |host| {
+            if let Some(why) = unread(host, self) {
+                return Some(Gap::unknown(host, why));
+            }
+            let mut copy = self.held_data(host).filter(|copy| !copy.is_blank())?;
+            if kept.is_empty() {
+                let why = "the data that replaces it couldn't be read";
+                return Some(Gap::unknown(host, why.to_owned()));
+            }
+            if self.is_replica(host) && kept.iter().all(|kept| !kept.is_working) {
+                copy.source = Source::Cluster;
+            }
+            let host = Some(host.clone());
+            gap_in_all(kept, &copy).map(|gap| Gap { host, ..gap })
+        };
+        hosts.into_iter().filter_map(gap).collect()
+    }
+}
+
+/// The gap in the first of the kept copies, unless any of them contains `given_up`. A copy that
+/// couldn't be searched only has numbers to show, so it doesn't outweigh one that was searched.
+fn gap_in_all(kept: &[DataCopy<'_>], given_up: &DataCopy<'_>) -> Option<Gap> {
+    let was_searched =
+        |copy: &DataCopy<'_>| !copy.is_working || !copy.database.found.writes.is_empty();
+    let has_searched = kept.iter().any(was_searched);
+    let witnesses = kept
+        .iter()
+        .filter(|copy| was_searched(copy) || !has_searched);
+    let gaps: Option<Vec<_>> = witnesses.map(|kept| Gap::between(kept, given_up)).collect();
+    gaps?.into_iter().next()
+}
+
+fn nothing() -> DataCopy<'static> {
+    DataCopy {
+        database: StoredDatabase::blank(),
+        ..DataCopy::default()
+    }
+}

@@ -1,0 +1,21 @@
+//! Decides whether data may be given up. Nothing else in runbook compares copies.
+//!
+//! - A [`DataCopy`] is whatever holds a cluster's data: a member, a disk, or a snapshot.
+//! - [`compare()`] says what one copy lacks of another.
+//! - A [`Stake`] follows from a plan's actions: which copies go, and which one stays.
+//! - A [`Loss`] is what the operator has accepted with a plan. The executor allows no more.
+
+mod compare;
+mod copies;
+mod copy;
+mod loss;
+mod reading;
+mod stake;
+
+pub use compare::{Comparison, compare};
+pub use copy::{DataCopy, ReplayBase, Source};
+pub use loss::{Gap, Loss, Mark};
+pub use stake::{DataEffect, Kept, Stake};
+
+/// The override that accepts a loss which the operator didn't ask for.
+pub const DISCARD_DATA: &str = "discard-data";

@@ -1,0 +1,117 @@
+//! What has to be read before copies can be compared.
+
+use std::collections::BTreeSet;
+
+use super::DataCopy;
+use super::compare::hash_revision;
+use crate::host::HostName;
+use crate::stored::{DiskQuery, DiskReading, Presence, Search, StoredData, StoredDatabase, Write};
+use crate::view::{Needs, View};
+
+impl View {
+    /// The disks to read. In a healthy cluster there are none, unless the needs ask for replicas.
+    pub fn disks_to_read(&self, needs: &Needs) -> Vec<(HostName, DiskQuery)> {
+        let query = |host: &HostName| {
+            let dir = self.data_dir(host)?;
+            let has_own_log = self.specs[host].wal_dir.is_some();
+            let is_wanted = (dir.has_member || dir.is_unreadable || has_own_log)
+                && (needs.disks_of_replicas || !self.is_replica(host));
+            // A file that is being written can't be verified.
+            let is_written = self.cluster.status(host).is_some_and(|s| s.leader != 0);
+            let is_whole = match needs.disks {
+                DiskReading::None => return None,
+                DiskReading::Headers => false,
+                DiskReading::Quick => dir.bytes <= DiskReading::QUICK_BYTES,
+                DiskReading::All => true,
+            };
+            is_wanted.then_some(match is_whole && !is_written {
+                true => DiskQuery::Whole,
+                false => DiskQuery::Header,
+            })
+        };
+        let hosts = self.specs.keys();
+        hosts
+            .filter_map(|host| Some((host.clone(), query(host)?)))
+            .collect()
+    }
+
+    /// The last writes of all copies.
+    pub fn writes_to_find(&self) -> BTreeSet<Write> {
+        let mut all = BTreeSet::new();
+        for copy in self.held_copies().chain(self.backup_copies()) {
+            all.extend(copy.database.writes().iter().cloned());
+            let has_more = !copy.pending_writes.is_empty();
+            let log = copy
+                .log
+                .filter(|log| has_more || !log.continues(&copy.database));
+            all.extend(
+                log.into_iter()
+                    .flat_map(|log| log.last_puts.values().cloned()),
+            );
+        }
+        let files = self.snapshot_data.values();
+        all.extend(files.flat_map(StoredDatabase::writes).cloned());
+        all
+    }
+
+    /// The revisions at which to hash a host's database, to compare it with those on other disks.
+    pub fn revisions_to_hash(&self, host: &HostName) -> Vec<i64> {
+        let verified = |host| {
+            let stored = self.stored_data(host).filter(|stored| !stored.is_partial)?;
+            stored.sound_database().and(self.held_data(host))
+        };
+        let (own, others) = (
+            verified(host),
+            self.stored.keys().filter(|other| *other != host),
+        );
+        let revisions = others.filter_map(|other| hash_revision(own.as_ref()?, &verified(other)?));
+        Vec::from_iter(revisions.collect::<BTreeSet<_>>())
+    }
+
+    /// The hosts with a sound database whose hash can't be compared with this copy's.
+    pub(crate) fn uncompared(&self, copy: &DataCopy<'_>) -> Vec<&HostName> {
+        let is_uncompared = |host: &&HostName| {
+            let sound = self.stored_data(host).and_then(StoredData::sound_database);
+            let other = sound.and(self.held_data(host));
+            other.is_some_and(|other| hash_revision(copy, &other).is_none())
+        };
+        self.stored.keys().filter(is_uncompared).collect()
+    }
+
+    /// Which entries to read from the logs of replicas: those that other members have only in their
+    /// logs, unless the replicas' keys already show them.
+    pub fn logs_to_read(&self) -> Vec<(HostName, DiskQuery)> {
+        let confirmed: Vec<_> = self.held_copies().map(DataCopy::confirmed).collect();
+        let query = |host: &HostName| {
+            let own = self.usable_data(host)?;
+            let related = confirmed.iter().filter(|other| own.is_related(other));
+            let open = related.filter_map(|other| {
+                let index = other.pending_writes.last()?.index;
+                let put = other.log?.last_puts.get(&index);
+                let found = put.and_then(|put| own.database.found.writes.get(put));
+                (found != Some(&Presence::Present)).then_some(index)
+            });
+            let open: BTreeSet<_> = open.collect();
+            Some(DiskQuery::Entries(*open.first()?, *open.last()?))
+        };
+        let unread = self
+            .specs
+            .keys()
+            .filter(|host| !self.stored.contains_key(*host));
+        let replicas = unread.filter(|host| self.is_replica(host) && self.facts(host).is_some());
+        replicas
+            .filter_map(|host| Some((host.clone(), query(host)?)))
+            .collect()
+    }
+}
+
+impl StoredDatabase {
+    /// The search for those of the writes that its own last writes and its revision don't settle.
+    pub fn search_for<'w>(&self, writes: impl IntoIterator<Item = &'w Write>) -> Search {
+        let is_open = |w: &&Write| w.revision <= Some(self.revision) && !self.writes().contains(w);
+        Search {
+            writes: writes.into_iter().filter(is_open).cloned().collect(),
+            hashes: Vec::new(),
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Which copies a plan gives up, and which one stays. This follows from its actions alone.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::action::{Action, ServiceState};
+use crate::change::ClusterChange;
+use crate::facts::ProbeRequest;
+use crate::guard::{MEMBER_TIMEOUT_MS, running_probe};
+use crate::host::{HostName, MemberSpec};
+use crate::plan::Plan;
+use crate::stored::DiskReading;
+use crate::view::Needs;
+
+/// What an action does to a member's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataEffect {
+    /// Stops a member or its clients, or takes a member out of the cluster.
+    Stops,
+    /// Starts the member, whose data then has a vote.
+    Starts,
+    /// Moves the data away.
+    Moves,
+}
+
+impl Action {
+    /// `member` is the one on the action's host.
+    pub fn data_effect(&self, member: Option<&MemberSpec>) -> Option<DataEffect> {
+        match self {
+            Action::ArchiveDataDir { .. } | Action::ReinstateDataDir { .. } => Some(DataEffect::Moves),
+            Action::Service { unit, state, .. } | Action::StaticPod { name: unit, state, .. } => match state {
+                ServiceState::Stopped | ServiceState::Restarted => Some(DataEffect::Stops),
+                ServiceState::Running | ServiceState::Reloaded => {
+                    member.filter(|spec| spec.unit == *unit).and(Some(DataEffect::Starts))
+                }
+            },
+            Action::Reboot { .. } => Some(DataEffect::Stops),
+            Action::ChangeCluster { change, .. } => {
+                matches!(change, ClusterChange::RemoveMember { .. }).then_some(DataEffect::Stops)
+            }
+            // It only fills an empty directory.
+            Action::RestoreDataDir { .. }
+            // etcd writes each key only if the key is still as the plan showed it.
+            | Action::RestoreKeys { .. }
+            // The operator confirms a program whose effect is unknown.
+            | Action::Shell { .. }
+            | Action::User { .. }
+            | Action::Directory { .. }
+            | Action::WriteFile { .. }
+            | Action::Line { .. }
+            | Action::RemoveFile { .. }
+            | Action::Sysctl { .. }
+            | Action::Package { .. }
+            | Action::CopyFile { .. }
+            | Action::Upload { .. }
+            | Action::RemoveUpload { .. }
+            | Action::RemoveCreated { .. }
+            | Action::PutBack { .. }
+            | Action::InstallPackages { .. }
+            | Action::InstallArchive { .. }
+            | Action::IssueCertificates { .. }
+            | Action::RotateCa { .. }
+            | Action::ReinstateCertificates { .. }
+            | Action::DaemonReload
+            | Action::MeasureDisk { .. }
+            | Action::TrialRestore { .. }
+            | Action::RehearseMember { .. }
+            | Action::SaveSnapshot { .. } => None,
+        }
+    }
+}
+
+/// The data that a run or its undo puts at risk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Stake {
+    /// The members whose data is moved away, or that are started.
+    pub hosts: Vec<HostName>,
+    pub kept: Kept,
+}
+
+/// The data that the cluster has afterwards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "data", rename_all = "kebab-case")]
+pub enum Kept {
+    /// The data of the other members.
+    Others,
+    /// A snapshot that the operator chose. It has no path if the run doesn't upload it.
+    Snapshot { path: Option<String> },
+    /// The snapshot that the run saves of this member.
+    Survivor { host: HostName, path: String },
+    /// The runbook removes the cluster.
+    Nothing,
+    /// No data is moved. The cluster has the data of whoever leads after the start.
+    Elected,
+}
+
+impl Stake {
+    /// None if the plan neither moves data away nor starts a member that it found stopped.
+    pub fn of(plan: &Plan) -> Option<Self> {
+        let (mut moved, mut started) = (Vec::new(), Vec::new());
+        for (host, spec) in &plan.members {
+            let work = plan.all_steps().flat_map(|step| &step.work);
+            let actions = work
+                .filter(|work| work.host == *host)
+                .flat_map(|work| &work.actions);
+            let actions: Vec<_> = actions.collect();
+            let moves = |action: &Action| action.data_effect(Some(spec)) == Some(DataEffect::Moves);
+            let is_new = actions.iter().flat_map(|planned| &planned.undo).any(moves);
+            let mut changes = actions.iter().filter(|planned| planned.may_change());
+            let first = changes.find_map(|planned| planned.action.data_effect(Some(spec)));
+            if actions.iter().any(|planned| moves(&planned.action)) {
+                moved.push(host.clone());
+            } else if first == Some(DataEffect::Starts) && !is_new {
+                started.push(host.clone());
+            }
+        }
+        let (hosts, kept) = match restored(plan) {
+            _ if moved.is_empty() => (started, Kept::Elected),
+            Some(kept) => (moved, kept),
+            None if moved.len() == plan.members.len() => (moved, Kept::Nothing),
+            None => (moved, Kept::Others),
+        };
+        (!hosts.is_empty()).then_some(Self { hosts, kept })
+    }
+
+    /// Whether giving up data is what the operator asked for.
+    pub const fn is_chosen(&self) -> bool {
+        matches!(self.kept, Kept::Snapshot { .. } | Kept::Nothing)
+    }
+
+    /// The file on the control host that the cluster is restored from.
+    pub fn snapshot(&self) -> Option<&str> {
+        match &self.kept {
+            Kept::Snapshot { path } => path.as_deref(),
+            Kept::Survivor { path, .. } => Some(path),
+            Kept::Others | Kept::Nothing | Kept::Elected => None,
+        }
+    }
+
+    /// What has to be observed on hosts and members.
+    pub fn needs(&self, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
+        let probe = |spec: &MemberSpec| ProbeRequest {
+            data_dirs: spec.data_dirs(),
+            ..running_probe(spec)
+        };
+        let is_total = self.kept == Kept::Others && self.hosts.len() == specs.len();
+        let mut needs = Needs {
+            hosts: specs
+                .iter()
+                .map(|(host, spec)| (host.clone(), probe(spec)))
+                .collect(),
+            members: specs.clone(),
+            disks: DiskReading::Headers,
+            disks_of_replicas: is_total || matches!(self.kept, Kept::Survivor { .. }),
+            ..Needs::default()
+        };
+        needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
+        needs.query.hash_at = (self.kept == Kept::Others).then_some(0);
+        needs
+    }
+}
+
+fn restored(plan: &Plan) -> Option<Kept> {
+    let actions = || plan.actions().map(|planned| &planned.action);
+    let on_host = actions().find_map(|action| match action {
+        Action::RestoreDataDir { snapshot, .. } => Some(snapshot),
+        _ => None,
+    })?;
+    let path = actions().find_map(|action| match action {
+        Action::Upload { source, dest, .. } if dest == on_host => Some(source.clone()),
+        _ => None,
+    });
+    let survivor = actions().find_map(|action| match action {
+        Action::SaveSnapshot { member, dest, .. } if Some(dest) == path.as_ref() => {
+            Some(Kept::Survivor {
+                host: member.clone(),
+                path: dest.clone(),
+            })
+        }
+        _ => None,
+    });
+    Some(survivor.unwrap_or(Kept::Snapshot { path }))
+}

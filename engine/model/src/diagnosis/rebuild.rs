@@ -1,0 +1,179 @@
+//! Which copy a cluster is rebuilt from, or between which copies a person has to choose.
+
+use super::remedy::{Override, Remedies, Remedy};
+use crate::data::{DISCARD_DATA, DataCopy, Gap, Source};
+use crate::host::HostName;
+use crate::snapshot::KnownBackup;
+use crate::view::View;
+
+pub(super) const DECIDE: &str = "decide whose data is right, and run the command for that choice; the other data is moved away, and kept";
+
+pub(super) const DISCARD: Override = (
+    DISCARD_DATA,
+    "the writes that only the other copies have are lost",
+);
+const BEHIND_ANOTHER: Override = (
+    "behind-another",
+    "the writes that only the other members have are lost",
+);
+const SEVERAL_CLUSTERS: Override = ("several-clusters", "all hosts become one cluster");
+const CORRUPT_SNAPSHOT: Override = (
+    "corrupt-snapshot",
+    "you accept data from the time of a CORRUPT alarm, which may be the wrong copy",
+);
+const CLOCK_SKEW: Override = (
+    "clock-skew",
+    "a member whose clock is wrong may refuse certificates",
+);
+const WITHOUT_BUMP: Override = (
+    "without-bump",
+    "Kubernetes' controllers and kubelets have to be restarted afterwards",
+);
+const SILENT_ARE_DEAD: &str = "you confirm that the members that don't answer are off for good; writes that only they have are lost";
+
+/// Too few members can run again, so the cluster has to be made anew.
+pub(super) fn rebuild(view: &View, out: &mut Remedies) {
+    out.task = view.specs.keys().find_map(|host| reading_task(host, view));
+    if out.task.is_some() {
+        return;
+    }
+    let members = view.newest_data(view.specs.keys());
+    let sources = histories(members.iter().cloned().chain(view.backup_copies()));
+    match sources.as_slice() {
+        [] => {
+            let task = "no host that answers has usable data, and no backup was found: look for a snapshot file or a member's disk";
+            out.task = Some(task.to_owned());
+        }
+        [only] => out.candidates.extend(from_copy(only, view)),
+        several => {
+            let each = several
+                .iter()
+                .map(|copy| Vec::from_iter(from_copy(copy, view)));
+            out.choices.extend(each);
+            out.task = Some(DECIDE.to_owned());
+            return;
+        }
+    }
+    let (runbook, why) = match (sources.first().and_then(DataCopy::host), members.first()) {
+        (Some(_), _) => match view.backups.first() {
+            Some(backup) => (
+                "restore",
+                format!("the backup is at revision {}", backup.revision),
+            ),
+            None => return,
+        },
+        (None, Some(data)) => {
+            // In case the backup can't be restored.
+            out.choices.push(Vec::from_iter(
+                from_copy(data, view).filter(|_| !data.is_blank()),
+            ));
+            let (name, at) = (data.source, data.position());
+            (
+                "recover-majority",
+                format!("the newest data on a disk is older: {name} is at {at}"),
+            )
+        }
+        (None, None) => (
+            "recover-majority",
+            "no sound database was found on a disk".to_owned(),
+        ),
+    };
+    out.not_chosen.push((format!("{runbook}.etcdrb"), why));
+}
+
+/// What has to happen before it is known what a host's disk has.
+fn reading_task(host: &HostName, view: &View) -> Option<String> {
+    if view.missing_mount(host).is_some() {
+        return Some(format!(
+            "mount the volume of {host}: its data may be the newest"
+        ));
+    }
+    match view.stored.get(host) {
+        _ if view.cluster.status(host).is_some() => None,
+        Some(Err(_)) => Some(format!(
+            "make the data of {host} readable: it may be the newest"
+        )),
+        Some(Ok(stored)) if !stored.is_partial => None,
+        None if !view.data_dir(host)?.has_member => None,
+        _ => Some("the databases are too large to be compared in passing: add `--deep`".to_owned()),
+    }
+}
+
+/// The newest copy of each history. Of equal copies, the first one stays.
+pub(super) fn histories<'a>(copies: impl Iterator<Item = DataCopy<'a>>) -> Vec<DataCopy<'a>> {
+    let replaces = |copy: &DataCopy<'_>, other: &DataCopy<'_>| {
+        // A backup also contains a cluster that someone took back to an earlier state on purpose.
+        let may_be_abandoned = matches!(copy.source, Source::Backup(backup) if !backup.was_restored)
+            && !copy.is_related(other)
+            && !other.is_blank();
+        copy.replaces(other) && !may_be_abandoned && !other.supersedes(copy)
+    };
+    let mut newest: Vec<DataCopy<'a>> = Vec::new();
+    for copy in copies {
+        if !newest.iter().any(|known| replaces(known, &copy)) {
+            newest.retain(|known| !replaces(&copy, known));
+            newest.push(copy);
+        }
+    }
+    newest
+}
+
+/// The run that makes the cluster anew from one copy.
+pub(super) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
+    let mut remedy = match copy.source {
+        Source::Member(host) => recover(host, copy, view),
+        Source::Backup(backup) => restore(backup, view),
+        Source::Cluster | Source::Snapshot | Source::Nothing => return None,
+    };
+    let mut others = view.held_copies().chain(view.backup_copies());
+    let gap = others.find_map(|other| Gap::between(copy, &other).filter(|gap| gap.needs_consent));
+    if let Some(gap) = gap {
+        remedy.effect += &format!("; {}", gap.risk());
+    }
+    Some(remedy)
+}
+
+fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
+    let mut effect = format!("rebuilds the cluster from {host}, at {}", data.position());
+    if let Some(base) = &data.base {
+        effect += &format!("; the log is applied to {base}");
+    }
+    if view.log_damage(host).is_some() {
+        effect += "; its last writes may be lost";
+    }
+    let if_running = match view.quorum().holds() {
+        true => "the cluster that serves now is stopped",
+        false => SILENT_ARE_DEAD,
+    };
+    let mut remedy = Remedy::new("recover-majority", effect).with_hosts("survivor", &[host]);
+    remedy.may_override = vec![
+        ("attested-dead", if_running),
+        CORRUPT_SNAPSHOT,
+        SEVERAL_CLUSTERS,
+        BEHIND_ANOTHER,
+        DISCARD,
+    ];
+    remedy
+}
+
+fn restore(backup: &KnownBackup, view: &View) -> Remedy {
+    let effect = format!(
+        "restores the backup {}; writes after revision {} are lost",
+        backup.id, backup.revision
+    );
+    let if_running = match view.quorum().holds() {
+        true => "every write since the backup is lost",
+        false => SILENT_ARE_DEAD,
+    };
+    let mut remedy = Remedy::new("restore", effect);
+    let name = (!backup.is_latest).then(|| format!("snapshot={}", backup.id));
+    remedy.arguments.extend(name);
+    remedy.may_override = vec![
+        ("restore-over-live", if_running),
+        CLOCK_SKEW,
+        WITHOUT_BUMP,
+        CORRUPT_SNAPSHOT,
+        DISCARD,
+    ];
+    remedy
+}

@@ -1,0 +1,29 @@
+//! What has to be observed to say what a run loses. Its actions aren't known yet, only its verbs.
+
+use runbook_dsl::catalogue::Verb;
+use runbook_dsl::checked::CheckedRunbook;
+use runbook_model::stored::DiskReading;
+use runbook_model::view::Needs;
+
+use crate::request::Request;
+use crate::walk::uses;
+
+/// Whether the runbook may move a member's data away, or start a member.
+pub(crate) fn may_lose_data(runbook: &CheckedRunbook) -> bool {
+    uses(runbook, Verb::Archive) || uses(runbook, Verb::Service)
+}
+
+pub(crate) fn of(request: &Request<'_>) -> Needs {
+    let (runbook, mut needs) = (request.checked, Needs::default());
+    if may_lose_data(runbook) {
+        needs.disks = DiskReading::Headers;
+    }
+    if !uses(runbook, Verb::Restore) {
+        // The hashes show whether a member that leaves has the same data as the others.
+        needs.query.hash_at = uses(runbook, Verb::Archive).then_some(0);
+    } else if uses(runbook, Verb::SaveSnapshot) {
+        needs.disks_of_replicas = true;
+        needs.backups = request.files.backups_to_compare();
+    }
+    needs
+}

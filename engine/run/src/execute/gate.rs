@@ -1,0 +1,332 @@
+//! The gate that every run passes before it gives up data, however it was started or continued.
+//!
+//! It looks before the first stop, and again before the data moves, when nothing can write anymore.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use runbook_model::action::{Action, ServiceState};
+use runbook_model::data::{DISCARD_DATA, DataEffect, Gap, Kept, Stake};
+use runbook_model::event::Event;
+use runbook_model::guard::{Verdict, verdict_on_gaps};
+use runbook_model::host::HostName;
+use runbook_model::plan::{PlanStep, PlannedGuard};
+use runbook_model::view::View;
+
+use super::guards::{evaluate_planned, refusal_reason};
+use super::{Executor, RunError};
+use crate::failure::RunFailure;
+use crate::state::{Impact, WorkPhase};
+use crate::world::World;
+
+/// What this process knows from its last look. After a question, it knows nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Look {
+    #[default]
+    None,
+    /// No member was stopped since.
+    Current,
+    /// Members may have taken writes until they stopped.
+    Outdated,
+    /// Only replicas leave, so the other members have their later writes, too.
+    Final,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Gate {
+    pub(super) forward: Look,
+    pub(super) undo: Look,
+    /// The members that a look has found running.
+    running: BTreeSet<HostName>,
+}
+
+impl Look {
+    pub(super) fn is_due(self, effects: &[DataEffect]) -> bool {
+        match self {
+            Self::None => !effects.is_empty(),
+            Self::Outdated => effects.contains(&DataEffect::Moves),
+            Self::Current | Self::Final => false,
+        }
+    }
+
+    /// The look on which a stake has passed.
+    pub(super) fn on(view: &View, stake: &Stake) -> Self {
+        let is_replica = |host: &HostName| view.is_replica(host);
+        let mut staying = view.specs.keys().filter(|host| !stake.hosts.contains(host));
+        if stake.kept == Kept::Others
+            && stake.hosts.iter().all(is_replica)
+            && staying.any(is_replica)
+        {
+            Self::Final
+        } else if unreachable(stake, view).is_some() {
+            Self::Outdated
+        } else {
+            Self::Current
+        }
+    }
+
+    pub(super) fn after(self, effects: &[DataEffect]) -> Self {
+        match self {
+            Self::Current if effects.contains(&DataEffect::Stops) => Self::Outdated,
+            other => other,
+        }
+    }
+}
+
+/// Why a host whose data is at stake couldn't be asked.
+pub(super) fn unreachable(stake: &Stake, view: &View) -> Option<String> {
+    let mut hosts = stake.hosts.iter();
+    hosts.find_map(|host| Some(view.hosts.get(host)?.as_ref().err()?.to_string()))
+}
+
+impl<W: World> Executor<W> {
+    /// Checks the work of these hosts before it is sent.
+    pub(super) async fn gate_work(
+        &mut self,
+        step: &PlanStep,
+        hosts: &[HostName],
+    ) -> Result<Option<RunFailure>, RunError> {
+        let work = step.work.iter().filter(|work| hosts.contains(&work.host));
+        let effects = work.flat_map(|work| {
+            let member = self.plan.members.get(&work.host);
+            work.actions
+                .iter()
+                .filter_map(move |planned| planned.action.data_effect(member))
+        });
+        let effects: Vec<_> = effects.collect();
+        self.pass_gate(Some(step.number), &effects).await
+    }
+
+    /// After a point of no return, a refusal couldn't leave the cluster as it was.
+    pub(super) async fn pass_point_of_no_return(&mut self) -> Result<Option<RunFailure>, RunError> {
+        let failure = self.pass_gate(None, &[DataEffect::Moves]).await?;
+        if failure.is_none() {
+            self.record(vec![Event::IrreversiblePassed])?;
+        }
+        Ok(failure)
+    }
+
+    async fn pass_gate(
+        &mut self,
+        step: Option<usize>,
+        effects: &[DataEffect],
+    ) -> Result<Option<RunFailure>, RunError> {
+        if self.gate.forward.is_due(effects)
+            && let Some(stake) = self.open_stake()
+            && let Some(failure) = Box::pin(self.look_at(&stake, step, effects)).await?
+        {
+            return Ok(Some(failure));
+        }
+        self.gate.forward = self.gate.forward.after(effects);
+        Ok(None)
+    }
+
+    /// The plan's stake, without the data that has been moved, or that may go whatever it has.
+    fn open_stake(&self) -> Option<Stake> {
+        let mut stake = Stake::of(&self.plan)?;
+        let is_bounded = |host: &HostName| {
+            let mut losses = self.plan.losses.iter();
+            !losses.any(|loss| loss.host == *host && loss.until.is_none())
+        };
+        stake
+            .hosts
+            .retain(|host| is_bounded(host) && !self.has_moved(host));
+        let is_over_live = stake.is_chosen() && self.reasons().any(|guard| self.is_waived(guard));
+        (!stake.hosts.is_empty() && !is_over_live).then_some(stake)
+    }
+
+    /// Whether the run has moved the host's data away, or has sent the order to.
+    fn has_moved(&self, host: &HostName) -> bool {
+        self.plan.all_steps().any(|step| {
+            let work = step.work.iter().filter(|work| work.host == *host);
+            let mut effects = work
+                .flat_map(|work| &work.actions)
+                .map(|a| a.action.data_effect(None));
+            let index = effects.position(|effect| effect == Some(DataEffect::Moves));
+            let progress = self
+                .state
+                .steps
+                .get(&step.number)
+                .map(|state| state.host(host));
+            index.zip(progress).is_some_and(|(index, progress)| {
+                progress.is_done()
+                    || progress.skipped.is_some()
+                    || progress.forward.phase() == WorkPhase::InFlight
+                    || progress.forward.impact_after(progress.undone, index) == Impact::Certain
+            })
+        })
+    }
+
+    /// The guards that say why the data may go at all.
+    fn reasons(&self) -> impl Iterator<Item = &PlannedGuard> {
+        self.plan
+            .requires
+            .iter()
+            .filter(|guard| guard.is_reason_for_loss())
+    }
+
+    fn is_waived(&self, guard: &PlannedGuard) -> bool {
+        let name = guard.override_name.as_ref();
+        guard.overridden.is_some()
+            || name.is_some_and(|name| self.options.overrides.contains_key(name))
+    }
+
+    async fn look_at(
+        &mut self,
+        stake: &Stake,
+        step: Option<usize>,
+        effects: &[DataEffect],
+    ) -> Result<Option<RunFailure>, RunError> {
+        let Some(mut view) = self.view_of(stake, None).await? else {
+            return Ok(Some(RunFailure::Interrupted));
+        };
+        if let Some(failure) = self.lost_reason(stake, &view) {
+            return Ok(Some(failure));
+        }
+        // The snapshot is only read if a member has changed since the plan.
+        if stake.snapshot().is_some() && !self.unaccepted(stake, &view).hosts.is_empty() {
+            match self.view_of(stake, stake.snapshot()).await? {
+                Some(again) => view = again,
+                None => return Ok(Some(RunFailure::Interrupted)),
+            }
+        }
+        let moves = step.is_some() && effects.contains(&DataEffect::Moves);
+        if let Some(why) = unreachable(stake, &view).filter(|_| moves) {
+            return Ok(Some(RunFailure::Unreachable(why)));
+        }
+        let mut gaps = self.unaccepted(stake, &view).gaps(&view);
+        gaps.retain(|gap| {
+            !gap.host
+                .as_ref()
+                .is_some_and(|host| self.is_accepted(host, stake, &view))
+        });
+        self.gate.forward = Look::on(&view, stake);
+        Ok(self.judge(step, &gaps)?.map(|why| {
+            RunFailure::WouldLoseData(format!("this isn't the loss that the plan showed: {why}"))
+        }))
+    }
+
+    /// None if the operator wants to stop.
+    pub(super) async fn view_of(
+        &mut self,
+        stake: &Stake,
+        snapshot: Option<&str>,
+    ) -> Result<Option<Arc<View>>, RunError> {
+        let mut needs = stake.needs(&self.plan.members);
+        needs
+            .snapshots
+            .extend(snapshot.map(|path| (path.to_owned(), None)));
+        let view = self.fresh_view(&[], needs).await?;
+        let serving = view.iter().flat_map(|view| view.cluster.serving());
+        self.gate
+            .running
+            .extend(serving.map(|(host, _)| host.clone()));
+        Ok(view)
+    }
+
+    fn lost_reason(&self, stake: &Stake, view: &View) -> Option<RunFailure> {
+        if self.gate.forward != Look::None || stake.kept == Kept::Elected {
+            return None;
+        }
+        self.reasons()
+            .filter(|guard| !self.is_waived(guard))
+            .find_map(|guard| {
+                let verdict = evaluate_planned(guard, &[], view);
+                let why = refusal_reason(guard, &verdict);
+                match verdict {
+                    Verdict::Holds { .. } => None,
+                    Verdict::Violated { .. } => Some(RunFailure::WouldLoseData(why)),
+                    Verdict::Unknown { .. } => Some(RunFailure::Refused(why)),
+                }
+            })
+    }
+
+    /// The stake without the hosts whose loss is as the plan showed it.
+    fn unaccepted(&self, stake: &Stake, view: &View) -> Stake {
+        let mut rest = stake.clone();
+        if matches!(stake.kept, Kept::Snapshot { .. } | Kept::Survivor { .. }) {
+            rest.hosts
+                .retain(|host| !self.is_accepted(host, stake, view));
+        }
+        rest
+    }
+
+    fn is_accepted(&self, host: &HostName, stake: &Stake, view: &View) -> bool {
+        let loss_of = |host: &HostName| self.plan.losses.iter().find(|loss| loss.host == *host);
+        let is_kept_as_planned = match &stake.kept {
+            Kept::Survivor { host, .. } => {
+                self.has_moved(host) || loss_of(host).is_some_and(|loss| loss.is_unchanged(view))
+            }
+            _ => true,
+        };
+        // Plans before format 3 don't record what the operator has accepted.
+        let is_unrecorded = stake.is_chosen() && self.plan.losses.is_empty();
+        is_unrecorded
+            || is_kept_as_planned && loss_of(host).is_some_and(|loss| loss.still_holds(view))
+    }
+
+    /// Records gaps that need consent, and returns them as text unless this process has that consent.
+    pub(super) fn judge(
+        &mut self,
+        step: Option<usize>,
+        gaps: &[Gap],
+    ) -> Result<Option<String>, RunError> {
+        let verdict = verdict_on_gaps(gaps);
+        if verdict.holds() {
+            return Ok(None);
+        }
+        let overridden = self.options.overrides.get(DISCARD_DATA).cloned();
+        let why = format!(
+            "{}; {}",
+            verdict.headline(),
+            verdict.help().unwrap_or_default()
+        );
+        let refusal = overridden.is_none().then_some(why);
+        let (host, text) = (None, "data-kept".to_owned());
+        self.record(vec![Event::GuardChecked {
+            step,
+            host,
+            text,
+            verdict,
+            overridden,
+        }])?;
+        Ok(refusal)
+    }
+
+    /// The undo of a stop returns to the state at the time of the plan. A member that has come back
+    /// since then has to run.
+    pub(super) fn keeping_alive(
+        &self,
+        step: &PlanStep,
+        host: &HostName,
+        mut undo: Vec<Action>,
+    ) -> Vec<Action> {
+        if !self.gate.running.contains(host) || !self.stops_member(step, host) {
+            return undo;
+        }
+        for action in &mut undo {
+            if let Action::Service {
+                state: state @ ServiceState::Stopped,
+                wait_s,
+                ..
+            } = action
+            {
+                (*state, *wait_s) = (ServiceState::Running, 0);
+            }
+        }
+        undo
+    }
+
+    pub(super) fn stops_member(&self, step: &PlanStep, host: &HostName) -> bool {
+        let stop = self
+            .plan
+            .members
+            .get(host)
+            .map(|spec| (spec.unit.as_str(), ServiceState::Stopped));
+        let work = step.work.iter().filter(|work| work.host == *host);
+        let mut states = work
+            .flat_map(|work| &work.actions)
+            .filter_map(|a| a.action.service_state());
+        stop.is_some() && states.next() == stop && states.next().is_none()
+    }
+}

@@ -1,0 +1,33 @@
+# Finds out whether a data directory is only the empty place where its volume belongs.
+
+# missing_mounts INDEX PATH HAS_MEMBER: reports the volumes at or above PATH that fstab or a mount
+# unit names, and that aren't mounted. Where there is data, only those count that a boot would mount.
+missing_mounts() {
+  m_index=$1 m_path=$2 m_real=
+  if [ -r /etc/fstab ]; then
+    while read -r m_device m_point _ m_options _ || [ -n "$m_device" ]; do
+      case $m_device in '#'*) continue ;; esac
+      case $3,$m_options, in 1*,noauto,*) continue ;; esac
+      check_mount "$m_point"
+    done </etc/fstab
+  fi
+  for m_unit in /etc/systemd/system/*.mount /etc/systemd/system/*.wants/*.mount /etc/systemd/system/*.requires/*.mount; do
+    case $3${m_unit%/*} in 1/etc/systemd/system) continue ;; esac
+    [ -r "$m_unit" ] || continue
+    while read -r m_line; do
+      case $m_line in Where=*) check_mount "${m_line#Where=}" ;; esac
+    done <"$m_unit"
+  done
+}
+
+check_mount() {
+  case $1 in /?*) ;; *) return ;; esac
+  [ -n "$m_real" ] || m_real=$(readlink -m -- "$m_path")
+  case $m_path/ in "${1%/}"/*) ;; *) case $m_real/ in "${1%/}"/*) ;; *) return ;; esac ;; esac
+  m_wanted=$(readlink -m -- "$1")
+  while read -r _ m_mounted _; do
+    [ "$m_mounted" != "$m_wanted" ] || return 0
+  done </proc/self/mounts
+  frame missing-mount "$m_index"
+  printf '%s' "$1"
+}

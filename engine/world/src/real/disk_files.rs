@@ -1,0 +1,203 @@
+//! Runs the programs of `disk.sh`, and receives the files that they send.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use runbook_backups::TemporaryFile;
+use runbook_model::diagnosis::last_words;
+use runbook_model::host::HostName;
+use runbook_model::stored::PROBE_PREFIX;
+use runbook_snapshot::{Wal, WalReader};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
+};
+use tokio::time::timeout;
+
+use super::disk_blocks::BLOCK_BYTES;
+use super::world::RealWorld;
+use crate::frame;
+use crate::program::{BadValue, ProgramContext};
+use crate::text::escape_line;
+use crate::transport::{ChannelOutput, LinkError};
+
+const CHUNK_BYTES: usize = 256 << 10;
+const LINE_BYTES: u64 = 64 << 10;
+
+/// How to run a program.
+pub(super) struct Transfer<'a> {
+    /// Empty if the program only reads.
+    pub run: &'a str,
+    /// How long it may send nothing.
+    pub idle: Duration,
+    pub input: Option<Pin<Box<dyn AsyncRead + Send + 'a>>>,
+    pub log: WalReader,
+    /// The log isn't needed after this index.
+    pub last_entry: Option<u64>,
+}
+
+/// What a host has sent.
+#[derive(Default)]
+pub(super) struct Sent {
+    /// Bytes of the database.
+    pub size: u64,
+    /// When the database last changed.
+    pub changed_s: Option<i64>,
+    pub database: Option<TemporaryFile>,
+    pub block: Option<Vec<u8>>,
+    pub wal: Option<Wal>,
+}
+
+impl RealWorld {
+    /// The usual settings.
+    pub(super) fn transfer<'a>(&self) -> Transfer<'a> {
+        Transfer {
+            run: "",
+            idle: Duration::from_secs(self.state.settings.probe_timeout_s),
+            input: None,
+            log: WalReader::new(PROBE_PREFIX.as_bytes()),
+            last_entry: None,
+        }
+    }
+
+    pub(super) async fn receive(
+        &self,
+        host: &HostName,
+        transfer: Transfer<'_>,
+        compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
+    ) -> Result<Sent, String> {
+        let link = self.state.link(host).map_err(text)?;
+        let nonce = frame::nonce().map_err(text)?;
+        let context = self.context(&nonce, host, "", transfer.run);
+        // In a shell of its own, which ends when the channel is dropped before the zeros of the log.
+        let started = link.run_with_input(&compile(&context).map_err(text)?).await;
+        let mut channel = started.map_err(|error| match error {
+            LinkError::NotSent(error) => error.to_string(),
+            LinkError::Lost(detail) => detail,
+        })?;
+        let mut files = Files {
+            output: BufReader::with_capacity(CHUNK_BYTES, &mut channel.output),
+            nonce: &nonce,
+            idle: transfer.idle,
+        };
+        if let Some(input) = transfer.input {
+            // Its first frame shows that the shell has read the program.
+            files.next_frame().await?;
+            let mut input = BufReader::with_capacity(CHUNK_BYTES, input);
+            // A program that stops reading says why in its next frame.
+            let _ = tokio::io::copy_buf(&mut input, &mut channel.input).await;
+        }
+        files.read(transfer.log, transfer.last_entry).await
+    }
+}
+
+pub(super) fn text(error: impl ToString) -> String {
+    error.to_string()
+}
+
+/// The output of a program of `disk.sh`.
+struct Files<'a> {
+    output: BufReader<&'a mut ChannelOutput>,
+    nonce: &'a str,
+    idle: Duration,
+}
+
+impl Files<'_> {
+    async fn read(mut self, mut log: WalReader, last_entry: Option<u64>) -> Result<Sent, String> {
+        let (mut sent, mut has_log) = (Sent::default(), false);
+        let is_done = |log: &WalReader| {
+            log.is_done() || last_entry.is_some_and(|index| log.wal().commit_index >= index)
+        };
+        while !is_done(&log) {
+            let head = self.next_frame().await?;
+            let (tag, rest) = head.split_once(' ').unwrap_or((&head, ""));
+            let (size, name) = rest.split_once(' ').unwrap_or((rest, ""));
+            let mut left = size.parse().unwrap_or(0);
+            match tag {
+                "end" => break,
+                "error" => return Err(escape_line(rest.as_bytes())),
+                "stat" => (sent.size, sent.changed_s) = (left, name.parse().ok()),
+                "database" => sent.database = Some(self.save(left).await?),
+                "block" => sent.block = Some(self.collect(left).await?),
+                "log" | "last-log" => {
+                    has_log = true;
+                    log.start_file(name, left, tag == "last-log");
+                    while left > 0 && !is_done(&log) {
+                        log.feed(&self.next_chunk(&mut left).await?);
+                    }
+                }
+                "failed" => {
+                    let said = last_words(&String::from_utf8_lossy(&self.collect(left).await?));
+                    let said =
+                        escape_line(said.as_deref().unwrap_or("it gave no reason").as_bytes());
+                    return Err(format!(
+                        "etcd exited while it applied the log to a copy: {said}"
+                    ));
+                }
+                _ => {}
+            }
+        }
+        // A log that was left in the middle of a record isn't damaged.
+        sent.wal = has_log.then(|| match last_entry {
+            Some(_) => log.wal().clone(),
+            None => log.finish(),
+        });
+        Ok(sent)
+    }
+
+    async fn collect(&mut self, size: u64) -> Result<Vec<u8>, String> {
+        let (mut bytes, mut left) = (Vec::new(), size.min(BLOCK_BYTES));
+        while left > 0 {
+            bytes.extend(self.next_chunk(&mut left).await?);
+        }
+        Ok(bytes)
+    }
+
+    async fn save(&mut self, mut left: u64) -> Result<TemporaryFile, String> {
+        let copy = TemporaryFile::create().map_err(text)?;
+        let failed = |error| copy.failed(error).to_string();
+        let mut file = tokio::fs::File::from_std(copy.reopen().map_err(failed)?);
+        while left > 0 {
+            let chunk = self.next_chunk(&mut left).await?;
+            file.write_all(&chunk).await.map_err(failed)?;
+        }
+        file.flush().await.map_err(failed)?;
+        Ok(copy)
+    }
+
+    /// The words of the next frame. Anything before it is noise, such as a login's banner.
+    async fn next_frame(&mut self) -> Result<String, String> {
+        loop {
+            let mut line = Vec::new();
+            let mut limited = (&mut self.output).take(LINE_BYTES);
+            arrived(
+                timeout(self.idle, limited.read_until(b'\n', &mut line))
+                    .await
+                    .ok(),
+            )?;
+            if let Some(words) = String::from_utf8_lossy(&line).strip_prefix(self.nonce) {
+                return Ok(words.trim().to_owned());
+            }
+        }
+    }
+
+    /// The next bytes of a file, of which `left` are still to come.
+    async fn next_chunk(&mut self, left: &mut u64) -> Result<Vec<u8>, String> {
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+        let mut limited = (&mut self.output).take(*left);
+        arrived(timeout(self.idle, limited.read_buf(&mut chunk)).await.ok())?;
+        *left -= chunk.len() as u64;
+        Ok(chunk)
+    }
+}
+
+/// Checks the result of a read, which is none after a timeout.
+fn arrived(read: Option<std::io::Result<usize>>) -> Result<(), String> {
+    match read {
+        Some(Ok(1..)) => Ok(()),
+        Some(Ok(0)) => Err("its files end early: the disk or the connection has failed".to_owned()),
+        Some(Err(error)) => Err(format!(
+            "the connection failed while its files were read: {error}"
+        )),
+        None => Err("its host stopped sending its files".to_owned()),
+    }
+}

@@ -1,0 +1,231 @@
+//! No run gives up confirmed writes silently. etcd itself says which keys are left.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::Value as Json;
+
+use crate::incidents::start;
+use crate::local_cluster::LocalCluster;
+use crate::support::{CommandOutput, Terminal};
+use crate::versions::fill;
+
+fn run(cluster: &LocalCluster, line: &str) -> CommandOutput {
+    let line = format!("{line} -i {}.inv", cluster.ports.len());
+    cluster
+        .sandbox
+        .runbook(&line.split(' ').collect::<Vec<_>>())
+}
+
+/// Returns all that the command has printed, on one line.
+#[track_caller]
+fn ends_with(code: i32, cluster: &LocalCluster, line: &str) -> String {
+    let output = run(cluster, line);
+    let text = output.stdout + &output.stderr;
+    assert_eq!(output.code, code, "{line}: {text}");
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn deployed(count: usize, variables: &str) -> LocalCluster {
+    let cluster = LocalCluster::prepare(count, variables);
+    ends_with(0, &cluster, "exec deploy --yes");
+    cluster
+}
+
+fn put(cluster: &LocalCluster, prefix: &str, count: usize) {
+    for n in 0..count {
+        // A member that has just started needs time for its election.
+        let (dial, command) = ("--dial-timeout=60s", "--command-timeout=60s");
+        cluster.etcdctl(&[dial, command, "put", &format!("{prefix}{n}"), "v"]);
+    }
+}
+
+fn count(cluster: &LocalCluster, prefix: &str) -> usize {
+    let keys = cluster.etcdctl(&["get", prefix, "--prefix", "--keys-only"]);
+    keys.split_whitespace().count()
+}
+
+fn file(cluster: &LocalCluster, n: usize, name: &str) -> PathBuf {
+    cluster
+        .sandbox
+        .path()
+        .join(format!("e{n}/data/member/{name}"))
+}
+
+/// The cluster keeps its id.
+fn start_empty(cluster: &LocalCluster, members: &[usize]) {
+    members.iter().for_each(|n| cluster.kill(*n));
+    for n in members {
+        fs::remove_dir_all(file(cluster, *n, "")).unwrap();
+        let config = cluster.sandbox.path().join(format!("e{n}/etcd.conf"));
+        let text = fs::read_to_string(&config).unwrap();
+        fs::write(config, text.replace("STATE=existing", "STATE=new")).unwrap();
+        start(cluster, *n);
+    }
+}
+
+/// A restore of a member that is down waits at its question, and the member takes more writes.
+fn written_during_question() -> (LocalCluster, Terminal, String) {
+    let cluster = deployed(1, "");
+    ends_with(0, &cluster, "exec backup");
+    cluster.kill(1);
+    let mut terminal = cluster
+        .sandbox
+        .on_terminal(&[], &["exec", "restore", "-i", "1.inv", "-q"]);
+    terminal.wait_for(" to continue");
+    start(&cluster, 1);
+    put(&cluster, "new", 3);
+    let name = format!("scale-{}", cluster.ports[0].0);
+    (cluster, terminal, name)
+}
+
+#[test]
+fn a_restore_is_not_resumed_over_a_cluster_that_has_healed() {
+    let (cluster, terminal, _) = written_during_question();
+    terminal.interrupt();
+    assert_eq!(terminal.wait().0, 130);
+    let (pid, status) = (cluster.pid(1), run(&cluster, "status").stdout);
+    assert!(
+        status.contains("runbook rollback") && !status.contains("runbook resume"),
+        "{status}"
+    );
+    assert!(ends_with(5, &cluster, "resume last --yes").contains("quorum-lost"));
+    assert_eq!((cluster.pid(1), count(&cluster, "new")), (pid, 3));
+}
+
+#[test]
+fn a_restore_loses_only_what_its_plan_has_shown() {
+    let (cluster, mut terminal, name) = written_during_question();
+    cluster.kill(1);
+    terminal.type_line(&name);
+    let (code, screen) = terminal.wait();
+    assert_eq!(code, 5, "{screen}");
+    ends_with(0, &cluster, "repair --yes");
+    assert_eq!(count(&cluster, "new"), 3);
+}
+
+#[test]
+fn the_undo_of_a_deploy_spares_the_keys_of_clients() {
+    let cluster = deployed(1, "");
+    put(&cluster, "new", 1);
+    assert!(ends_with(3, &cluster, "rollback last --yes").contains("--override discard-data"));
+    assert_eq!(count(&cluster, "new"), 1);
+    ends_with(
+        5,
+        &cluster,
+        "rollback last --yes --override discard-data --reason test",
+    );
+    assert_eq!(cluster.pid(1), None);
+}
+
+#[test]
+fn a_locked_database_is_not_moved() {
+    let cluster = deployed(1, "");
+    ends_with(0, &cluster, "exec backup");
+    cluster.kill(1);
+    let path = file(&cluster, 1, "snap/db");
+    let database = fs::File::open(&path).unwrap();
+    database.lock().unwrap();
+    assert!(ends_with(3, &cluster, "exec restore --yes").contains("holds the lock"));
+    run(
+        &cluster,
+        "exec restore --yes --override restore-over-live --reason test",
+    );
+    assert!(fs::File::open(path).unwrap().try_lock().is_err());
+}
+
+#[test]
+fn prune_keeps_the_last_backup_before_a_loss() {
+    let cluster = deployed(1, "backup_keep=daily 1d\n");
+    put(&cluster, "old", 2);
+    ends_with(0, &cluster, "exec backup");
+    start_empty(&cluster, &[1]);
+    // Neither the id nor the revision shows the loss.
+    put(&cluster, "new", 8);
+    ends_with(0, &cluster, "exec backup");
+    assert!(ends_with(0, &cluster, "backups prune").contains("2 kept, removed 0"));
+    let forced = ends_with(
+        0,
+        &cluster,
+        "backups prune --override discard-data --reason test",
+    );
+    assert!(forced.contains("1 kept, removed 1"), "{forced}");
+}
+
+#[test]
+fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
+    for (choice, old, new) in [(0, 3, 0), (1, 0, 12)] {
+        let cluster = deployed(3, "");
+        put(&cluster, "old", 3);
+        cluster.etcdctl(&["defrag", "--cluster"]);
+        cluster.kill(3);
+        start_empty(&cluster, &[1, 2]);
+        put(&cluster, "new", 12);
+        for line in [
+            "repair --yes",
+            "exec replace -e member=etcd3 --yes",
+            "exec start",
+        ] {
+            assert!(ends_with(3, &cluster, line).contains("`etcd3` is at revision 6"));
+        }
+        let status: Json =
+            serde_json::from_str(&run(&cluster, "status --format json").stdout).unwrap();
+        let command = status["advice"]["choices"][choice]["exec_command"]
+            .as_str()
+            .unwrap();
+        cluster.succeeds(
+            &command
+                .split(' ')
+                .skip(1)
+                .chain(["--yes"])
+                .collect::<Vec<_>>(),
+        );
+        assert_eq!((count(&cluster, "old"), count(&cluster, "new")), (old, new));
+        assert_eq!(cluster.voters().len(), 3);
+    }
+}
+
+/// Three incidents, each on the cluster that the one before has left.
+fn replays_the_log(version: &str) {
+    let variables = "etcd_install=archive\netcd_archive=archives\netcd_extra={\"ETCD_SNAPSHOT_COUNT\": \"3\"}\n";
+    let cluster = LocalCluster::prepare(1, variables);
+    fill(&cluster.sandbox.path().join("archives"), &[version]);
+    ends_with(0, &cluster, "exec deploy --yes");
+    let incidents = [
+        ("rm db", "an empty database"),
+        ("truncate -s 9000 db", "snapshot.db.zst"),
+        ("cp ../stale db", "more writes in its log"),
+    ];
+    for (n, (damage, base)) in incidents.into_iter().enumerate() {
+        put(&cluster, &format!("key{n}/early"), 2);
+        cluster.etcdctl(&["defrag"]);
+        fs::copy(file(&cluster, 1, "snap/db"), file(&cluster, 1, "stale")).unwrap();
+        if n == 1 {
+            ends_with(0, &cluster, "exec backup");
+        }
+        put(&cluster, &format!("key{n}/late"), 9);
+        cluster.etcdctl(&["del", &format!("key{n}/early0")]);
+        cluster.kill(1);
+        let shell = Command::new("sh")
+            .args(["-c", damage])
+            .current_dir(file(&cluster, 1, "snap"))
+            .status();
+        assert!(shell.unwrap().success());
+        let text = ends_with(0, &cluster, "repair --yes -q");
+        assert!(text.contains(base), "{text}");
+        assert_eq!(count(&cluster, "key"), 10 * (n + 1), "{text}");
+    }
+}
+
+#[test]
+fn replays_the_log_onto_any_database_of_its_history() {
+    replays_the_log("3.7.4");
+}
+
+#[test]
+fn replays_the_logs_of_older_versions() {
+    ["3.4.23", "3.5.36", "3.6.17"]
+        .into_iter()
+        .for_each(replays_the_log);
+}
