@@ -256,3 +256,97 @@ fn a_safety_backup_is_never_the_default_source() {
         assert_eq!(keys(&cluster), ["/app/a=good"], "{runbook}");
     }
 }
+
+const EXACTLY: &str = "-e prefix=/app/ -e snapshot=good.db -e changed=overwrite -e extra=delete";
+
+#[test]
+fn an_undo_needs_no_source_survives_prune_and_spares_keys_that_were_created_again() {
+    let cluster = plain_member("backup_keep=daily 1d\n");
+    let sandbox = &cluster.sandbox;
+    damage(&cluster);
+    let mut expected = keys(&cluster);
+    stdout(sandbox, &format!("{RESTORE} {EXACTLY}"));
+    let id = key_run(&cluster);
+    etcdctl(&cluster, &["del", "/app/gone"], b"");
+    put(&cluster, "/app/gone", "old-value");
+    std::fs::remove_file(sandbox.path().join("good.db")).unwrap();
+    // Backups of the same second are kept together.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    stdout(sandbox, "exec backup -i 1.inv --yes -q");
+    stdout(sandbox, "backups prune -i 1.inv");
+    let output = run(sandbox, &format!("rollback {id} -i 1.inv --yes"));
+    expected.insert(2, "/app/gone=old-value".to_owned());
+    assert_eq!(keys(&cluster), expected, "{}", output.stderr);
+}
+
+/// The ID of the only run that restored keys.
+fn key_run(cluster: &LocalCluster) -> String {
+    let runs = stdout(&cluster.sandbox, "runs");
+    let id = runs
+        .split_whitespace()
+        .find(|word| word.contains("Z-restore-keys-"));
+    id.unwrap().to_owned()
+}
+
+#[test]
+fn an_undo_is_refused_until_it_fits_into_the_quota() {
+    let cluster = plain_member("etcd_quota_bytes=16MiB\n");
+    let sandbox = &cluster.sandbox;
+    damage(&cluster);
+    for n in 0..9 {
+        put(&cluster, format!("/app/large{n}"), "x".repeat(900_000));
+    }
+    let plan = stdout(sandbox, &format!("plan restore-keys -i 1.inv {EXACTLY}"));
+    assert!(plan.contains("an undo is refused"), "{plan}");
+    stdout(sandbox, &format!("{RESTORE} {EXACTLY}"));
+    let (restored, rollback) = (keys(&cluster), "rollback last -i 1.inv --yes");
+    run(sandbox, rollback).assert_stderr(3, &["of its quota of 16", "set-quota"]);
+    assert_eq!(keys(&cluster), restored);
+
+    // Only the values that the undo would write count.
+    for n in 1..9 {
+        put(&cluster, format!("/app/large{n}"), "client");
+    }
+    let output = run(sandbox, rollback);
+    let large = etcdctl(&cluster, &["get", "/app/large0"], b"");
+    assert!(large.len() > 900_000, "{}", output.stderr);
+    assert_eq!(etcdctl(&cluster, &["alarm", "list"], b""), "");
+}
+
+#[test]
+fn saved_plans_and_resumed_runs_lose_only_what_the_plan_showed() {
+    let cluster = plain_member("");
+    let sandbox = &cluster.sandbox;
+    damage(&cluster);
+    stdout(
+        sandbox,
+        &format!("plan restore-keys -i 1.inv {EXACTLY} -o keys.plan"),
+    );
+    put(&cluster, "/app/changed", "after the review");
+    let before = keys(&cluster);
+    assert_eq!(run(sandbox, "exec keys.plan --yes").code, 8);
+    assert_eq!(keys(&cluster), before);
+
+    let steps = format!(
+        "step \"Wait\" on members {{ shell \"test -e {}/go\" changes nothing }}\n  step \"Restore",
+        sandbox.path().display()
+    );
+    let text = stdout(sandbox, "view restore-keys").replace("step \"Restore", &steps);
+    sandbox.write(
+        "own.etcdrb",
+        text.replace("{ rollback }", "{ pause }").as_bytes(),
+    );
+    run(
+        sandbox,
+        &format!("exec own.etcdrb -i 1.inv --yes {EXACTLY}"),
+    )
+    .assert_stderr(2, &[]);
+    for key in ["/app/changed", "/app/extra", "/app/newer", "/app/same"] {
+        put(&cluster, key, "later");
+    }
+    let mut expected = keys(&cluster);
+    sandbox.write("go", b"");
+    stdout(sandbox, "resume last -i 1.inv --yes");
+    expected.insert(2, "/app/gone=old-value".to_owned());
+    assert_eq!(keys(&cluster), expected);
+}

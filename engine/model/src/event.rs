@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::Outcome;
 use crate::guard::Verdict;
 use crate::host::HostName;
+use crate::key_restore::WrittenKeys;
 use crate::plan::Plan;
 use crate::quorum::Quorum;
 use crate::saved_plan::RunConnections;
@@ -94,6 +95,14 @@ pub enum Event {
         step: usize,
         host: HostName,
         text: String,
+    },
+    /// What `restore-keys` has written in all attempts so far. Its undo takes back only these writes.
+    KeysWritten {
+        step: usize,
+        host: HostName,
+        /// Index in the host's actions.
+        action: usize,
+        revisions: WrittenKeys,
     },
     /// The outcomes of a host's part of a step.
     WorkEnded {

@@ -6,11 +6,18 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::cluster::DEFAULT_QUOTA;
 use crate::host::HostName;
 use crate::keys::KeyName;
+use crate::units::bytes;
+use crate::view::View;
 
 /// How many keys a prefix may have on either side. Plans and journals name each key that is written.
 pub const MAX_KEYS: usize = 100_000;
+/// Bytes that a record takes in the database, besides its key and value.
+const RECORD_OVERHEAD: u64 = 64;
+/// etcd's default limit for one request.
+const MAX_REQUEST: u64 = 3 << 19;
 
 /// Asks for the keys under a prefix, in a snapshot and in the running cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,6 +101,87 @@ pub struct KeyRestore {
     pub through: Vec<HostName>,
     /// In ascending order.
     pub keys: Vec<PlannedKey>,
+    /// Not part of the plan: the executor fills it in from the journal.
+    #[serde(skip)]
+    pub written: WrittenKeys,
+}
+
+/// For each planned key, the revision at which the run wrote it, or 0 if it didn't. That is unknown
+/// for `null` and beyond the end: an answer was lost, or the process was killed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenKeys(Vec<Option<i64>>);
+
+impl WrittenKeys {
+    /// Before the first attempt.
+    pub fn none_of(count: usize) -> Self {
+        Self(vec![Some(0); count])
+    }
+
+    pub fn get(&self, index: usize) -> Option<i64> {
+        self.0.get(index).copied().flatten()
+    }
+
+    pub fn set(&mut self, index: usize, revision: Option<i64>) {
+        self.0.resize(self.0.len().max(index + 1), None);
+        self.0[index] = revision;
+    }
+
+    /// Whether nothing is unknown about this many keys.
+    pub fn knows_all(&self, count: usize) -> bool {
+        (0..count).all(|index| self.get(index).is_some())
+    }
+
+    /// Another attempt starts, which may write the remaining keys.
+    pub fn forget_unwritten(&mut self) {
+        for revision in &mut self.0 {
+            revision.take_if(|revision| *revision == 0);
+        }
+    }
+}
+
+/// Bytes that a write adds to the database.
+pub const fn record_size(key: &KeyName, value_size: u64) -> u64 {
+    2 * key.0.len() as u64 + value_size + RECORD_OVERHEAD
+}
+
+/// Why keys can't be written without a NOSPACE alarm, which stops the writes of all clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NoRoom {
+    pub why: String,
+    pub help: &'static str,
+}
+
+/// Pages may stay half empty, so the database can grow by twice the size of the records. etcd adds
+/// each request to the size of its file, even if the file has free pages.
+///
+/// # Errors
+/// If records of this size may not fit into the quota of a member that answers.
+pub fn check_room(view: &View, size: u64) -> Result<(), NoRoom> {
+    for (host, status) in view.cluster.serving().filter(|_| size > 0) {
+        if status.has_alarm("NOSPACE") {
+            return Err(NoRoom {
+                why: "the cluster has a NOSPACE alarm, so it accepts no keys".to_owned(),
+                help: "run `recover-nospace.etcdrb` first, but take a backup before: it compacts the history",
+            });
+        }
+        let (file, used) = (
+            status.db_size.unsigned_abs(),
+            status.db_size_in_use.unsigned_abs(),
+        );
+        let quota = view.quota(host).unwrap_or(DEFAULT_QUOTA);
+        if (file + size.min(MAX_REQUEST)).max(used + 2 * size) >= quota {
+            return Err(NoRoom {
+                why: format!(
+                    "the keys may not fit: they need up to {}, and `{host}` uses {} of its quota of {}",
+                    bytes(2 * size),
+                    bytes(file),
+                    bytes(quota)
+                ),
+                help: "raise the quota with `set-quota.etcdrb`, or free space with `maintain.etcdrb`",
+            });
+        }
+    }
+    Ok(())
 }
 
 impl KeyRestore {

@@ -1,16 +1,19 @@
 //! Writes planned keys to a running cluster, or takes them back.
 //!
 //! Both work the same way, a batch at a time: read the keys, decide for each one, and write in a
-//! transaction that fails if any of them has changed since the read. Nothing is remembered between
-//! attempts, so a lost answer, a killed process and a resume are all the same case.
+//! transaction that fails if any of them has changed since the read. The undo knows the run's
+//! writes by their revisions. After a lost answer or a kill, it knows them by value and version.
 
 use std::future::Future;
 use std::time::Duration;
 
 use runbook_model::action::Outcome;
 use runbook_model::host::HostName;
-use runbook_model::key_restore::{KeyRestore, KeyWrite, PlannedKey, StoredKey};
+use runbook_model::key_restore::{
+    KeyRestore, KeyWrite, NoRoom, PlannedKey, StoredKey, WrittenKeys, check_room, record_size,
+};
 use runbook_model::keys::KeyName;
+use runbook_model::view::View;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster_change::FailedCall;
@@ -34,12 +37,12 @@ pub trait KeyApi: Sync {
         keys: &[&KeyName],
     ) -> impl Future<Output = Result<(u64, Vec<Option<StoredKey>>), FailedCall>> + Send;
 
-    /// Makes all writes, or none and returns false if any key isn't as expected.
+    /// Makes all writes, and returns the revision of each. Makes none if any key isn't as expected.
     fn write(
         &self,
         host: &HostName,
         writes: &[GuardedWrite<'_>],
-    ) -> impl Future<Output = Result<bool, FailedCall>> + Send;
+    ) -> impl Future<Output = Result<Option<Vec<i64>>, FailedCall>> + Send;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,9 +64,12 @@ pub trait SavedKeys: Sync {
 pub struct KeyJob<'a> {
     pub restore: &'a KeyRestore,
     pub undo: bool,
-    pub source: &'a dyn SavedKeys,
-    /// Only read if [`KeyRestore::needs_backup`].
-    pub backup: &'a dyn SavedKeys,
+    /// An undo can do without it if the revisions of all writes are known.
+    pub source: Option<&'a dyn SavedKeys>,
+    /// Only needed if [`KeyRestore::needs_backup`].
+    pub backup: Option<&'a dyn SavedKeys>,
+    /// The members' sizes and quotas.
+    pub view: &'a View,
     pub deadline: Instant,
 }
 
@@ -72,6 +78,8 @@ pub struct KeyReport {
     pub outcome: Outcome,
     /// Names the keys that were left alone because clients changed them.
     pub warning: Option<String>,
+    /// What the run has written, in this attempt and earlier ones.
+    pub written: WrittenKeys,
 }
 
 enum Decision {
@@ -96,15 +104,12 @@ impl From<String> for Problem {
 }
 
 pub async fn restore_keys(api: &impl KeyApi, job: &KeyJob<'_>) -> KeyReport {
-    let mut writer = KeyWriter {
-        api,
-        job,
-        batch_size: MAX_OPERATIONS,
-        done: 0,
-        may_have_written: false,
-        left_alone: Vec::new(),
+    let mut writer = KeyWriter::new(api, job);
+    let result = match check_room_for_keys(api, job).await {
+        Ok(()) => writer.run().await,
+        Err(NoRoom { why, help }) => Err(format!("{why}; {help}")),
     };
-    let outcome = match writer.run().await {
+    let outcome = match result {
         Ok(()) => Outcome::Done {
             changed: writer.may_have_written,
         },
@@ -119,7 +124,28 @@ pub async fn restore_keys(api: &impl KeyApi, job: &KeyJob<'_>) -> KeyReport {
         },
     };
     let warning = warning(&writer.left_alone, job.undo);
-    KeyReport { outcome, warning }
+    KeyReport {
+        outcome,
+        warning,
+        written: writer.written,
+    }
+}
+
+/// Writes nothing.
+///
+/// # Errors
+/// If what the job would write now may not fit into the quota.
+pub async fn check_room_for_keys(api: &impl KeyApi, job: &KeyJob<'_>) -> Result<(), NoRoom> {
+    let Err(no_room) = check_room(job.view, job.largest_size()) else {
+        return Ok(());
+    };
+    // An earlier attempt may have written some of the keys, and clients others.
+    let mut counter = KeyWriter {
+        counted: Some(0),
+        ..KeyWriter::new(api, job)
+    };
+    counter.run().await.map_err(|_| no_room)?;
+    check_room(job.view, counter.counted.unwrap_or_default())
 }
 
 fn warning(keys: &[&KeyName], undo: bool) -> Option<String> {
@@ -150,9 +176,25 @@ struct KeyWriter<'a, A> {
     done: usize,
     may_have_written: bool,
     left_alone: Vec<&'a KeyName>,
+    written: WrittenKeys,
+    /// Set if nothing is written: the bytes that would be.
+    counted: Option<u64>,
 }
 
-impl<A: KeyApi> KeyWriter<'_, A> {
+impl<'a, A: KeyApi> KeyWriter<'a, A> {
+    fn new(api: &'a A, job: &'a KeyJob<'a>) -> Self {
+        Self {
+            api,
+            job,
+            batch_size: MAX_OPERATIONS,
+            done: 0,
+            may_have_written: false,
+            left_alone: Vec::new(),
+            written: job.restore.written.clone(),
+            counted: None,
+        }
+    }
+
     async fn run(&mut self) -> Result<(), String> {
         let restore = self.job.restore;
         let mut hosts = restore.through.iter().cycle().peekable();
@@ -204,8 +246,9 @@ impl<A: KeyApi> KeyWriter<'_, A> {
             .into());
         }
         let (mut writes, mut left_alone, mut count, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
-        for (planned, now) in batch.zip(&found) {
-            match self.job.decide(planned, now.as_ref())? {
+        let mut indices = Vec::new();
+        for (index, (planned, now)) in (self.done..).zip(batch.zip(&found)) {
+            match self.decide(index, now.as_ref())? {
                 Decision::Write(value) => {
                     // The key is in the comparison, too.
                     bytes += 2 * planned.key.0.len() + value.as_ref().map_or(0, Vec::len);
@@ -213,6 +256,7 @@ impl<A: KeyApi> KeyWriter<'_, A> {
                         break;
                     }
                     let (key, expected) = (&planned.key, mod_revision(now.as_ref()));
+                    indices.push(index);
                     writes.push(GuardedWrite {
                         key,
                         expected,
@@ -224,16 +268,58 @@ impl<A: KeyApi> KeyWriter<'_, A> {
             }
             count += 1;
         }
-        if !writes.is_empty() {
-            let answer = self.api.write(host, &writes).await;
-            self.may_have_written |= answer != Ok(false);
-            if !answer.map_err(Problem::Call)? {
-                return Ok(());
+        if writes.is_empty() || self.send(host, &writes, &indices).await? {
+            self.done += count;
+            self.left_alone.extend(left_alone);
+        }
+        Ok(())
+    }
+
+    /// Writes the planned keys with these indices. Returns false if a client was faster.
+    async fn send(
+        &mut self,
+        host: &HostName,
+        writes: &[GuardedWrite<'_>],
+        indices: &[usize],
+    ) -> Result<bool, Problem> {
+        if let Some(counted) = &mut self.counted {
+            let sizes = writes.iter().map(|w| quota_size(w.key, w.value.as_deref()));
+            *counted += sizes.sum::<u64>();
+            return Ok(true);
+        }
+        let Some(answer) = self.api.write(host, writes).await.transpose() else {
+            return Ok(false);
+        };
+        self.may_have_written = true;
+        if !self.job.undo {
+            let mut revisions = answer.iter().flatten().copied();
+            for index in indices {
+                self.written.set(*index, revisions.next());
             }
         }
-        self.done += count;
-        self.left_alone.extend(left_alone);
-        Ok(())
+        answer.map(|_| true).map_err(Problem::Call)
+    }
+
+    fn decide(&mut self, index: usize, now: Option<&StoredKey>) -> Result<Decision, String> {
+        let planned = &self.job.restore.keys[index];
+        let key = KeyState {
+            planned,
+            now,
+            before: self.job.before(planned)?,
+            wanted: self.job.wanted(planned)?,
+            written: self.written.get(index),
+        };
+        if self.job.undo {
+            return Ok(key.undo());
+        }
+        let decision = key.restore()?;
+        if key.written.is_none() && !matches!(decision, Decision::Write(_)) {
+            // etcd doesn't say when a key was deleted, so this takes the earliest possible revision.
+            let revision = now.map_or(planned.found + 1, |now| now.mod_revision);
+            self.written
+                .set(index, Some(if key.is_ours() { revision } else { 0 }));
+        }
+        Ok(decision)
     }
 }
 
@@ -241,51 +327,101 @@ fn mod_revision(key: Option<&StoredKey>) -> i64 {
     key.map_or(0, |key| key.mod_revision)
 }
 
+/// etcd doesn't count deletions against the quota.
+fn quota_size(key: &KeyName, value: Option<&[u8]>) -> u64 {
+    value.map_or(0, |value| record_size(key, value.len() as u64))
+}
+
 impl KeyJob<'_> {
-    fn decide(&self, planned: &PlannedKey, now: Option<&StoredKey>) -> Result<Decision, String> {
-        let key = &planned.key;
-        let wanted = match planned.write {
-            KeyWrite::Delete => None,
-            KeyWrite::Create | KeyWrite::Overwrite => {
-                let missing = || format!("the snapshot doesn't have `{key}`");
-                Some(self.source.get(key)?.ok_or_else(missing)?.value)
-            }
-        };
-        let before = match planned.write {
-            KeyWrite::Create => None,
-            KeyWrite::Overwrite | KeyWrite::Delete => self.backup.get(key)?,
-        };
-        let is_saved = mod_revision(before.as_ref()) == planned.found;
-        let is_untouched = mod_revision(now) == planned.found;
-        let value = now.map(|now| &now.value);
-        if !self.undo {
-            return match (is_untouched, is_saved) {
-                (true, true) => Ok(Decision::Write(wanted)),
-                (true, false) => Err(format!(
-                    "the backup doesn't have `{key}` as it is, so nothing could undo its change"
-                )),
-                _ if value == wanted.as_ref() => Ok(Decision::Nothing),
-                _ => Ok(Decision::LeaveAlone),
+    /// The value that the run writes. None for a deletion, and in an undo without the source.
+    fn wanted(&self, planned: &PlannedKey) -> Result<Option<Vec<u8>>, String> {
+        let missing = || format!("the snapshot doesn't have `{}`", planned.key);
+        match self.source {
+            _ if planned.write == KeyWrite::Delete => Ok(None),
+            Some(source) => Ok(Some(source.get(&planned.key)?.ok_or_else(missing)?.value)),
+            None if self.undo => Ok(None),
+            None => Err(missing()),
+        }
+    }
+
+    /// The key as the safety backup has it.
+    fn before(&self, planned: &PlannedKey) -> Result<Option<StoredKey>, String> {
+        let backup = self.backup.filter(|_| planned.write != KeyWrite::Create);
+        backup.map_or(Ok(None), |backup| backup.get(&planned.key))
+    }
+
+    /// Bytes that the job adds if it writes every key. A value that can't be read isn't written.
+    fn largest_size(&self) -> u64 {
+        let size = |planned: &PlannedKey| {
+            let value = match self.undo {
+                true => self.before(planned).ok()?.map(|before| before.value),
+                false => self.wanted(planned).ok()?,
             };
-        }
-        // A key that changed before the backup was never written.
-        if !is_saved || value == before.as_ref().map(|before| &before.value) {
-            return Ok(Decision::Nothing);
-        }
-        // A killed run can't have recorded the revision that it wrote. But its write is the only
-        // one since the plan, and has the planned value.
-        let is_only_write = match (now, &before) {
-            (Some(now), Some(before)) => {
-                now.create_revision == before.create_revision && now.version == before.version + 1
-            }
-            (Some(now), None) => now.version == 1,
-            (None, _) => true,
+            Some(quota_size(&planned.key, value.as_deref()))
         };
-        let is_ours =
-            is_only_write && value == wanted.as_ref() && !now.is_some_and(|now| now.has_lease);
-        Ok(match is_ours {
-            true => Decision::Write(before.map(|before| before.value)),
+        self.restore.keys.iter().filter_map(size).sum()
+    }
+}
+
+/// All that is known about one planned key.
+struct KeyState<'a> {
+    planned: &'a PlannedKey,
+    now: Option<&'a StoredKey>,
+    before: Option<StoredKey>,
+    wanted: Option<Vec<u8>>,
+    /// See [`WrittenKeys`].
+    written: Option<i64>,
+}
+
+impl KeyState<'_> {
+    fn value(&self) -> Option<&Vec<u8>> {
+        self.now.map(|now| &now.value)
+    }
+
+    fn restore(&self) -> Result<Decision, String> {
+        // A key that the run created and a client deleted is absent, as it was for the plan.
+        let is_untouched =
+            mod_revision(self.now) == self.planned.found && self.written.unwrap_or(0) == 0;
+        // A cluster that has lost its data counts the same revisions again, so they aren't enough.
+        match (is_untouched, self.now == self.before.as_ref()) {
+            (true, true) => Ok(Decision::Write(self.wanted.clone())),
+            (true, false) => Err(format!(
+                "the backup doesn't have `{}` as it is, so nothing could undo its change",
+                self.planned.key
+            )),
+            _ if self.value() == self.wanted.as_ref() => Ok(Decision::Nothing),
+            _ => Ok(Decision::LeaveAlone),
+        }
+    }
+
+    fn undo(&self) -> Decision {
+        let old = self.before.as_ref().map(|before| &before.value);
+        // A key that changed before the backup was never written.
+        let is_saved = mod_revision(self.before.as_ref()) == self.planned.found;
+        if !is_saved || self.written == Some(0) || self.value() == old {
+            return Decision::Nothing;
+        }
+        match self.is_ours() {
+            true => Decision::Write(old.cloned()),
             false => Decision::LeaveAlone,
-        })
+        }
+    }
+
+    /// Whether the key's last write is the run's: it's the only write since the plan, and has the
+    /// planned value and the recorded revision, as far as these are known.
+    fn is_ours(&self) -> bool {
+        let is_deletion = self.planned.write == KeyWrite::Delete;
+        let Some(now) = self.now else {
+            return is_deletion;
+        };
+        let is_only_write = self.before.as_ref().map_or(now.version == 1, |before| {
+            now.create_revision == before.create_revision && now.version == before.version + 1
+        });
+        let is_planned_write = match (self.written, &self.wanted) {
+            (Some(revision), _) if revision != now.mod_revision => false,
+            (_, Some(wanted)) => *wanted == now.value,
+            (written, None) => written.is_some() && !is_deletion,
+        };
+        is_only_write && is_planned_write && !now.has_lease
     }
 }

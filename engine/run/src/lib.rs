@@ -47,7 +47,9 @@ pub use execute::{
 };
 pub use failure::{Policy, RunFailure, after_failure};
 pub use journal::{Journal, JournalError, Ledger};
-pub use key_restore::{GuardedWrite, KeyApi, KeyJob, KeyReport, SavedKeys, restore_keys};
+pub use key_restore::{
+    GuardedWrite, KeyApi, KeyJob, KeyReport, SavedKeys, check_room_for_keys, restore_keys,
+};
 pub use local_lock::{LocalLock, LocalLockError, describe_holder};
 pub use next::{Next, next};
 pub use observation::Observation;

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_model::action::Outcome;
+use runbook_model::action::{Action, Outcome};
 use runbook_model::event::{Event, Record, RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
+use runbook_model::key_restore::WrittenKeys;
 use runbook_model::plan::{Change, Plan, PlanItem};
 use runbook_model::quorum::Quorum;
 use runbook_model::saved_plan::RunConnections;
@@ -75,9 +76,35 @@ pub struct HostProgress {
     pub undone: u32,
     /// The last attempt whose undo has started; zero: none.
     pub undo_started: u32,
+    /// What each `restore-keys` has written, by the index of its action.
+    pub written_keys: BTreeMap<usize, WrittenKeys>,
 }
 
 impl HostProgress {
+    /// The action with this index, or its undo, with what the journal knows of earlier attempts.
+    pub fn with_written_keys(&self, index: usize, action: &Action) -> Action {
+        let mut action = action.clone();
+        if let Action::RestoreKeys { restore, undo } = &mut action {
+            let recorded = self.written_keys.get(&index);
+            let recorded = recorded.filter(|_| *undo || !self.is_reverted());
+            restore.written = match self.forward.impact_after(self.undone, index) {
+                Impact::None => WrittenKeys::none_of(restore.keys.len()),
+                Impact::Possible | Impact::Certain => recorded.cloned().unwrap_or_default(),
+            };
+        }
+        action
+    }
+
+    /// A new attempt may be killed before it records what it has written.
+    fn forget_unwritten_keys(&mut self) {
+        if self.is_reverted() {
+            self.written_keys.clear();
+        }
+        self.written_keys
+            .values_mut()
+            .for_each(WrittenKeys::forget_unwritten);
+    }
+
     /// Whether everything that was done is undone.
     pub fn is_undone(&self) -> bool {
         self.undone > 0 && self.undone == self.forward.last()
@@ -299,6 +326,15 @@ impl RunState {
                 self.host_mut(*step, host).skipped = Some(reason.clone());
             }
             Event::WorkIntended { .. } | Event::WorkEnded { .. } => self.apply_work(event),
+            Event::KeysWritten {
+                step,
+                host,
+                action,
+                revisions,
+            } => {
+                let written = &mut self.host_mut(*step, host).written_keys;
+                written.insert(*action, revisions.clone());
+            }
             Event::QuorumSeen { quorum } => self.quorum = Some(*quorum),
             Event::Confirmed { .. } => {
                 if matches!(self.current_item(), Some(PlanItem::Confirm { .. })) {
@@ -435,6 +471,7 @@ impl RunState {
             _ => return,
         };
         if !undo && outcomes.is_none() {
+            self.host_mut(*step, host).forget_unwritten_keys();
             let step = self.steps.entry(*step).or_default();
             step.unconfirmed.insert(host.clone());
         }

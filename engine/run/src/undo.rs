@@ -18,12 +18,15 @@ pub fn undo_actions(
     host: &HostName,
     state: &RunState,
 ) -> Vec<Action> {
-    let undone = state.steps.get(&step.number);
-    let undone = undone.map_or(0, |progress| progress.host(host).undone);
-    let own = effective_actions(step, host, state, undone);
-    let undo = own.iter().rev().flat_map(|(action, _)| &action.undo);
-    let mut actions: Vec<Action> = undo.filter(|a| !is_restart(a)).cloned().collect();
-    let changes_host = |(action, _): &(&PlannedAction, Impact)| {
+    let progress = state.steps.get(&step.number).map(|s| s.host(host));
+    let progress = progress.unwrap_or_default();
+    let own = effective_actions(step, host, state, progress.undone);
+    let mut actions = Vec::new();
+    for (action, _, index) in own.iter().rev() {
+        let undo = action.undo.iter().filter(|a| !is_restart(a));
+        actions.extend(undo.map(|undo| progress.with_written_keys(*index, undo)));
+    }
+    let changes_host = |(action, ..): &(&PlannedAction, Impact, usize)| {
         action.action.is_on_host() && action.undo.iter().any(|a| !is_restart(a))
     };
     if own.iter().any(changes_host) {
@@ -37,7 +40,7 @@ pub fn undo_actions(
             .chain(later);
         // The first later action for the service shows whether it ran with the change at all.
         let mut seen = BTreeSet::new();
-        for action in after.flat_map(|(action, _)| &action.undo) {
+        for action in after.flat_map(|(action, ..)| &action.undo) {
             let unit = action.service_state().map(|(unit, _)| unit);
             if unit.is_none() && !action.is_reboot() {
                 continue;
@@ -54,8 +57,10 @@ pub fn undo_actions(
     } else {
         // No changed configuration to load, but a service that didn't come up again is started,
         // and a host that didn't is rebooted.
-        let failed = own.iter().filter(|(_, impact)| *impact == Impact::Possible);
-        let restarts = failed.flat_map(|(action, _)| &action.undo);
+        let failed = own
+            .iter()
+            .filter(|(_, impact, _)| *impact == Impact::Possible);
+        let restarts = failed.flat_map(|(action, ..)| &action.undo);
         actions.extend(restarts.filter(|a| is_restart(a)).map(as_start));
     }
     actions
@@ -90,13 +95,14 @@ fn as_start(restart: &Action) -> Action {
     action
 }
 
-/// A host's actions of a step that changed something or may have after this attempt, in order.
+/// A host's actions of a step that changed something or may have after this attempt, in order,
+/// each with its index.
 fn effective_actions<'p>(
     step: &'p PlanStep,
     host: &HostName,
     state: &RunState,
     attempt: u32,
-) -> Vec<(&'p PlannedAction, Impact)> {
+) -> Vec<(&'p PlannedAction, Impact, usize)> {
     let work = step.work.iter().find(|work| work.host == *host);
     let step_state = state.steps.get(&step.number);
     let (Some(work), Some(progress)) = (work, step_state.and_then(|s| s.hosts.get(host))) else {
@@ -104,7 +110,7 @@ fn effective_actions<'p>(
     };
     let actions = work.actions.iter().enumerate();
     actions
-        .map(|(index, action)| (action, progress.forward.impact_after(attempt, index)))
-        .filter(|(_, impact)| *impact != Impact::None)
+        .map(|(index, action)| (action, progress.forward.impact_after(attempt, index), index))
+        .filter(|(_, impact, _)| *impact != Impact::None)
         .collect()
 }

@@ -10,7 +10,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
+use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem, WrittenKeys};
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use tokio::sync::mpsc::UnboundedSender;
@@ -170,6 +170,8 @@ pub enum Progress {
     Transfer(u64, u64),
     /// For the journal and the run's summary.
     Warning(String),
+    /// For the journal: what the `restore-keys` with this index has written.
+    KeysWritten(usize, WrittenKeys),
 }
 
 /// What a host knows about an order.

@@ -1,6 +1,7 @@
 //! Restores keys with the code of real runs, on simulated members.
 //!
 //! Each write of a transaction gets a revision of its own here. Nothing can happen between them.
+//! The revisions aren't journaled, so each undo works as it does after a kill.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,7 @@ use runbook_model::key_restore::{
     ComparedKeys, KeyFacts, KeyQuery, KeyRestore, KeysProblem, StoredKey,
 };
 use runbook_model::keys::KeyName;
+use runbook_model::view::View;
 use runbook_run::{FailedCall, GuardedWrite, KeyApi, KeyJob, SavedKeys, restore_keys};
 use tokio::time::Instant;
 
@@ -123,8 +125,9 @@ impl SimulatedKeys<'_> {
         let job = KeyJob {
             restore,
             undo,
-            source: &source,
-            backup: &backup,
+            source: Some(&source),
+            backup: Some(&backup),
+            view: &View::default(),
             deadline,
         };
         restore_keys(self, &job).await.outcome
@@ -157,7 +160,7 @@ impl KeyApi for SimulatedKeys<'_> {
         &self,
         host: &HostName,
         writes: &[GuardedWrite<'_>],
-    ) -> Result<bool, FailedCall> {
+    ) -> Result<Option<Vec<i64>>, FailedCall> {
         let write = |model: &mut Model| {
             let store = &model.current_data(host)?.store;
             let is_expected = |write: &GuardedWrite<'_>| {
@@ -165,8 +168,9 @@ impl KeyApi for SimulatedKeys<'_> {
                 found.map_or(0, |found| found.mod_revision) == write.expected
             };
             if !writes.iter().all(is_expected) {
-                return Ok(false);
+                return Ok(None);
             }
+            let revisions = (store.revision + 1..).take(writes.len()).collect();
             for write in writes {
                 model.write(
                     host,
@@ -174,7 +178,7 @@ impl KeyApi for SimulatedKeys<'_> {
                     write.value.as_deref().map(text).as_deref(),
                 )?;
             }
-            Ok(true)
+            Ok(Some(revisions))
         };
         self.world
             .edit_for(self.context, write)

@@ -5,6 +5,7 @@
 //! its other files are only used if they have the planned SHA-256.
 
 mod certificates;
+mod room;
 mod sources;
 mod uses;
 
@@ -45,7 +46,7 @@ pub struct RunFiles<'a> {
 }
 
 impl RunFiles<'_> {
-    /// Makes the plan name the files of this machine.
+    /// Makes the plan name the files of this machine, and checks that the run can use them.
     pub async fn find_all(&self, plan: &mut Plan) -> Result<FetchedFiles, Failure> {
         if self.is_adopted {
             plan.sources
@@ -65,6 +66,7 @@ impl RunFiles<'_> {
         move_paths(plan, &moves).map_err(|e| Failure::with_message(exit::INTERNAL, e, None))?;
         plan.members.clone_from(&self.hosts.members);
         self.check_issued_certificates(plan)?;
+        self.check_room_for_undo(plan).await?;
         Ok(fetched)
     }
 

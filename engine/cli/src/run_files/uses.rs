@@ -82,7 +82,7 @@ impl RunFiles<'_> {
             let is_pending = self.is_pending(step, &work.host);
             let is_regular = !plan.is_failure_step(step.number);
             let may_be_undone = self.is_undone && progress.forward.may_have_changed();
-            for planned in &work.actions {
+            for (index, planned) in work.actions.iter().enumerate() {
                 let undo = planned.undo.iter().map(|undo| (undo, may_be_undone, false));
                 let forward = (
                     &planned.action,
@@ -104,12 +104,14 @@ impl RunFiles<'_> {
                             let on_host = is_done.then(|| (work.host.clone(), dest.clone()));
                             usage.on_hosts.extend(on_host);
                         }
-                        Action::RestoreKeys { restore, .. } => {
+                        Action::RestoreKeys { restore, undo } => {
+                            let written = progress.written_keys.get(&index).filter(|_| *undo);
+                            let is_known = written.is_some_and(|w| w.knows_all(restore.keys.len()));
                             let backup = uses.entry(restore.backup.clone()).or_default();
                             backup.is_needed |= is_needed && restore.needs_backup();
                             let source = uses.entry(restore.source.clone()).or_default();
                             source.is_snapshot = true;
-                            source.is_needed |= is_needed;
+                            source.is_needed |= is_needed && !is_known;
                             source.sha256.clone_from(&restore.sha256);
                         }
                         Action::SaveSnapshot { dest, onto, .. } => {

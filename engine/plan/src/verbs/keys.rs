@@ -5,15 +5,14 @@ use std::path::Path;
 
 use runbook_model::action::Action;
 use runbook_model::backup_name::{EarlierRevision, PendingBackup};
-use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::Guard;
 use runbook_model::key_restore::{
     ComparedKeys, KeyFacts, KeyQuery, KeyRestore, KeyWrite, KeysProblem, MAX_KEYS, PlannedKey,
+    WrittenKeys, check_room, record_size,
 };
 use runbook_model::keys::{KeyName, LIVE};
 use runbook_model::plan::Change;
-use runbook_model::units::bytes;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, cluster, refuse, unchanged};
 use crate::error::PlanResult;
@@ -21,8 +20,6 @@ use crate::error::PlanResult;
 /// What fits into one transaction. The run uses the same limits.
 const ATOMIC_KEYS: usize = 128;
 const ATOMIC_BYTES: u64 = 1 << 20;
-/// Bytes that a record takes in the database, besides its key and value.
-const RECORD_OVERHEAD: u64 = 64;
 
 /// What becomes of a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -177,12 +174,16 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         cluster_id: cluster::cluster_id(context),
         through: cluster::members_to_call(context, &[]),
         keys: planned_keys(&fates, keys),
+        written: WrittenKeys::default(),
     };
-    let size = written_bytes(&restore, keys);
+    let size = written_bytes(&restore, &keys.saved);
     if !restore.keys.is_empty() {
         check_backup(context, &restore)?;
-        check_quota(context, size)?;
+        check_room(context.observed, size).or_else(|no_room| refuse(no_room.why, no_room.help))?;
     }
+    let is_atomic = restore.keys.len() <= ATOMIC_KEYS && size <= ATOMIC_BYTES;
+    let mut notes = notes(&fates, is_atomic);
+    notes.extend(undo_note(context, &restore, keys));
     let action = |undo| Action::RestoreKeys {
         restore: Box::new(restore.clone()),
         undo,
@@ -195,10 +196,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
             action: action(false),
         }],
         requires: source_guards(context, &query),
-        notes: notes(
-            &fates,
-            restore.keys.len() <= ATOMIC_KEYS && size <= ATOMIC_BYTES,
-        ),
+        notes,
     })
 }
 
@@ -254,10 +252,10 @@ fn planned_keys(fates: &BTreeMap<Fate, Vec<&KeyName>>, keys: &ComparedKeys) -> V
     planned
 }
 
-fn written_bytes(restore: &KeyRestore, keys: &ComparedKeys) -> u64 {
+fn written_bytes(restore: &KeyRestore, values: &BTreeMap<KeyName, KeyFacts>) -> u64 {
     let size = |planned: &PlannedKey| {
-        let value = keys.saved.get(&planned.key).map_or(0, |saved| saved.size);
-        2 * planned.key.0.len() as u64 + value + RECORD_OVERHEAD
+        let value = values.get(&planned.key).map_or(0, |value| value.size);
+        record_size(&planned.key, value)
     };
     restore.keys.iter().map(size).sum()
 }
@@ -289,33 +287,20 @@ fn check_backup(context: &VerbContext<'_>, restore: &KeyRestore) -> PlanResult<(
     Ok(())
 }
 
-/// Pages may stay half empty, so the database can grow by twice the size of the records.
-fn check_quota(context: &VerbContext<'_>, size: u64) -> PlanResult<()> {
-    let view = context.observed;
-    for (host, status) in view.cluster.serving() {
-        if status.has_alarm("NOSPACE") {
-            return refuse(
-                "the cluster has a NOSPACE alarm, so it accepts no keys",
-                "run `recover-nospace.etcdrb` first, but take a backup before: it compacts the history",
-            );
-        }
-        let (used, quota) = (
-            status.db_size_in_use.unsigned_abs(),
-            view.quota(host).unwrap_or(DEFAULT_QUOTA),
-        );
-        if status.db_size.unsigned_abs().max(used + 2 * size) >= quota {
-            return refuse(
-                format!(
-                    "the keys may not fit: they need up to {}, and `{host}` uses {} of its quota of {}",
-                    bytes(2 * size),
-                    bytes(used),
-                    bytes(quota)
-                ),
-                "raise the quota with `set-quota.etcdrb`, or free space with `maintain.etcdrb`",
-            );
-        }
-    }
-    Ok(())
+/// Old values stay in the history until a compaction, so the undo needs room for a second copy.
+fn undo_note(
+    context: &VerbContext<'_>,
+    restore: &KeyRestore,
+    keys: &ComparedKeys,
+) -> Option<String> {
+    let size = written_bytes(restore, &keys.saved) + written_bytes(restore, &keys.live);
+    let no_room = check_room(context.observed, size).err()?;
+    restore.needs_backup().then(|| {
+        format!(
+            "an undo is refused if the old values don't fit into the quota, and they may not: {}",
+            no_room.help
+        )
+    })
 }
 
 /// Its diff lists every key that differs.

@@ -130,7 +130,9 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
         Event::WorkIntended { .. } | Event::WorkEnded { .. } | Event::HostSkipped { .. } => {
             return host_text(event, tracker);
         }
-        Event::ActionStarted { .. } | Event::Output { .. } => return None,
+        Event::ActionStarted { .. } | Event::Output { .. } | Event::KeysWritten { .. } => {
+            return None;
+        }
     })
 }
 

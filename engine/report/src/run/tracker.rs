@@ -197,6 +197,7 @@ impl Tracker {
             | Event::Locked { .. }
             | Event::Unlocked { .. }
             | Event::Confirmed { .. }
+            | Event::KeysWritten { .. }
             | Event::StopRequested => {}
         }
     }

@@ -47,7 +47,8 @@ pub(super) struct OrderResult {
     pub(super) host: HostName,
     pub(super) end: OrderEnd,
     pub(super) took_ms: u64,
-    pub(super) warnings: Vec<String>,
+    /// What it reported for the journal, besides its outcomes.
+    pub(super) records: Vec<Event>,
 }
 
 pub(super) async fn deliver<W: World>(
@@ -58,15 +59,15 @@ pub(super) async fn deliver<W: World>(
     events: UnboundedSender<(i64, Event)>,
 ) -> OrderResult {
     let started = Instant::now();
-    let mut warnings = Vec::new();
+    let mut records = Vec::new();
     let end = match mode {
         Mode::Follow => follow(&*world, &host, &order).await,
-        Mode::Send => send(&world, &host, &order, &events, &mut warnings).await,
+        Mode::Send => send(&world, &host, &order, &events, &mut records).await,
     };
     OrderResult {
         host,
         end,
-        warnings,
+        records,
         took_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
     }
 }
@@ -76,10 +77,10 @@ async fn send<W: World>(
     host: &HostName,
     order: &Order,
     events: &UnboundedSender<(i64, Event)>,
-    warnings: &mut Vec<String>,
+    records: &mut Vec<Event>,
 ) -> OrderEnd {
     for _ in 0..=RESENDS {
-        let end = match apply(world, host, order, events, warnings).await {
+        let end = match apply(world, host, order, events, records).await {
             Err(error) => return OrderEnd::Unreachable(error),
             Ok(outcomes) if is_unknown(&outcomes) => follow(&**world, host, order).await,
             Ok(outcomes) => return OrderEnd::Reported(fill_outcomes(order, outcomes)),
@@ -96,7 +97,7 @@ async fn apply<W: World>(
     host: &HostName,
     order: &Order,
     events: &UnboundedSender<(i64, Event)>,
-    warnings: &mut Vec<String>,
+    records: &mut Vec<Event>,
 ) -> Result<Vec<Outcome>, HostError> {
     let (sender, receiver) = unbounded_channel();
     let forwarding = tokio::spawn(forward_progress(
@@ -113,7 +114,7 @@ async fn apply<W: World>(
         }
     };
     // Report all output before the end.
-    warnings.extend(forwarding.await.unwrap_or_default());
+    records.extend(forwarding.await.unwrap_or_default());
     end
 }
 
@@ -152,15 +153,15 @@ async fn follow<W: World>(world: &W, host: &HostName, order: &Order) -> OrderEnd
     }
 }
 
-/// Returns the warnings: unlike output, they go into the journal.
+/// Returns the events that go into the journal.
 async fn forward_progress<W: World>(
     world: Arc<W>,
     host: HostName,
     step: usize,
     mut receiver: UnboundedReceiver<Progress>,
     events: UnboundedSender<(i64, Event)>,
-) -> Vec<String> {
-    let mut warnings = Vec::new();
+) -> Vec<Event> {
+    let mut records = Vec::new();
     while let Some(progress) = receiver.recv().await {
         let host = host.clone();
         let output = |line, transfer| Event::Output {
@@ -174,13 +175,22 @@ async fn forward_progress<W: World>(
             Progress::Line(line) => output(line.chars().take(200).collect(), None),
             Progress::Transfer(done, all) => output(String::new(), Some((done, all))),
             Progress::Warning(text) => {
-                warnings.push(text);
+                records.push(Event::Warning { step, host, text });
+                continue;
+            }
+            Progress::KeysWritten(action, revisions) => {
+                records.push(Event::KeysWritten {
+                    step,
+                    host,
+                    action,
+                    revisions,
+                });
                 continue;
             }
         };
         let _ = events.send((world.now_ms(), event));
     }
-    warnings
+    records
 }
 
 fn is_unknown(outcomes: &[Outcome]) -> bool {

@@ -44,7 +44,10 @@ impl<W: World> Executor<W> {
                 undo_actions(&self.plan, step, host, &self.state),
             )
         } else {
-            self.forward_actions(work)
+            let actions = self.forward_actions(work).into_iter().enumerate();
+            actions
+                .map(|(index, action)| state.with_written_keys(index, &action))
+                .collect()
         };
         let load_ms = self.plan.load_ms;
         let mut timeout_ms = step.timeout_ms.saturating_add(load_ms);
@@ -178,7 +181,7 @@ impl<W: World> Executor<W> {
                     host,
                     end: OrderEnd::Unreachable(refusal),
                     took_ms: 0,
-                    warnings: Vec::new(),
+                    records: Vec::new(),
                 })),
             };
         }
@@ -227,11 +230,6 @@ impl<W: World> Executor<W> {
         if work.outcomes.get(&order.attempt) == Some(&Some(outcomes.clone())) {
             return Ok(());
         }
-        let warnings = result.warnings.iter().map(|text| Event::Warning {
-            step: order.step,
-            host: result.host.clone(),
-            text: text.clone(),
-        });
         let ended = Event::WorkEnded {
             step: order.step,
             host: result.host.clone(),
@@ -240,7 +238,7 @@ impl<W: World> Executor<W> {
             outcomes,
             took_ms: result.took_ms,
         };
-        self.record(warnings.chain([ended]).collect())
+        self.record(result.records.iter().cloned().chain([ended]).collect())
     }
 
     /// The operator doesn't wait any longer: work in progress continues on its hosts, and its
@@ -258,7 +256,7 @@ impl<W: World> Executor<W> {
                 )),
                 host,
                 took_ms: 0,
-                warnings: Vec::new(),
+                records: Vec::new(),
             };
             self.record_result(&order, &result)?;
             ends.insert(result.host, result.end);

@@ -7,8 +7,9 @@ use std::time::Duration;
 use proptest::prelude::*;
 use runbook_model::action::Outcome;
 use runbook_model::host::HostName;
-use runbook_model::key_restore::{KeyRestore, KeyWrite, PlannedKey, StoredKey};
+use runbook_model::key_restore::{KeyRestore, KeyWrite, PlannedKey, StoredKey, WrittenKeys};
 use runbook_model::keys::KeyName;
+use runbook_model::view::View;
 use runbook_run::{FailedCall, GuardedWrite, KeyApi, KeyJob, KeyReport, SavedKeys, restore_keys};
 use runbook_sim::Store;
 
@@ -84,11 +85,16 @@ impl KeyApi for Member {
         })
     }
 
-    async fn write(&self, _: &HostName, writes: &[GuardedWrite<'_>]) -> Result<bool, FailedCall> {
+    async fn write(
+        &self,
+        _: &HostName,
+        writes: &[GuardedWrite<'_>],
+    ) -> Result<Option<Vec<i64>>, FailedCall> {
         self.call(writes.len(), |store| {
             let holds = writes
                 .iter()
                 .all(|write| revision(store, &write.key.to_string()) == write.expected);
+            let revisions = (store.revision + 1..).take(writes.len()).collect();
             for write in writes.iter().filter(|_| holds) {
                 match &write.value {
                     Some(value) => {
@@ -97,7 +103,7 @@ impl KeyApi for Member {
                     None => drop(store.delete(&write.key.to_string())),
                 }
             }
-            holds
+            holds.then_some(revisions)
         })
     }
 }
@@ -143,6 +149,7 @@ impl Case {
                 cluster_id: Some(format!("{CLUSTER:x}")),
                 through: vec![HostName::new("etcd1")],
                 keys,
+                written: WrittenKeys::default(),
             },
             source: Saved(source),
             backup: Saved(live.clone()),
@@ -159,8 +166,10 @@ impl Case {
             let job = KeyJob {
                 restore: &self.restore,
                 undo,
-                source: &self.source,
-                backup: &self.backup,
+                source: Some(&self.source as &dyn SavedKeys)
+                    .filter(|_| !undo || !self.restore.written.knows_all(KEYS)),
+                backup: Some(&self.backup),
+                view: &View::default(),
                 deadline: tokio::time::Instant::now() + Duration::from_secs(600),
             };
             restore_keys(&self.member, &job).await
@@ -183,6 +192,24 @@ fn script() -> impl Strategy<Value = Vec<(Option<usize>, Fault)>> {
 }
 
 proptest! {
+    #[test]
+    fn an_undo_takes_back_only_the_recorded_writes(script in script(), again in 0..KEYS) {
+        let mut case = Case::new(script);
+        case.restore.written = WrittenKeys::none_of(KEYS);
+        for _ in 0..=30 {
+            case.restore.written = case.run(false).written;
+        }
+        prop_assert!(case.restore.written.knows_all(KEYS));
+        // Only its revision tells this key from one that the run has created.
+        case.member.store.lock().unwrap().delete(&name(again));
+        case.member.store.lock().unwrap().put(&name(again), "saved");
+        case.run(true);
+        let mut expected = case.backup.0.keys.clone();
+        expected.extend(case.member.written_by_clients.lock().unwrap().clone());
+        expected.insert(name(again), "saved".to_owned());
+        prop_assert_eq!(case.keys(), expected);
+    }
+
     #[test]
     fn ends_as_planned_or_as_before_and_keeps_every_write_of_a_client(script in script(), undo: bool) {
         let case = Case::new(script);
@@ -224,4 +251,15 @@ fn writes_nothing_to_another_cluster_or_without_the_old_values() {
         );
         assert_eq!(case.keys(), before);
     }
+}
+
+#[test]
+fn overwrites_nothing_in_another_history_with_the_same_revisions() {
+    let case = Case::new(Vec::new());
+    let mut other = Store::empty();
+    other.put(&name(1), "never seen by the plan");
+    assert_eq!(revision(&other, &name(1)), case.restore.keys[1].found);
+    *case.member.store.lock().unwrap() = other.clone();
+    assert!(matches!(case.run(false).outcome, Outcome::Failed { .. }));
+    assert_eq!(case.keys(), other.keys);
 }

@@ -191,7 +191,7 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
         &self,
         host: &HostName,
         writes: &[GuardedWrite<'_>],
-    ) -> Result<bool, FailedCall> {
+    ) -> Result<Option<Vec<i64>>, FailedCall> {
         let write = |mut client: KvClient| async move {
             let (mut guards, mut changes) = (Vec::new(), Vec::new());
             for GuardedWrite {
@@ -212,6 +212,10 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
             }
             client.txn(Txn::new().when(guards).and_then(changes)).await
         };
-        Ok(self.call(host, "txn", write).await?.succeeded())
+        let answer = self.call(host, "txn", write).await?;
+        let revisions = answer
+            .header()
+            .map(|header| vec![header.revision(); writes.len()]);
+        Ok(answer.succeeded().then(|| revisions.unwrap_or_default()))
     }
 }

@@ -8,8 +8,8 @@ use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use runbook_pki::{PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate};
+use runbook_run::ChangeTarget;
 use runbook_run::world::{Order, Progress, World as _};
-use runbook_run::{ChangeTarget, KeyReport};
 use tokio::time::timeout_at;
 
 use super::apply::OrderExecutor;
@@ -54,13 +54,15 @@ impl OrderExecutor<'_> {
             }
             Action::RestoreKeys { restore, undo } => {
                 self.check_lock().await?;
-                match Box::pin(self.world.restore_keys(restore, *undo, self.deadline)).await {
-                    Ok(KeyReport { outcome, warning }) => {
-                        let _ = warning.map(|text| self.progress.send(Progress::Warning(text)));
-                        outcome
-                    }
-                    Err(reason) => failed(reason),
+                let report = Box::pin(self.world.restore_keys(restore, *undo, self.deadline)).await;
+                let written = (!undo).then_some(Progress::KeysWritten(at, report.written));
+                for progress in written
+                    .into_iter()
+                    .chain(report.warning.map(Progress::Warning))
+                {
+                    let _ = self.progress.send(progress);
                 }
+                report.outcome
             }
             // INVARIANT: only these are work on the control host.
             _ => failed("this can't run on the control host".to_owned()),
@@ -134,7 +136,7 @@ impl OrderExecutor<'_> {
     }
 }
 
-fn failed(reason: String) -> Outcome {
+pub(super) fn failed(reason: String) -> Outcome {
     Outcome::Failed {
         status: None,
         reason,

@@ -4,19 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use runbook_backups::PlainSnapshot;
 use runbook_kubernetes::is_object;
 use runbook_model::action::Outcome;
+use runbook_model::cluster::MemberProbe;
+use runbook_model::guard::{Guard, needs};
 use runbook_model::host::MemberSpec;
 use runbook_model::key_restore::{
-    ComparedKeys, KeyFacts, KeyQuery, KeyRestore, KeysProblem, MAX_KEYS, StoredKey,
+    ComparedKeys, KeyFacts, KeyQuery, KeyRestore, KeysProblem, MAX_KEYS, NoRoom, StoredKey,
+    WrittenKeys,
 };
 use runbook_model::keys::KeyName;
+use runbook_model::view::View;
 use runbook_run::world::Observe as _;
-use runbook_run::{KeyJob, KeyReport, SavedKeys, restore_keys};
+use runbook_run::{KeyJob, KeyReport, SavedKeys, check_room_for_keys, restore_keys};
 use runbook_snapshot::{HistoryError, KeyHistory, KeyVersion};
 use tokio::time::Instant;
 
+use super::control_host::failed;
 use super::world::RealWorld;
 use crate::etcd::{MemberKeys, RangeError};
 
@@ -46,6 +52,26 @@ impl SavedKeys for SnapshotKeys {
             version: version.version,
             has_lease: version.lease != 0,
         }))
+    }
+}
+
+/// What a [`KeyJob`] borrows.
+struct JobInput {
+    source: Option<SnapshotKeys>,
+    backup: Option<SnapshotKeys>,
+    view: View,
+}
+
+impl JobInput {
+    fn job<'a>(&'a self, restore: &'a KeyRestore, undo: bool, deadline: Instant) -> KeyJob<'a> {
+        KeyJob {
+            restore,
+            undo,
+            source: self.source.as_ref().map(|keys| keys as &dyn SavedKeys),
+            backup: self.backup.as_ref().map(|keys| keys as &dyn SavedKeys),
+            view: &self.view,
+            deadline,
+        }
     }
 }
 
@@ -181,21 +207,62 @@ impl RealWorld {
         read.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
     }
 
-    /// `Err` means that nothing was written.
     pub(super) async fn restore_keys(
         &self,
         restore: &KeyRestore,
         undo: bool,
         deadline: Instant,
-    ) -> Result<KeyReport, String> {
-        if restore.keys.is_empty() || undo && self.was_compacted(restore).await {
-            let (outcome, warning) = (Outcome::Done { changed: false }, None);
-            return Ok(KeyReport { outcome, warning });
+    ) -> KeyReport {
+        let outcome = match self.job_input(restore, undo).await {
+            Ok(Some(input)) => {
+                let api = MemberKeys::new(&self.members, &self.specs);
+                return restore_keys(&api, &input.job(restore, undo, deadline)).await;
+            }
+            Ok(None) => Outcome::Done { changed: false },
+            Err(reason) => failed(reason),
+        };
+        KeyReport {
+            outcome,
+            warning: None,
+            written: restore.written.clone(),
         }
-        let sha256 = restore.sha256.as_deref();
-        let source = self
-            .planned_keys(restore, &restore.source, sha256, Some(restore.revision))
-            .await?;
+    }
+
+    /// Changes nothing. Files that can't be read are left to the undo itself, which reports them.
+    ///
+    /// # Errors
+    /// If the values that the undo puts back may not fit into the quota.
+    pub async fn check_room_for_undo(
+        &self,
+        restore: &KeyRestore,
+        deadline: Instant,
+    ) -> Result<(), NoRoom> {
+        let Ok(Some(input)) = self.job_input(restore, true).await else {
+            return Ok(());
+        };
+        let api = MemberKeys::new(&self.members, &self.specs);
+        check_room_for_keys(&api, &input.job(restore, true, deadline)).await
+    }
+
+    /// None if there is nothing to do.
+    async fn job_input(
+        &self,
+        restore: &KeyRestore,
+        undo: bool,
+    ) -> Result<Option<JobInput>, String> {
+        let count = restore.keys.len();
+        let is_unwritten = restore.written == WrittenKeys::none_of(count);
+        if count == 0 || undo && (is_unwritten || self.was_compacted(restore).await) {
+            return Ok(None);
+        }
+        let (sha256, revision) = (restore.sha256.as_deref(), Some(restore.revision));
+        let source = match self
+            .planned_keys(restore, &restore.source, sha256, revision)
+            .await
+        {
+            Err(_) if undo && restore.written.knows_all(count) => None,
+            source => Some(source?),
+        };
         let backup = match restore.needs_backup() {
             true => Some(
                 self.planned_keys(restore, &restore.backup, None, None)
@@ -203,14 +270,38 @@ impl RealWorld {
             ),
             false => None,
         };
-        let job = KeyJob {
-            restore,
-            undo,
-            source: &source,
-            backup: backup.as_ref().unwrap_or(&source),
-            deadline,
+        let view = Box::pin(self.observe_quotas()).await;
+        Ok(Some(JobInput {
+            source,
+            backup,
+            view,
+        }))
+    }
+
+    /// Before etcd 3.6, only a member's host knows its quota. The hosts of silent members aren't
+    /// asked: they may be down.
+    async fn observe_quotas(&self) -> View {
+        let members = self.specs.keys().cloned().collect();
+        let needs = &needs(&Guard::BelowQuota { members }, &self.specs);
+        let answers = join_all(self.specs.values().map(|spec| async move {
+            let member = self.members.probe(spec, needs.query).await;
+            let facts = match (&member, needs.hosts.get(&spec.host)) {
+                (MemberProbe::Serving(status), Some(request)) if status.quota.is_none() => {
+                    Some((spec.host.clone(), self.probe(&spec.host, request).await))
+                }
+                _ => None,
+            };
+            (spec.host.clone(), member, facts)
+        }));
+        let mut view = View {
+            specs: self.specs.as_ref().clone(),
+            ..View::default()
         };
-        Ok(restore_keys(&MemberKeys::new(&self.members, &self.specs), &job).await)
+        for (host, member, facts) in answers.await {
+            view.cluster.members.insert(host, member);
+            view.hosts.extend(facts);
+        }
+        view
     }
 
     /// Whether the cluster was compacted between the plan and the backup that has the values. Then
