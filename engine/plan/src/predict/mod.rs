@@ -4,12 +4,12 @@
 mod certificates;
 mod cluster_change;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::cluster::{Member, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::effects;
-use runbook_model::facts::{EtcdProcess, HostFacts, Listener, Tool};
+use runbook_model::facts::{DataDirOrigin, EtcdProcess, HostFacts, Listener, Tool};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::next_settings;
 use runbook_model::quorum::quorum;
@@ -32,6 +32,8 @@ pub(crate) struct Prediction {
     members_changed: bool,
     /// Members that were restarted, in order.
     restarted: Vec<HostName>,
+    /// The hosts whose data this plan restores.
+    restored: BTreeSet<HostName>,
 }
 
 impl Prediction {
@@ -47,6 +49,7 @@ impl Prediction {
             last_status,
             members_changed: false,
             restarted: Vec::new(),
+            restored: BTreeSet::new(),
         }
     }
 
@@ -85,6 +88,10 @@ impl Prediction {
             Action::InstallArchive {
                 bin_dir, version, ..
             } => self.add_tools(host, bin_dir, version.as_deref()),
+            Action::RestoreDataDir { .. } => {
+                self.restored.insert(host.clone());
+                self.apply_to_host(host, action);
+            }
             Action::User { .. }
             | Action::Directory { .. }
             | Action::WriteFile { .. }
@@ -101,7 +108,6 @@ impl Prediction {
             | Action::TrialRestore { .. }
             | Action::ArchiveDataDir { .. }
             | Action::ReinstateDataDir { .. }
-            | Action::RestoreDataDir { .. }
             | Action::RehearseMember { .. }
             | Action::ReinstateCertificates { .. }
             | Action::RestoreKeys { .. }
@@ -303,8 +309,7 @@ impl Prediction {
         let version = version.or_else(|| tool().map(|tool| tool.version.clone()));
         let version = version.unwrap_or_default();
         let data = facts.data_dirs.get(&spec.data_dir);
-        let restored = data.and_then(|d| d.origin.as_ref());
-        if let Some(origin) = restored {
+        if let Some(origin) = self.origin(host) {
             return Some(MemberStatus {
                 cluster_id: u64::from_str_radix(&origin.cluster_id, 16).ok()?,
                 member_id: ids::member_id(&spec.peer_urls(), &origin.token).ok()?,
@@ -449,14 +454,20 @@ impl Prediction {
             .collect()
     }
 
+    /// Where a member's data comes from, if this plan restores it. The receipt of an earlier restore
+    /// predicts nothing: it stays when the data is lost, and when the member joins another cluster.
+    fn origin(&self, host: &HostName) -> Option<&DataDirOrigin> {
+        let spec = self.view.specs.get(self.restored.get(host)?)?;
+        let data = self.view.facts(host)?.data_dirs.get(&spec.data_dir)?;
+        data.origin.as_ref()
+    }
+
     /// Whether a host's data was restored as a cluster with a single member: the cluster id tells.
     fn is_single_member(&self, host: &HostName) -> bool {
         let Some(spec) = self.view.specs.get(host) else {
             return false;
         };
-        let facts = self.view.facts(host);
-        let origin = facts.and_then(|f| f.data_dirs.get(&spec.data_dir)?.origin.as_ref());
-        origin.is_some_and(|origin| {
+        self.origin(host).is_some_and(|origin| {
             let own = member::initial_cluster(std::iter::once(spec));
             ids::cluster_id(&origin.token, &own)
                 .is_ok_and(|id| format!("{id:x}") == origin.cluster_id)
@@ -466,8 +477,7 @@ impl Prediction {
     fn cluster_token(&self, host: &HostName) -> Option<String> {
         let spec = self.view.specs.get(host)?;
         let facts = self.view.facts(host)?;
-        let origin = facts.data_dirs.get(&spec.data_dir)?.origin.as_ref();
-        if let Some(origin) = origin {
+        if let Some(origin) = self.origin(host) {
             return Some(origin.token.clone());
         }
         let settings = next_settings(facts, spec);
