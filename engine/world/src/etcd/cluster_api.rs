@@ -47,7 +47,7 @@ impl<F: Forward> ClusterApi for InventoryMembers<'_, F> {
 
     async fn status(&self, host: &HostName, query: MemberQuery) -> MemberProbe {
         match self.spec(host) {
-            Ok(spec) => self.members.probe(spec, query).await,
+            Ok(spec) => self.members.probe_among(self.specs, spec, query).await,
             Err(missing) => missing.into(),
         }
     }

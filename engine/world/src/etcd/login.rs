@@ -8,6 +8,9 @@ use http::HeaderValue;
 use runbook_model::host::HostName;
 use secrecy::{ExposeSecret as _, SecretString};
 
+/// How a learner refuses a login.
+pub(super) const LEARNER_REFUSAL: &str = "not supported for learner";
+
 /// A user of etcd. `Debug` doesn't show the password.
 #[derive(Clone, Debug)]
 pub struct EtcdUser {
@@ -72,7 +75,7 @@ impl Login {
                 token.set_sensitive(true);
                 token
             }
-            Err(error) if error.to_string().contains("not supported for learner") => {
+            Err(error) if error.to_string().contains(LEARNER_REFUSAL) => {
                 self.token_for_learner(refused.is_some()).ok_or(error)?
             }
             Err(error) => return Err(error),

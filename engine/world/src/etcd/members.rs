@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use runbook_backups::TemporaryFile;
 use runbook_model::change::ClusterChange;
-use runbook_model::cluster::{MemberProbe, MemberQuery};
+use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_run::{ChangeError, ChangeTarget, change_cluster};
 
 use super::cluster_api::InventoryMembers;
 use super::credentials::{CredentialFiles, Credentials, CredentialsError, inventory_user};
 use super::error::ConnectError;
-use super::login::{EtcdUser, Login};
+use super::login::{EtcdUser, LEARNER_REFUSAL, Login};
 use super::probe::member_probe;
 use super::route::{Forward, Routes};
 use super::snapshot::{
@@ -119,6 +120,41 @@ impl<F: Forward> Members<F> {
         }
     }
 
+    /// Like [`Self::probe`], but also for a learner that asks for a login. It only takes a token that
+    /// a voter has issued, so the other members are asked until one of them has logged this user in.
+    pub async fn probe_among(
+        &self,
+        specs: &BTreeMap<HostName, MemberSpec>,
+        spec: &MemberSpec,
+        query: MemberQuery,
+    ) -> MemberProbe {
+        let probe = Box::pin(self.probe(spec, query)).await;
+        if !needs_token_of_voter(&probe) {
+            return probe;
+        }
+        let brief = MemberQuery {
+            hash_at: None,
+            ..query
+        };
+        let mut others = FuturesUnordered::new();
+        for other in specs.values() {
+            if other.cluster == spec.cluster && other.host != spec.host {
+                others.push(self.probe(other, brief));
+            }
+        }
+        let mut answers = Vec::new();
+        while let Some(answer) = others.next().await {
+            if matches!(answer, MemberProbe::Serving(_)) {
+                let probe = Box::pin(self.probe(spec, query)).await;
+                if !needs_token_of_voter(&probe) {
+                    return probe;
+                }
+            }
+            answers.push(answer);
+        }
+        without_token(answers)
+    }
+
     /// Checks that the cluster accepts writes; see [`write_probe`].
     pub async fn write_probe(
         &self,
@@ -164,6 +200,35 @@ impl<F: Forward> Members<F> {
         // Boxed, because it's a large future, and so is every future that awaits it.
         Box::pin(change_cluster(&api, target, change)).await
     }
+}
+
+fn needs_token_of_voter(probe: &MemberProbe) -> bool {
+    matches!(probe, MemberProbe::Silent { cause: SilentCause::Denied, detail } if detail.contains(LEARNER_REFUSAL))
+}
+
+/// What to report for a learner if no other member has issued a token. Only a voter can tell that
+/// the password is wrong.
+fn without_token(mut others: Vec<MemberProbe>) -> MemberProbe {
+    others.retain(|other| !needs_token_of_voter(other));
+    let has_cause = |probe: &MemberProbe, wanted| matches!(probe, MemberProbe::Silent { cause, .. } if *cause == wanted);
+    if let Some(denial) = others
+        .iter()
+        .find(|other| has_cause(other, SilentCause::Denied))
+    {
+        return denial.clone();
+    }
+    // A learner never notices by itself that its leader is gone.
+    let is_out =
+        |other: &MemberProbe| other.has_no_leader() || has_cause(other, SilentCause::Refused);
+    let cause = match !others.is_empty() && others.iter().all(is_out) {
+        true => SilentCause::NoLeader,
+        false => SilentCause::Error,
+    };
+    ConnectError::new(
+        cause,
+        "it is a learner, which needs a login on a voter, and no voter can log anyone in",
+    )
+    .into()
 }
 
 /// Names the key of a write probe, so that concurrent probes don't share one.

@@ -284,7 +284,10 @@ impl RealWorld {
         let members = self.specs.keys().cloned().collect();
         let needs = &needs(&Guard::BelowQuota { members }, &self.specs);
         let answers = join_all(self.specs.values().map(|spec| async move {
-            let member = self.members.probe(spec, needs.query).await;
+            let member = self
+                .members
+                .probe_among(&self.specs, spec, needs.query)
+                .await;
             let facts = match (&member, needs.hosts.get(&spec.host)) {
                 (MemberProbe::Serving(status), Some(request)) if status.quota.is_none() => {
                     Some((spec.host.clone(), self.probe(&spec.host, request).await))

@@ -41,7 +41,7 @@ impl Observe for RealWorld {
         // Every command observes the members before it does anything else with them.
         match self.get_credentials(spec).await {
             Ok(()) => tokio::select! {
-                probe = self.members.probe(spec, query) => {
+                probe = self.members.probe_among(&self.specs, spec, query) => {
                     self.state.leaderless.lock().await.remove(&spec.host);
                     probe
                 }
