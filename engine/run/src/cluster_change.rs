@@ -83,6 +83,9 @@ pub enum ApiCall<'a> {
     },
     /// Refused if no downgrade is enabled.
     CancelDowngrade,
+    /// Deletes a key that doesn't exist. That adds an entry to the log but changes no revision, and
+    /// works under a NOSPACE alarm.
+    EmptyWrite,
 }
 
 impl ApiCall<'_> {
@@ -99,6 +102,7 @@ impl ApiCall<'_> {
             ApiCall::DisarmAlarm(_) => "alarm disarm",
             ApiCall::EnableDowngrade { .. } => "downgrade enable",
             ApiCall::CancelDowngrade => "downgrade cancel",
+            ApiCall::EmptyWrite => "del",
         }
     }
 }
@@ -252,8 +256,17 @@ pub async fn change_cluster(
             {
                 sleep(PAUSE).await;
             }
-            // An earlier attempt has taken effect in the meantime.
-            Ok(changed) => return Ok(changed || retried),
+            Ok(changed) => {
+                // Even without a change: an earlier process may have been killed right after it.
+                if matches!(
+                    change,
+                    ClusterChange::PromoteMember { .. } | ClusterChange::RemoveMember { .. }
+                ) {
+                    changer.persist_voters().await;
+                }
+                // An earlier attempt may have taken effect in the meantime.
+                return Ok(changed || retried);
+            }
             refused => return refused,
         }
     }

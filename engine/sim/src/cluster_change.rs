@@ -80,6 +80,8 @@ fn send(model: &mut Model, host: &HostName, call: ApiCall<'_>) -> Result<u64, Et
         ApiCall::Defragment => return model.defragment(host),
         ApiCall::EnableDowngrade { version } => model.enable_downgrade(host, version),
         ApiCall::CancelDowngrade => model.cancel_downgrade(host),
+        // Simulated members store each change at once.
+        ApiCall::EmptyWrite => Ok(()),
         // The only kind of alarm that is simulated.
         ApiCall::DisarmAlarm(alarm) => model.disarm_nospace(host, alarm.member_id),
     }?;

@@ -10,6 +10,10 @@ use super::{ApiCall, ChangeError, ClusterApi, ClusterChanger, FailedCall, Health
 
 /// Time to find out the outcome of a change that got no answer.
 const READ_BACK_LIMIT: Duration = Duration::from_secs(10);
+/// Time for the write after a change of the voters, which may have to wait for an election.
+const PERSIST_LIMIT: Duration = Duration::from_secs(10);
+/// Time for one attempt. A write that was passed on to a removed leader gets no answer.
+const WRITE_LIMIT: Duration = Duration::from_secs(2);
 
 impl<A: ClusterApi> ClusterChanger<'_, A> {
     /// Makes a call that changes the member list. If it fails or gets no answer, finds out from the
@@ -38,6 +42,31 @@ impl<A: ClusterApi> ClusterChanger<'_, A> {
                 }
                 _ => sleep(PAUSE).await,
             }
+        }
+    }
+
+    /// etcd stores that an entry is committed only with the next entry. A member that is killed
+    /// before that comes back with the old voters, and may wait for a removed one forever. (A new
+    /// voter needs no such write: it adds an entry itself when it starts.)
+    ///
+    /// The change has taken effect even if no write succeeds, so that doesn't fail it.
+    pub(super) async fn persist_voters(&self) {
+        let deadline = Instant::now() + PERSIST_LIMIT;
+        while Instant::now() < deadline {
+            if let Ok(voter) = self.find_voter().await {
+                let written = self
+                    .api
+                    .call(voter.host, ApiCall::EmptyWrite, WRITE_LIMIT)
+                    .await;
+                // Under a CORRUPT alarm, etcd refuses the write only after it's in the log.
+                if written
+                    .err()
+                    .is_none_or(|error| error.to_string().contains("corrupt"))
+                {
+                    return;
+                }
+            }
+            sleep(PAUSE).await;
         }
     }
 

@@ -18,6 +18,8 @@ use super::route::Forward;
 
 /// Time to connect to a member.
 const CONNECT_LIMIT: Duration = Duration::from_secs(3);
+/// Among the keys of the write probe, which never has this name.
+const ABSENT_KEY: &str = "runbook/probe/absent";
 
 /// The members in the inventory.
 pub(super) struct InventoryMembers<'a, F> {
@@ -91,6 +93,7 @@ async fn send(mut client: Client, call: ApiCall<'_>) -> Result<(), etcd_client::
             let options = CompactionOptions::new().with_physical();
             client.compact(revision, Some(options)).await.map(drop)
         }
+        ApiCall::EmptyWrite => client.delete(ABSENT_KEY, None).await.map(drop),
         ApiCall::Defragment => client.defragment().await.map(drop),
         ApiCall::EnableDowngrade { version } => {
             let enable = DowngradeOptions::Enable(version.to_owned());
