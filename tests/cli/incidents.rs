@@ -59,7 +59,7 @@ fn expire_all(cluster: &LocalCluster) {
 pub fn start(cluster: &LocalCluster, n: usize) {
     let root = cluster.sandbox.path();
     let script = format!(
-        "set -a; . e{n}/etcd.conf; set +a; setsid etcd >>e{n}/etcd.log 2>&1 </dev/null & \
+        "set -a; . e{n}/etcd.conf; set +a; PATH=$PWD/e{n}/bin:$PATH; setsid etcd >>e{n}/etcd.log 2>&1 </dev/null & \
          echo \"$! $(cut -d' ' -f22 /proc/$!/stat)\" >e{n}/etcd.pid"
     );
     let mut shell = Command::new("sh");

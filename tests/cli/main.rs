@@ -45,6 +45,7 @@ mod s3;
 mod s3_backups;
 mod saved_plans;
 mod scale;
+mod second_incidents;
 mod secrets;
 mod show;
 mod simulate;
