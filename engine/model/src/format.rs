@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use crate::action::Action;
 use crate::backup_name::EarlierRevision;
 use crate::change::ClusterChange;
+use crate::event::Event;
 use crate::guard::Guard;
 use crate::plan::Plan;
 
@@ -31,7 +32,8 @@ impl Format {
     pub const SAVED_PLAN: Self = Self::of_file(2);
     /// A plan for several clusters, which contains a saved plan for each.
     pub const FLEET_PLAN: Self = Self::of_file(1);
-    pub const JOURNAL: Self = Self::of_file(2);
+    /// [`journal_version`] says which version a journal gets.
+    pub const JOURNAL: Self = Self::of_file(3);
     /// A backup's manifest, and the record of pruned backups.
     pub const MANIFEST: Self = Self::of_file(1);
     /// Locks, receipts and the other files that runs leave on a host.
@@ -153,6 +155,18 @@ pub fn plan_version(plan: &Plan) -> u32 {
             .actions()
             .any(|planned| is_action_of_2(&planned.action));
     if needs_2 { 2 } else { 1 }
+}
+
+/// The oldest version that can express the journal that begins with this event.
+pub fn journal_version(first: &Event) -> u32 {
+    let writes_keys = |plan: &Plan| {
+        plan.actions()
+            .any(|a| matches!(a.action, Action::RestoreKeys { .. }))
+    };
+    match first {
+        Event::RunStarted { plan, .. } if writes_keys(plan) => 3,
+        _ => 2,
+    }
 }
 
 const fn is_guard_of_2(guard: &Guard) -> bool {

@@ -271,10 +271,10 @@ fn events_keep_their_stored_names() {
 #[test]
 fn refuses_what_a_newer_release_wrote() {
     for (record, reason) in [
-        (r#""format":3,"event":7"#, "its format is 3"),
+        (r#""format":4,"event":7"#, "its format is 4"),
         (
-            r#""event":{"plan":{"version":3}}"#,
-            "its plan's format is 3",
+            r#""event":{"plan":{"version":4}}"#,
+            "its plan's format is 4",
         ),
         (r#""event":{"event":"later"}"#, "doesn't know `later`"),
         (
