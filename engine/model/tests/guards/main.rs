@@ -4,6 +4,7 @@
 
 mod api_servers;
 mod certificates;
+mod copies;
 mod data;
 mod diagnosis;
 mod hosts;

@@ -1,0 +1,150 @@
+//! Comparisons of copies whose numbers mislead.
+
+use runbook_model::data::{Comparison, DataCopy, Kept, Stake, compare};
+use runbook_model::keys::KeyName;
+use runbook_model::stored::{LoggedWrite, Presence, StoredData, StoredDatabase, StoredLog, Write};
+
+use crate::support::*;
+
+/// Each letter is a put of that key, from revision 2 and entry 1 on.
+fn database(keys: &str) -> StoredDatabase {
+    let write = |(revision, key): (i64, u8)| Write {
+        revision: Some(revision),
+        key: KeyName(vec![key]),
+        digest: Some(key.into()),
+    };
+    StoredDatabase {
+        revision: 1 + i64::try_from(keys.len()).unwrap(),
+        applied_index: keys.len() as u64,
+        last_writes: Some((2..).zip(keys.bytes()).map(write).collect()),
+        ..StoredDatabase::default()
+    }
+}
+
+fn log(keys: &str, last_term: u64, commit_index: u64) -> StoredLog {
+    let entries = || (1..).zip(keys.bytes());
+    let write = |(index, key): (u64, u8)| LoggedWrite {
+        index,
+        term: 2,
+        request: key.into(),
+    };
+    StoredLog {
+        last_index: keys.len() as u64,
+        last_term,
+        commit_index,
+        writes: entries().map(write).collect(),
+        puts: entries().map(|(index, key)| (index, key.into())).collect(),
+        ..StoredLog::default()
+    }
+}
+
+fn kind(comparison: &Comparison) -> &'static str {
+    match comparison {
+        Comparison::Contains => "contains",
+        Comparison::Lacks(_) => "lacks",
+        Comparison::OtherHistory(_) => "other history",
+        Comparison::Unknown(_) => "unknown",
+    }
+}
+
+#[test]
+fn writes_decide_and_not_revisions() {
+    let copy = |own, other| {
+        let mut own = database(own);
+        let search = own.search_for(database(other).writes());
+        own.found.writes = search
+            .writes
+            .into_iter()
+            .map(|w| (w, Presence::Missing))
+            .collect();
+        DataCopy {
+            database: own,
+            ..DataCopy::default()
+        }
+    };
+    let cases = [
+        ("abc", "ab", "contains"),
+        ("ab", "", "contains"),
+        ("ab", "abc", "lacks"),
+        ("", "a", "lacks"),
+        ("axyz", "ab", "other history"),
+        ("ax", "abcd", "other history"),
+    ];
+    for (kept, given_up, expected) in cases {
+        let found = compare(&copy(kept, given_up), &copy(given_up, kept));
+        assert_eq!(kind(&found), expected, "{kept} and {given_up}");
+    }
+}
+
+fn with_logs(logs: [StoredLog; 3]) -> runbook_model::view::View {
+    let mut view = three(all_down);
+    for (n, log) in (1..).zip(logs) {
+        let (database, log) = (Some(Ok(database("a"))), Some(log));
+        view.stored.insert(
+            host(n),
+            Ok(StoredData {
+                database,
+                log,
+                ..StoredData::default()
+            }),
+        );
+    }
+    view
+}
+
+#[test]
+fn only_a_later_leader_drops_unconfirmed_entries() {
+    let cases = [
+        (log("ab", 2, 2), log("abcd", 2, 2), "lacks"),
+        (log("abx", 3, 3), log("abcd", 2, 2), "contains"),
+        (log("abxyz", 3, 5), log("abcd", 2, 3), "other history"),
+    ];
+    for (kept, given_up, expected) in cases {
+        let (view, hosts) = (with_logs([kept, given_up, log("a", 2, 1)]), all(2));
+        let found = compare(
+            &view.usable_data(&hosts[0]).unwrap(),
+            &view.held_data(&hosts[1]).unwrap(),
+        );
+        assert_eq!(kind(&found), expected);
+    }
+}
+
+#[test]
+fn a_start_is_a_risk_only_if_a_majority_lacks_confirmed_writes() {
+    for (second, commit, gaps) in [("abc", 3, 0), ("a", 1, 0), ("a", 3, 1)] {
+        let view = with_logs([log("a", 2, 1), log(second, 2, 1), log("abc", 2, commit)]);
+        let (hosts, kept) = (all(3), Kept::Elected);
+        assert_eq!(
+            Stake { hosts, kept }.gaps(&view).len(),
+            gaps,
+            "{second}, {commit}"
+        );
+    }
+}
+
+#[test]
+fn a_log_continues_only_a_database_of_its_history() {
+    let whole = log("abc", 2, 3);
+    assert!(whole.continues(&database("ab")) && whole.continues(&database("")));
+    assert!(!whole.continues(&database("ax")) && !whole.continues(&database("abcd")));
+    assert!(
+        !StoredLog {
+            base_index: 2,
+            ..whole
+        }
+        .continues(&database("a"))
+    );
+}
+
+#[test]
+fn an_unreadable_disk_only_blocks_a_replacement_if_the_cluster_is_empty() {
+    for (revision, needs_consent) in [(10, false), (1, true)] {
+        let mut view = three(|view| stop(view, 3));
+        (1..=2).for_each(|n| status(&mut view, n).revision = revision);
+        view.stored
+            .insert(host(3), Err("input/output error".to_owned()));
+        let (hosts, kept) = (vec![host(3)], Kept::Others);
+        let gap = &Stake { hosts, kept }.gaps(&view)[0];
+        assert_eq!((gap.is_unknown(), gap.needs_consent), (true, needs_consent));
+    }
+}
