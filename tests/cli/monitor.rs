@@ -252,18 +252,11 @@ ev1 ansible_connection=local etcd_address=127.0.0.2 etcd_service_manager=process
     let out = ["monitor", "-i", "two.inv", "--out", "mon"];
     assert_eq!(sandbox.runbook(&[&out[..], &groups].concat()).code, 0);
     let rules = fs::read_to_string(sandbox.path().join("mon/etcd.rules.yml")).unwrap();
-    for name in [
-        "maintain",
-        "preflight",
-        "recover-majority",
-        "recover-nospace",
-        "replace",
-        "rotate-ca",
-        "rotate-certs",
-    ] {
+    for name in ["maintain", "preflight", "rotate-ca", "rotate-certs"] {
         let command = format!("runbook exec {name}.etcdrb -i two.inv --group events");
         assert!(rules.contains(&command), "{name}");
     }
+    assert!(rules.contains("runbook repair -i two.inv --group events -C"));
     let exec = ["exec", "rotate-certs", "-i", "two.inv", "-C"];
     let plan = sandbox.runbook(&[&exec[..], &["--group", "events"]].concat());
     let text = format!("{}{}", plan.stdout, plan.stderr);

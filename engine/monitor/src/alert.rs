@@ -64,7 +64,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "2m",
         summary: "etcd has no quorum",
         description: "Cluster {{ $labels.cluster }}: only {{ $value }} members answer. The cluster has lost quorum and accepts no writes.",
-        remediation: Remediation::Exec(AlertRunbook::RecoverMajority),
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdNoLeader",
@@ -73,7 +73,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "1m",
         summary: "etcd has no leader",
         description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} ({{ $labels.instance }}) has no leader.",
-        remediation: Remediation::Status,
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdSeveralLeaders",
@@ -82,7 +82,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "2m",
         summary: "etcd has split into several clusters",
         description: "Cluster {{ $labels.cluster }}: {{ $value }} members are leaders at once. They no longer form one cluster, and their data is diverging.",
-        remediation: Remediation::Status,
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdMemberDown",
@@ -91,7 +91,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "3m",
         summary: "an etcd member is down",
         description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} ({{ $labels.instance }}) doesn't answer. The cluster tolerates one failure fewer.",
-        remediation: Remediation::Exec(AlertRunbook::Replace),
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdNotScraped",
@@ -100,7 +100,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "5m",
         summary: "no metrics from an etcd cluster",
         description: "Prometheus gets no metrics from any member: the cluster is down, or Prometheus can't reach it.",
-        remediation: Remediation::Status,
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdPeerUnreachable",
@@ -109,7 +109,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "10m",
         summary: "etcd members can't reach each other",
         description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} fails to send {{ $value | humanize }} messages per second to member ID {{ $labels.To }}.",
-        remediation: Remediation::Status,
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdHighNumberOfLeaderChanges",
@@ -127,8 +127,8 @@ pub const ALERTS: &[Alert] = &[
         expr: "etcd_server_is_learner{@} == 1",
         r#for: "1h",
         summary: "an etcd learner was never promoted",
-        description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} has been a learner for an hour. Promote it, or remove it.",
-        remediation: Remediation::Status,
+        description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} has been a learner for an hour.",
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdVersionsDiffer",
@@ -226,7 +226,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "1m",
         summary: "etcd refuses writes, probably for lack of space",
         description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} refuses writes. It is probably over its quota (NOSPACE).",
-        remediation: Remediation::Exec(AlertRunbook::RecoverNospace),
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdCorrupt",
@@ -234,8 +234,8 @@ pub const ALERTS: &[Alert] = &[
         expr: "max by (job, cluster, instance, member) (etcd_debugging_server_alarms{@, alarm_type=\"CORRUPT\"}) > 0",
         r#for: "0s",
         summary: "etcd members have different data",
-        description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} reports a CORRUPT alarm. Replace the member whose data differs. Don't restore a backup.",
-        remediation: Remediation::Status,
+        description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} reports a CORRUPT alarm. The members' data differs.",
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdDatabaseQuotaLowSpace",
@@ -321,7 +321,7 @@ pub const ALERTS: &[Alert] = &[
         r#for: "0s",
         summary: "etcd raised an alarm",
         description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} has an active {{ $labels.alarm }} alarm.",
-        remediation: Remediation::ByAlarm,
+        remediation: Remediation::Repair,
     },
     Alert {
         name: "EtcdBackupTooOld",

@@ -43,8 +43,10 @@ struct Annotations {
     summary: &'static str,
     description: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    runbook: Option<String>,
+    runbook: Option<&'static str>,
     runbook_command: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    repair_command: Option<String>,
 }
 
 /// One group per cluster.
@@ -90,7 +92,8 @@ fn alert_rule(alert: &Alert, cluster: &Cluster) -> AlertRule {
             summary: alert.summary,
             description: alert.description,
             runbook: alert.remediation.runbook(),
-            runbook_command: alert.remediation.command(&cluster.inventory_flags, cluster),
+            runbook_command: alert.remediation.command(cluster),
+            repair_command: alert.remediation.repair_command(cluster),
         },
     }
 }

@@ -1,6 +1,6 @@
 //! The generated files: scrape targets, commands in alerts, escaping.
 
-use runbook_model::host::{HostName, Scheme};
+use runbook_model::host::Scheme;
 use runbook_monitor::{
     DASHBOARD, MonitorError, Note, PROMETHEUS, RULES, TlsFiles, generate, is_generated,
 };
@@ -89,55 +89,8 @@ fn commands_name_hosts_if_clusters_share_a_group() {
     let no_leader = |at: usize| command(&rules["groups"][at], "EtcdNoLeader");
     assert_eq!(no_leader(0), "runbook status -i prod.inv -l etcd1,etcd2");
     assert_eq!(no_leader(1), "runbook status -i prod.inv -l etcd3");
-    let full = command(&rules["groups"][1], "EtcdNoSpace");
-    assert_eq!(
-        full,
-        "runbook exec recover-nospace.etcdrb -i prod.inv -l etcd3 -C"
-    );
-}
-
-/// `replace.etcdrb` takes a host, and a member's name may differ from its host's.
-#[test]
-fn replace_command_names_the_host() {
-    let mut specs = three_members();
-    specs[0].name = "m\"1".to_owned();
-    specs[1].host = HostName::new("db '2' {{");
-    let dir = tempfile::tempdir().unwrap();
-    write(&monitoring(specs), dir.path());
-    let fires = |member: &str, host: &str| {
-        let labels = json!({
-            "severity": "warning", "job": "etcd", "cluster": "etcd", "member": member, "instance": "x",
-        });
-        let exp = json!({
-            "summary": "an etcd member is down",
-            "description": format!("Cluster etcd: member {member} (x) doesn't answer. The cluster tolerates one failure fewer."),
-            "runbook": "replace.etcdrb",
-            "runbook_command": format!("runbook exec replace.etcdrb -i prod.inv -e member={host} -C"),
-        });
-        json!({
-            "interval": "1m",
-            "input_series": [{
-                "series": format!("up{{job=\"etcd\",cluster=\"etcd\",member={member:?},instance=\"x\"}}"),
-                "values": "0x10",
-            }],
-            "alert_rule_test": [{
-                "eval_time": "5m",
-                "alertname": "EtcdMemberDown",
-                "exp_alerts": [{ "exp_labels": labels, "exp_annotations": exp }],
-            }],
-        })
-    };
-    let test = json!({
-        "rule_files": [RULES],
-        "evaluation_interval": "1m",
-        "tests": [
-            fires("m\"1", "etcd1"),
-            fires("etcd2", "'db '\\''2'\\'' {{'"),
-            fires("etcd3", "etcd3"),
-        ],
-    });
-    std::fs::write(dir.path().join("test.yml"), test.to_string()).unwrap();
-    promtool(dir.path(), &["test", "rules", "test.yml"]);
+    let full = command(&rules["groups"][1], "EtcdDatabaseQuotaLowSpace");
+    assert_eq!(full, "runbook exec maintain.etcdrb -i prod.inv -l etcd3 -C");
 }
 
 #[test]
@@ -317,8 +270,9 @@ fn escapes_braces_in_commands() {
                     "exp_annotations": {
                         "summary": "an etcd member is down",
                         "description": "Cluster etcd: member etcd1 (192.0.2.11:2379) doesn't answer. The cluster tolerates one failure fewer.",
-                        "runbook": "replace.etcdrb",
-                        "runbook_command": "runbook exec replace.etcdrb -i 'a{{ .Value }}{{{b.inv' -e member=etcd1 -C",
+                        "runbook": "repair",
+                        "runbook_command": "runbook status -i 'a{{ .Value }}{{{b.inv'",
+                        "repair_command": "runbook repair -i 'a{{ .Value }}{{{b.inv' -C",
                     },
                 }],
             }],

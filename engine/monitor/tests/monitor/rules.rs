@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 
-use runbook_monitor::{
-    ALERTS, Alert, AlertRunbook, FORMER_NAMES, Metric, RULES, RUNBOOKS, Remediation,
-};
+use runbook_monitor::{ALERTS, Alert, FORMER_NAMES, Metric, RULES, RUNBOOKS, Remediation};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -200,7 +198,7 @@ fn labels_in_descriptions_exist() {
         let alert = case.alert();
         // This label is optional.
         let template = alert.description.replace("{{ with $labels.member }}", "");
-        let mut labels: HashSet<String> = template
+        let labels: HashSet<String> = template
             .split("$labels.")
             .skip(1)
             .map(|part| {
@@ -208,9 +206,6 @@ fn labels_in_descriptions_exist() {
                 part.chars().take_while(in_name).collect()
             })
             .collect();
-        if alert.remediation == Remediation::Exec(AlertRunbook::Replace) {
-            labels.insert("member".into());
-        }
         let selector: String = labels.iter().map(|l| format!(", {l}!=\"\"")).collect();
         let counts = [(case.fires_at + 10, case.count)];
         count_test(&case.firing, &case.firing_count(&selector), &counts)
@@ -232,43 +227,13 @@ fn status_metrics_in_alerts_and_dashboard_exist() {
     }
 }
 
+/// Those runbooks give up data, and a metric can't tell whether that is necessary.
 #[test]
-fn remediation_depends_on_the_alarm() {
-    let expected = |alarm: &str, runbook: &str, command: &str| {
-        json!({
-            "eval_time": "5m",
-            "alertname": "EtcdAlarm",
-            "exp_alerts": [{
-                "exp_labels": {
-                    "severity": "critical", "job": "node", "instance": "control:9100", "cluster": "etcd", "member": "etcd1",
-                    "alarm": alarm,
-                },
-                "exp_annotations": {
-                    "summary": "etcd raised an alarm",
-                    "description": format!("Cluster etcd: member etcd1 has an active {alarm} alarm."),
-                    "runbook": runbook,
-                    "runbook_command": command,
-                },
-            }],
-        })
-    };
-    let cases = [
-        (
-            "NOSPACE",
-            "recover-nospace.etcdrb",
-            "runbook exec recover-nospace.etcdrb -i prod.inv -C",
-        ),
-        ("CORRUPT", "", "runbook status -i prod.inv"),
-    ];
-    let test = |(alarm, runbook, command): (&str, &str, &str)| {
-        let key = format!("1 runbook_etcd_alarm{{alarm=\"{alarm}\"}}");
-        json!({
-            "interval": "1m",
-            "input_series": input_series(&key, &json!(1)),
-            "alert_rule_test": [expected(alarm, runbook, command)],
-        })
-    };
-    run_promtool_tests(&cases.map(test));
+fn no_alert_advises_to_recover_or_replace() {
+    let rules = text(&monitoring(three_members()), RULES);
+    for command in ["exec recover", "exec replace", "exec restore", "exec scale"] {
+        assert!(!rules.contains(command), "{command}");
+    }
 }
 
 #[test]
@@ -286,7 +251,13 @@ fn rules_name_runbook_and_command() {
                 assert_eq!(command, "runbook rehearse restore.etcdrb -i prod.inv -C");
             }
             None => assert_eq!(command, "runbook status -i prod.inv"),
-            Some(template) if template.starts_with("{{") => {}
+            Some("repair") => {
+                assert_eq!(command, "runbook status -i prod.inv");
+                assert_eq!(
+                    annotations["repair_command"],
+                    "runbook repair -i prod.inv -C"
+                );
+            }
             Some(name) => {
                 let start = format!("runbook exec {name} -i prod.inv");
                 assert!(
@@ -341,7 +312,7 @@ fn documentation_lists_every_alert() {
         Remediation::Rehearse => "runbook rehearse restore.etcdrb".to_owned(),
         Remediation::Status => "runbook status".to_owned(),
         Remediation::Exec(runbook) => runbook.name().to_owned(),
-        Remediation::ByAlarm => "recover-nospace.etcdrb`, for others `runbook status".to_owned(),
+        Remediation::Repair => "runbook status`, then `runbook repair".to_owned(),
     };
     let alerts: Vec<_> = ALERTS
         .iter()
