@@ -30,6 +30,7 @@ mod local_cluster;
 mod monitor;
 mod opaque_programs;
 mod options;
+mod overtaken;
 #[path = "../support/ports.rs"]
 mod ports;
 mod preflight;

@@ -96,7 +96,8 @@ fn rolls_back_and_unlocks_without_an_inventory() {
     let fixture = failed_run(&["-i", "web.inv"], HOSTS);
     let output = fixture.sandbox.runbook_in("away", &["unlock", "last"]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
-    let output = fixture.sandbox.runbook_in("away", &["rollback", "last"]);
+    let words = ["rollback", "last", "--override=overtaken", "--reason=test"];
+    let output = fixture.sandbox.runbook_in("away", &words);
     // The second step's shell command failed and has no undo. The first step's files are removed.
     assert_eq!(output.code, 5, "{}{}", output.stdout, output.stderr);
     assert!(!fixture.has_file("h1.first") && !fixture.has_file("h2.first"));

@@ -232,7 +232,7 @@ pub enum RunOverride {
 /// Arguments of `resume`, `rollback` and `unlock`.
 #[derive(Args, Clone, Debug)]
 pub struct RunArgs {
-    /// Run ID from `runbook runs`, or `last`
+    /// Run ID from `runbook runs`, or `last`: this machine's last run, and with -i the cluster's
     #[arg(value_name = "RUN")]
     pub run: String,
     #[command(flatten)]

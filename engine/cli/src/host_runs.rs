@@ -11,9 +11,8 @@ use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_report::text::escape;
 use runbook_run::world::KeptRun;
-use runbook_run::{CopyError, RunsDir, Survey};
+use runbook_run::{CopyError, History, Survey};
 use runbook_world::RealWorld;
-use tokio::task::JoinSet;
 
 use crate::args::{MEMBER_GROUP, RunHostsArgs};
 use crate::command_line::cluster_flags;
@@ -23,7 +22,6 @@ use crate::exit;
 use crate::failure::Failure;
 use crate::inventories::{self, connections, group_hosts, overrides};
 use crate::runner;
-use crate::stored_runs::no_run;
 
 impl RunHostsArgs {
     fn cluster(&self) -> ExaminedCluster {
@@ -136,76 +134,55 @@ impl InventoryHosts {
     }
 }
 
-/// The ID of a run that isn't stored here. `last` is the newest one in the hosts' history.
-pub async fn resolve_run(
-    run: &str,
-    args: &RunHostsArgs,
-    runs: &RunsDir,
-    environment: &Environment,
-) -> Result<String, Failure> {
-    if args.inventory_or_default().sources().is_empty() {
-        return Err(no_run(run, runs));
-    }
-    if run != "last" {
-        return Ok(run.to_owned());
-    }
-    let newest = history(args, environment).await?.pop();
-    let help = "runs of earlier releases are only stored on the machine that started them";
-    let newest = newest.ok_or_else(|| {
-        Failure::input(
-            "neither this machine nor the hosts know of a run",
-            help.to_owned(),
-        )
-    })?;
-    runs.path(&newest.run).map_err(|e| Failure::journal(&e))?;
-    Ok(newest.run)
+/// The histories of the members' hosts.
+pub struct ClusterHistory {
+    pub history: History,
+    pub members: BTreeMap<HostName, MemberSpec>,
+    world: Arc<RealWorld>,
 }
 
-/// The runs in the histories of the members' hosts, oldest first. Warns about what is missing.
+impl ClusterHistory {
+    /// Warns about what is missing.
+    pub async fn read(args: &RunHostsArgs, environment: &Environment) -> Result<Self, Failure> {
+        // The hosts say where their members' data is, and that finds runs under other names.
+        let (view, world) =
+            observe_all(&args.cluster(), MemberQuery::default(), environment).await?;
+        let members = view.specs;
+        let hosts = members
+            .values()
+            .map(|m| (m.host.clone(), m.cluster.clone()));
+        let history = History::read(&world, hosts.collect()).await;
+        if let Some(error) = history.total_failure() {
+            return Err(host_failure(error));
+        }
+        for (host, answer) in &history.hosts {
+            let text = match answer.as_ref().map(|kept| kept.unreadable) {
+                Ok(0) => continue,
+                Ok(count) => {
+                    format!("lines in the history on `{host}` that can't be read: {count}")
+                }
+                Err(error) => format!("runs that only one host knows of may be missing: {error}"),
+            };
+            eprintln!("{} {}", environment.stderr.warn("warning:"), escape(&text));
+        }
+        Ok(Self {
+            history,
+            members,
+            world,
+        })
+    }
+}
+
+/// The runs in the histories of the members' hosts, oldest first.
 pub async fn history(
     args: &RunHostsArgs,
     environment: &Environment,
 ) -> Result<Vec<RunSummary>, Failure> {
-    // The hosts say where their members' data is, and that finds runs under other names.
-    let (view, world) = observe_all(&args.cluster(), MemberQuery::default(), environment).await?;
-    let mut tasks = JoinSet::new();
-    for spec in view.specs.into_values() {
-        let world = world.clone();
-        tasks.spawn(async move { (world.history(&spec.host, &spec.cluster).await, spec.host) });
+    let ClusterHistory { history, world, .. } = ClusterHistory::read(args, environment).await?;
+    let mut runs = history.runs();
+    for line in runs.iter_mut().filter(|line| line.can_roll_back) {
+        line.can_roll_back = history.overtaken(&world, &line.run).await.is_none();
     }
-    let mut answers = tasks.join_all().await;
-    answers.sort_by(|(_, a), (_, b)| a.cmp(b));
-    if let [(Err(error), _), ..] = answers.as_slice()
-        && answers.iter().all(|(answer, _)| answer.is_err())
-    {
-        return Err(host_failure(error));
-    }
-    let warn =
-        |text: String| eprintln!("{} {}", environment.stderr.warn("warning:"), escape(&text));
-    let mut runs: BTreeMap<String, RunSummary> = BTreeMap::new();
-    for (answer, host) in answers {
-        let (lines, unreadable) = answer.unwrap_or_else(|error| {
-            warn(format!(
-                "runs that only one host knows of may be missing: {error}"
-            ));
-            (Vec::new(), 0)
-        });
-        if unreadable > 0 {
-            warn(format!(
-                "lines in the history on `{host}` that can't be read: {unreadable}"
-            ));
-        }
-        for line in lines {
-            if runs
-                .get(&line.run)
-                .is_none_or(|known| known.rank() <= line.rank())
-            {
-                runs.insert(line.run.clone(), line);
-            }
-        }
-    }
-    let mut runs: Vec<_> = runs.into_values().collect();
-    runs.sort_by_key(|run| run.started_ms);
     Ok(runs)
 }
 

@@ -8,17 +8,22 @@ use runbook_report::plan::{host_list, remaining_steps};
 use runbook_report::style::Style;
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
-use runbook_run::{Journal, JournalCopy, Ledger as _, RunState, RunsDir, Takeover, TakeoverError};
+use runbook_run::{
+    Journal, JournalCopy, Ledger as _, RunState, RunsDir, Takeover, TakeoverError, keepers,
+};
 
 use crate::args::{RunArgs, RunOverride};
+use crate::command_line::cluster_flags;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::host_runs::{InventoryHosts, copy_failure, no_journal, resolve_run};
+use crate::host_runs::{InventoryHosts, copy_failure, no_journal};
+use crate::last_run::resolve_run;
 use crate::operator::read_yes;
+use crate::overtaken::overtaken_on;
 use crate::reconnect::{Reconnection, reconnect};
 use crate::run_files::{FetchedFiles, RunFiles};
-use crate::stored_runs::{find_run, plan_of, runs_dir};
+use crate::stored_runs::{plan_of, runs_dir};
 
 /// A run as far as this machine knows it.
 pub struct StoredRun {
@@ -35,15 +40,16 @@ pub struct StoredRun {
 impl StoredRun {
     pub async fn open(args: &RunArgs, environment: &Environment) -> Result<Self, Failure> {
         let runs = runs_dir(environment);
-        let Some(id) = find_run(&args.run, &runs)? else {
+        let (id, is_stored) = resolve_run(&args.run, &args.hosts, &runs, environment).await?;
+        if !is_stored {
             return Ok(Self {
-                id: resolve_run(&args.run, &args.hosts, &runs, environment).await?,
+                id,
                 journal: None,
                 copy: None,
                 is_adopted: true,
                 is_own: false,
             });
-        };
+        }
         let (journal, records) = runs.open(&id).map_err(|e| Failure::journal(&e))?;
         let adopted_turn = runs.adopted_turn(&id);
         if adopted_turn.is_none() {
@@ -126,7 +132,16 @@ pub async fn open_run(
         let message = "the hosts have different plans for this run";
         return Err(Failure::input(message, "nothing was changed".to_owned()));
     }
-    let state = &newest.state;
+    let (state, runs) = (&newest.state, runs_dir(environment));
+    // No one is asked for files or answers in vain. The executor looks again under the lock.
+    if state.can_be_overtaken(is_rollback)
+        && !args.overrides.contains(&RunOverride::Overtaken)
+        && let Some(why) = overtaken_on(&keepers(&plan), &hosts.world, &plan, &runs).await
+    {
+        let help = overtaken_help(state, &hosts, args, is_rollback);
+        let message = escape(&format!("run `{}` is overtaken: {why}", plan.run));
+        return Err(Failure::with_message(exit::REFUSED, message, help));
+    }
     let mut fetched = FetchedFiles::default();
     // The executor explains why such a run can't go on.
     let is_refused = match is_rollback {
@@ -151,7 +166,7 @@ pub async fn open_run(
             ask_to_take_over(&plan, state, is_undone, args, environment)?;
         }
     }
-    let journal = stored.store(&newest, &runs_dir(environment))?;
+    let journal = stored.store(&newest, &runs)?;
     let mut records = newest.records;
     if let Some(Event::RunStarted { plan: stored, .. }) = records.first_mut().map(|r| &mut r.event)
     {
@@ -163,6 +178,30 @@ pub async fn open_run(
         hosts,
         fetched,
     })
+}
+
+fn overtaken_help(
+    state: &RunState,
+    hosts: &Reconnection,
+    args: &RunArgs,
+    is_rollback: bool,
+) -> String {
+    let mut inventory = args.hosts.inventory_or_default();
+    inventory.inventory.clone_from(&hosts.sources);
+    let flags = cluster_flags(&inventory, &args.hosts.connection, &hosts.group);
+    let instead = match hosts.members.is_empty() {
+        true => "Start a new run, which plans for the hosts as they are now".to_owned(),
+        false => format!("`runbook status{flags}` shows what the cluster needs now"),
+    };
+    let add = "add `--override overtaken --reason TEXT`";
+    let anyway = match is_rollback {
+        true if state.points_of_no_return > 0 => {
+            "The run is also past its point of no return".to_owned()
+        }
+        true => format!("To undo the run anyway, which may undo later changes too, {add}"),
+        false => format!("To go on with its old plan anyway, {add}"),
+    };
+    format!("nothing was changed. {instead}. {anyway}")
 }
 
 pub fn announce_wait(lock: &LockFacts, seconds: u64) {

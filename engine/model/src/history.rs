@@ -48,6 +48,30 @@ impl RunSummary {
     }
 }
 
+/// Why a run is neither resumed nor undone without an override.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(tag = "why", rename_all = "kebab-case")]
+pub enum Overtaken {
+    #[error("{operator} has unlocked it")]
+    Unlocked { operator: String },
+    #[error("run {run} of {operator} has changed the cluster since")]
+    Changed { run: String, operator: String },
+    /// It never got the lock, or the hosts have lost their records.
+    #[error("the hosts have no record of it, so run {run} may have changed the cluster since")]
+    Unrecorded { run: String },
+}
+
+impl Overtaken {
+    pub const OVERRIDE: &'static str = "overtaken";
+
+    pub fn by(later: &RunSummary) -> Self {
+        Self::Changed {
+            run: later.run.clone(),
+            operator: later.continued_by.last().unwrap_or(&later.operator).clone(),
+        }
+    }
+}
+
 /// A run that holds the cluster's lock, or has stopped halfway.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct UnfinishedRun {
@@ -58,6 +82,9 @@ pub struct UnfinishedRun {
     pub silent_s: Option<u64>,
     /// None if the hosts have no journal of it.
     pub summary: Option<RunSummary>,
+    /// An overtaken run can still hold the lock of a host that was down in the meantime.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overtaken: Option<Overtaken>,
     /// The flags that make another command reach the same hosts.
     #[serde(skip)]
     pub flags: String,
@@ -100,6 +127,10 @@ impl UnfinishedRun {
         // The ID comes from a host.
         let run = quote(&self.run);
         let command = |verb: &str| format!("`runbook {verb} {run}{}`", self.flags);
+        if let Some(why) = &self.overtaken {
+            let unlock = command("unlock");
+            return format!("that run is overtaken: {why}. Release its lock with {unlock}");
+        }
         let Some(summary) = &self.summary else {
             return format!(
                 "wait for that run. If it has died, resume it or roll it back on the machine that started it, since the hosts have no journal of it; or give it up with {}",

@@ -12,12 +12,14 @@
 //! 3. [`next()`], [`choose`] and [`after_failure`]: pure functions that decide what to do.
 //! 4. [`execute`], [`resume`] and [`rollback`]: do it, and record it in a [`Ledger`].
 //! 5. [`Survey`] and [`Takeover`]: how another machine gets the journal from the hosts.
-//! 6. [`change_cluster`]: how worlds make a planned change of the cluster, through a [`ClusterApi`].
+//! 6. [`History`]: in which order runs had the cluster, and whether one is overtaken.
+//! 7. [`change_cluster`]: how worlds make a planned change of the cluster, through a [`ClusterApi`].
 
 mod batch;
 mod cluster_change;
 mod execute;
 mod failure;
+mod history;
 mod journal;
 mod key_restore;
 mod local_lock;
@@ -25,6 +27,7 @@ mod next;
 mod observation;
 mod observe;
 mod observe_data;
+mod overtaken;
 mod plan_use;
 mod refusal;
 mod runs_dir;
@@ -46,6 +49,7 @@ pub use execute::{
     unlock,
 };
 pub use failure::{Policy, RunFailure, after_failure};
+pub use history::History;
 pub use journal::{Journal, JournalError, Ledger};
 pub use key_restore::{
     GuardedWrite, KeyApi, KeyJob, KeyReport, SavedKeys, check_room_for_keys, restore_keys,

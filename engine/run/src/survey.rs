@@ -9,12 +9,13 @@ use std::sync::Arc;
 use runbook_model::event::Record;
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Newer;
-use runbook_model::history::UnfinishedRun;
+use runbook_model::history::{Overtaken, RunSummary, UnfinishedRun};
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
 use tokio::task::JoinSet;
 
+use crate::history::History;
 use crate::journal::{JournalError, parse_copy};
 use crate::state::RunState;
 use crate::summary::summarize;
@@ -158,6 +159,15 @@ impl Survey {
         self.hosts.values().filter_map(|kept| kept.as_ref().err())
     }
 
+    /// The hosts that have answered, and that the run has locked or would lock.
+    pub fn involved(&self, plan: Option<&Plan>) -> Vec<HostName> {
+        let planned = plan.map(keepers).unwrap_or_default();
+        let involved = self.answers().filter(|(host, kept)| {
+            kept.lock.is_some() || kept.turn.is_some() || planned.contains(host)
+        });
+        involved.map(|(host, _)| host.clone()).collect()
+    }
+
     /// The highest turn that was claimed on any host.
     pub fn turn(&self) -> Option<u32> {
         self.answers().filter_map(|(_, kept)| kept.turn).max()
@@ -205,28 +215,64 @@ impl Survey {
 }
 
 /// The run that holds a lock on one of the view's hosts, or else the last run if it has stopped
-/// halfway. The hosts are only asked if there is a lock.
+/// halfway and isn't overtaken. The hosts are only asked if the view shows such a run.
 pub async fn unfinished_run<W: Observe>(world: &Arc<W>, view: &View) -> Option<UnfinishedRun> {
-    let hosts = view.hosts.keys();
-    let facts: Vec<_> = hosts.filter_map(|h| Some((h, view.facts(h)?))).collect();
-    let Some(lock) = facts.iter().find_map(|(_, facts)| facts.lock.as_ref()) else {
-        let last = facts.iter().filter_map(|(_, f)| f.last_run.as_deref());
-        let last = last.max_by_key(|last| (last.started_ms, last.rank()))?;
-        return (last.is_half_done && last.unlocked_by.is_none()).then(|| UnfinishedRun {
-            run: last.run.clone(),
-            summary: Some(last.clone()),
-            ..UnfinishedRun::default()
-        });
-    };
+    let answers = view.hosts.keys();
+    let answers = answers.filter_map(|host| Some((host.clone(), view.facts(host)?)));
+    let (hosts, facts): (Vec<_>, Vec<_>) = answers.unzip();
     let cluster = view.specs.values().next().map(|spec| spec.cluster.as_str());
-    let hosts = facts.iter().map(|(host, _)| (*host).clone());
-    let survey = Survey::take(world, hosts, cluster.unwrap_or_default(), &lock.run).await;
+    let Some(lock) = facts.iter().find_map(|facts| facts.lock.as_ref()) else {
+        let mut last = facts.iter().filter_map(|facts| facts.last_run.as_deref());
+        let last = last.find(|last| has_stopped_halfway(last))?;
+        return stopped_run(world, &hosts, cluster.unwrap_or(&last.cluster)).await;
+    };
+    let (cluster, run) = (cluster.unwrap_or_default(), &lock.run);
+    let survey = Survey::take(world, hosts, cluster, run).await;
     let journal = survey.newest_sound(None);
+    let hosts = survey.involved(journal.as_ref().and_then(|j| j.state.plan.as_deref()));
+    let mut summary = journal.and_then(|journal| summarize(&journal.records));
+    let cluster = summary
+        .as_ref()
+        .filter(|_| cluster.is_empty())
+        .map_or(cluster, |s| &s.cluster);
+    let history = History::of_cluster(world, &hosts, cluster).await;
+    // A run that is just taking its locks may not have a line yet.
+    let overtaken = history.overtaken(world, run).await;
+    let overtaken = overtaken.filter(|why| !matches!(why, Overtaken::Unrecorded { .. }));
+    if let Some(summary) = &mut summary {
+        summary.can_roll_back &= overtaken.is_none();
+    }
     Some(UnfinishedRun {
-        run: lock.run.clone(),
+        run: run.clone(),
         lock: Some(lock.clone()),
         silent_s: survey.silence().map(|(_, silent_s)| silent_s),
-        summary: journal.and_then(|journal| summarize(&journal.records)),
+        summary,
+        overtaken,
         flags: String::new(),
     })
+}
+
+const fn has_stopped_halfway(line: &RunSummary) -> bool {
+    line.is_half_done && line.unlocked_by.is_none()
+}
+
+/// One host's last run may be outdated, because the host was down during later runs.
+async fn stopped_run<W: Observe>(
+    world: &Arc<W>,
+    hosts: &[HostName],
+    cluster: &str,
+) -> Option<UnfinishedRun> {
+    let history = History::of_cluster(world, hosts, cluster).await;
+    let mut runs = history.runs();
+    runs.retain(has_stopped_halfway);
+    while let Some(last) = runs.pop() {
+        if history.overtaken(world, &last.run).await.is_none() {
+            return Some(UnfinishedRun {
+                run: last.run.clone(),
+                summary: Some(last),
+                ..UnfinishedRun::default()
+            });
+        }
+    }
+    None
 }

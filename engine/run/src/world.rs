@@ -9,6 +9,7 @@ use std::future::Future;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
+use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem, WrittenKeys};
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
@@ -85,6 +86,15 @@ pub trait Observe: Send + Sync + 'static {
         run: &str,
     ) -> impl Future<Output = Result<KeptRun, HostError>> + Send;
 
+    /// What a host remembers of all runs on the cluster's member there.
+    fn kept_history(
+        &self,
+        _host: &HostName,
+        _cluster: &str,
+    ) -> impl Future<Output = Result<KeptHistory, HostError>> + Send {
+        async { Ok(KeptHistory::default()) }
+    }
+
     /// Milliseconds since the epoch: for records and certificates.
     fn now_ms(&self) -> i64;
 
@@ -117,6 +127,15 @@ pub struct KeptRun {
     pub turn: Option<u32>,
     /// One for each turn.
     pub journals: Vec<KeptJournal>,
+}
+
+/// A member's history on its host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeptHistory {
+    /// One for each name that inventories have given the member. Lines are in the order of writing.
+    pub files: Vec<Vec<RunSummary>>,
+    /// How many lines can't be read.
+    pub unreadable: usize,
 }
 
 /// A host's copy of a journal. Nothing in it was checked.

@@ -4,6 +4,7 @@ mod fleet;
 
 use clap::{Args, ValueEnum};
 use runbook_model::event::Record;
+use runbook_model::history::Overtaken;
 use runbook_report::review::{Footer, html, markdown, review_run};
 use runbook_report::run::replay;
 use runbook_run::RunState;
@@ -15,11 +16,13 @@ use crate::command_line::connection_flags;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::host_runs::{InventoryHosts, copy_failure, no_journal, resolve_run};
+use crate::host_runs::{InventoryHosts, copy_failure, no_journal};
+use crate::last_run::resolve_run;
 use crate::output::{print, print_json};
+use crate::overtaken::{overtaken_here, overtaken_on};
 use crate::plan_file::read_if_fleet_plan;
 use crate::runner;
-use crate::stored_runs::{find_run, no_plan, runs_dir};
+use crate::stored_runs::{no_plan, runs_dir};
 
 #[derive(Args, Clone, Debug)]
 pub struct ShowArgs {
@@ -56,9 +59,12 @@ pub fn run(args: &ShowArgs, environment: &Environment) -> CommandResult {
         let message = "`--cluster` is for the saved plan of a fleet, not for a run";
         return Err(Failure::with_message(exit::USAGE, message, None));
     }
-    let (run, records) = runner::block_on(Box::pin(read(args, environment)))?;
+    let (run, records, overtaken) = runner::block_on(Box::pin(read(args, environment)))?;
     let page = || {
-        let review = review_run(&records).ok_or_else(no_plan)?;
+        let mut review = review_run(&records).ok_or_else(no_plan)?;
+        if let Some(why) = &overtaken {
+            review.mark_overtaken(why);
+        }
         let command = format!(
             "runbook show {run}{} --format json",
             connection_flags(
@@ -90,26 +96,22 @@ pub fn run(args: &ShowArgs, environment: &Environment) -> CommandResult {
     Ok(exit::OK)
 }
 
-/// The run's ID and records. With `-i`, or if the run isn't stored here, the hosts are asked, too.
+/// The run's ID and records, and whether it's unfinished and overtaken. With `-i`, or if the run isn't
+/// stored here, the hosts are asked, too.
 async fn read(
     args: &ShowArgs,
     environment: &Environment,
-) -> Result<(String, Vec<Record>), Failure> {
+) -> Result<(String, Vec<Record>, Option<Overtaken>), Failure> {
     let runs = runs_dir(environment);
-    let (run, local) = match find_run(&args.run, &runs)? {
-        Some(run) => {
-            let records = runs.read(&run).map_err(|e| Failure::journal(&e))?;
-            (run, Some(records))
-        }
-        None => (
-            resolve_run(&args.run, &args.hosts, &runs, environment).await?,
-            None,
-        ),
-    };
+    let (run, is_stored) = resolve_run(&args.run, &args.hosts, &runs, environment).await?;
+    let local = is_stored.then(|| runs.read(&run)).transpose();
+    let local = local.map_err(|e| Failure::journal(&e))?;
     if let Some(records) = local.clone().filter(|_| args.hosts.inventory.is_empty()) {
-        return Ok((run, records));
+        let state = Some(RunState::fold(&records)).filter(|state| state.can_be_overtaken(false));
+        let overtaken = state.and_then(|state| overtaken_here(&state, &runs));
+        return Ok((run, records, overtaken));
     }
-    let (_, survey) = InventoryHosts::of_run(&run, &args.hosts, environment).await?;
+    let (hosts, survey) = InventoryHosts::of_run(&run, &args.hosts, environment).await?;
     let of_hosts = survey.newest(None).map_err(|error| copy_failure(&error))?;
     let copies = of_hosts.map(|copy| copy.records).into_iter().chain(local);
     let newest = copies.max_by_key(|records| (RunState::fold(records).turn, records.len()));
@@ -118,5 +120,15 @@ async fn read(
         let warning = environment.stderr.warn("warning:");
         eprintln!("{warning} the latest records may be missing: {error}");
     }
-    Ok((run, records))
+    let state = RunState::fold(&records);
+    let Some(plan) = state
+        .plan
+        .as_ref()
+        .filter(|_| state.can_be_overtaken(false))
+    else {
+        return Ok((run, records, None));
+    };
+    let involved = survey.involved(Some(plan));
+    let overtaken = overtaken_on(&involved, &hosts.world, plan, &runs).await;
+    Ok((run, records, overtaken))
 }

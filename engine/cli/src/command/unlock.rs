@@ -139,7 +139,7 @@ fn report(answers: &Answers, summary: &RunSummary, args: &RunArgs) {
     }
     if has_left_files {
         eprintln!(
-            "These files may contain the cluster's data, unencrypted. Delete them once no one will resume the run or roll it back."
+            "These files may contain the cluster's data, unencrypted. Delete them once the cluster is healthy and has all of its data."
         );
     }
     if summary.is_half_done {

@@ -475,7 +475,7 @@ fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
     {
         return violated_help(
             format!("run {run} has moved the data on `{host}` to {path}, and hasn't finished"),
-            "resume that run or roll it back: `runbook status` shows how. If the data is no longer needed, delete it",
+            "`runbook status` shows how to go on. If the data is no longer needed, delete it",
         );
     }
     check_each(

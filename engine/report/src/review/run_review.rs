@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::guard::Verdict;
+use runbook_model::history::Overtaken;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Place, Plan, PlanItem};
 use runbook_model::units::duration;
@@ -37,6 +38,15 @@ pub fn review_run(records: &[Record]) -> Option<Review> {
         data: format!("runbook show {} --format json", plan.run),
         ..review_base(&plan)
     })
+}
+
+impl Review {
+    /// Takes back the commands that would continue the run.
+    pub fn mark_overtaken(&mut self, why: &Overtaken) {
+        self.left.retain(|row| row.label != "next");
+        self.left
+            .push(LabeledValue::new("overtaken", why.to_string()));
+    }
 }
 
 /// None if the run isn't finished, or was resumed since.

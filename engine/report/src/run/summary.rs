@@ -394,11 +394,7 @@ pub(crate) fn next_commands(
             "wait for that run to finish; `runbook status` shows how far it is, and what to do if its process has died".to_owned(),
         ],
         RunEnd::LockLost { .. } => vec![
-            "make sure that no other run is changing the cluster".to_owned(),
-            line(
-                &resume,
-                "takes the locks again, and continues where it stopped",
-            ),
+            "`runbook status` shows who has the cluster now, and whether this run can go on".to_owned(),
         ],
         RunEnd::Stuck { .. } => vec![
             line(&show, "what was done and what was not"),

@@ -7,11 +7,13 @@ use std::sync::Arc;
 
 use runbook_model::event::{Event, RunEnd};
 use runbook_model::facts::{HostError, LockFacts};
+use runbook_model::history::Overtaken;
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 use tokio::task::JoinSet;
 
 use super::{Executor, RunError};
+use crate::history::History;
 use crate::local_lock::describe_holder;
 use crate::survey::{JournalCopy, Survey, keepers};
 use crate::world::{JournalUpdate, World};
@@ -44,12 +46,16 @@ impl<W: World> Executor<W> {
     pub(super) async fn begin_turn(
         &mut self,
         needs_locks: bool,
+        is_rollback: bool,
     ) -> Result<Option<RunEnd>, RunError> {
         let is_continued = self.started_ms.is_some();
         let mut events = Vec::new();
+        let mut was_locked = false;
         if is_continued {
             let hosts = keepers(&self.plan).into_iter().filter(|_| needs_locks);
-            let claimed = self.survey(hosts).await.turn().unwrap_or(0);
+            let survey = self.survey(hosts).await;
+            was_locked = survey.answers().any(|(_, kept)| kept.lock.is_some());
+            let claimed = survey.turn().unwrap_or(0);
             let turn = claimed.max(self.state.turn).saturating_add(1);
             self.copies.set_turn(turn);
             events.push(Event::Continued {
@@ -59,16 +65,45 @@ impl<W: World> Executor<W> {
             });
         }
         if needs_locks {
-            match self.take_locks().await {
-                Ok(hosts) => events.push(Event::Locked { hosts }),
+            let hosts = match self.take_locks().await {
+                Ok(hosts) => hosts,
                 Err(end) => return Ok(Some(end)),
+            };
+            if is_continued && let Some(end) = self.refusal_if_overtaken(&hosts, is_rollback).await
+            {
+                if !was_locked {
+                    release_locks(&self.world, &self.plan, hosts, self.copies.turn()).await;
+                }
+                return Ok(Some(end));
             }
+            events.push(Event::Locked { hosts });
         }
         self.record(events)?;
         if is_continued {
             self.copies.flush(&self.summary_line()).await;
         }
         Ok(None)
+    }
+
+    /// Decided while the hosts are `locked`, so that no other run can come in between.
+    async fn refusal_if_overtaken(&self, locked: &[HostName], is_rollback: bool) -> Option<RunEnd> {
+        let is_accepted = self.options.overrides.contains_key(Overtaken::OVERRIDE);
+        if is_accepted || !self.state.can_be_overtaken(is_rollback) {
+            return None;
+        }
+        let mut hosts = keepers(&self.plan);
+        if hosts.iter().any(|host| locked.contains(host)) {
+            hosts.retain(|host| locked.contains(host));
+        }
+        let history = History::of_cluster(&self.world, &hosts, &self.plan.cluster).await;
+        if let Some(error) = history.errors().next() {
+            let reason =
+                format!("it's unknown whether a later run has changed the cluster: {error}");
+            return Some(RunEnd::Unreachable { reason });
+        }
+        let why = Box::pin(history.overtaken(&self.world, &self.plan.run)).await?;
+        let reason = format!("the run is overtaken: {why}");
+        Some(RunEnd::Refused { reason })
     }
 
     async fn survey(&self, hosts: impl IntoIterator<Item = HostName>) -> Survey {

@@ -77,7 +77,7 @@ pub struct RunOptions {
     pub connections: Option<Box<RunConnections>>,
     /// Asked before each step; none: don't ask.
     pub ask_step: Option<AskStep>,
-    /// The overrides given to `resume` or `rollback`: reasons by name.
+    /// The overrides given to `resume` or `rollback`: reasons by name. The journal records them.
     pub overrides: BTreeMap<String, String>,
 }
 
@@ -333,7 +333,7 @@ impl<W: World> Executor<W> {
         }
         if refusal.is_none() {
             let needs_locks = !self.needs_no_locks(undo.as_deref());
-            refusal = self.begin_turn(needs_locks).await?;
+            refusal = self.begin_turn(needs_locks, undo.is_some()).await?;
         }
         let end = match refusal {
             // The journal still belongs to an earlier turn, which may be going on elsewhere.

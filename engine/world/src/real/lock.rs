@@ -4,7 +4,7 @@ use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Format;
 use runbook_model::history::RunSummary;
 use runbook_model::host::HostName;
-use runbook_run::world::{JournalUpdate, KeptJournal, KeptRun};
+use runbook_run::world::{JournalUpdate, KeptHistory, KeptJournal, KeptRun};
 
 use super::receipt::connection_error;
 use super::world::RealWorld;
@@ -128,25 +128,22 @@ impl RealWorld {
         Ok(kept)
     }
 
-    /// The lines of the member's history, oldest first, and how many lines can't be read.
-    ///
-    /// # Errors
-    /// If the host doesn't answer, or a newer release keeps its records there.
-    pub async fn history(
+    pub(super) async fn read_history(
         &self,
         host: &HostName,
         cluster: &str,
-    ) -> Result<(Vec<RunSummary>, usize), HostError> {
+    ) -> Result<KeptHistory, HostError> {
         let (run, none) = ("", JournalUpdate::default());
         let target = LockTarget { host, cluster, run };
         let frames = self.run_lock_program(target, LockCommand::ShowHistory, &none);
-        let files = files(frames.await?);
-        let lines = files.iter().flat_map(|f| f.text.split(|b| *b == b'\n'));
-        let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
-        let read = lines.iter().map(|line| serde_json::from_slice(line));
-        let summaries: Vec<RunSummary> = read.flatten().collect();
-        let unreadable = lines.len() - summaries.len();
-        Ok((summaries, unreadable))
+        let mut kept = KeptHistory::default();
+        for file in files(frames.await?) {
+            let lines = file.text.split(|b| *b == b'\n').filter(|l| !l.is_empty());
+            let read: Vec<_> = lines.clone().flat_map(serde_json::from_slice).collect();
+            kept.unreadable += lines.count() - read.len();
+            kept.files.push(read);
+        }
+        Ok(kept)
     }
 
     /// Running one of these programs twice does no harm, so it's retried after a lost connection.

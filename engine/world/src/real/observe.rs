@@ -12,7 +12,7 @@ use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::program::TIME_LIMIT_S;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
-use runbook_run::world::{KeptRun, Observe, SearchPlace};
+use runbook_run::world::{KeptHistory, KeptRun, Observe, SearchPlace};
 
 use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
@@ -135,6 +135,10 @@ impl Observe for RealWorld {
         run: &str,
     ) -> Result<KeptRun, HostError> {
         self.read_run(host, cluster, run).await
+    }
+
+    async fn kept_history(&self, host: &HostName, cluster: &str) -> Result<KeptHistory, HostError> {
+        self.read_history(host, cluster).await
     }
 
     fn now_ms(&self) -> i64 {

@@ -29,9 +29,21 @@ take_lock() {
   claim=$K/turn.$TURN
   ln "$mine" "$claim" 2>/dev/null || is_mine "$claim" || give_up refuse_for "$claim"
   keep_records || give_up cannot_write "$K"
+  share_summary
   if [ -n "$is_new" ]; then rm -f -- "$mine"; else mv -f -- "$mine" "$S/lock"; fi
   sync "$S" "$K"
   frame locked
+}
+
+# Adds the line to the member's histories under other names, too. Only the order within one file
+# shows which of two runs was later.
+share_summary() {
+  [ -n "$SUMMARY" ] || return 0
+  for named in "$BOOKS"/*/*/member; do
+    if [ "$named" != "$S/member" ] && [ -f "$named" ] && is_same_member "${named%/member}"; then
+      printf '%s\n' "$SUMMARY" >>"${named%/member}/history"
+    fi
+  done
 }
 
 # Leaves room for the journal of this run, which is the 20th.
@@ -48,6 +60,7 @@ prune_journals() {
 touch_lock() {
   umask 077
   fence
+  share_summary
   touch -c -- "$S/lock"
   frame locked
 }
@@ -76,6 +89,8 @@ break_lock() {
       keep_summary "$dir"
     elif grep -qsF -- "\"run\":\"$RUN\"" "$dir/last"; then
       keep_summary "$dir"
+    elif grep -qsF -- "\"run\":\"$RUN\"" "$dir/history"; then
+      printf '%s\n' "$SUMMARY" >>"$dir/history"
     fi
   done
   if find_other_lock; then

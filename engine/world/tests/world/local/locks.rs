@@ -157,6 +157,7 @@ async fn a_host_keeps_twenty_journals_and_every_summary() {
     assert_eq!(journals.count(), 20);
     let kept = world.kept_run(host, "c", "r22").await.unwrap();
     assert!(kept.journals[0].text == large.as_bytes());
-    let (history, unreadable) = world.history(host, "c").await.unwrap();
+    let kept = world.kept_history(host, "c").await.unwrap();
+    let (history, unreadable) = (kept.files.concat(), kept.unreadable);
     assert_eq!((history.len(), unreadable), (22, 0));
 }

@@ -1,4 +1,5 @@
-//! Asks a cluster's hosts how far its run is. This is all that a rollout ever knows.
+//! Asks a cluster's hosts how far its run is, and whether its change is still in effect. This is all
+//! that a rollout ever knows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,12 +8,12 @@ use runbook_fleet::{Restart, Standing};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::event::RunEnd;
 use runbook_model::facts::ProbeRequest;
-use runbook_model::history::{RunSummary, SILENCE_LIMIT_S};
+use runbook_model::history::{Overtaken, RunSummary, SILENCE_LIMIT_S};
 use runbook_model::host::HostName;
 use runbook_model::program::{Program, ProgramEnd};
 use runbook_model::view::View;
 use runbook_run::world::Observe as _;
-use runbook_run::{Survey, summarize};
+use runbook_run::{History, Survey, summarize};
 use runbook_world::RealWorld;
 use tokio::task::JoinSet;
 
@@ -78,14 +79,9 @@ impl ClusterRun {
             .is_none_or(|j| Some(j.state.turn) >= survey.turn());
         let of_journal = journal.and_then(|journal| summarize(&journal.records));
         let history = self.history(&world, &survey).await?;
-        let own_lines = history.iter().filter(|line| line.run == self.run);
-        let is_given_up = own_lines
-            .clone()
-            .max_by_key(|line| line.rank())
-            .and_then(|line| line.unlocked_by.clone());
-        let Some(summary) =
-            of_journal.or_else(|| own_lines.max_by_key(|line| line.rank()).cloned())
-        else {
+        let own_lines = history.lines().filter(|line| line.run == self.run);
+        let own_line = own_lines.max_by_key(|line| line.rank());
+        let Some(summary) = of_journal.or_else(|| own_line.cloned()) else {
             return Ok(match survey.silence() {
                 Some((lock, ..SILENCE_LIMIT_S)) => Standing::Running(format!("by {}", lock.holder)),
                 Some((lock, _)) => Standing::Stalled(format!("{} has locked it", lock.holder)),
@@ -105,39 +101,53 @@ impl ClusterRun {
             } else {
                 view
             };
-            let later = history.iter().map(|line| line.started_ms / 1000);
+            let later = history.lines().map(|line| line.started_ms / 1000);
             let next_run_s = later.filter(|at_s| *at_s > summary.started_ms / 1000).min();
             return done(&world, &view, &survey, next_run_s).await;
         }
-        Ok(match is_given_up {
-            Some(operator) if survey.silence().is_none() => Standing::Failed {
-                why: format!("{operator} gave its run up {}", summary.position),
-                can_resume: false,
-            },
-            _ => unfinished(
-                &summary,
-                end,
-                survey.silence().map(|(_, silent_s)| silent_s),
-            ),
-        })
+        let silent_s = survey.silence().map(|(_, silent_s)| silent_s);
+        let standing = unfinished(&summary, end, silent_s);
+        Ok(unless_overtaken(standing, &summary, &history, &world).await)
     }
 
     /// Hosts keep a line about each run for good, but only the latest journals.
-    async fn history(
-        &self,
-        world: &Arc<RealWorld>,
-        survey: &Survey,
-    ) -> Result<Vec<RunSummary>, Failure> {
-        let mut tasks = JoinSet::new();
-        for host in survey.hosts.keys() {
-            let (world, host, name) = (world.clone(), host.clone(), self.lock_name.clone());
-            tasks.spawn(async move { world.history(&host, &name).await });
+    async fn history(&self, world: &Arc<RealWorld>, survey: &Survey) -> Result<History, Failure> {
+        let hosts: Vec<_> = survey.hosts.keys().cloned().collect();
+        let history = History::of_cluster(world, &hosts, &self.lock_name).await;
+        let failure = history.errors().next().map(host_failure);
+        failure.map_or(Ok(history), Err)
+    }
+}
+
+const fn failed_for_good(why: String) -> Standing {
+    let can_resume = false;
+    Standing::Failed { why, can_resume }
+}
+
+/// A rollout never continues a run that is overtaken.
+async fn unless_overtaken(
+    standing: Standing,
+    summary: &RunSummary,
+    history: &History,
+    world: &Arc<RealWorld>,
+) -> Standing {
+    if !matches!(
+        standing,
+        Standing::Stalled(_)
+            | Standing::Failed {
+                can_resume: true,
+                ..
+            }
+    ) {
+        return standing;
+    }
+    let position = &summary.position;
+    match history.overtaken(world, &summary.run).await {
+        None => standing,
+        Some(Overtaken::Unlocked { operator }) => {
+            failed_for_good(format!("{operator} gave its run up {position}"))
         }
-        let mut lines = Vec::new();
-        for answer in tasks.join_all().await {
-            lines.extend(answer.map_err(|error| host_failure(&error))?.0);
-        }
-        Ok(lines)
+        Some(why) => failed_for_good(format!("its run is overtaken {position}: {why}")),
     }
 }
 
