@@ -2,11 +2,13 @@
 //!
 //! - [`Waves`] divides clusters into waves, and [`FleetPlan`] stores the result.
 //! - [`Scope`] says which of a plan's clusters one process looks after.
+//! - [`Effects`] says whether a cluster still has the change that its run made.
 //! - [`Rollout`] hands out tasks, and is told how they ended. Start reading there.
 //!
 //! The crate does no I/O and reads no clock. A rollout stores nothing: what a process knows, it has
 //! learned from the clusters' hosts, as a [`Standing`]. So any process can continue for another.
 
+mod effects;
 mod plan;
 mod progress;
 mod rollout;
@@ -14,6 +16,7 @@ mod scope;
 mod standing;
 mod waves;
 
+pub use effects::{Effects, HostEffects};
 pub use plan::{
     ClusterEntry, FleetFile, FleetFileError, FleetPlan, LeftOut, is_fleet_plan, write_fleet_plan,
 };

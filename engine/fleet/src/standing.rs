@@ -11,7 +11,7 @@ pub enum Standing {
     Stalled(String),
     Failed {
         why: String,
-        /// False if it was rolled back, or given up.
+        /// False if it was rolled back, given up or overtaken, or its change is no longer in effect.
         can_resume: bool,
     },
     Done {

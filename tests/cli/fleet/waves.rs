@@ -237,3 +237,106 @@ fn takes_over_from_a_process_that_was_killed() {
         .assert_stderr(0, &["continuing its run"]);
     assert_eq!(fleet.marks(), "ab");
 }
+
+#[test]
+fn stops_while_the_canary_lacks_its_change() {
+    let fleet = LocalFleet::with_size(&["a", "b"], 3, "");
+    fleet.deploy();
+    (0..2).for_each(|at| fleet.append(at, "etcd_quota_bytes=4000000000\n"));
+    let path = |n: usize| fleet.sandbox().path().join(format!("e{n}/etcd.conf"));
+    let settings = |n| fs::read_to_string(path(n)).unwrap();
+    let before = settings(1);
+    fleet
+        .all(&["plan", "set-quota", "-o", "p.plan"])
+        .assert_stderr(0, &[]);
+    fleet.exec_on("ci", &["--wave", "1"]).assert_stderr(0, &[]);
+    let changed = settings(1);
+
+    fs::write(path(1), before).unwrap();
+    let output = fleet.exec_on("ci", &[]);
+    output.assert_stderr(2, &[]);
+    assert!(row(&output, &fleet.names[0]).contains("no longer in effect"));
+    assert!(!settings(4).contains("4000000000"));
+
+    fs::write(path(1), changed + "ETCD_SNAPSHOT_COUNT=5000\n").unwrap();
+    fleet.exec_on("ci", &[]).assert_stderr(0, &[]);
+    assert!(settings(4).contains("4000000000"));
+}
+
+#[test]
+fn stops_after_the_canary_was_downgraded() {
+    let archives = tempfile::tempdir().unwrap();
+    crate::versions::fill(archives.path(), &["3.5.16"]);
+    let dir = archives.path().display();
+    let install = format!("etcd_install=archive\netcd_archive={dir}\n");
+    let fleet = LocalFleet::with_size(&["a", "b"], 3, &install);
+    fleet.deploy();
+    crate::versions::fill(archives.path(), &["3.5.16", "3.5.36"]);
+    let plan = ["plan", "upgrade", "-e", "version=3.5.36", "-o", "p.plan"];
+    fleet.all(&plan).assert_stderr(0, &[]);
+    fleet.exec_on("ci", &["--wave", "1"]).assert_stderr(0, &[]);
+    let canary = fleet.inventory(0);
+    fleet.succeeds(&["exec", "downgrade", "-yi", &canary, "-e", "version=3.5.16"]);
+
+    let output = fleet.exec_on("ci", &[]);
+    output.assert_stderr(2, &[]);
+    assert!(row(&output, &fleet.names[0]).contains("runs 3.5.16"));
+    assert!(row(&fleet.all(&["status"]), &fleet.names[1]).contains("3.5.16"));
+}
+
+#[test]
+fn does_not_continue_an_overtaken_run() {
+    let fleet = LocalFleet::planned(&["a", "b"], &[]);
+    fleet.set_flag(0, "fails", true);
+    fleet.exec_on("ci", &[]).assert_stderr(2, &[]);
+    fleet.set_flag(0, "fails", false);
+    fleet.succeeds(&["exec", "mark.etcdrb", "-yi", &fleet.inventory(0)]);
+    let output = fleet.exec_on("ci", &[]);
+    assert!(row(&output, &fleet.names[0]).contains("overtaken"));
+    assert_eq!((output.code, fleet.marks().as_str()), (2, "a"));
+}
+
+const FILES: &str = r#"runbook files {
+  about   "Changes files in several ways."
+  edition 1
+  param dir: path = "."
+  target members = group(etcd)
+  require cluster-healthy(members)
+  step "Work with a temporary file" on members parallel {
+    line "x" in "{dir}/temporary"
+    shell "rm {dir}/temporary"
+  }
+  step "Change" on members parallel {
+    line "a=1" in "{dir}/set" matching "^a="
+    line "a=2" in "{dir}/set" matching "^a="
+    line "old" absent in "{dir}/cleaned"
+    upload "{dir}/source" to "{dir}/sent"
+    file "{dir}/removed" absent
+  }
+}
+"#;
+
+#[test]
+fn shows_each_file_that_was_put_back() {
+    let fleet = LocalFleet::new(&["a"], "");
+    let sandbox = fleet.sandbox();
+    sandbox.write("files.etcdrb", FILES.as_bytes());
+    sandbox.write("source", b"new\n");
+    for name in ["set", "cleaned", "removed"] {
+        sandbox.write(name, b"old\n");
+    }
+    fleet
+        .all(&["plan", "files.etcdrb", "-o", "p.plan"])
+        .assert_stderr(0, &[]);
+    fleet.exec_on("ci", &[]).assert_stderr(0, &[]);
+    for name in ["set", "cleaned", "sent", "removed"] {
+        let changed = fs::read(sandbox.path().join(name)).unwrap_or_default();
+        sandbox.write(name, b"old\n");
+        let shown = fleet.succeeds(&["show", "p.plan", "--format=json"]).stdout;
+        assert!(
+            shown.contains("no longer in effect") && shown.contains(&format!("/{name} ")),
+            "{shown}"
+        );
+        sandbox.write(name, &changed);
+    }
+}

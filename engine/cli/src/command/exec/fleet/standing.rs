@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use runbook_fleet::{Restart, Standing};
+use runbook_fleet::{Effects, Restart, Standing};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::event::RunEnd;
 use runbook_model::facts::ProbeRequest;
@@ -37,6 +37,7 @@ pub struct ClusterRun {
     pub lock_name: String,
     /// The hosts that keep its journal.
     pub keepers: Vec<HostName>,
+    pub effects: Effects,
 }
 
 impl ClusterRun {
@@ -101,6 +102,11 @@ impl ClusterRun {
             } else {
                 view
             };
+            if let Some(what) = self.missing_effect(&world, &view).await? {
+                return Ok(failed_for_good(format!(
+                    "its change is no longer in effect: {what}"
+                )));
+            }
             let later = history.lines().map(|line| line.started_ms / 1000);
             let next_run_s = later.filter(|at_s| *at_s > summary.started_ms / 1000).min();
             return done(&world, &view, &survey, next_run_s).await;
@@ -108,6 +114,30 @@ impl ClusterRun {
         let silent_s = survey.silence().map(|(_, silent_s)| silent_s);
         let standing = unfinished(&summary, end, silent_s);
         Ok(unless_overtaken(standing, &summary, &history, &world).await)
+    }
+
+    /// What the run has changed, but the cluster no longer has.
+    async fn missing_effect(
+        &self,
+        world: &Arc<RealWorld>,
+        view: &View,
+    ) -> Result<Option<String>, Failure> {
+        if let Some(what) = self.effects.other_version(view) {
+            return Ok(Some(what));
+        }
+        let mut tasks = JoinSet::new();
+        for (host, effects) in self.effects.hosts.clone() {
+            let (world, request) = (world.clone(), effects.request());
+            if view.specs.contains_key(&host) && request != ProbeRequest::default() {
+                tasks.spawn(async move {
+                    let missing = effects.missing(&world.probe(&host, &request).await?);
+                    Ok(missing.map(|what| format!("on {host}, {what}")))
+                });
+            }
+        }
+        let answers: Result<Vec<_>, _> = tasks.join_all().await.into_iter().collect();
+        let answers = answers.map_err(|error| host_failure(&error))?;
+        Ok(answers.into_iter().flatten().min())
     }
 
     /// Hosts keep a line about each run for good, but only the latest journals.

@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use runbook_fleet::{FleetPlan, Report, Standing, Task, TaskKind};
+use runbook_fleet::{Effects, FleetPlan, Report, Standing, Task, TaskKind};
 use runbook_model::event::Event;
 
 use super::standing::ClusterRun;
@@ -85,6 +85,7 @@ impl<'a> Tasks<'a> {
                     run: plan.run.clone(),
                     lock_name: plan.cluster.clone(),
                     keepers: runbook_run::keepers(plan),
+                    effects: Effects::of(plan),
                 };
                 let has_certificate = plan.members.values().any(|m| m.client_cert.is_some());
                 self.runs[at].get_or_init(|| (run, has_certificate))

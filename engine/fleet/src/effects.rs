@@ -1,0 +1,300 @@
+//! What a finished run has left on a cluster, and whether that is still there.
+//!
+//! Only the run's own changes count. Someone may edit another line of the same file, or restart a
+//! member, and the change is still in effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use runbook_model::action::{Action, FileContent, ServiceState};
+use runbook_model::facts::{FileFacts, FileKind, FileQuery, HostFacts, ProbeRequest};
+use runbook_model::guard::{Guard, Verdict, evaluate};
+use runbook_model::host::HostName;
+use runbook_model::line::with_line;
+use runbook_model::package::{PackageChange, version_matches};
+use runbook_model::plan::{
+    Change, OnUnreachable, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard,
+};
+use runbook_model::view::View;
+
+/// Bytes of a file that are read to look for its lines.
+const CONTENT_LIMIT: u64 = 1 << 20;
+
+/// The lasting effects of a plan, as far as hosts and members can be asked about them.
+#[derive(Clone, Debug, Default)]
+pub struct Effects {
+    /// The last `ensure version-runs`.
+    version: Option<Guard>,
+    pub hosts: BTreeMap<HostName, HostEffects>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct HostEffects {
+    files: BTreeMap<String, FileEffect>,
+    sysctls: BTreeMap<String, String>,
+    packages: BTreeMap<String, PackageEffect>,
+}
+
+#[derive(Clone, Debug)]
+enum FileEffect {
+    Lines(Lines),
+    /// With its SHA-256, unless the plan doesn't have the content.
+    Present(Option<String>),
+    Link(String),
+    Removed,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Lines {
+    added: BTreeSet<String>,
+    removed: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug)]
+enum PackageEffect {
+    Installed(Option<String>),
+    Removed,
+}
+
+impl Effects {
+    pub fn of(plan: &Plan) -> Self {
+        let mut effects = Self::default();
+        for item in &plan.items {
+            match item {
+                PlanItem::Step(step) if step.skipped.is_none() => effects.add_step(step),
+                PlanItem::Ensure(guard) => effects.add_guard(guard),
+                _ => {}
+            }
+        }
+        for host in effects.hosts.values_mut() {
+            // These are the run's temporary files and backups.
+            host.files.retain(|path, _| !path.contains(&plan.run));
+        }
+        effects
+    }
+
+    fn add_step(&mut self, step: &PlanStep) {
+        for work in &step.work {
+            let host = self.hosts.entry(work.host.clone()).or_default();
+            for planned in work.actions.iter().filter(|a| a.changes_host()) {
+                host.add(planned);
+                self.version = None;
+            }
+            if step.on_unreachable == OnUnreachable::Skip {
+                *host = HostEffects::default();
+            }
+        }
+        step.ensures.iter().for_each(|guard| self.add_guard(guard));
+    }
+
+    fn add_guard(&mut self, planned: &PlannedGuard) {
+        let is_version = matches!(planned.guard, Guard::VersionRuns { .. });
+        if is_version && planned.is_binding() && !planned.negated {
+            self.version = Some(planned.guard.clone());
+        }
+    }
+
+    /// Names the members that run another version than the run left them with.
+    pub fn other_version(&self, view: &View) -> Option<String> {
+        let verdict = evaluate(self.version.as_ref()?, view);
+        matches!(verdict, Verdict::Violated { .. }).then(|| verdict.headline().to_owned())
+    }
+}
+
+impl HostEffects {
+    fn add(&mut self, planned: &PlannedAction) {
+        if let Some((path, effect)) = self.file_effect(planned) {
+            self.files.insert(path.clone(), effect);
+        }
+        match &planned.action {
+            Action::Sysctl { name, value } => {
+                self.sysctls.insert(name.clone(), value.clone());
+            }
+            Action::InstallPackages { packages }
+            | Action::Package {
+                change: PackageChange::Install(packages),
+                ..
+            } => {
+                for (name, version) in packages.iter().cloned() {
+                    self.packages
+                        .insert(name, PackageEffect::Installed(version));
+                }
+            }
+            Action::Package {
+                name,
+                change: PackageChange::Remove,
+            } => {
+                self.packages.insert(name.clone(), PackageEffect::Removed);
+            }
+            Action::StaticPod {
+                manifest,
+                aside,
+                state,
+                ..
+            } => self.move_manifest(manifest, aside, *state),
+            Action::Reboot { .. } => {
+                let volatile = ["/run/", "/var/run/", "/tmp/", "/dev/"];
+                self.files
+                    .retain(|path, _| !volatile.iter().any(|dir| path.starts_with(dir)));
+                self.sysctls.clear();
+            }
+            // The run itself may have changed any of its earlier work with this command.
+            Action::Shell {
+                read_only: false, ..
+            } => *self = Self::default(),
+            _ => {}
+        }
+    }
+
+    fn file_effect<'a>(&self, planned: &'a PlannedAction) -> Option<(&'a String, FileEffect)> {
+        let lines = |path: &str| match self.files.get(path) {
+            Some(FileEffect::Lines(lines)) => lines.clone(),
+            _ => Lines::default(),
+        };
+        let diff = match &planned.change {
+            Change::Changes { diff, .. } => diff.as_deref(),
+            _ => None,
+        };
+        Some(match &planned.action {
+            Action::WriteFile { path, content, .. } => match content {
+                FileContent::Text(text) | FileContent::Edited { text } => {
+                    (path, FileEffect::Lines(lines(path).written(text, diff)))
+                }
+                FileContent::Link { target } => (path, FileEffect::Link(target.clone())),
+                FileContent::Secret(_) => (path, FileEffect::Present(None)),
+            },
+            Action::Line {
+                path,
+                line,
+                pattern,
+                ..
+            } => {
+                let edited = lines(path).edited(line.as_deref(), pattern.as_deref(), diff);
+                (path, FileEffect::Lines(edited))
+            }
+            Action::Upload { dest, sha256, .. } => (dest, FileEffect::Present(sha256.clone())),
+            Action::RemoveFile { path } | Action::RemoveUpload { path } => {
+                (path, FileEffect::Removed)
+            }
+            _ => return None,
+        })
+    }
+
+    /// A run edits the manifest of a stopped pod outside of the kubelet's directory.
+    fn move_manifest(&mut self, manifest: &str, aside: &str, state: ServiceState) {
+        let name = manifest.rsplit('/').next().unwrap_or_default();
+        let (mut from, mut to) = (format!("{aside}/{name}"), manifest.to_owned());
+        if state == ServiceState::Stopped {
+            std::mem::swap(&mut from, &mut to);
+        }
+        if let Some(effect) = self.files.remove(&from) {
+            self.files.insert(to, effect);
+        }
+    }
+
+    /// What [`Self::missing`] needs to know.
+    pub fn request(&self) -> ProbeRequest {
+        let files = self.files.iter().map(|(path, effect)| FileQuery {
+            path: path.clone(),
+            content_limit: match effect {
+                FileEffect::Lines(_) => CONTENT_LIMIT,
+                _ => 0,
+            },
+        });
+        ProbeRequest {
+            files: files.collect(),
+            sysctls: self.sysctls.keys().cloned().collect(),
+            packages: self.packages.keys().cloned().collect(),
+            ..ProbeRequest::default()
+        }
+    }
+
+    /// The first effect that the host no longer has. It quotes no file: a line may be a secret.
+    pub fn missing(&self, facts: &HostFacts) -> Option<String> {
+        let files = self.files.iter().filter_map(|(path, effect)| {
+            Some(format!(
+                "{path} {}",
+                effect.difference(facts.files.get(path)?)?
+            ))
+        });
+        let sysctls = self.sysctls.iter().filter_map(|(name, value)| {
+            let found = facts.sysctls.get(name)?;
+            let differs = found.split_whitespace().ne(value.split_whitespace());
+            differs.then(|| format!("{name} is {found}"))
+        });
+        let packages = self.packages.iter().filter_map(|(name, effect)| {
+            match (effect, facts.packages.get(name)?) {
+                (PackageEffect::Removed, None) => None,
+                (PackageEffect::Installed(wanted), Some(found))
+                    if version_matches(found, wanted.as_deref()) =>
+                {
+                    None
+                }
+                (_, Some(found)) => Some(format!("the package {name} {found} is installed")),
+                (_, None) => Some(format!("the package {name} isn't installed")),
+            }
+        });
+        files.chain(sysctls).chain(packages).next()
+    }
+}
+
+impl FileEffect {
+    fn difference(&self, found: &FileFacts) -> Option<&'static str> {
+        let exists = found.kind != FileKind::Absent;
+        match self {
+            Self::Removed => exists.then_some("is back"),
+            Self::Lines(lines) if !exists && lines.added.is_empty() => None,
+            _ if !exists => Some("is gone"),
+            Self::Link(target) => {
+                (found.target.as_ref() != Some(target)).then_some("leads elsewhere")
+            }
+            Self::Present(sha256) => {
+                (found.sha256.as_ref()? != sha256.as_ref()?).then_some("has other content")
+            }
+            Self::Lines(lines) => {
+                let now = lines_of(found.content.as_ref()?);
+                if !lines.added.is_subset(&now) {
+                    return Some("lacks a line that the run wrote");
+                }
+                (!lines.removed.is_disjoint(&now)).then_some("has a line that the run removed")
+            }
+        }
+    }
+}
+
+impl Lines {
+    fn written(mut self, text: &str, diff: Option<&str>) -> Self {
+        let all = lines_of(text);
+        self.added
+            .extend(diff.map_or_else(|| all.clone(), |diff| marked(diff, '+')));
+        self.removed.extend(marked(diff.unwrap_or_default(), '-'));
+        Self {
+            added: &self.added & &all,
+            removed: &self.removed - &all,
+        }
+    }
+
+    fn edited(mut self, line: Option<&str>, pattern: Option<&str>, diff: Option<&str>) -> Self {
+        // Only the host knows which of several matching lines was replaced.
+        let is_unaffected = |added: &String| !with_line(added, None, pattern).trim().is_empty();
+        self.added
+            .retain(|added| pattern.is_none() || is_unaffected(added));
+        self.added.extend(lines_of(line.unwrap_or_default()));
+        if let (None, Some(diff)) = (line, diff) {
+            self.removed.extend(&marked(diff, '-') - &marked(diff, '+'));
+        }
+        self.removed = &self.removed - &self.added;
+        self
+    }
+}
+
+fn lines_of(text: &str) -> BTreeSet<String> {
+    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    lines.map(str::to_owned).collect()
+}
+
+/// The lines of a unified diff that have this mark.
+fn marked(diff: &str, mark: char) -> BTreeSet<String> {
+    let hunks = diff.lines().skip_while(|line| !line.starts_with("@@"));
+    let lines = hunks.filter_map(|line| line.strip_prefix(mark));
+    lines.map(str::to_owned).collect()
+}
