@@ -85,6 +85,9 @@ pub struct UnfinishedRun {
     /// An overtaken run can still hold the lock of a host that was down in the meantime.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overtaken: Option<Overtaken>,
+    /// It was to rebuild a broken cluster, and the cluster has recovered without it.
+    #[serde(skip)]
+    pub is_needless: bool,
     /// The flags that make another command reach the same hosts.
     #[serde(skip)]
     pub flags: String,
@@ -142,7 +145,10 @@ impl UnfinishedRun {
             true => String::new(),
             false => "wait for that run; if it has died, ".to_owned(),
         };
-        text += &format!("{} continues it", command("resume"));
+        text += &match self.is_needless {
+            true => "the cluster has recovered, so don't continue that run".to_owned(),
+            false => format!("{} continues it", command("resume")),
+        };
         if summary.can_roll_back {
             text += &format!(", {} undoes it", command("rollback"));
         }

@@ -9,12 +9,14 @@ use std::sync::Arc;
 use runbook_model::event::Record;
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Newer;
+use runbook_model::guard::Verdict;
 use runbook_model::history::{Overtaken, RunSummary, UnfinishedRun};
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
 use tokio::task::JoinSet;
 
+use crate::execute::evaluate_planned;
 use crate::history::History;
 use crate::journal::{JournalError, parse_copy};
 use crate::state::RunState;
@@ -224,12 +226,13 @@ pub async fn unfinished_run<W: Observe>(world: &Arc<W>, view: &View) -> Option<U
     let Some(lock) = facts.iter().find_map(|facts| facts.lock.as_ref()) else {
         let mut last = facts.iter().filter_map(|facts| facts.last_run.as_deref());
         let last = last.find(|last| has_stopped_halfway(last))?;
-        return stopped_run(world, &hosts, cluster.unwrap_or(&last.cluster)).await;
+        return stopped_run(world, &hosts, cluster.unwrap_or(&last.cluster), view).await;
     };
     let (cluster, run) = (cluster.unwrap_or_default(), &lock.run);
     let survey = Survey::take(world, hosts, cluster, run).await;
     let journal = survey.newest_sound(None);
     let hosts = survey.involved(journal.as_ref().and_then(|j| j.state.plan.as_deref()));
+    let is_needless = is_needless(journal.as_ref(), view);
     let mut summary = journal.and_then(|journal| summarize(&journal.records));
     let cluster = summary
         .as_ref()
@@ -248,7 +251,23 @@ pub async fn unfinished_run<W: Observe>(world: &Arc<W>, view: &View) -> Option<U
         silent_s: survey.silence().map(|(_, silent_s)| silent_s),
         summary,
         overtaken,
+        is_needless,
         flags: String::new(),
+    })
+}
+
+/// Whether the gate would refuse to resume the run, because the cluster is no longer broken.
+fn is_needless(journal: Option<&JournalCopy>, view: &View) -> bool {
+    let state = journal.map(|journal| &journal.state);
+    let state = state.filter(|state| state.points_of_no_return == 0 && state.rollback.is_none());
+    let mut guards = state
+        .into_iter()
+        .flat_map(|state| &state.plan)
+        .flat_map(|plan| &plan.requires);
+    guards.any(|guard| {
+        guard.is_reason_for_loss()
+            && guard.is_binding()
+            && matches!(evaluate_planned(guard, &[], view), Verdict::Violated { .. })
     })
 }
 
@@ -261,13 +280,16 @@ async fn stopped_run<W: Observe>(
     world: &Arc<W>,
     hosts: &[HostName],
     cluster: &str,
+    view: &View,
 ) -> Option<UnfinishedRun> {
     let history = History::of_cluster(world, hosts, cluster).await;
     let mut runs = history.runs();
     runs.retain(has_stopped_halfway);
     while let Some(last) = runs.pop() {
         if history.overtaken(world, &last.run).await.is_none() {
+            let survey = Survey::take(world, hosts.to_vec(), cluster, &last.run).await;
             return Some(UnfinishedRun {
+                is_needless: is_needless(survey.newest_sound(None).as_ref(), view),
                 run: last.run.clone(),
                 summary: Some(last),
                 ..UnfinishedRun::default()

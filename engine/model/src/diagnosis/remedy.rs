@@ -6,7 +6,7 @@ use super::cluster::lacked_backup;
 use super::rebuild::{DECIDE, DISCARD, from_copy, histories, rebuild};
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
-use crate::data::{Kept, Stake};
+use crate::data::{DataCopy, Kept, Stake};
 use crate::guard::listed_member;
 use crate::host::HostName;
 use crate::plan::{Plan, PlannedGuard};
@@ -237,9 +237,15 @@ impl<'a> Situation<'a> {
             );
         }
         if let Some(backup) = lacked_backup(view) {
-            // Repairs would only spread the wrong data.
-            let restore = from_copy(&backup, view);
-            return Vec::from_iter(restore.filter(|_| !self.has(Cause::NotMounted)));
+            // An empty cluster isn't worth repairing. One with writes may be what someone wanted.
+            if view
+                .working_copies(view.specs.keys())
+                .iter()
+                .all(DataCopy::is_blank)
+            {
+                all.clear();
+            }
+            all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
         }
         all
     }

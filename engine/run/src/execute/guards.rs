@@ -16,7 +16,7 @@ const FIRST_PAUSE_MS: u64 = 200;
 const LONGEST_PAUSE_MS: u64 = 2_000;
 
 /// The verdict of a planned guard on a view, for the next hosts.
-pub(super) fn evaluate_planned(guard: &PlannedGuard, batch: &[HostName], view: &View) -> Verdict {
+pub(crate) fn evaluate_planned(guard: &PlannedGuard, batch: &[HostName], view: &View) -> Verdict {
     let verdict = if batch.is_empty() {
         evaluate(&guard.guard, view)
     } else {

@@ -40,6 +40,7 @@ use crate::world::World;
 
 use copies::HostCopies;
 use gate::Gate;
+pub(crate) use guards::evaluate_planned;
 use last_view::LastView;
 pub use locks::lock_hosts;
 

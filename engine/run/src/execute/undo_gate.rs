@@ -20,14 +20,34 @@ impl<W: World> Executor<W> {
     /// Refuses a rollback before it is recorded, so that the run stays as it has ended.
     pub(super) async fn refuse_rollback(&mut self) -> Option<RunEnd> {
         let stake = self.undo_stake();
-        if stake.hosts.is_empty() || self.options.overrides.contains_key(DISCARD_DATA) {
+        let started = Stake::of(&self.plan).filter(|stake| stake.kept == Kept::Elected);
+        if stake.hosts.is_empty() && started.is_none()
+            || self.options.overrides.contains_key(DISCARD_DATA)
+        {
             return None;
         }
         let specs = &self.plan.members;
         let view = observe(&self.world, &stake.needs(specs), specs, self.options.forks).await;
         let verdict = verdict_on_gaps(&self.undo_gaps(stake, &view));
-        let reason = self.undo_refusal(verdict.headline());
-        (!verdict.holds()).then_some(RunEnd::Refused { reason })
+        let reason = match verdict.holds() {
+            true => self.outage_of_undo(&started?.hosts, &view)?,
+            false => Self::undo_refusal(verdict.headline()),
+        };
+        Some(RunEnd::Refused { reason })
+    }
+
+    /// The undo of a start is a stop, and the cluster may need these members by now.
+    fn outage_of_undo(&self, started: &[HostName], view: &View) -> Option<String> {
+        let stopping = started
+            .iter()
+            .filter(|host| view.is_in_step(host) && self.state.touched_host(host));
+        let stopping: Vec<_> = stopping.map(HostName::as_str).collect();
+        (view.quorum().holds() && !view.quorum().survives_stop(stopping.len())).then(|| {
+            format!(
+                "the undo would stop {}, and the cluster would lose quorum",
+                stopping.join(", ")
+            )
+        })
     }
 
     /// Checks the undo of these hosts before it is sent.
@@ -56,7 +76,7 @@ impl<W: World> Executor<W> {
             let look = Look::on(&view, &stake);
             let gaps = self.undo_gaps(stake, &view);
             if self.judge(Some(step.number), &gaps)?.is_some() {
-                let why = self.undo_refusal(verdict_on_gaps(&gaps).headline());
+                let why = Self::undo_refusal(verdict_on_gaps(&gaps).headline());
                 return Ok(Some(RunFailure::UndoWouldLoseData(why)));
             }
             self.gate.undo = look;
@@ -65,11 +85,9 @@ impl<W: World> Executor<W> {
         Ok(None)
     }
 
-    fn undo_refusal(&self, loss: &str) -> String {
-        let run = &self.plan.run;
+    fn undo_refusal(loss: &str) -> String {
         format!(
-            "the undo would give up data: {loss}; to accept that, run \
-             `runbook rollback {run} --override {DISCARD_DATA} --reason TEXT`"
+            "the undo would give up data: {loss}; to accept that, add `--override {DISCARD_DATA} --reason TEXT` to `runbook rollback`"
         )
     }
 
