@@ -1,0 +1,1 @@
+"""Lets real etcd clusters live through random events, and judges what runbook does to them."""

@@ -1,0 +1,79 @@
+"""The members of a life, their inventory and their backups."""
+
+import json
+import subprocess
+from pathlib import Path
+
+from .endpoint import PASSWORD
+from .member import Member
+from .script import VERSIONS, Script
+from .system import ETCD, HOME
+
+NAME = "life"
+INVENTORY = HOME / "prod.inv"
+STORE = HOME / "backups" / NAME
+PKI = HOME / "pki" / NAME
+ARCHIVES = HOME / "archives"
+
+
+class Cluster:
+    def __init__(self, script: Script) -> None:
+        self.setup = setup = script.setup
+        # Installing takes seconds, so members only get their own programs if the life changes them.
+        self.installs = script.changes_version()
+        self.versions = [version for version in VERSIONS if version in str(script)]
+        self.members = [
+            Member(number, (HOME / f"etcd{number}" if self.installs else ETCD / setup.etcd) / "bin", PKI if setup.tls else None)
+            for number in range(1, setup.members + 1)
+        ]
+        # The members whose files a fault has ever changed.
+        self.tampered: set[Member] = set()
+
+    def running(self) -> list[Member]:
+        return [member for member in self.members if member.is_running()]
+
+    def write_inventory(self, login: bool) -> None:
+        hosts = [
+            f"{member.name} etcd_client_port={member.port} etcd_peer_port={member.port + 1} etcd_data_dir={member.data} "
+            f"etcd_pki_dir={member.home}/pki etcd_config={member.config} etcd_bin_dir={member.programs}"
+            for member in self.members
+        ]
+        settings = {"HEARTBEAT_INTERVAL": 50, "ELECTION_TIMEOUT": 500, "BCRYPT_COST": 4, "SNAPSHOT_COUNT": self.setup.snapshot_count}
+        variables = [
+            "ansible_connection=local",
+            f"etcd_cluster={NAME}",
+            "etcd_address=127.0.0.1",
+            f"etcd_scheme={'https' if self.setup.tls else 'http'}",
+            "etcd_service_manager=process",
+            "etcd_extra=" + json.dumps({f"ETCD_{name}": str(value) for name, value in settings.items()}),
+            "backup_keep=monthly 12m",
+            "patience=15s",
+        ]
+        if self.installs:
+            variables += ["etcd_install=archive", f"etcd_archive={ARCHIVES}"]
+        if login:
+            (HOME / "password").touch(mode=0o600)
+            (HOME / "password").write_text(PASSWORD)
+            variables += ["etcd_username=root", f"etcd_password_file={HOME}/password"]
+        INVENTORY.write_text("\n".join(["[etcd]", *hosts, "[etcd:vars]", *variables, ""]))
+
+
+def offer_archive(version: str) -> None:
+    archive = next((ETCD / version).glob("etcd-v*.tar.gz"))
+    if not (ARCHIVES / archive.name).exists():
+        ARCHIVES.mkdir(exist_ok=True)
+        (ARCHIVES / archive.name).symlink_to(archive)
+        with (ARCHIVES / "SHA256SUMS").open("a") as sums:
+            sums.write(Path(f"{archive}.sha256").read_text())
+
+
+def backups() -> dict[str, bytes]:
+    """The compressed snapshots in the store by name, oldest first."""
+    paths = sorted(STORE.glob("[0-9]*/snapshot.db.zst"))
+    return {path.parent.name: path.read_bytes() for path in paths if path.with_name("manifest.json").exists()}
+
+
+def unpack(backup: bytes) -> bytes:
+    """The snapshot in a backup, or nothing if it is damaged."""
+    result = subprocess.run(["zstd", "-dc"], input=backup, capture_output=True, check=False)
+    return b"" if result.returncode else result.stdout

@@ -1,0 +1,90 @@
+"""Just enough gRPC for one call on a connection.
+
+Starting etcdctl for each write would cost more than the cluster does, and etcd's JSON gateway refuses client certificates
+once users are enabled.
+"""
+
+import socket
+from collections import defaultdict
+from collections.abc import Iterator
+
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+DATA, HEADERS, RESET, SETTINGS, GO_AWAY, WINDOW_UPDATE = 0, 1, 3, 4, 7, 8
+END_STREAM, ACKNOWLEDGED, END_HEADERS = 1, 1, 4
+INITIAL_WINDOW_SIZE = b"\0\4"
+WINDOW = (1 << 30).to_bytes(4)
+
+
+class Refused(OSError):
+    """The server answered with an error."""
+
+
+class Message:
+    """The fields of a protobuf message, by number. etcd only uses varints and byte strings."""
+
+    def __init__(self, encoded: bytes) -> None:
+        self.numbers: dict[int, int] = defaultdict(int)
+        self.strings: dict[int, list[bytes]] = defaultdict(list)
+        rest = iter(encoded)
+        while tag := varint(rest):
+            value = varint(rest)
+            if tag & 7:
+                self.strings[tag >> 3].append(bytes(next(rest) for _ in range(value)))
+            else:
+                self.numbers[tag >> 3] = value
+
+    def text(self, field: int) -> str:
+        return b"".join(self.strings[field]).decode(errors="replace")
+
+    def messages(self, field: int) -> list["Message"]:
+        return [Message(encoded) for encoded in self.strings[field]]
+
+
+def varint(rest: Iterator[int]) -> int:
+    value = 0
+    for place, byte in enumerate(rest):
+        value |= (byte & 127) << (7 * place)
+        if byte < 128:
+            break
+    return value
+
+
+def with_length(text: str) -> bytes:
+    assert len(text) < 127, "protobuf and HPACK encode longer lengths differently"
+    return bytes([len(text)]) + text.encode()
+
+
+def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
+    return len(payload).to_bytes(3) + bytes([kind, flags]) + stream.to_bytes(4) + payload
+
+
+def call(connection: socket.socket, path: str, fields: tuple[str, ...], metadata: dict[str, str]) -> Message:
+    """Sends a request whose first fields are these strings."""
+    headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "127.0.0.1"}
+    headers |= {"content-type": "application/grpc", "te": "trailers"} | metadata
+    body = b"".join(bytes([number << 3 | 2]) + with_length(text) for number, text in enumerate(fields, 1))
+    connection.sendall(
+        PREFACE
+        + frame(SETTINGS, 0, 0, INITIAL_WINDOW_SIZE + WINDOW)
+        + frame(WINDOW_UPDATE, 0, 0, WINDOW)
+        + frame(HEADERS, END_HEADERS, 1, b"".join(b"\0" + with_length(name) + with_length(value) for name, value in headers.items()))
+        + frame(DATA, END_STREAM, 1, len(body).to_bytes(5) + body)
+    )
+    return receive(connection)
+
+
+def receive(connection: socket.socket) -> Message:
+    """A call that fails has no message, so its status needn't be decoded."""
+    data = b""
+    with connection.makefile("rb") as reader:
+        while len(head := reader.read(9)) == 9:
+            kind, flags, payload = head[3], head[4], reader.read(int.from_bytes(head[:3]))
+            if kind == DATA:
+                data += payload
+                if len(data) == 5 + int.from_bytes(data[1:5]):
+                    return Message(data[5:])
+            elif kind == SETTINGS and not flags & ACKNOWLEDGED:
+                connection.sendall(frame(SETTINGS, ACKNOWLEDGED, 0, b""))
+            elif kind in (RESET, GO_AWAY) or (kind == HEADERS and flags & END_STREAM):
+                raise Refused
+    raise ConnectionResetError
