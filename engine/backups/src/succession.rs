@@ -6,6 +6,7 @@ use runbook_model::snapshot::KnownBackup;
 use crate::backup::Backup;
 use crate::backups::Backups;
 use crate::database::{describe_file, search_file};
+use crate::error::BackupError;
 use crate::listing::Listing;
 use crate::manifest::Manifest;
 use crate::plain_snapshot::PlainSnapshot;
@@ -30,6 +31,11 @@ impl Manifest {
 }
 
 impl Backup {
+    /// False if it may be sound.
+    fn is_damaged(&self) -> bool {
+        matches!(self.verify(), Err(BackupError::Unusable(found)) if found.doubt.is_none())
+    }
+
     fn known(&self) -> KnownBackup {
         KnownBackup {
             id: self.id.clone(),
@@ -58,13 +64,32 @@ impl Listing {
     }
 
     /// The backups that a recovery has to consider: the latest one, and the one that it fell from.
-    pub fn to_compare(&self, latest: &Backup) -> Vec<KnownBackup> {
-        let earlier = self.fell_from(&latest.manifest).map(Backup::known);
-        let latest = KnownBackup {
-            is_latest: earlier.is_none(),
-            ..latest.known()
-        };
-        [latest].into_iter().chain(earlier).collect()
+    /// Those that are `worth_verifying` are passed over if they are damaged.
+    pub fn into_compared(
+        mut self,
+        worth_verifying: impl Fn(&Manifest) -> bool,
+    ) -> Vec<KnownBackup> {
+        let mut is_suspect = false;
+        while let Some(latest) = self.backups.first() {
+            let both: Vec<_> = [latest]
+                .into_iter()
+                .chain(self.fell_from(&latest.manifest))
+                .collect();
+            is_suspect |= both.len() > 1;
+            let Some(damaged) = both
+                .iter()
+                .find(|b| worth_verifying(&b.manifest) && b.is_damaged())
+            else {
+                let known = |backup: &&Backup| KnownBackup {
+                    is_latest: !is_suspect,
+                    ..backup.known()
+                };
+                return both.iter().map(known).collect();
+            };
+            let id = damaged.id.clone();
+            self.backups.retain(|backup| backup.id != id);
+        }
+        Vec::new()
     }
 }
 
@@ -75,22 +100,23 @@ impl Backups {
         let is_advised = listing
             .fell_from(&latest.manifest)
             .is_some_and(|b| b.id == backup.id);
-        let next = listing
-            .backups
-            .iter()
-            .take_while(|b| b.id != backup.id)
-            .last()?;
+        let at = listing.backups.iter().position(|b| b.id == backup.id)?;
+        let is_useless = |b: &Backup| self.is_cheap_to_read(b.manifest.size) && b.is_damaged();
+        let next = listing.backups[..at].iter().rfind(|b| !is_useless(b))?;
         let later = if is_advised { latest } else { next };
         let pair = [later, backup].map(Backup::known);
         let [later, earlier] = self.with_content(&pair).unwrap_or(pair);
         gap(&later, &earlier).map(|gap| gap.risk())
     }
 
+    const fn is_cheap_to_read(&self, size: u64) -> bool {
+        matches!(self.store(), Store::Directory(_)) && size <= UNPACKED_BYTES
+    }
+
     /// An emptied cluster keeps its id, and a small one soon passes its old revision. Only the keys
     /// show that. None if they aren't cheap to read.
     fn with_content(&self, pair: &[KnownBackup; 2]) -> Option<[KnownBackup; 2]> {
-        let is_cheap = |backup: &KnownBackup| backup.size <= UNPACKED_BYTES;
-        if !(matches!(self.store(), Store::Directory(_)) && pair.iter().all(is_cheap)) {
+        if !pair.iter().all(|backup| self.is_cheap_to_read(backup.size)) {
             return None;
         }
         let [mut later, mut earlier] = pair.clone();

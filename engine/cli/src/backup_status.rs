@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use runbook_backups::{BackupError, Backups, Listing, answered_requests};
 use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
+use runbook_model::stored::DiskReading;
 use runbook_monitor::BackupStatus;
 use runbook_text::file::{dir_of, replace};
 use sha2::{Digest as _, Sha256};
@@ -21,11 +22,18 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 /// A backup that is further in the future would hide that no new ones are taken.
 const CLOCK_TOLERANCE_S: i64 = 3600;
 
-/// Also returns the backups that a recovery has to consider, among the backups from before `until`.
+/// Where the cluster was when its members answered.
+#[derive(Clone, Copy)]
+pub struct Seen {
+    pub at: Timestamp,
+    pub revision: i64,
+}
+
+/// Also returns the backups that a recovery has to consider.
 pub fn read(
     backups: Backups,
     settings: &BackupSettings,
-    until: Timestamp,
+    seen: Seen,
     is_patient: bool,
     environment: &Environment,
 ) -> (BackupStatus, Vec<KnownBackup>) {
@@ -59,7 +67,7 @@ pub fn read(
     };
     (
         status,
-        listing.map_or_else(Vec::new, |listing| to_compare(&listing, until)),
+        listing.map_or_else(Vec::new, |listing| to_compare(listing, seen, is_patient)),
     )
 }
 
@@ -96,12 +104,16 @@ fn newest(listing: &Listing) -> i64 {
     times.max().unwrap_or(0)
 }
 
-fn to_compare(listing: &Listing, until: Timestamp) -> Vec<KnownBackup> {
+fn to_compare(mut listing: Listing, seen: Seen, is_patient: bool) -> Vec<KnownBackup> {
     // Manifests have whole seconds. A backup from after the members answered is ahead of them.
-    let is_earlier = |at: Timestamp| at.as_second() < until.as_second();
-    let mut backups = listing.backups.iter();
-    let latest = backups.find(|backup| backup.manifest.taken_at().is_some_and(is_earlier));
-    latest.map_or_else(Vec::new, |latest| listing.to_compare(latest))
+    let is_earlier = |at: Timestamp| at.as_second() < seen.at.as_second();
+    listing
+        .backups
+        .retain(|backup| backup.manifest.taken_at().is_some_and(is_earlier));
+    listing.into_compared(|manifest| {
+        manifest.revision > seen.revision
+            && (is_patient || manifest.size <= DiskReading::QUICK_BYTES)
+    })
 }
 
 /// Journals don't show all failures: a run has none if it's refused, or can't reach the store.

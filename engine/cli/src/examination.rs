@@ -20,6 +20,7 @@ use runbook_run::{gather_evidence, observe, unfinished_run};
 use runbook_world::RealWorld;
 
 use crate::args::{ConnectionArgs, InventoryArgs};
+use crate::backup_status::Seen;
 use crate::command_line::{cluster_flags, extra_flags};
 use crate::discovery::Discovery;
 use crate::environment::Environment;
@@ -79,12 +80,18 @@ pub async fn examine(
             ..run
         });
     // Without quorum, no backup can be ahead of the view because of writes since.
-    let until = if view.quorum().holds() {
-        started
-    } else {
-        Timestamp::MAX
+    let revisions = view.cluster.serving().map(|(_, status)| status.revision);
+    let seen = match revisions.max().filter(|_| view.quorum().holds()) {
+        Some(revision) => Seen {
+            at: started,
+            revision,
+        },
+        None => Seen {
+            at: Timestamp::MAX,
+            revision: 0,
+        },
     };
-    let (backups, known) = read_backups(args, until, is_deep, environment).unzip();
+    let (backups, known) = read_backups(args, seen, is_deep, environment).unzip();
     view.backups = known.unwrap_or_default();
     gather_evidence(&world, &mut view, is_deep).await;
     let findings = diagnose(&view);
@@ -97,7 +104,7 @@ pub async fn examine(
 
 fn read_backups(
     args: &ExaminedCluster,
-    until: Timestamp,
+    seen: Seen,
     is_patient: bool,
     environment: &Environment,
 ) -> Option<(BackupStatus, Vec<KnownBackup>)> {
@@ -108,7 +115,7 @@ fn read_backups(
     Some(backup_status::read(
         backups,
         &settings,
-        until,
+        seen,
         is_patient,
         environment,
     ))

@@ -179,10 +179,7 @@ impl Files for LocalFiles {
             let listing = listing
                 .map_err(|error| error.to_string())?
                 .unwrap_or_default();
-            Ok(listing
-                .backups
-                .first()
-                .map_or_else(Vec::new, |latest| listing.to_compare(latest)))
+            Ok(listing.into_compared(|_| true))
         };
         // `skipped_backups` reports a store that can't be read.
         self.compared.get_or_init(read).clone().unwrap_or_default()

@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::action::Action;
-use crate::data::Loss;
+use crate::data::{Loss, ReplayBase};
 use crate::guard::{Guard, Verdict};
 use crate::host::{HostName, MemberSpec};
 use crate::program::Program;
 use crate::quorum::Quorum;
+use crate::snapshot::KnownBackup;
 
 /// A run, decided before it starts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -141,6 +142,22 @@ impl Plan {
     pub fn pending_step_before(&self, number: usize) -> Option<&PlanStep> {
         let mut earlier = self.steps().take_while(|step| step.number < number);
         earlier.find(|step| step.skipped.is_none() && step.changing_hosts().next().is_some())
+    }
+
+    /// The backups that the run applies a log to. Without them, that log seems useless.
+    pub fn replay_bases(&self) -> Vec<KnownBackup> {
+        let bases = self.actions().filter_map(|planned| match &planned.action {
+            Action::SaveSnapshot {
+                onto: Some(ReplayBase::Backup { path }),
+                ..
+            } => Some(KnownBackup {
+                id: path.clone(),
+                path: path.clone(),
+                ..KnownBackup::default()
+            }),
+            _ => None,
+        });
+        bases.collect()
     }
 
     /// Whether the run does nothing but save snapshots.

@@ -113,6 +113,8 @@ pub enum Presence {
     /// The key was written at that revision, but with another value.
     OtherValue,
     Missing,
+    /// The key has a later value, and its history is compacted.
+    Overwritten,
     /// The copy has reached that revision, and shows nothing for or against the write.
     Possible,
 }
@@ -132,7 +134,7 @@ impl Write {
             (Some(own), true) if revision == own => Presence::Present,
             (Some(own), false) if revision == own => Presence::OtherValue,
             (Some(own), _) if revision < own => Presence::Missing,
-            _ => Presence::Possible,
+            _ => Presence::Overwritten,
         }
     }
 }

@@ -121,6 +121,21 @@ fn last_live_put(writes: &[Write]) -> Option<&Write> {
         .rfind(|w| w.digest.is_some() && !is_replaced(w))
 }
 
+/// Whether `copy` has neither the last put of `other`, nor a later value of that key.
+pub(super) fn lacks_last_key(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> bool {
+    let logged = other
+        .pending_writes
+        .last()
+        .and_then(|last| other.log?.last_puts.get(&last.index));
+    let last = logged.or_else(|| last_live_put(other.database.writes()));
+    last.is_some_and(|put| {
+        !matches!(
+            presence(copy, put),
+            Some(Presence::Present | Presence::Overwritten)
+        )
+    })
+}
+
 /// How it shows that `copy` has passed a write of `other` without having it.
 fn fork(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> Option<String> {
     let writes = other.database.writes().iter();

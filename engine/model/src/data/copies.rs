@@ -6,6 +6,7 @@ use super::{DataCopy, ReplayBase, Source};
 use crate::agreement::Agreement;
 use crate::cluster::MemberStatus;
 use crate::facts::DataDirFacts;
+use crate::guard::listed_member;
 use crate::host::HostName;
 use crate::stored::{Presence, StoredData, StoredDatabase, StoredLog};
 use crate::view::View;
@@ -124,7 +125,7 @@ impl View {
         let backups = self
             .backups
             .iter()
-            .filter(|b| b.cluster_id == log.cluster_id);
+            .filter(|b| [0, log.cluster_id].contains(&b.cluster_id));
         let of_backups = backups.filter_map(|backup| {
             let path = backup.path.clone();
             Some((ReplayBase::Backup { path }, backup.database.as_ref()?))
@@ -180,6 +181,7 @@ impl View {
             cluster_id: status.map(|s| s.cluster_id).or(logged_id).unwrap_or(0),
             database,
             is_serving: status.is_some(),
+            is_unlisted: self.cluster.membership().is_some() && listed_member(host, self).is_none(),
             is_working: status.is_some_and(|status| status.leader != 0),
             time_s: stored
                 .and_then(|s| s.changed_s)

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::compare::lacks_last_key;
 use super::{Comparison, compare};
 use crate::facts::DataDirOrigin;
 use crate::host::HostName;
@@ -78,6 +79,8 @@ pub struct DataCopy<'a> {
     pub is_serving: bool,
     /// The member also has a leader, so clients can write.
     pub is_working: bool,
+    /// The cluster doesn't list its host as a member.
+    pub is_unlisted: bool,
     /// When it was saved or last changed, in seconds since the epoch. A backup's name has its time.
     pub time_s: Option<i64>,
     /// The restore that created its cluster, and when that was.
@@ -153,6 +156,8 @@ impl<'a> DataCopy<'a> {
             }
             // A cluster of one isn't the minority that a restore has left behind.
             _ if other.database.member_ids.len() == 1 => false,
+            // The restore included this host, but never saw this data, so no one has given it up.
+            _ if !other.is_unlisted && lacks_last_key(self, other) => false,
             (_, _, Some((_, at_s))) => match last_write.zip(at_s) {
                 Some((write, at_s)) => write.was_started_by(at_s + 1),
                 None => other.database.revision <= self.database.revision,

@@ -240,11 +240,14 @@ impl Stake {
         for voter in &mut voters {
             voter.database.found = Found::default();
         }
-        let outvoted = confirmed.filter_map(|copy| {
-            let lacking = voters.iter().filter_map(|voter| Gap::between(voter, &copy));
-            let mut lacking = lacking.filter(|gap| gap.needs_consent && !gap.is_unknown());
-            lacking.nth(quorum(view.quorum().voters) - 1)
-        });
+        // A member that works as a cluster of its own isn't affected.
+        let outvoted = confirmed
+            .filter(|copy| !copy.is_working)
+            .filter_map(|copy| {
+                let lacking = voters.iter().filter_map(|voter| Gap::between(voter, &copy));
+                let mut lacking = lacking.filter(|gap| gap.needs_consent && !gap.is_unknown());
+                lacking.nth(quorum(view.quorum().voters) - 1)
+            });
         outvoted.collect()
     }
 }

@@ -29,6 +29,12 @@ const CAUSES: &[(&str, Cause)] = &[
     ("wal: file not found", Cause::DamagedLog),
     ("failed to read WAL", Cause::DamagedLog),
     ("failed to open WAL", Cause::DamagedLog),
+    ("read wal error", Cause::DamagedLog),
+    ("open wal error", Cause::DamagedLog),
+    (
+        "recovering backend from snapshot error",
+        Cause::DamagedDatabase,
+    ),
     ("failed to open database", Cause::DamagedDatabase),
     (
         "failed to find database snapshot file",

@@ -150,6 +150,11 @@ impl Member<'_> {
         if let Some(finding) = self.started_anew() {
             return finding;
         }
+        let stored = view.stored_data(host);
+        let unfit = stored.and_then(|s| mismatch(s.sound_database()?, s.log.as_ref()?));
+        if let Some((cause, evidence)) = unfit {
+            return cannot_start(cause).shown_by([evidence]);
+        }
         let probes = view.cluster.members.values();
         let running = probes.filter(|p| p.has_no_leader() || matches!(p, MemberProbe::Serving(_)));
         if running.count() >= quorum(view.quorum().voters) {

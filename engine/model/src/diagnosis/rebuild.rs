@@ -1,6 +1,9 @@
 //! Which copy a cluster is rebuilt from, or between which copies a person has to choose.
 
+use std::collections::BTreeMap;
+
 use super::remedy::{Override, Remedies, Remedy};
+use crate::agreement::Agreement;
 use crate::data::{DISCARD_DATA, DataCopy, Gap, Source};
 use crate::host::HostName;
 use crate::snapshot::KnownBackup;
@@ -79,6 +82,23 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
         ),
     };
     out.not_chosen.push((format!("{runbook}.etcdrb"), why));
+}
+
+/// If members that work have different data and no majority agrees: one choice for each hash.
+pub(super) fn between_hashes(view: &View) -> Vec<Vec<Remedy>> {
+    if view.cluster.agreement(&[]) != Agreement::NoMajority {
+        return Vec::new();
+    }
+    let mut by_hash: BTreeMap<u32, Vec<Remedy>> = BTreeMap::new();
+    for (host, status) in view.cluster.serving() {
+        if let Some((hash, copy)) = status.hash.zip(view.usable_data(host)) {
+            by_hash
+                .entry(hash.hash)
+                .or_default()
+                .extend(from_copy(&copy, view));
+        }
+    }
+    by_hash.into_values().collect()
 }
 
 /// What has to happen before it is known what a host's disk has.

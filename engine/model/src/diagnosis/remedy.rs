@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::cluster::lacked_backup;
-use super::rebuild::{DECIDE, DISCARD, from_copy, histories, rebuild};
+use super::rebuild::{DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild};
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
 use crate::data::{DataCopy, Kept, Stake};
@@ -77,7 +77,12 @@ impl Remedy {
         // A restore asks no more than its question, but here the operator hasn't chosen it.
         let mut losses = plan.losses.iter();
         let loses = losses.any(|loss| loss.lacks.is_some() && loss.until.is_some());
-        if loses && Stake::of(plan).is_some_and(|stake| stake.is_chosen()) {
+        let discards = Stake::of(plan).is_some_and(|stake| match stake.kept {
+            // Clients can write between the snapshot and the stop.
+            Kept::Survivor { .. } => plan.quorum_before.holds(),
+            _ => loses && stake.is_chosen(),
+        });
+        if discards && !needed.contains(&DISCARD) {
             needed.push(DISCARD);
         }
         needed.dedup();
@@ -123,6 +128,7 @@ pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
     if view.quorum().holds() {
         return Remedies {
             candidates: situation.with_quorum(),
+            choices: between_hashes(view),
             ..Remedies::default()
         };
     }
@@ -132,6 +138,14 @@ pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
 fn names(hosts: &[&HostName]) -> String {
     let names: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
     names.join(", ")
+}
+
+/// How many of these members have the same cluster id on their disks, or may have.
+fn largest_cluster(hosts: Vec<&HostName>, view: &View) -> usize {
+    let id = |host| view.held_data(host).map_or(0, |copy| copy.cluster_id);
+    let ids: Vec<_> = hosts.into_iter().map(id).collect();
+    let size = |id: &u64| ids.iter().filter(|other| [0, *id].contains(other)).count();
+    ids.iter().map(size).max().unwrap_or(0)
 }
 
 struct Situation<'a> {
@@ -293,9 +307,11 @@ impl<'a> Situation<'a> {
     fn replacements(&self, lost: &[&HostName]) -> Vec<Remedy> {
         let view = self.view;
         let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
-        let (running, mut failed): (Vec<&HostName>, Vec<_>) = lost
-            .iter()
-            .partition(|host| view.cluster.status(host).is_some());
+        let (running, mut failed): (Vec<&HostName>, Vec<_>) = lost.iter().partition(|host| {
+            view.cluster
+                .status(host)
+                .is_some_and(|s| Some(s.cluster_id) == view.cluster.main_cluster_id())
+        });
         failed.retain(|host| listed_member(host, view).is_some());
         failed.extend(&unfinished);
         let mut all = Vec::new();
@@ -399,7 +415,9 @@ impl<'a> Situation<'a> {
                 .first()
                 .map(|gap| ("start.etcdrb".to_owned(), gap.risk())),
         );
-        if view.lacks_voters() || saveable.count() >= needed && outvoted.is_empty() {
+        if view.lacks_voters()
+            || largest_cluster(saveable.collect(), view) >= needed && outvoted.is_empty()
+        {
             // Nothing has to be rebuilt: once enough members run, the cluster repairs itself.
             let waiting = self.hosts(|cause| cause == Cause::WaitsForQuorum).len();
             let is_enough = waiting + self.startable().len() >= needed && !view.lacks_voters();

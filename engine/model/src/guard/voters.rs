@@ -33,8 +33,8 @@ impl View {
         }
     }
 
-    /// Counts the members among `leaving` as down if they run another cluster than a majority that
-    /// has quorum. The cluster already does without them.
+    /// Counts the members as down that run another cluster than a majority with quorum, if one of
+    /// them is `leaving`. The cluster already does without them.
     pub(super) fn without_strays(&self, leaving: &[HostName]) -> Cow<'_, Self> {
         let mut view = Cow::Borrowed(self);
         let main = self.cluster.main_cluster_id();
@@ -42,7 +42,8 @@ impl View {
             let status = self.cluster.status(host);
             status.is_some_and(|status| Some(status.cluster_id) != main) && self.quorum().holds()
         };
-        for host in leaving.iter().filter(is_stray) {
+        let is_repair = leaving.iter().any(|host| is_stray(&host));
+        for host in self.specs.keys().filter(|host| is_repair && is_stray(host)) {
             let (cause, detail) = (SilentCause::Down, "it runs another cluster".to_owned());
             let members = &mut view.to_mut().cluster.members;
             members.insert(host.clone(), MemberProbe::Silent { cause, detail });

@@ -287,13 +287,13 @@ fn furthest_ahead() {
         &guard(1),
         &behind,
         "violated",
-        "`etcd1` is at revision 90, `etcd2` at revision 100: the 10 revisions after it would be lost",
+        "`etcd2` is at revision 100, `etcd1` at revision 90: 10 revisions would be lost",
     );
     expect(
         &guard(3),
         &behind,
         "violated",
-        "the revision after it would be lost",
+        "1 revision would be lost",
     );
     let mut alone = behind;
     stop(&mut alone, 2);

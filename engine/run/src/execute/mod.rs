@@ -461,7 +461,11 @@ impl<W: World> Executor<W> {
     async fn check_requirements(&mut self) -> Result<Flow, RunError> {
         let plan = self.plan.clone();
         let guards: Vec<_> = plan.requires.iter().collect();
-        let Some(view) = self.fresh_view(&guards, Needs::default()).await? else {
+        let more = Needs {
+            backups: plan.replay_bases(),
+            ..Needs::default()
+        };
+        let Some(view) = self.fresh_view(&guards, more).await? else {
             return Ok(Flow::Failed(RunFailure::Interrupted));
         };
         Ok(self.check_guards(None, &guards, &[], &view)?.into())

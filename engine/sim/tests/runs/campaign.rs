@@ -67,10 +67,11 @@ fn set_enabled(step: &mut PlanStep, enabled_after: bool) {
     }
 }
 
-/// A restore that can be rolled back after clients have written to the new cluster.
+/// A restore that asks its question last. If it fails before that, no one has accepted the loss.
 fn unsafe_restore() -> Campaign {
     let before = cluster(3);
-    let plan = restore_plan(&specs(3), &before);
+    let mut plan = restore_plan(&specs(3), &before);
+    plan.items.sort_by_key(|item| matches!(item, PlanItem::Confirm { .. }));
     Campaign::new(vec![start("a healthy cluster", before, plan)])
 }
 
@@ -172,6 +173,16 @@ fn a_counterexample_can_be_repeated_by_its_id() {
             again.counterexamples
         );
     }
+}
+
+#[test]
+fn a_restore_without_a_point_of_no_return_is_not_undone_over_new_writes() {
+    let before = cluster(3);
+    let plan = restore_plan(&specs(3), &before);
+    let campaign = Campaign::new(vec![start("a healthy cluster", before, plan)]);
+    let mut found = campaign.run(&campaign.ids(7, 120)).counterexamples;
+    found.retain(|example| example.breach.rule == SafetyRule::Writes);
+    assert_eq!(found, []);
 }
 
 /// Only one of five faults breaks the rule.
