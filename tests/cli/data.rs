@@ -105,6 +105,62 @@ fn a_restore_loses_only_what_its_plan_has_shown() {
     assert_eq!(count(&cluster, "new"), 3);
 }
 
+/// Writes `restore.etcdrb` as a user's runbook that pauses on failure, with one more step.
+fn own_restore(cluster: &LocalCluster, before: &str, program: &str) {
+    let shipped = cluster.succeeds(&["view", "restore"]).stdout;
+    let (before, root) = (
+        format!("step \"{before}\""),
+        cluster.sandbox.path().display(),
+    );
+    let step = format!(
+        "step \"Own\" on members rolling 1 {{\nshell \"cd {root}; {program}\"\n}}\n{before}"
+    );
+    let text = shipped
+        .replace(&before, &step)
+        .replace("rollback before irreversible, else pause", "pause");
+    cluster.sandbox.write("own.etcdrb", text.as_bytes());
+}
+
+#[test]
+fn a_refusal_after_the_stop_starts_the_members_again() {
+    let cluster = deployed(3, "");
+    ends_with(0, &cluster, "exec backup");
+    put(&cluster, "new", 3);
+    cluster.etcdctl(&["defrag", "--cluster"]);
+    cluster.kill(2);
+    cluster.kill(3);
+    fs::rename(file(&cluster, 2, ""), cluster.sandbox.path().join("member")).unwrap();
+    own_restore(
+        &cluster,
+        "Move old data away",
+        "test ! -e member || mv member e2/data",
+    );
+    let pid = cluster.pid(1);
+    let text = ends_with(5, &cluster, "exec own.etcdrb --yes -q");
+    assert!(text.contains("`etcd2` is at revision 6"), "{text}");
+    assert!(![None, pid].contains(&cluster.pid(1)), "{text}");
+    start(&cluster, 2);
+    put(&cluster, "later", 1);
+    assert_eq!(count(&cluster, "new"), 3);
+}
+
+#[test]
+fn repair_counts_the_data_that_a_failed_run_has_moved_away() {
+    let cluster = deployed(1, "");
+    ends_with(0, &cluster, "exec backup");
+    put(&cluster, "new", 3);
+    own_restore(&cluster, "Restore", "false");
+    ends_with(
+        2,
+        &cluster,
+        "exec own.etcdrb --yes --override restore-over-live --reason test",
+    );
+    assert!(ends_with(3, &cluster, "repair --yes").contains("--override discard-data"));
+    ends_with(5, &cluster, "rollback last --yes");
+    put(&cluster, "later", 1);
+    assert_eq!(count(&cluster, "new"), 3);
+}
+
 #[test]
 fn the_undo_of_a_deploy_spares_the_keys_of_clients() {
     let cluster = deployed(1, "");

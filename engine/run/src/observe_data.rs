@@ -59,7 +59,10 @@ async fn read_disks<W: Observe>(
 ) {
     let mut tasks = JoinSet::new();
     for (host, query) in queries {
-        let (world, spec) = (world.clone(), view.specs[&host].clone());
+        let (world, mut spec) = (world.clone(), view.specs[&host].clone());
+        if let Some(dir) = view.stranded_dir(&host) {
+            dir.clone_into(&mut spec.data_dir);
+        }
         tasks.spawn(async move { (host, world.stored_data(&spec, query).await) });
     }
     view.stored.extend(tasks.join_all().await);

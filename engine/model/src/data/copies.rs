@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use super::{DataCopy, ReplayBase, Source};
 use crate::agreement::Agreement;
 use crate::cluster::MemberStatus;
+use crate::event::RunEnd;
 use crate::facts::DataDirFacts;
 use crate::guard::listed_member;
 use crate::host::HostName;
@@ -27,6 +28,26 @@ impl View {
         let (dirs, found) = (self.specs.get(host)?.data_dirs(), self.facts(host)?);
         let mut dirs = dirs.iter().filter_map(|dir| found.data_dirs.get(dir));
         dirs.find_map(|dir| dir.missing_mount.as_deref())
+    }
+
+    /// The last run on a host, and where it has moved the member's data, if it stopped halfway.
+    pub(crate) fn moved_by_unfinished_run(&self, host: &HostName) -> Option<(&str, &str)> {
+        let last = self.facts(host)?.last_run.as_deref()?;
+        let is_finished = matches!(
+            last.end,
+            Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
+        );
+        let mut moved = self.data_dir(host)?.aside.iter();
+        let path = moved.find(|path| !is_finished && path.contains(&last.run))?;
+        Some((&last.run, path))
+    }
+
+    /// The directory that is read instead of a member's empty one: a run has moved the data there, and
+    /// has left the cluster down. That data counts as given up, but no run recovers from it.
+    pub fn stranded_dir(&self, host: &HostName) -> Option<&str> {
+        let (_, path) = self.moved_by_unfinished_run(host)?;
+        let is_left = self.facts(host)?.lock.is_none() && !self.quorum().holds();
+        (is_left && !self.data_dir(host)?.has_member).then_some(path)
     }
 
     pub fn log_damage(&self, host: &HostName) -> Option<&str> {
@@ -82,7 +103,9 @@ impl View {
     /// The most that can be taken from a member: through its API, from its database, or by applying
     /// its log to any database that the log continues.
     pub fn usable_data<'a>(&'a self, host: &'a HostName) -> Option<DataCopy<'a>> {
-        let stored = self.stored_data(host);
+        let stored = self
+            .stored_data(host)
+            .filter(|_| self.stranded_dir(host).is_none());
         let log = stored.and_then(|stored| stored.log.as_ref());
         let on_disk = stored.and_then(StoredData::sound_database);
         let is_continued = log

@@ -20,6 +20,7 @@ impl View {
             let is_written = self.cluster.status(host).is_some_and(|s| s.leader != 0);
             let is_whole = match needs.disks {
                 DiskReading::None => return None,
+                _ if self.stranded_dir(host).is_some() => return Some(DiskQuery::Header),
                 DiskReading::Headers => false,
                 DiskReading::Quick => dir.bytes <= DiskReading::QUICK_BYTES,
                 DiskReading::All => true,

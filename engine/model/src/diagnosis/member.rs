@@ -200,8 +200,9 @@ impl Member<'_> {
                 .data_dir(&self.spec.host)
                 .and_then(|dir| dir.aside.first());
             let summary = format!("down: it has no data in {}", self.spec.data_dir);
-            return Finding::new(Cause::NoData, summary)
-                .shown_by(moved.map(|dir| format!("{dir} may hold earlier data; it wasn't read")));
+            return Finding::new(Cause::NoData, summary).shown_by(
+                moved.map(|dir| format!("{dir} may hold earlier data; to use it, move it back")),
+            );
         }
         let logged = complaint(&facts.log);
         let quoted = logged.as_ref().map(|(_, text)| quote(text));

@@ -109,7 +109,7 @@ fn reading_task(host: &HostName, view: &View) -> Option<String> {
         ));
     }
     match view.stored.get(host) {
-        _ if view.cluster.status(host).is_some() => None,
+        _ if view.cluster.status(host).is_some() || view.stranded_dir(host).is_some() => None,
         Some(Err(_)) => Some(format!(
             "make the data of {host} readable: it may be the newest"
         )),

@@ -9,7 +9,6 @@ use super::{
     access, certificates, data, disk, etcd_servers, hints, installation, members, membership,
     network, restored, sizing, snapshot_content, snapshot_owner, version_change, versions,
 };
-use crate::event::RunEnd;
 use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool};
 use crate::host::{HostName, MemberSpec};
 use crate::units::bytes;
@@ -440,22 +439,6 @@ fn clocks_agree(hosts: &[HostName], view: &View) -> Verdict {
     }
 }
 
-/// The last run on a host, and where it has moved the member's data, if it stopped halfway.
-fn moved_by_unfinished_run<'a>(
-    host: &'a HostName,
-    view: &'a View,
-) -> Option<(&'a HostName, &'a str, &'a str)> {
-    let facts = view.facts(host)?;
-    let last = facts.last_run.as_deref()?;
-    let is_finished = matches!(
-        last.end,
-        Some(RunEnd::Done { .. } | RunEnd::RolledBack { .. })
-    );
-    let mut moved = facts.data_dirs.values().flat_map(|dir| &dir.aside);
-    let path = moved.find(|path| !is_finished && path.contains(&last.run))?;
-    Some((host, &last.run, path))
-}
-
 fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
     if let Some((host, status)) = members
         .iter()
@@ -469,9 +452,9 @@ fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
             hints::CLUSTER_EXISTS,
         );
     }
-    if let Some((host, run, path)) = members
+    if let Some((host, (run, path))) = members
         .iter()
-        .find_map(|h| moved_by_unfinished_run(h, view))
+        .find_map(|h| Some((h, view.moved_by_unfinished_run(h)?)))
     {
         return violated_help(
             format!("run {run} has moved the data on `{host}` to {path}, and hasn't finished"),

@@ -289,12 +289,7 @@ fn furthest_ahead() {
         "violated",
         "`etcd2` is at revision 100, `etcd1` at revision 90: 10 revisions would be lost",
     );
-    expect(
-        &guard(3),
-        &behind,
-        "violated",
-        "1 revision would be lost",
-    );
+    expect(&guard(3), &behind, "violated", "1 revision would be lost");
     let mut alone = behind;
     stop(&mut alone, 2);
     expect(&guard(3), &alone, "holds", "`etcd3` is at revision 99");

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use runbook_model::action::{Action, ServiceState};
+use runbook_model::cluster::MemberProbe;
 use runbook_model::data::{DISCARD_DATA, DataEffect, Gap, Kept, Stake};
 use runbook_model::event::Event;
 use runbook_model::guard::{Verdict, verdict_on_gaps};
@@ -217,10 +218,11 @@ impl<W: World> Executor<W> {
             .snapshots
             .extend(snapshot.map(|path| (path.to_owned(), None)));
         let view = self.fresh_view(&[], needs).await?;
-        let serving = view.iter().flat_map(|view| view.cluster.serving());
-        self.gate
-            .running
-            .extend(serving.map(|(host, _)| host.clone()));
+        for (host, probe) in view.iter().flat_map(|view| &view.cluster.members) {
+            if matches!(probe, MemberProbe::Serving(_)) || probe.has_no_leader() {
+                self.gate.running.insert(host.clone());
+            }
+        }
         Ok(view)
     }
 

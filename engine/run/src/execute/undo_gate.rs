@@ -114,6 +114,7 @@ impl<W: World> Executor<W> {
         let is_at_risk = |host: &HostName| {
             let moves = self.moves_of_undo(host);
             moves.iter().any(|action| takes_effect(action, host, view))
+                && view.stranded_dir(host).is_none()
                 && !self.is_as_restored(host, view)
         };
         let mut gaps = stake.gaps(view);

@@ -71,7 +71,8 @@ fn set_enabled(step: &mut PlanStep, enabled_after: bool) {
 fn unsafe_restore() -> Campaign {
     let before = cluster(3);
     let mut plan = restore_plan(&specs(3), &before);
-    plan.items.sort_by_key(|item| matches!(item, PlanItem::Confirm { .. }));
+    plan.items
+        .sort_by_key(|item| matches!(item, PlanItem::Confirm { .. }));
     Campaign::new(vec![start("a healthy cluster", before, plan)])
 }
 
