@@ -63,6 +63,17 @@ fn check_member(
 ) -> CheckResult {
     let status = serving(host, view);
     let cluster_id = status.map(|s| format!("{:x}", s.cluster_id));
+    // A member that starts empty keeps the restore's token, and so its cluster id. The receipt
+    // stays too if only `member/` was removed.
+    if let (Some(origin), Some(status)) = (receipt(host, view), status)
+        && cluster_id.as_ref() == Some(&origin.cluster_id)
+        && status.revision < origin.revision
+    {
+        return CheckResult::Failed(format!(
+            "`{host}` is at revision {}, but was restored at revision {}",
+            status.revision, origin.revision
+        ));
+    }
     match (receipt(host, view), cluster_id) {
         _ if view.facts(host).is_none() => CheckResult::unknown(why_unknown(host, view)),
         (_, Some(id)) if clusters.contains(id.as_str()) => CheckResult::Passed,

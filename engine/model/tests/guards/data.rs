@@ -220,6 +220,8 @@ fn restored_from() {
         "violated",
         "`etcd2` serves cluster bad",
     );
+    let emptied = three(|v| (1..=3).for_each(|n| status(v, n).revision = 1));
+    expect(&guard, &emptied, "violated", "was restored at revision 9");
     expect(&guard, &three(|v| stop(v, 2)), "violated", "doesn't answer");
     expect(
         &guard,

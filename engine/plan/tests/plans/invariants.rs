@@ -100,6 +100,7 @@ fn second_restore_has_nothing_to_do() {
         for (host, probe) in &mut view.cluster.members {
             if let MemberProbe::Serving(status) = probe {
                 status.cluster_id = ids[host];
+                status.revision = 1_000_000_900;
             }
         }
         view
