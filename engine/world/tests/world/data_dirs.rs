@@ -595,7 +595,12 @@ async fn never_kills_a_process_with_a_reused_id() {
 async fn reports_the_log_of_a_service_that_exits() {
     let lab = Lab::local().locked("r1").await;
     let start = member(&lab, "127.0.0.1", &lab.path("d")).start;
-    std::fs::write(lab.path("etcd.conf"), "ETCD_LISTEN_CLIENT_URLS=nonsense\n").unwrap();
+    // Other tests see this process, and take the default data directory for a misread one.
+    let settings = format!(
+        "ETCD_DATA_DIR={}\nETCD_LISTEN_CLIENT_URLS=nonsense\n",
+        lab.path("d")
+    );
+    std::fs::write(lab.path("etcd.conf"), settings).unwrap();
     let outcomes = lab.apply(step(1, vec![start])).await.unwrap();
     let (_, reason, output) = failed(&outcomes[0]);
     assert!(
