@@ -510,6 +510,14 @@ pub struct DataDirOrigin {
     pub revision: i64,
 }
 
+impl DataDirOrigin {
+    /// Whether this restore created the cluster that has this id and revision. A receipt outlives
+    /// its data, and a member that starts empty keeps the token, and so gets the same id again.
+    pub fn is_of(&self, cluster_id: u64, revision: i64) -> bool {
+        self.cluster_id == format!("{cluster_id:x}") && self.revision <= revision
+    }
+}
+
 /// A running etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

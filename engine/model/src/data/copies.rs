@@ -213,14 +213,10 @@ impl View {
         })
     }
 
-    /// A receipt outlives its data, and an emptied cluster may get the same id again. So a receipt
-    /// only counts for a copy that has reached its revision.
     fn with_receipt<'a>(&'a self, mut copy: DataCopy<'a>) -> DataCopy<'a> {
         let dirs = self.specs.keys().filter_map(|host| self.data_dir(host));
         let mut receipts = dirs.filter_map(|dir| Some((dir.origin.as_ref()?, dir.restored_s)));
-        let id = format!("{:x}", copy.cluster_id);
-        copy.restored =
-            receipts.find(|(r, _)| r.cluster_id == id && r.revision <= copy.database.revision);
+        copy.restored = receipts.find(|(r, _)| r.is_of(copy.cluster_id, copy.database.revision));
         copy
     }
 

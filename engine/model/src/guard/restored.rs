@@ -21,7 +21,7 @@ pub(super) fn restored_from(members: &[HostName], path: &str, view: &View) -> Ve
         .filter(|(_, origin)| origin.snapshot_sha256 == snapshot.sha256)
         .filter(|(host, origin)| {
             let status = serving(host, view);
-            status.is_some_and(|s| format!("{:x}", s.cluster_id) == origin.cluster_id)
+            status.is_some_and(|s| origin.is_of(s.cluster_id, s.revision))
         })
         .collect();
     let clusters: BTreeSet<_> = restored
@@ -63,11 +63,9 @@ fn check_member(
 ) -> CheckResult {
     let status = serving(host, view);
     let cluster_id = status.map(|s| format!("{:x}", s.cluster_id));
-    // A member that starts empty keeps the restore's token, and so its cluster id. The receipt
-    // stays too if only `member/` was removed.
     if let (Some(origin), Some(status)) = (receipt(host, view), status)
         && cluster_id.as_ref() == Some(&origin.cluster_id)
-        && status.revision < origin.revision
+        && !origin.is_of(status.cluster_id, status.revision)
     {
         return CheckResult::Failed(format!(
             "`{host}` is at revision {}, but was restored at revision {}",

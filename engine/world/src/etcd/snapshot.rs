@@ -10,6 +10,7 @@ use runbook_backups::{
     Backup, BackupError, BackupKeys, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
     TemporaryFile,
 };
+use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::{Allow, Database, VerifiedSnapshot, VerifyError, Wal};
 use runbook_text::activity::Activity;
@@ -38,8 +39,8 @@ pub struct SourceCluster {
     pub inventory: Option<String>,
     pub machines: Vec<String>,
     pub has_v2_keys: bool,
-    /// The ids of the clusters that restores made on its hosts, in hex.
-    pub restored_ids: Vec<String>,
+    /// The receipts that restores have left on its hosts.
+    pub receipts: Vec<DataDirOrigin>,
 }
 
 impl SourceCluster {
@@ -304,6 +305,8 @@ async fn store(
     of_member: Manifest,
 ) -> Result<SavedSnapshot, SaveError> {
     let (database, source) = (snapshot.database(), destination.source);
+    let cluster_id = u64::from_str_radix(&of_member.cluster_id, 16).unwrap_or(0);
+    let is_own = |receipt: &DataDirOrigin| receipt.is_of(cluster_id, database.current_revision());
     let manifest = Manifest {
         format: Manifest::format(),
         run: destination.run.to_owned(),
@@ -312,7 +315,7 @@ async fn store(
         inventory: source.inventory.clone(),
         machines: source.machines.clone(),
         had_v2_keys: source.has_v2_keys,
-        was_restored: source.restored_ids.contains(&of_member.cluster_id),
+        was_restored: source.receipts.iter().any(is_own),
         member: spec.name.clone(),
         sha256: snapshot.sha256().to_owned(),
         size: snapshot.report().size,

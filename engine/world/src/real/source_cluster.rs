@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use runbook_model::facts::HostFacts;
+use runbook_model::facts::{DataDirOrigin, HostFacts};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::snapshot::machine_fingerprint;
 
@@ -21,7 +21,7 @@ pub(super) struct SeenMembers(Mutex<BTreeMap<HostName, SeenMember>>);
 struct SeenMember {
     machine: String,
     has_v2_keys: bool,
-    restored_id: Option<String>,
+    receipt: Option<DataDirOrigin>,
 }
 
 impl SeenMembers {
@@ -31,7 +31,7 @@ impl SeenMembers {
         seen.machine = machine_fingerprint(facts, spec);
         seen.has_v2_keys = facts.has_v2_keys.unwrap_or(seen.has_v2_keys);
         if let Some(dir) = facts.data_dirs.get(&spec.data_dir) {
-            seen.restored_id = dir.origin.as_ref().map(|origin| origin.cluster_id.clone());
+            seen.receipt.clone_from(&dir.origin);
         }
     }
 }
@@ -53,7 +53,7 @@ impl RealWorld {
             if let Some(seen) = seen.get(&member.host) {
                 source.machines.push(seen.machine.clone());
                 source.has_v2_keys |= seen.has_v2_keys;
-                source.restored_ids.extend(seen.restored_id.clone());
+                source.receipts.extend(seen.receipt.clone());
             }
         }
         source

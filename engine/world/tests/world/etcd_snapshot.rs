@@ -28,7 +28,9 @@ static NO_SOURCE: SourceCluster = SourceCluster {
     inventory: None,
     machines: Vec::new(),
     has_v2_keys: false,
-    restored_ids: Vec::new(),
+    receipts: Vec::new(),
+    cas: Vec::new(),
+    secrets: None,
 };
 
 fn credentials(spec: &MemberSpec) -> Arc<Credentials> {
