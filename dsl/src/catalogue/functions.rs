@@ -27,6 +27,10 @@ pub enum Function {
     Unlisted,
     /// `moved(TARGET)`
     Moved,
+    /// `remaining(TARGET)`
+    Remaining,
+    /// `blank(TARGET)`
+    Blank,
     /// `api-servers(TARGET)`
     ApiServers,
     /// `version-path(TARGET, VERSION)`
@@ -162,6 +166,20 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         true,
         "the hosts that no longer have an address in their member's settings, and have another one in the inventory",
         "target renumbered = moved(members) expect any",
+    ),
+    of_target(
+        Function::Remaining,
+        "remaining",
+        false,
+        "the hosts that answer, or whose members do; all of them if none answers",
+        "target left = remaining(members)",
+    ),
+    of_target(
+        Function::Blank,
+        "blank",
+        true,
+        "the hosts where no member is set up: etcd doesn't run, and its program, unit, settings or certificates are missing",
+        "target fresh = blank(members) expect any",
     ),
     of_target(
         Function::ApiServers,

@@ -44,6 +44,16 @@ pub enum Type {
 }
 
 impl Type {
+    /// The type `leases`.
+    pub fn leases() -> Self {
+        Self::Enum(["expire", "keep", "drop"].map(str::to_owned).into())
+    }
+
+    /// Inventories use the names `revision` and `leases` for other things, and would change a restore.
+    pub fn ignores_inventory(&self) -> bool {
+        matches!(self.item(), Self::RevisionOf(_)) || *self.item() == Self::leases()
+    }
+
     /// The type of a single value: without `?` and `list`.
     pub fn item(&self) -> &Type {
         match self {
@@ -109,6 +119,11 @@ pub static TYPES: &[TypeEntry] = &[
         name: "revision",
         doc: "a revision of the `backup` parameter in parentheses. If it's set, that parameter means the backup as it was at this revision. Only `-e` sets it, never the inventory",
         example: "param revision: revision(snapshot)?",
+    },
+    TypeEntry {
+        name: "leases",
+        doc: "`expire`, `keep` or `drop`, for `upload`. Only `-e` sets it, never the inventory",
+        example: "param leases: leases = expire",
     },
     TypeEntry {
         name: "url",

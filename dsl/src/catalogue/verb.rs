@@ -30,6 +30,8 @@ pub enum Verb {
     RemoveUpload,
     /// `issue-certificates days N renew WITHIN`
     IssueCertificates,
+    /// `restore-secrets from PATH replace BOOL`
+    RestoreSecrets,
     /// `rotate-ca add|switch|drop`
     RotateCa,
     /// `install-certificates`

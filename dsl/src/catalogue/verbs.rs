@@ -104,6 +104,12 @@ pub static VERBS: &[VerbEntry] = &[
             MODE,
             OWNER,
             GROUP,
+            optional(labeled(
+                "leases",
+                "leases",
+                TEXT,
+                "for a snapshot: `expire` leaves out the leases of up to ten minutes and those that have run out since, with their keys; `drop` leaves out all; default `keep`",
+            )),
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back, or is removed if it didn't exist"),
@@ -255,6 +261,12 @@ pub static VERBS: &[VerbEntry] = &[
                 DURATION,
                 "certificates that expire within this time are reissued with new keys; 1d by default",
             )),
+            optional(labeled(
+                "anew",
+                "anew",
+                BOOL,
+                "create a missing CA even if members trust another one; for a step that gives all of them new certificates while they are stopped",
+            )),
         ],
         effects: &[VerbEffect::WritesControlHost],
         undo: Some(
@@ -262,6 +274,28 @@ pub static VERBS: &[VerbEntry] = &[
         ),
         doc: "creates a CA and each member's server, peer and client certificates on this machine, if they are missing, about to expire, or from an old CA. Replaced files are kept next to the directory; certificates that you provided yourself are never replaced",
         example: "issue-certificates days 365 renew 30d",
+    },
+    VerbEntry {
+        verb: Verb::RestoreSecrets,
+        name: "restore-secrets",
+        arguments: &[
+            labeled(
+                "from",
+                "from",
+                PATH,
+                "backup that was saved with `backup_secrets`",
+            ),
+            optional(labeled(
+                "replace",
+                "replace",
+                BOOL,
+                "also if this machine or the members have another CA now",
+            )),
+        ],
+        effects: &[VerbEffect::WritesControlHost, VerbEffect::ChangesHost],
+        undo: Some("replaced files are put back; new ones on this machine stay"),
+        doc: "brings back `pki_dir` if this machine lacks the CA, and the encryption configuration if the host's API server lacks it",
+        example: "restore-secrets from snapshot",
     },
     VerbEntry {
         verb: Verb::RotateCa,
@@ -409,6 +443,12 @@ pub static VERBS: &[VerbEntry] = &[
                 "alone",
                 ArgumentType::Word(&["alone"]),
                 "the new cluster has only this member, instead of all members in the inventory",
+            )),
+            optional(labeled(
+                "among",
+                "among",
+                ArgumentType::Target,
+                "the new cluster has the members of these hosts",
             )),
         ],
         effects: &[VerbEffect::ReplacesData],

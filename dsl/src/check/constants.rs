@@ -28,6 +28,7 @@ impl Checker<'_> {
             "path" => Type::Path,
             "backup" => Type::Backup,
             "revision" => self.resolve_revision(type_ref)?,
+            "leases" if arguments.is_empty() => Type::leases(),
             "url" => Type::Url,
             "host" => match arguments.as_slice() {
                 [group] if is_plain_name(&group.value) => {

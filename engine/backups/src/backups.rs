@@ -29,6 +29,9 @@ use crate::store::Store;
 /// Seconds after a backup's own, if others already have its name.
 const NAMES_TO_TRY: u32 = 60;
 
+const UNCLAIMED: &str =
+    "it was taken in another checkout and on other machines, and no backup shows a restore since";
+
 /// The backups of one cluster, in a store that no other cluster uses.
 #[derive(Clone, Debug)]
 pub struct Backups {
@@ -237,7 +240,7 @@ impl Backups {
         if let Some(newer) = unusable.iter().find(|b| b.doubt == Some(Doubt::Newer)) {
             return Err(BackupError::NewerInStore(newer.clone()));
         }
-        self.cluster.check_one_owner(&self.store, &backups)?;
+        let unclaimed = self.cluster.unclaimed(&self.store, &backups)?;
         if backups.is_empty() {
             return Ok(Pruned::default());
         }
@@ -258,7 +261,10 @@ impl Backups {
         }
         let mut spared = Vec::new();
         kept.extend(removed.extract_if(.., |backup| {
-            let loss = (!rules.discards_data).then(|| self.loss_without(backup, &listing));
+            let loss = (!rules.discards_data).then(|| match unclaimed.contains(&backup.id) {
+                true => Some(UNCLAIMED.to_owned()),
+                false => self.loss_without(backup, &listing),
+            });
             loss.flatten()
                 .map(|why| spared.push((backup.id.clone(), why)))
                 .is_some()

@@ -152,7 +152,7 @@ impl Chain {
         let is_removed = |link: &ManifestLink| going.contains(link) || self.removed.contains(link);
         let (removed, kept) = known.cloned().partition(is_removed);
         PruneRecord {
-            format: Manifest::format(),
+            format: 1,
             at: Timestamp::now(),
             kept,
             removed,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use runbook_model::keys::KeyName;
+use runbook_model::leases::Leases;
 use runbook_model::stored::{Found, PROBE_PREFIX, Presence, Search, StoredDatabase, Write};
 use runbook_snapshot::{KeyHistory, ReadError, TailWrite, hash_kv, put_digest};
 
@@ -83,4 +84,15 @@ fn find_writes(history: &KeyHistory, writes: &[Write]) -> Option<BTreeMap<Write,
         (write.clone(), write.presence(key, is_exact))
     };
     Some(writes.iter().map(judge).collect())
+}
+
+/// None if the snapshot can't be read.
+pub fn leases_in_file(path: &Path) -> Option<Leases> {
+    let mut all = Leases::new();
+    for lease in KeyHistory::open(path).ok()?.leases().ok()?.into_values() {
+        let count = all.entry(lease.seconds).or_default();
+        count.leases += 1;
+        lease.keys.iter().for_each(|key| count.add_key(key));
+    }
+    Some(all)
 }

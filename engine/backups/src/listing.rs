@@ -11,6 +11,7 @@ use crate::backups::Backups;
 use crate::chain::Chain;
 use crate::error::BackupError;
 use crate::names::{LEAST_WIDTH, Names};
+use crate::owner::has_several_lines;
 use crate::signature::Signers;
 use crate::store::Store;
 
@@ -30,7 +31,7 @@ pub struct Listing {
     /// chosen by name.
     pub others: Vec<Backup>,
     pub(crate) chain: Chain,
-    /// Whether some backups belong to other clusters.
+    /// Whether some backups may belong to other clusters.
     has_strangers: bool,
 }
 
@@ -150,8 +151,8 @@ impl Backups {
         listing
             .backups
             .sort_by_key(|b| Reverse(b.manifest.position()));
-        listing.others = cluster.take_others(&mut listing.backups);
-        listing.has_strangers = !listing.others.is_empty();
+        listing.has_strangers = has_several_lines(&listing.backups);
+        listing.others = cluster.take_others(store, &mut listing.backups)?;
         cluster.check_store(store, &listing.backups)?;
         if signers.is_some() {
             let planted = cluster.take_unrelated(&mut listing.backups);

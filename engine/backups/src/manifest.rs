@@ -11,8 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::backup::{Backup, name_of};
 use crate::chain::ManifestLink;
+use crate::checkout::is_same_inventory;
 use crate::keys::BackupKeys;
 use crate::run_backup::RunBackup;
+use crate::secrets::SealedSecrets;
 use crate::store::is_url;
 
 /// Where a snapshot came from and what it contains, as JSON: `manifest.json` in a store, `FILE.json`
@@ -66,6 +68,12 @@ pub struct Manifest {
     /// Whether the content matches the member's HashKV at that revision; none if they couldn't be
     /// compared.
     pub proven_by_member: Option<bool>,
+    /// The SHA-256 fingerprints of the CAs that the members were trusted by, in lower-case hex.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cas: Vec<String>,
+    /// What `backup_secrets` adds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<SealedSecrets>,
     /// The compressed file in a store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored: Option<StoredFile>,
@@ -99,8 +107,21 @@ impl StoredFile {
 }
 
 impl Manifest {
-    pub const fn format() -> u32 {
-        Format::MANIFEST.newest
+    /// Gives it the oldest format that can express it.
+    #[must_use]
+    pub fn with_format(self) -> Self {
+        let format = if self.cas.is_empty() && self.secrets.is_none() {
+            1
+        } else {
+            2
+        };
+        Self { format, ..self }
+    }
+
+    /// Whether it was taken with this inventory, in any checkout.
+    pub fn is_of_inventory(&self, own: Option<&str>) -> bool {
+        let both = self.inventory.as_deref().zip(own);
+        both.is_some_and(|(recorded, own)| is_same_inventory(recorded, own, self.cluster != "etcd"))
     }
 
     /// Reads only the format of a manifest or a record of pruned backups, because everything else

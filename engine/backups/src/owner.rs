@@ -3,6 +3,7 @@
 //! No host is asked here. Before a restore, a guard compares the chosen backup with the hosts.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use crate::backup::{Backup, Unusable};
 use crate::error::BackupError;
@@ -21,18 +22,52 @@ pub struct Cluster {
 
 impl Cluster {
     fn has_inventory_of(&self, manifest: &Manifest) -> bool {
+        manifest.is_of_inventory(self.inventory.as_deref())
+    }
+
+    fn has_path_of(&self, manifest: &Manifest) -> bool {
         self.inventory.is_some() && manifest.inventory == self.inventory
     }
 
-    /// Removes the backups that nothing connects with those that were taken with this inventory. If
-    /// none was, all stay.
-    pub(crate) fn take_others(&self, backups: &mut Vec<Backup>) -> Vec<Backup> {
-        let mut manifests = backups.iter().map(|backup| &backup.manifest);
-        let Some(own) = manifests.find(|manifest| self.has_inventory_of(manifest)) else {
-            return Vec::new();
+    fn has_host_of(&self, manifest: &Manifest) -> bool {
+        manifest.hosts.iter().any(|host| self.hosts.contains(host))
+    }
+
+    /// Removes the backups of other clusters. If none was taken with this inventory, all stay.
+    ///
+    /// A disaster can take the checkout and all machines at once, so a cluster may have several
+    /// lines of backups. They follow each other: lines that overlap in time are of two clusters.
+    pub(crate) fn take_others(
+        &self,
+        store: &Store,
+        backups: &mut Vec<Backup>,
+    ) -> Result<Vec<Backup>, BackupError> {
+        let mut lines = Line::all(backups);
+        lines.retain(|line| line.has(|m| self.has_inventory_of(m)));
+        let find = |fits: fn(&Self, &Manifest) -> bool| {
+            lines.iter().find(|line| line.has(|m| fits(self, m)))
         };
-        let others = unconnected(own, backups);
-        backups.extract_if(.., |b| others.contains(&b.id)).collect()
+        let Some(own) = find(Self::has_path_of)
+            .or(find(Self::has_host_of))
+            .or(lines.first())
+        else {
+            return Ok(Vec::new());
+        };
+        let rival = |line: &Line<'_>| lines.iter().find(|other| line.overlaps(other));
+        let is_here = |line: &Line<'_>| line.has(|m| self.has_host_of(m));
+        if let Some(rival) = rival(own).filter(|rival| is_here(rival) || !is_here(own))
+            && !own.has(|m| self.has_path_of(m))
+        {
+            return Err(self.shared_store(store, rival.backups[0]));
+        }
+        let mut others = own.unconnected.clone();
+        for line in lines.iter().filter(|line| rival(line).is_none()) {
+            let continues = is_here(line) && line.has(|m| m.was_restored);
+            if line.time().end() < own.time().start() || continues {
+                others.retain(|id| line.unconnected.contains(id));
+            }
+        }
+        Ok(backups.extract_if(.., |b| others.contains(&b.id)).collect())
     }
 
     /// Refuses a store with backups of another name, or on other hosts. Hosts can be replaced one
@@ -51,18 +86,27 @@ impl Cluster {
         other.map_or(Ok(()), |other| Err(self.shared_store(store, other)))
     }
 
-    /// Refuses backups of several clusters, if it's unknown which ones are this cluster's.
-    pub(crate) fn check_one_owner(
+    /// The backups that `prune` must leave alone: those of earlier lines, until a restore shows that
+    /// this cluster has taken their place. Refuses if it's unknown which ones are this cluster's.
+    pub(crate) fn unclaimed(
         &self,
         store: &Store,
         backups: &[Backup],
-    ) -> Result<(), BackupError> {
-        let Some(newest) = backups.iter().find(|b| !marks(&b.manifest).is_empty()) else {
-            return Ok(());
-        };
-        let others = unconnected(&newest.manifest, backups);
-        let other = backups.iter().find(|backup| others.contains(&backup.id));
-        other.map_or(Ok(()), |other| Err(self.shared_store(store, other)))
+    ) -> Result<BTreeSet<String>, BackupError> {
+        let lines = Line::all(backups);
+        match lines.as_slice() {
+            [newest, other, ..] if !newest.has(|m| self.has_inventory_of(m)) => {
+                Err(self.shared_store(store, other.backups[0]))
+            }
+            [newest, ..]
+                if !newest
+                    .has(|m| self.has_path_of(m) || self.has_host_of(m) || m.hosts.is_empty()) =>
+            {
+                Ok(backups.iter().map(|backup| backup.id.clone()).collect())
+            }
+            [newest, ..] if !newest.has(|m| m.was_restored) => Ok(newest.unconnected.clone()),
+            _ => Ok(BTreeSet::new()),
+        }
     }
 
     /// The same key may sign the backups of several clusters with the same name. Removes each backup
@@ -95,6 +139,53 @@ impl Cluster {
             wanted: describe(&self.name, &self.hosts),
         }
     }
+}
+
+/// Backups that a chain of shared inventory paths or machines connects.
+struct Line<'a> {
+    /// The newest first. Never empty.
+    backups: Vec<&'a Backup>,
+    unconnected: BTreeSet<String>,
+}
+
+impl<'a> Line<'a> {
+    /// The line with the newest backup comes first.
+    fn all(backups: &'a [Backup]) -> Vec<Self> {
+        let mut rest = Vec::from_iter(backups.iter().filter(|b| !marks(&b.manifest).is_empty()));
+        let mut lines = Vec::new();
+        while let Some(newest) = rest.first() {
+            let unconnected = unconnected(&newest.manifest, backups);
+            let backups = rest
+                .extract_if(.., |b| !unconnected.contains(&b.id))
+                .collect();
+            lines.push(Self {
+                backups,
+                unconnected,
+            });
+        }
+        lines
+    }
+
+    fn has(&self, fits: impl Fn(&Manifest) -> bool) -> bool {
+        self.backups.iter().any(|backup| fits(&backup.manifest))
+    }
+
+    fn time(&self) -> RangeInclusive<i64> {
+        let position = |at: usize| self.backups[at].manifest.position();
+        position(self.backups.len() - 1)..=position(0)
+    }
+
+    fn overlaps(&self, other: &Line<'_>) -> bool {
+        let (own, theirs) = (self.time(), other.time());
+        self.backups[0].id != other.backups[0].id
+            && own.start() <= theirs.end()
+            && theirs.start() <= own.end()
+    }
+}
+
+/// Whether the backups are of more than one line.
+pub(crate) fn has_several_lines(backups: &[Backup]) -> bool {
+    Line::all(backups).len() > 1
 }
 
 /// What the backups of one cluster have in common, from one to the next.

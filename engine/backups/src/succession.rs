@@ -16,9 +16,10 @@ use crate::store::Store;
 const UNPACKED_BYTES: u64 = 64 << 20;
 
 impl Manifest {
-    fn known(&self) -> KnownBackup {
+    pub fn known(&self) -> KnownBackup {
         KnownBackup {
             id: self.id(),
+            cas: self.cas.clone(),
             revision: self.revision,
             cluster_id: u64::from_str_radix(&self.cluster_id, 16).unwrap_or(0),
             size: self.size,

@@ -1,9 +1,10 @@
-//! Names a cluster after its inventory if it would otherwise share the name `etcd`, and so its CA and
-//! its backups, with a cluster next to it.
+//! Names a cluster after its inventory: always if that has a directory among other inventories, and
+//! otherwise if it would share the name `etcd`, and so its CA and its backups, with a cluster next to it.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use runbook_backups::is_same_inventory;
 use runbook_inventory::{
     FileError, Inventory, InventoryFiles, InventorySpec, PathKind, ScriptOutput, StdFiles, load_in,
 };
@@ -22,6 +23,9 @@ const NEIGHBOR_LIMIT: u64 = 1 << 20;
 /// How many of a store's newest backups are asked whose they are.
 const MANIFESTS_TO_READ: usize = 20;
 
+/// Directories that have one directory for each cluster.
+const INVENTORY_ROOTS: [&str; 4] = ["inventory", "inventories", "environments", "clusters"];
+
 /// None if the cluster keeps the name that it has.
 pub fn own_name(inventory: &Inventory) -> Option<String> {
     let source = inventory.sources().first()?;
@@ -30,17 +34,22 @@ pub fn own_name(inventory: &Inventory) -> Option<String> {
     if own.members.iter().any(has_name) || own.uses(&places, MEMBER_GROUP) {
         return None;
     }
-    let name = match source.is_dir() {
-        true => source.file_name(),
-        false if is_generic(source) => source.parent()?.file_name(),
-        false => source.file_stem(),
+    let dir = match source.is_dir() {
+        true => Some(source.as_path()),
+        false => source.parent().filter(|_| is_generic(source)),
     };
+    let name = dir.map_or(source.file_stem(), Path::file_name);
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     let name = name?.to_str().filter(|name| name.chars().all(is_plain))?;
     if name.starts_with(['.', '-']) || name == MEMBER_GROUP {
         return None;
     }
-    if own.uses(&places, name) {
+    // Files that no one else claims may be this cluster's, such as a copied client certificate.
+    let is_taken = [&places.pki, &places.backups].map(|place| place.join(MEMBER_GROUP).exists());
+    let root = dir.filter(|dir| !is_project(dir)).and_then(Path::parent);
+    let is_one_of_many =
+        root.is_some_and(|root| INVENTORY_ROOTS.iter().any(|name| root.ends_with(name)));
+    if is_one_of_many && is_taken == [false; 2] || own.uses(&places, name) {
         return Some(name.to_owned());
     }
     let paths = neighbors(source).into_iter();
@@ -48,8 +57,6 @@ pub fn own_name(inventory: &Inventory) -> Option<String> {
     let mut others = paths
         .filter_map(|path| Cluster::read(&path))
         .filter(|other| own.differs(other));
-    // Files that no one else claims may be this cluster's, such as a copied client certificate.
-    let is_taken = [&places.pki, &places.backups].map(|place| place.join(MEMBER_GROUP).exists());
     let has_rival = others.any(|other| is_taken == [false; 2] || other.uses(&places, MEMBER_GROUP));
     has_rival.then(|| name.to_owned())
 }
@@ -177,8 +184,13 @@ impl Cluster {
                 .inventory
                 .as_deref()
                 .and_then(|names| names.split(", ").next());
+            let both = owner.inventory.as_deref().zip(self.inventory.as_deref());
             match first.map(Path::new) {
-                _ if owner.inventory.is_some() && owner.inventory == self.inventory => true,
+                _ if both
+                    .is_some_and(|(recorded, own)| is_same_inventory(recorded, own, false)) =>
+                {
+                    true
+                }
                 // Clusters on one machine have the same hosts.
                 Some(first) if first.exists() => {
                     self.source.starts_with(first) || first.starts_with(&self.source)

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_etcd::{CertificateFiles, client_certificates};
+use runbook_model::facts::DataDirFacts;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 use runbook_report::text::escape;
@@ -25,6 +26,8 @@ pub struct Discovery {
     rounds: usize,
     /// The members as the inventory describes them.
     declared: BTreeMap<HostName, MemberSpec>,
+    /// From all rounds. A leftover unit's directory would otherwise be new in every second one.
+    data_dirs: BTreeMap<HostName, BTreeMap<String, DataDirFacts>>,
     has_asked: bool,
     /// Whether the run moves members to the inventory's peer URLs.
     moves_peers: bool,
@@ -50,7 +53,7 @@ impl Discovery {
             self.declared.clone_from(&view.specs);
         }
         self.rounds += 1;
-        let mut members = view.installed_members(&self.declared);
+        let mut members = self.with_known_dirs(view).installed_members(&self.declared);
         for (host, member) in members.iter_mut().filter(|_| self.moves_peers) {
             member.use_declared_peer_url(&self.declared[host]);
         }
@@ -65,6 +68,18 @@ impl Discovery {
         }
         *world = Arc::new(world.with_members(members.clone()));
         Some(members)
+    }
+
+    fn with_known_dirs(&mut self, view: &View) -> View {
+        let mut view = view.clone();
+        for (host, facts) in &mut view.hosts {
+            if let Ok(facts) = facts {
+                let known = self.data_dirs.entry(host.clone()).or_default();
+                known.append(&mut facts.data_dirs);
+                facts.data_dirs.clone_from(known);
+            }
+        }
+        view
     }
 }
 

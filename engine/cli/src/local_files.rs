@@ -6,7 +6,8 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use jiff::Timestamp;
-use runbook_backups::{BackupError, BackupKeys, Backups, Wanted, is_url};
+use runbook_backups::{BackupError, BackupKeys, Backups, Listing, Wanted, is_url};
+use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
 use runbook_plan::{BackupProblem, FileDigest, Files};
 use runbook_text::limited;
@@ -22,15 +23,28 @@ struct FoundBackup {
 pub struct LocalFiles {
     digests: Mutex<BTreeMap<String, Result<FileDigest, String>>>,
     backups: Option<Backups>,
+    saves_secrets: bool,
+    latest: OnceLock<Result<Option<KnownBackup>, String>>,
     found_backups: Mutex<BTreeMap<Wanted, Result<FoundBackup, BackupProblem>>>,
     compared: OnceLock<Result<Vec<KnownBackup>, String>>,
 }
 
 impl LocalFiles {
     /// With the backups of the cluster that the run is about.
-    pub fn with_backups(backups: Option<Backups>) -> Self {
+    pub fn with_backups(backups: Option<(Backups, BackupSettings)>) -> Self {
         Self {
-            backups,
+            saves_secrets: backups
+                .as_ref()
+                .is_some_and(|(_, settings)| settings.secrets),
+            backups: backups.map(|(backups, _)| backups),
+            ..Self::default()
+        }
+    }
+
+    /// For a run that can do without the store.
+    pub fn without_store(why: String) -> Self {
+        Self {
+            latest: Err(why).into(),
             ..Self::default()
         }
     }
@@ -49,6 +63,13 @@ impl LocalFiles {
             .unwrap_or_else(PoisonError::into_inner);
         let store = self.backups.as_ref()?.store();
         known.contains_key(&Wanted::New).then(|| store.place())
+    }
+
+    fn recent_backups(&self) -> Result<Listing, String> {
+        let listing = self.backups.as_ref().map(Backups::list_recent).transpose();
+        Ok(listing
+            .map_err(|error| error.to_string())?
+            .unwrap_or_default())
     }
 
     fn find_backup(&self, wanted: &Wanted, run: &str) -> Result<FoundBackup, BackupProblem> {
@@ -174,15 +195,24 @@ impl Files for LocalFiles {
     }
 
     fn backups_to_compare(&self) -> Vec<KnownBackup> {
-        let read = || {
-            let listing = self.backups.as_ref().map(Backups::list_recent).transpose();
-            let listing = listing
-                .map_err(|error| error.to_string())?
-                .unwrap_or_default();
-            Ok(listing.into_compared(|_| true))
-        };
+        let read = || Ok(self.recent_backups()?.into_compared(|_| true));
         // `skipped_backups` reports a store that can't be read.
         self.compared.get_or_init(read).clone().unwrap_or_default()
+    }
+
+    fn latest_backup(&self) -> Result<Option<KnownBackup>, String> {
+        let read = || {
+            Ok(self
+                .recent_backups()?
+                .backups
+                .first()
+                .map(|backup| backup.manifest.known()))
+        };
+        self.latest.get_or_init(read).clone()
+    }
+
+    fn saves_secrets(&self) -> bool {
+        self.saves_secrets
     }
 
     fn check_new_backup_is_readable(&self) -> Result<(), BackupProblem> {

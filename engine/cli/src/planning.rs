@@ -93,14 +93,21 @@ impl Inputs {
             .parameters()
             .iter()
             .any(|p| *p.ty.item() == Type::Backup);
-        let backups = match uses_backups {
-            true => backups::of_group(
-                &args.inventory.sources(),
-                &inventory,
-                inventory.resolve_group("etcd"),
-                &args.connection,
-            )?,
-            false => None,
+        let with_store = || {
+            let (sources, group) = (args.inventory.sources(), inventory.resolve_group("etcd"));
+            backups::of_group(&sources, &inventory, group, &args.connection)
+                .map(LocalFiles::with_backups)
+        };
+        let files = if uses_backups {
+            with_store()?
+        } else if runbook_plan::may_start_anew(&checked) {
+            with_store().unwrap_or_else(|_| {
+                LocalFiles::without_store(
+                    "`runbook backups` shows what is wrong with its settings".to_owned(),
+                )
+            })
+        } else {
+            LocalFiles::default()
         };
         Ok(Self {
             // A dry run always gives the same plan.
@@ -121,9 +128,7 @@ impl Inputs {
                 .collect(),
             connection: inventories::overrides(&args.connection),
             limit: args.inventory.limit.clone(),
-            files: Arc::new(LocalFiles::with_backups(
-                backups.map(|(backups, _)| backups),
-            )),
+            files: Arc::new(files),
             checked,
         })
     }
@@ -245,6 +250,13 @@ pub fn unreachable_failure(view: &View) -> Failure {
             "; to skip hosts that are permanently down, add `--limit '{}'`",
             pattern.join(",")
         );
+    }
+    if let Some(help) = &mut help
+        && !view.snapshots.is_empty()
+        && view.specs.keys().all(|host| failed.contains(&host))
+        && errors.iter().all(|error| error.is_unreachable())
+    {
+        *help += "; if all hosts are gone for good, put new machines into the inventory: `restore.etcdrb` sets them up";
     }
     let text = text.join("\n");
     Failure::with_message(

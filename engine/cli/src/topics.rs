@@ -147,6 +147,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "`false` accepts a bucket whose server can't refuse to overwrite an object. Default: `true`.",
     ),
     (
+        "backup_secrets",
+        "`true` adds `pki_dir` and the API server's encryption configuration to each backup in the store, so that a restore can bring them back. It needs `backup_recipients`. Default: `false`.",
+    ),
+    (
         "backup_keep",
         "Which backups `runbook backups prune` keeps, such as `all 24h, daily 14d`. Default: all.",
     ),

@@ -14,6 +14,7 @@ use crate::host::{HostName, ServiceManager};
 use crate::key_restore::KeyRestore;
 use crate::package::PackageChange;
 use crate::secret::SecretFile;
+use crate::snapshot::SecretSources;
 
 /// Owner and permission bits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,6 +174,10 @@ pub enum Action {
         access: Access,
         /// Content is a secret: never shown, never diffed.
         secret: bool,
+        /// The file is a snapshot, and the host gets it without the leases that last up to this many
+        /// seconds, and without their keys. `sha256` and `size` describe the original.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        without_leases_s: Option<u64>,
     },
     /// Removes a file that this run uploaded.
     RemoveUpload {
@@ -230,6 +235,17 @@ pub enum Action {
         /// Files that will be created or replaced, as far as the plan knows.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         makes: Vec<String>,
+    },
+    /// Writes files that a backup includes to the control host.
+    RestoreSecrets {
+        /// The backup.
+        source: String,
+        /// Directory on the control host.
+        dir: String,
+        /// Directory on the control host where replaced files are kept.
+        aside: String,
+        /// Paths within `dir`.
+        files: Vec<String>,
     },
     /// Replaces the CA on the control host, one state after the other.
     #[serde(alias = "rotate-authority")]
@@ -344,7 +360,7 @@ pub enum Action {
         peer_url: String,
         /// `--bump-revision` with `--mark-compacted`; none: the tool has neither.
         bump: Option<i64>,
-        /// Owner of the new tree.
+        /// Owner of the new tree, by name or number. Empty if systemd creates the user at each start.
         owner: String,
         /// As in `TrialRestore`.
         skip_hash_check: bool,
@@ -373,6 +389,9 @@ pub enum Action {
         /// The database that the log is applied to, if not the member's own.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         onto: Option<ReplayBase>,
+        /// Set if the backup includes the cluster's secrets.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        secrets: Option<SecretSources>,
     },
     /// Changes the cluster through etcd's own API.
     ChangeCluster {
@@ -435,6 +454,7 @@ impl Action {
             self,
             Action::IssueCertificates { .. }
                 | Action::RotateCa { .. }
+                | Action::RestoreSecrets { .. }
                 | Action::ReinstateCertificates { .. }
                 | Action::SaveSnapshot { .. }
                 | Action::ChangeCluster { .. }
@@ -478,6 +498,7 @@ impl Action {
             | Action::Upload { .. }
             | Action::InstallPackages { .. }
             | Action::InstallArchive { .. }
+            | Action::RestoreSecrets { .. }
             | Action::IssueCertificates { .. }
             | Action::RotateCa { .. }
             | Action::Service { .. }

@@ -195,6 +195,13 @@ pub struct Member {
     pub is_learner: bool,
 }
 
+impl Member {
+    /// `snapshot restore` gives a member this URL unless it is told another one.
+    pub fn has_default_peer_url(&self) -> bool {
+        self.peer_urls == ["http://localhost:2380"]
+    }
+}
+
 /// An alarm raised by a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alarm {
@@ -242,7 +249,11 @@ impl ClusterView {
     /// clusters, it is of the one with the most members that answer.
     pub fn most_advanced(&self, fits: impl Fn(&MemberStatus) -> bool) -> Option<&MemberStatus> {
         let statuses = || self.serving().map(|(_, status)| status);
-        let size = |id| statuses().filter(|s| s.cluster_id == id).count();
+        let size = |id| {
+            statuses()
+                .filter(|s| s.cluster_id == id && !self.has_twin(s))
+                .count()
+        };
         let is_split = self.is_split();
         statuses().filter(|s| fits(s)).max_by_key(|s| {
             let size = is_split.then(|| size(s.cluster_id));
@@ -273,6 +284,17 @@ impl ClusterView {
     pub fn is_split(&self) -> bool {
         let mut ids = self.serving().map(|(_, status)| status.cluster_id);
         ids.next().is_some_and(|first| ids.any(|id| id != first))
+            || self.serving().any(|(_, status)| self.has_twin(status))
+    }
+
+    /// Whether a member is a cluster of one, and another such cluster has the same ids. Only the
+    /// names and URLs that they publish tell them apart.
+    pub fn has_twin(&self, own: &MemberStatus) -> bool {
+        let is_single = |s: &MemberStatus| s.members.as_ref().is_some_and(|all| all.len() == 1);
+        is_single(own)
+            && self.serving().any(|(_, other)| {
+                other.member_id == own.member_id && is_single(other) && other.members != own.members
+            })
     }
 
     /// Whether the hosts are several working clusters that know nothing of each other: then the group
@@ -286,6 +308,7 @@ impl ClusterView {
                 .flatten()
                 .flat_map(|member| &member.peer_urls);
             status.leader != 0
+                && !self.has_twin(status)
                 && status.members.is_some()
                 && urls.all(|url| {
                     *owners.entry(url.clone()).or_insert(status.cluster_id) == status.cluster_id
@@ -298,14 +321,22 @@ impl ClusterView {
 
     /// Which cluster each member belongs to, as in "`a`, `b` to c1; `c` to c2".
     pub fn hosts_by_cluster(&self) -> String {
-        let mut by_id: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+        let mut by_id: BTreeMap<_, Vec<String>> = BTreeMap::new();
         for (host, status) in self.serving() {
-            let hosts = by_id.entry(status.cluster_id).or_default();
+            let hosts = by_id
+                .entry((status.cluster_id, self.has_twin(status)))
+                .or_default();
             hosts.push(format!("`{host}`"));
         }
         let each = by_id
             .iter()
-            .map(|(id, hosts)| format!("{} to {id:x}", hosts.join(", ")));
+            .map(|((id, are_twins), hosts)| match are_twins {
+                true => format!(
+                    "{} each to its own, all with the id {id:x}",
+                    hosts.join(", ")
+                ),
+                false => format!("{} to {id:x}", hosts.join(", ")),
+            });
         each.collect::<Vec<_>>().join("; ")
     }
 }

@@ -92,6 +92,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         // Undo only: no step is planned after them.
         Action::PutBack { .. }
         | Action::ReinstateDataDir { .. }
+        | Action::RestoreSecrets { .. }
         | Action::ReinstateCertificates { .. } => {}
         // These leave nothing on the host that a later step could find.
         Action::DaemonReload

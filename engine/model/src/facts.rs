@@ -318,6 +318,9 @@ pub struct ServiceFacts {
     /// systemd's `CanReload=no`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_reload: bool,
+    /// systemd's `DynamicUser=yes`: its user may only exist while it runs.
+    #[serde(skip)]
+    pub has_dynamic_user: bool,
     /// The unit file and drop-ins that systemd loaded (`FragmentPath`, `DropInPaths`).
     pub sources: Vec<String>,
     /// The files of the unit that have changed since systemd loaded it.

@@ -34,8 +34,9 @@ impl Format {
     pub const FLEET_PLAN: Self = Self::of_file(1);
     /// [`journal_version`] says which version a journal gets.
     pub const JOURNAL: Self = Self::of_file(3);
-    /// A backup's manifest, and the record of pruned backups.
-    pub const MANIFEST: Self = Self::of_file(1);
+    /// A backup's manifest, and the record of pruned backups. Only a manifest with CAs or secrets
+    /// needs version 2.
+    pub const MANIFEST: Self = Self::of_file(2);
     /// Locks, receipts and the other files that runs leave on a host.
     pub const HOST_RECORDS: Self = Self {
         subject: "their format",
@@ -203,5 +204,17 @@ fn is_action_of_2(action: &Action) -> bool {
 }
 
 const fn is_action_of_3(action: &Action) -> bool {
-    matches!(action, Action::SaveSnapshot { onto: Some(_), .. })
+    matches!(
+        action,
+        Action::SaveSnapshot { onto: Some(_), .. }
+            | Action::SaveSnapshot {
+                secrets: Some(_),
+                ..
+            }
+            | Action::Upload {
+                without_leases_s: Some(_),
+                ..
+            }
+            | Action::RestoreSecrets { .. }
+    )
 }

@@ -42,6 +42,7 @@ pub mod host;
 pub mod installation;
 pub mod key_restore;
 pub mod keys;
+pub mod leases;
 pub mod line;
 pub mod package;
 pub mod plan;

@@ -29,6 +29,9 @@ pub struct SnapshotFacts {
     /// Live keys, as a member counts them.
     #[serde(default)]
     pub live_keys: u64,
+    /// Whether it has any lease.
+    #[serde(skip)]
+    pub has_leases: bool,
     /// Whether the trailing SHA-256 is there.
     pub has_hash: bool,
     /// Lowest etcd minor version that can read it, such as `3.4`, if known.
@@ -108,6 +111,8 @@ pub struct KnownBackup {
     pub position: i64,
     /// Whether a run had restored its cluster.
     pub was_restored: bool,
+    /// See [`SnapshotSource::cas`].
+    pub cas: Vec<String>,
     /// Whether `latest` chooses it.
     pub is_latest: bool,
     /// Its content, if that was read.
@@ -147,6 +152,43 @@ pub struct SnapshotSource {
     pub is_this_inventory: bool,
     /// Whether the cluster had keys in its v2 store.
     pub had_v2_keys: bool,
+    /// The SHA-256 fingerprints of the CAs that its clients trusted.
+    #[serde(skip)]
+    pub cas: Vec<String>,
+    /// What `backup_secrets` has added to the backup, or why that can't be decrypted.
+    #[serde(skip)]
+    pub secrets: Option<Result<SavedSecrets, String>>,
+}
+
+/// The API server's flag for its encryption configuration.
+pub const ENCRYPTION_FLAG: &str = "encryption-provider-config";
+/// The name of that file among a backup's secrets, and in `pki_dir` after a restore.
+pub const ENCRYPTION_FILE: &str = "encryption-config.yaml";
+
+/// Describes the secrets in a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SavedSecrets {
+    /// The SHA-256 of each file, by its path within `pki_dir`.
+    pub files: BTreeMap<String, String>,
+    /// The common name in `client.crt`.
+    pub client_name: Option<String>,
+    /// When that certificate expires, in seconds since the epoch.
+    pub client_not_after: Option<i64>,
+}
+
+/// Where a backup takes its secrets from, besides the member's `pki_dir`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SecretSources {
+    /// The path of each API server's encryption configuration. The first readable one is saved.
+    pub encryption_configs: BTreeMap<HostName, String>,
+}
+
+impl HostFacts {
+    /// The file with the keys that the host's API server encrypts its objects with.
+    pub fn encryption_config(&self) -> Option<&String> {
+        self.api_server.as_ref()?.files.get(ENCRYPTION_FLAG)
+    }
 }
 
 /// Identifies a member's data directory on its machine. Unlike a cluster id or an address, this

@@ -10,6 +10,7 @@ use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
 use crate::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
+use crate::leases::{LeaseCount, Leases};
 use crate::program::Program;
 use crate::snapshot::KnownBackup;
 pub use crate::snapshot::SnapshotFacts;
@@ -32,6 +33,9 @@ pub struct Needs {
     /// Also read the disks of members that work as part of the cluster.
     #[serde(skip)]
     pub disks_of_replicas: bool,
+    /// Also read the leases in the snapshots.
+    #[serde(skip)]
+    pub leases: bool,
     /// Backups to compare with the members' data.
     #[serde(skip)]
     pub backups: Vec<KnownBackup>,
@@ -69,6 +73,7 @@ impl Needs {
         self.query.timeout_ms = self.query.timeout_ms.max(other.query.timeout_ms);
         self.keys.extend(other.keys);
         self.disks = self.disks.max(other.disks);
+        self.leases |= other.leases;
         self.disks_of_replicas |= other.disks_of_replicas;
         if self.backups.is_empty() {
             self.backups = other.backups;
@@ -101,6 +106,12 @@ pub struct View {
     /// The databases in [`View::snapshots`], if they were compared with the members' data.
     #[serde(skip)]
     pub snapshot_data: BTreeMap<String, StoredDatabase>,
+    /// The leases of those of the [`View::snapshots`] that have any, if they were read.
+    #[serde(skip)]
+    pub leases: BTreeMap<String, Leases>,
+    /// By snapshot: up to how many seconds its upload has left out leases. Only in predictions.
+    #[serde(skip)]
+    pub removed_leases: BTreeMap<String, u64>,
     /// Keys in snapshots and in the cluster, or why they couldn't be read.
     #[serde(skip)]
     pub keys: BTreeMap<KeyQuery, Result<Arc<ComparedKeys>, KeysProblem>>,
@@ -130,11 +141,28 @@ pub struct View {
     /// Files on the control host that the run will have created by then; only in predictions.
     #[serde(skip)]
     pub created_files: BTreeSet<String>,
+    /// Whether some of those files are certificates from a backup.
+    #[serde(skip)]
+    pub has_restored_certificates: bool,
     /// Result of a write-and-read-back probe, if the run made one.
     pub written: Option<Result<String, String>>,
 }
 
 impl View {
+    /// A snapshot as the hosts get it without the leases of up to `limit_s` seconds. Their keys are
+    /// deleted in one more revision. The SHA-256 stays the original's, which identifies the restore.
+    pub fn uploaded_snapshot(&self, path: &str, limit_s: Option<u64>) -> Option<SnapshotFacts> {
+        let mut facts = self.snapshots.get(path)?.clone();
+        let removed = self.leases.get(path).zip(limit_s);
+        let keys = removed.map_or(0, |(all, s)| LeaseCount::sum(all.range(..=s)).key_count());
+        if keys > 0 {
+            facts.revision = facts.current_revision() + 1;
+            facts.compacted_end = None;
+            facts.live_keys = facts.live_keys.saturating_sub(keys);
+        }
+        Some(facts)
+    }
+
     /// Facts of a host, if it was reached.
     pub fn facts(&self, host: &HostName) -> Option<&HostFacts> {
         self.hosts.get(host).and_then(|r| r.as_ref().ok())

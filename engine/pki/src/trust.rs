@@ -43,7 +43,7 @@ impl Trust {
     }
 
     /// The certificates in the CA file.
-    pub(crate) fn ca_certificates(&self) -> &[CertificateInfo] {
+    pub fn ca_certificates(&self) -> &[CertificateInfo] {
         &self.ca_certificates
     }
 

@@ -15,6 +15,7 @@ pub(crate) fn may_lose_data(runbook: &CheckedRunbook) -> bool {
 
 pub(crate) fn of(request: &Request<'_>) -> Needs {
     let (runbook, mut needs) = (request.checked, Needs::default());
+    needs.leases = uses(runbook, Verb::Restore);
     if may_lose_data(runbook) {
         needs.disks = DiskReading::Headers;
     }

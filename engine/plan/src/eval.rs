@@ -246,9 +246,7 @@ fn select_hosts(scope: &EvalScope<'_>, function: &str, hosts: Vec<HostName>) -> 
     let mut chosen = Vec::new();
     if function == select::API_SERVERS {
         chosen = scope.inventory.hosts_of("apiserver").unwrap_or_default();
-        // The groups of kubespray and kubeasz.
-        let groups =
-            ["kube_control_plane", "kube_master"].map(|name| scope.inventory.hosts_of(name));
+        let groups = select::CONTROL_PLANE_GROUPS.map(|name| scope.inventory.hosts_of(name));
         for host in groups.into_iter().flatten().flatten() {
             let is_new = !hosts.contains(&host) && !chosen.contains(&host);
             if is_new && select::may_have_api_server(&host, scope.view) {

@@ -86,6 +86,9 @@ fn action_paths(action: &mut Action) -> Vec<&mut String> {
             ..
         } => vec![dest, path],
         Action::Upload { source: path, .. } | Action::SaveSnapshot { dest: path, .. } => vec![path],
+        Action::RestoreSecrets {
+            source, dir, aside, ..
+        } => vec![source, dir, aside],
         Action::RestoreKeys { restore, .. } => vec![&mut restore.source, &mut restore.backup],
         Action::IssueCertificates { dir, aside, .. }
         | Action::RotateCa { dir, aside, .. }

@@ -63,10 +63,7 @@ pub(crate) fn with_inventory(
 ) -> Parameters {
     for parameter in request.checked.parameters() {
         let name = &parameter.name.value;
-        // Inventories use the name `revision` for other things, and would silently change a restore.
-        if request.arguments.contains_key(name)
-            || matches!(parameter.ty.item(), Type::RevisionOf(_))
-        {
+        if request.arguments.contains_key(name) || parameter.ty.ignores_inventory() {
             continue;
         }
         match from_inventory(request, parameter, hosts) {

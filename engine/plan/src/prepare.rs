@@ -19,7 +19,7 @@ use crate::eval::{EvalScope, eval, eval_hosts};
 use crate::guards::{REPLACE_FILES_OVERRIDE, WITHOUT_HASH_OVERRIDE};
 use crate::parameters::{self, Parameters};
 use crate::request::Request;
-use crate::select::API_SERVERS;
+use crate::select::{API_SERVERS, CONTROL_PLANE_GROUPS};
 use crate::targets::{self, join_names};
 use crate::value::Value;
 use crate::verbs::{self, RunContext};
@@ -58,6 +58,9 @@ impl PreparedRequest<'_> {
             if let Ok(request) = step_needs(self, step, &host, Some(view)) {
                 needs.hosts.entry(host).or_default().merge(&request);
             }
+        }
+        if walk::uses(&self.runbook, Verb::RestoreSecrets) {
+            needs.merge(verbs::secrets::needs_after(view));
         }
         needs
     }
@@ -507,7 +510,20 @@ fn possible_api_servers(prepared: &PreparedRequest<'_>) -> Vec<HostName> {
         Value::Hosts(hosts) => Some(hosts.clone()),
         _ => None,
     });
-    hosts.flatten().collect()
+    let mut hosts: Vec<_> = hosts.flatten().collect();
+    // A backup with secrets includes their encryption configuration.
+    if prepared.request.files.saves_secrets() && walk::uses(&prepared.runbook, Verb::SaveSnapshot) {
+        let groups = ["apiserver"].into_iter().chain(CONTROL_PLANE_GROUPS);
+        hosts.extend(groups.flat_map(|name| {
+            prepared
+                .request
+                .inventory
+                .hosts_of(name)
+                .unwrap_or_default()
+        }));
+        hosts.extend(prepared.members.iter().map(|member| member.host.clone()));
+    }
+    hosts
 }
 
 fn calls_function(expr: &Expr, function: &str) -> bool {

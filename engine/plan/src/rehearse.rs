@@ -13,6 +13,7 @@ use runbook_model::facts::DataDirOrigin;
 use runbook_model::format::plan_version;
 use runbook_model::guard::{Guard, evaluate};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::Runtime;
 use runbook_model::plan::{
     Change, HostWork, NOT_REHEARSED, OnFailure, Place, Plan, PlanItem, PlanStep, PlannedAction,
     PlannedGuard,
@@ -21,7 +22,7 @@ use runbook_model::view::{SnapshotFacts, View};
 use runbook_snapshot::ids;
 
 use crate::verbs::{changes, programs};
-use crate::{guards, member, walk};
+use crate::{guards, member, recovery_gaps, walk};
 
 /// The copy's peer URL. Nothing listens there: a single member has no peers.
 const PEER_URL: &str = "http://127.0.0.1:1";
@@ -251,6 +252,7 @@ impl RehearsalBuilder<'_> {
                     .to_owned(),
             );
         }
+        out.extend(recovery_gaps::of(self.view));
         out
     }
 
@@ -329,8 +331,9 @@ impl RehearsalBuilder<'_> {
         let dir = self.copy_dir(spec);
         let copied = self.restore_into_copy(&dir, spec, &restore.action)?;
         let etcdctl = member::binary(spec, facts, "etcdctl");
-        let user = member::owner(spec, facts).to_owned();
+        let user = self.user(spec);
         let found = self.snapshot(&copied.origin);
+        let found = found.as_ref();
         let place = restore.place;
         let planned = |part: Rehearsal, summary: String, change: Change| PlannedAction {
             action: Action::RehearseMember {
@@ -406,9 +409,33 @@ impl RehearsalBuilder<'_> {
         }
     }
 
-    fn snapshot(&self, origin: &DataDirOrigin) -> Option<&SnapshotFacts> {
-        let all = &mut self.view.snapshots.values();
-        all.find(|s| !s.sha256.is_empty() && s.sha256 == origin.snapshot_sha256)
+    /// The snapshot as the hosts get it.
+    fn snapshot(&self, origin: &DataDirOrigin) -> Option<SnapshotFacts> {
+        self.plan
+            .actions()
+            .find_map(|planned| match &planned.action {
+                Action::Upload {
+                    source,
+                    sha256: Some(sha256),
+                    without_leases_s,
+                    ..
+                } if *sha256 == origin.snapshot_sha256 => {
+                    self.view.uploaded_snapshot(source, *without_leases_s)
+                }
+                _ => None,
+            })
+    }
+
+    /// Who runs the copy. A dynamic user may end with its unit, and only root can reach an image's files.
+    fn user(&self, spec: &MemberSpec) -> String {
+        match self.view.installation(&spec.host) {
+            Some(found)
+                if found.has_dynamic_user() || matches!(found.runtime, Runtime::StaticPod(_)) =>
+            {
+                "root".to_owned()
+            }
+            _ => member::owner(spec, self.view.facts(&spec.host)).to_owned(),
+        }
     }
 
     /// Changes a restore so that it creates a separate cluster. The token is unique to this
@@ -430,6 +457,8 @@ impl RehearsalBuilder<'_> {
         let mut of_copy = None;
         if let Action::RestoreDataDir {
             data_dir,
+            wal_dir,
+            owner,
             initial_cluster,
             token,
             peer_url,
@@ -438,6 +467,7 @@ impl RehearsalBuilder<'_> {
         } = &mut action
         {
             *data_dir = format!("{dir}/data");
+            (*wal_dir, *owner) = (None, self.user(spec));
             PEER_URL.clone_into(peer_url);
             origin.token.clone_from(&own_token);
             origin.cluster_id = format!("{cluster_id:x}");

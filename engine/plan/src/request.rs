@@ -59,6 +59,16 @@ pub trait Files {
         Vec::new()
     }
 
+    /// The newest backup in the store according to its manifest, or why the store can't be read.
+    fn latest_backup(&self) -> Result<Option<KnownBackup>, String> {
+        Ok(None)
+    }
+
+    /// Whether new backups in the store include the cluster's secrets.
+    fn saves_secrets(&self) -> bool {
+        false
+    }
+
     /// Checks that a run could decrypt the backup that it saves.
     fn check_new_backup_is_readable(&self) -> Result<(), BackupProblem> {
         Ok(())

@@ -30,9 +30,14 @@ pub(crate) fn needs_view(name: &str) -> bool {
             | "listed"
             | "unlisted"
             | "moved"
+            | "remaining"
+            | "blank"
             | API_SERVERS
     )
 }
+
+/// The groups of kubespray and kubeasz whose hosts may have an API server.
+pub(crate) const CONTROL_PLANE_GROUPS: [&str; 2] = ["kube_control_plane", "kube_master"];
 
 /// The function that finds API servers.
 pub(crate) const API_SERVERS: &str = "api-servers";
@@ -63,9 +68,15 @@ pub(crate) fn select(
                 .filter(|h| status(h, view).is_some() && Some(h) != leader_host.as_ref())
                 .collect()
         }
-        "gone" => hosts
+        "gone" => hosts.into_iter().filter(|h| is_gone(h, view)).collect(),
+        "remaining" if hosts.iter().all(|h| is_gone(h, view)) => hosts,
+        "remaining" => hosts
             .into_iter()
-            .filter(|h| matches!(view.hosts.get(h), Some(Err(error)) if error.is_unreachable()))
+            .filter(|h| !is_gone(h, view) || status(h, view).is_some())
+            .collect(),
+        "blank" => hosts
+            .into_iter()
+            .filter(|h| view.installation(h).is_some_and(|found| found.is_blank()))
             .collect(),
         "listed" if view.cluster.membership().is_none() => hosts,
         "listed" => hosts
@@ -92,6 +103,10 @@ pub(crate) fn select(
         "furthest" => furthest(&hosts, view).into_iter().collect(),
         _ => best(&hosts, view).into_iter().collect(),
     })
+}
+
+fn is_gone(host: &HostName, view: &View) -> bool {
+    matches!(view.hosts.get(host), Some(Err(error)) if error.is_unreachable())
 }
 
 /// A host that can't be reached may have one.

@@ -179,3 +179,8 @@ pub fn moves_peers(runbook: &CheckedRunbook) -> bool {
     let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
     calls.any(|call| call.verb == Verb::UpdateMember)
 }
+
+/// Whether any step may create a cluster or a CA, which the backups of an earlier cluster don't fit.
+pub fn may_start_anew(runbook: &CheckedRunbook) -> bool {
+    uses(runbook, Verb::IssueCertificates) || uses(runbook, Verb::Configure)
+}

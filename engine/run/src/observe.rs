@@ -149,7 +149,7 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
         tasks.spawn(async move { (world.probe(&host, &request).await, host) });
     }
     // With quorum, a large database isn't worth copying: the log says why a member doesn't start.
-    let disks = match is_deep && !view.quorum().holds() {
+    let disks = match is_deep && view.may_need_rebuild() {
         true => DiskReading::All,
         false => DiskReading::Quick,
     };

@@ -13,6 +13,15 @@ use crate::world::{Observe, SearchPlace};
 /// Asks nothing of a healthy cluster, unless there is a snapshot to compare it with.
 pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, needs: &Needs) {
     view.backups.clone_from(&needs.backups);
+    for (path, _) in view
+        .snapshots
+        .iter()
+        .filter(|(_, facts)| needs.leases && facts.has_leases)
+    {
+        let leases = world.snapshot_leases(path).await;
+        view.leases
+            .extend(leases.map(|found| (path.clone(), found)));
+    }
     if needs.disks == DiskReading::None {
         return;
     }
@@ -83,7 +92,7 @@ async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskRe
         view.snapshot_data
             .extend(database.map(|found| (path.clone(), found)));
     }
-    let is_down = !view.quorum().holds();
+    let is_down = view.may_need_rebuild();
     for backup in &mut view.backups {
         if reading == DiskReading::All || is_down && backup.size <= DiskReading::QUICK_BYTES {
             let (database, size) = (world.snapshot_data(&backup.path).await, backup.size);

@@ -12,6 +12,7 @@ use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem, WrittenKeys};
+use runbook_model::leases::Leases;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use tokio::sync::mpsc::UnboundedSender;
@@ -53,6 +54,12 @@ pub trait Observe: Send + Sync + 'static {
 
     /// Where the database in a snapshot or backup ends. None if it can't be read.
     fn snapshot_data(&self, path: &str) -> impl Future<Output = Option<StoredDatabase>> + Send;
+
+    /// The leases in a snapshot or backup. None if they can't be read. Only a world whose snapshots
+    /// have leases is asked.
+    fn snapshot_leases(&self, _path: &str) -> impl Future<Output = Option<Leases>> + Send {
+        async { None }
+    }
 
     /// None if the copy can't be read.
     fn search(

@@ -184,6 +184,7 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
         Action::SaveSnapshot { .. } => data::save_snapshot(model, action),
         Action::IssueCertificates { dir, .. } => Ok(issue_certificates(model, dir)),
         Action::RotateCa { dir, to, .. } => Ok(set_ca(model, dir, &format!("a CA, {to:?}"))),
+        Action::RestoreSecrets { dir, .. } => Ok(set_ca(model, dir, "the backup's CA")),
         Action::ReinstateCertificates { dir, .. } => Ok(set_ca(model, dir, "a CA")),
         // INVARIANT: `carry_out` handles these, because they take time.
         Action::ChangeCluster { .. }

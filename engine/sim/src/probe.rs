@@ -372,6 +372,7 @@ impl SimHost {
                 ..ServiceFacts::default()
             },
             Some(service) => ServiceFacts {
+                has_dynamic_user: false,
                 exists: true,
                 enabled: service.enabled,
                 lacks_reload: false,

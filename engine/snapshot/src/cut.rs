@@ -1,4 +1,5 @@
-//! Writes the snapshot that a member would have sent at an earlier revision.
+//! Writes the snapshot that a member would have sent at an earlier revision, or after some of its
+//! leases had ended.
 //!
 //! Bucket `key` is sorted by revision, so its later records are left out. The other buckets have no
 //! history: users, roles and alarms stay those of the snapshot.
@@ -13,6 +14,7 @@ use crate::damage::Findings;
 use crate::fingerprint::{Fingerprint, IdentityHasher, Seed};
 use crate::history::{HistoryError, KeyHistory, MAX_RECORD_SIZE, is_after};
 use crate::key_value::KeyValue;
+use crate::leases::Lease;
 use crate::source::ByteRange;
 use crate::tree::{EntryPosition, TreeVisitor};
 use crate::verify::{Allow, VerifyError, verify};
@@ -39,7 +41,7 @@ pub enum CutError {
     History(#[from] HistoryError),
     #[error(transparent)]
     Invalid(#[from] VerifyError),
-    #[error("cannot write the snapshot of that revision: {0}")]
+    #[error("cannot write the changed snapshot: {0}")]
     Write(io::Error),
 }
 
@@ -63,9 +65,40 @@ impl CutError {
 pub fn cut(path: &Path, revision: i64, allow: Allow, out: &File) -> Result<Cut, CutError> {
     let history = KeyHistory::open(path)?;
     history.find_revision(Some(revision))?;
+    rewrite(path, &history, revision, None, allow, out)
+}
+
+/// Like [`cut`], but keeps all revisions, and ends the leases that last up to `limit_s` seconds. Their
+/// keys are deleted in one more revision, as if etcd had revoked the leases.
+///
+/// # Errors
+/// As for [`cut`].
+pub fn without_leases(
+    path: &Path,
+    limit_s: u64,
+    allow: Allow,
+    out: &File,
+) -> Result<Cut, CutError> {
+    let history = KeyHistory::open(path)?;
+    let mut ended = history.leases().map_err(HistoryError::Read)?;
+    ended.retain(|_, lease| lease.seconds <= limit_s);
+    rewrite(path, &history, history.revision(), Some(&ended), allow, out)
+}
+
+/// The leases to end, by their ids. None if the snapshot is cut instead.
+type Ended<'a> = Option<&'a BTreeMap<i64, Lease>>;
+
+fn rewrite(
+    path: &Path,
+    history: &KeyHistory,
+    revision: i64,
+    ended: Ended<'_>,
+    allow: Allow,
+    out: &File,
+) -> Result<Cut, CutError> {
     let (verified, written) = std::thread::scope(|scope| {
         let verifying = scope.spawn(|| verify(path, None, allow));
-        let written = write(&history, revision, out);
+        let written = write(history, revision, ended, out);
         let verified = verifying.join();
         (
             verified.unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
@@ -83,9 +116,15 @@ pub fn cut(path: &Path, revision: i64, allow: Allow, out: &File) -> Result<Cut, 
 }
 
 /// Returns the size, and the number of added leases.
-fn write(history: &KeyHistory, revision: i64, out: &File) -> Result<(u64, usize), CutError> {
+fn write(
+    history: &KeyHistory,
+    revision: i64,
+    ended: Ended<'_>,
+    out: &File,
+) -> Result<(u64, usize), CutError> {
     let mut copier = Copier {
         revision,
+        ended,
         pages: Pages::new(out).map_err(CutError::Write)?,
         bucket: None,
         roots: Vec::new(),
@@ -106,6 +145,7 @@ fn write(history: &KeyHistory, revision: i64, out: &File) -> Result<(u64, usize)
 
 struct Copier<'a> {
     revision: i64,
+    ended: Ended<'a>,
     pages: Pages<'a>,
     /// The current bucket, by name.
     bucket: Option<(Vec<u8>, Tree)>,
@@ -146,8 +186,22 @@ impl Copier<'_> {
     }
 
     fn end_bucket(&mut self) {
+        let ended = self.ended.into_iter().flatten();
+        if self.is_in(b"key") {
+            let main = (self.revision + 1).to_be_bytes();
+            for (sub, key) in (0_u64..).zip(ended.clone().flat_map(|(_, lease)| &lease.keys)) {
+                let record = [&[0x0a][..], &varint(key.len() as u64), key].concat();
+                self.add(
+                    &[&main[..], b"_", &sub.to_be_bytes(), b"t"].concat(),
+                    &record,
+                );
+            }
+        }
         if self.is_in(b"lease") {
             let mut leases = std::mem::take(&mut self.leases);
+            for (id, _) in ended {
+                leases.remove(&id.to_be_bytes()[..]);
+            }
             let known = leases.len();
             for id in self.leased.values() {
                 let entry = leases.entry(id.to_be_bytes().to_vec());
@@ -165,13 +219,22 @@ impl Copier<'_> {
 
 /// A `leasepb.Lease`: its id and its time to live.
 fn lease_record(id: i64) -> Vec<u8> {
-    let (mut record, mut rest) = (vec![0x08], id.cast_unsigned());
+    [
+        &[0x08][..],
+        &varint(id.cast_unsigned()),
+        &[0x10, LEASE_TTL_S],
+    ]
+    .concat()
+}
+
+fn varint(mut rest: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
     while rest > 0x7f {
-        record.push(rest as u8 | 0x80);
+        bytes.push(rest as u8 | 0x80);
         rest >>= 7;
     }
-    record.extend([rest as u8, 0x10, LEASE_TTL_S]);
-    record
+    bytes.push(rest as u8);
+    bytes
 }
 
 impl TreeVisitor for Copier<'_> {
@@ -199,7 +262,9 @@ impl TreeVisitor for Copier<'_> {
         } else if !self.is_in(b"key") {
             self.add(key, &value);
         } else if !is_after(key, self.revision) {
-            self.track_lease(&value);
+            if self.ended.is_none() {
+                self.track_lease(&value);
+            }
             self.add(key, &value);
         }
         Ok(())

@@ -551,6 +551,7 @@ async fn reaches_a_member_through_ssh() {
     let save = Action::SaveSnapshot {
         from_disk_with: None,
         onto: None,
+        secrets: None,
         member: spec.host.clone(),
         dest: dest.clone(),
     };

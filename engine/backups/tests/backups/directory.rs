@@ -408,7 +408,7 @@ fn backups_of_a_newer_release_are_neither_passed_over_nor_removed() {
     store.add("2026-12-16T11:00:00Z", 6);
     let new = store.add("2026-12-17T10:00:00Z", 7);
     let manifest = store.dir.path().join(&new).join("manifest.json");
-    fs::write(manifest, r#"{"format": 2, "revision": "of another type"}"#).unwrap();
+    fs::write(manifest, r#"{"format": 3, "revision": "of another type"}"#).unwrap();
     let before = store.files();
 
     let choose = |wanted| store.backups.choose(&wanted, now());

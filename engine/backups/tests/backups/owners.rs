@@ -86,3 +86,63 @@ fn an_inventory_keeps_its_backups_when_all_addresses_change() {
     let other = open(dir.path(), "staging", "10.9.9.9").list();
     assert!(matches!(other, Err(BackupError::OtherCluster { .. })));
 }
+
+/// The inventory `name` of a new repository.
+fn checkout(top: &Path, name: &str) -> String {
+    let path = top.join(name);
+    for dir in [&top.join(".git"), path.parent().unwrap()] {
+        std::fs::create_dir_all(dir).unwrap();
+    }
+    std::fs::write(&path, "").unwrap();
+    path.display().to_string()
+}
+
+#[test]
+fn an_inventory_is_known_by_its_path_in_the_repository() {
+    let top = tempfile::tempdir().unwrap();
+    let [site, root, _] = ["inventory/site1/hosts.ini", "prod.inv", "eu/prod.inv"]
+        .map(|name| checkout(top.path(), name));
+    for (recorded, own, is_same) in [
+        ("/gone/infra/inventory/site1/hosts.ini", site.as_str(), true),
+        ("/gone/infra/inventory/site2/hosts.ini", &site, false),
+        ("/gone/infra/prod.inv", &root, true),
+        ("/gone/infra/eu/prod.inv", &root, false),
+        // Outside of any repository.
+        ("/gone/old/prod.inv", "/gone/new/prod.inv", true),
+        ("/gone/site1/hosts", "/gone/site2/hosts", false),
+        (&root, "/gone/new/prod.inv", false),
+    ] {
+        assert_eq!(
+            runbook_backups::is_same_inventory(recorded, own, false),
+            is_same,
+            "{recorded} {own}"
+        );
+    }
+}
+
+#[test]
+fn backups_from_before_a_disaster_count_unless_their_cluster_lives_on() {
+    let (store, top) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (dir, clone) = (store.path(), checkout(top.path(), "prod.inv"));
+    let old = Some(("/gone/infra/prod.inv", "m1"));
+    let (first, second) = (add(dir, 1, "a1", old), add(dir, 2, "a1", old));
+    let own = open(dir, &clone, "10.9.9.9");
+    assert_eq!(ids(&own), [second.as_str(), &first]);
+    let rules: KeepRules = "daily 1d".parse().unwrap();
+    assert!(own.prune(&rules, now(), false).unwrap().removed.is_empty());
+    let new = add(dir, 3, "b1", Some((&clone, "m2")));
+    own.prune(&rules, now(), false).unwrap();
+    assert_eq!(ids(&own), [new.as_str(), &second, &first]);
+
+    add(dir, 4, "a1", old);
+    assert_eq!(ids(&own), [new]);
+    let third = open(
+        dir,
+        &checkout(&top.path().join("third"), "prod.inv"),
+        "10.7.7.7",
+    );
+    assert!(matches!(
+        third.list(),
+        Err(BackupError::OtherCluster { .. })
+    ));
+}

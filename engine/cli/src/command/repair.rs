@@ -6,7 +6,7 @@ use clap::Args;
 use runbook_model::diagnosis::{Cause, Finding};
 use runbook_model::host::HostName;
 use runbook_model::plan::PlanItem;
-use runbook_report::plan::human;
+use runbook_report::plan::{human, preamble};
 use runbook_report::status::{Advice, findings_text, quorum_text};
 use runbook_report::text::escape;
 use serde_json::{Value, json};
@@ -192,6 +192,8 @@ impl Repair<'_> {
                 "\n{}\n",
                 human(&remedy.planned.plan, style, false)
             ))?;
+        } else {
+            self.say(&preamble(&remedy.planned.plan, &remedy.planned.view, style))?;
         }
         if self.args.dry_run {
             self.report["plan"] = json!(remedy.planned.plan);

@@ -106,6 +106,6 @@ impl RunFiles<'_> {
 const fn makes_certificates(action: &Action) -> bool {
     matches!(
         action,
-        Action::IssueCertificates { .. } | Action::RotateCa { .. }
+        Action::IssueCertificates { .. } | Action::RotateCa { .. } | Action::RestoreSecrets { .. }
     )
 }

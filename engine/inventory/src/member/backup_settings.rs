@@ -29,6 +29,8 @@ pub struct BackupSettings {
     pub passphrase_file: Option<PathBuf>,
     /// `backup_conditional_writes` is false.
     pub without_conditions: bool,
+    /// Backups include `pki_dir` and the API server's encryption configuration.
+    pub secrets: bool,
 }
 
 impl Inventory {
@@ -60,6 +62,11 @@ impl Inventory {
             }),
             keep,
             without_conditions,
+            secrets: self.saves_secrets(
+                hosts,
+                recipients.clone().any(|key| !key.is_empty()),
+                &mut problems,
+            ),
             recipients: recipients
                 .filter(|key| !key.is_empty())
                 .map(str::to_owned)
@@ -70,6 +77,30 @@ impl Inventory {
             passphrase_file: passphrase_file.map(|path| dir.join(path)),
         };
         Errors::unless_empty(problems, settings)
+    }
+
+    fn saves_secrets(
+        &self,
+        hosts: &[HostName],
+        is_encrypted: bool,
+        problems: &mut Vec<Problem>,
+    ) -> bool {
+        hosts.iter().any(|host| {
+            let mut vars = VarReader::new(self, host);
+            let is_on = vars.boolean(&["backup_secrets"]) == Some(true);
+            problems.append(&mut vars.problems);
+            if let Some(var) = self
+                .var(host, "backup_secrets")
+                .filter(|_| is_on && !is_encrypted)
+            {
+                let kind = ProblemKind::Missing {
+                    name: "backup_recipients",
+                    reason: "`backup_secrets` is on, and private keys are only stored encrypted",
+                };
+                problems.push(Problem::new(kind, var.origin.location.clone()));
+            }
+            is_on
+        })
     }
 
     fn common_text(

@@ -19,11 +19,12 @@ use reader::MemberReader;
 pub use backup_settings::BackupSettings;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 37] = [
+pub const VARIABLES: [&str; 38] = [
     "backup_conditional_writes",
     "backup_identity",
     "backup_keep",
     "backup_recipients",
+    "backup_secrets",
     "backup_signers",
     "backup_passphrase_file",
     "backup_signing_key",

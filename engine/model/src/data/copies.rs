@@ -66,6 +66,7 @@ impl View {
         self.cluster.status(host).is_some_and(|status| {
             status.leader != 0
                 && Some(status.cluster_id) == self.cluster.main_cluster_id()
+                && !self.cluster.has_twin(status)
                 && !self.cluster.is_in_minority(host)
                 && !self.is_ahead_of_leader(status)
         })
@@ -198,10 +199,14 @@ impl View {
 
     fn member_copy<'a>(&'a self, host: &'a HostName, database: StoredDatabase) -> DataCopy<'a> {
         let (status, stored) = (self.cluster.status(host), self.stored_data(host));
-        let logged_id = stored.and_then(|stored| Some(stored.log.as_ref()?.cluster_id));
+        let log = stored.and_then(|stored| stored.log.as_ref());
         self.with_receipt(DataCopy {
             source: Source::Member(host),
-            cluster_id: status.map(|s| s.cluster_id).or(logged_id).unwrap_or(0),
+            cluster_id: status
+                .map(|s| s.cluster_id)
+                .or(log.map(|log| log.cluster_id))
+                .unwrap_or(0),
+            member_id: status.map(|s| s.member_id).or(log.map(|log| log.member_id)),
             database,
             is_serving: status.is_some(),
             is_unlisted: self.cluster.membership().is_some() && listed_member(host, self).is_none(),

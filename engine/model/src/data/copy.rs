@@ -67,6 +67,7 @@ pub struct DataCopy<'a> {
     pub source: Source<'a>,
     /// Zero if it is unknown.
     pub cluster_id: u64,
+    pub member_id: Option<u64>,
     pub database: StoredDatabase,
     /// Set if the database isn't the member's own.
     pub base: Option<ReplayBase>,
@@ -125,11 +126,24 @@ impl<'a> DataCopy<'a> {
 
     /// Whether both may be of one history. Ids can only show that they aren't.
     pub fn is_related(&self, other: &Self) -> bool {
+        if self.is_twin_of(other) {
+            return false;
+        }
         if self.cluster_id != 0 && other.cluster_id != 0 {
             return self.cluster_id == other.cluster_id;
         }
         let (own, others) = (&self.database.member_ids, &other.database.member_ids);
         own.is_empty() || others.is_empty() || others.iter().any(|id| own.contains(id))
+    }
+
+    /// Whether two hosts each have a cluster of one, with the same member id.
+    pub fn is_twin_of(&self, other: &Self) -> bool {
+        let is_single = |copy: &Self| {
+            copy.member_id
+                .is_some_and(|id| copy.database.member_ids == [id])
+        };
+        let are_two = self.host().zip(other.host()).is_some_and(|(a, b)| a != b);
+        are_two && self.member_id == other.member_id && is_single(self) && is_single(other)
     }
 
     /// The same, without the writes that may never have been confirmed.

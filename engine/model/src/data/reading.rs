@@ -11,11 +11,12 @@ use crate::view::{Needs, View};
 impl View {
     /// The disks to read. In a healthy cluster there are none, unless the needs ask for replicas.
     pub fn disks_to_read(&self, needs: &Needs) -> Vec<(HostName, DiskQuery)> {
+        let reads_all = needs.disks_of_replicas || self.quorum().holds() && self.may_need_rebuild();
         let query = |host: &HostName| {
             let dir = self.data_dir(host)?;
             let has_own_log = self.specs[host].wal_dir.is_some();
             let is_wanted = (dir.has_member || dir.is_unreadable || has_own_log)
-                && (needs.disks_of_replicas || !self.is_replica(host));
+                && (reads_all || !self.is_replica(host));
             // A file that is being written can't be verified.
             let is_written = self.cluster.status(host).is_some_and(|s| s.leader != 0);
             let is_whole = match needs.disks {

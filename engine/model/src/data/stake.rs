@@ -61,6 +61,7 @@ impl Action {
             | Action::InstallArchive { .. }
             | Action::IssueCertificates { .. }
             | Action::RotateCa { .. }
+            | Action::RestoreSecrets { .. }
             | Action::ReinstateCertificates { .. }
             | Action::DaemonReload
             | Action::MeasureDisk { .. }

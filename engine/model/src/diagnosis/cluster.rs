@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::log::{RECENT_S, recent_elections};
+use super::restored_alone::is_scattered;
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
 use crate::data::{DataCopy, Gap, Kept, Stake};
@@ -16,6 +17,12 @@ use crate::view::View;
 const UNSTABLE_ELECTIONS: usize = 6;
 
 pub(super) fn findings(view: &View) -> Vec<Finding> {
+    if is_scattered(view) {
+        return expired_certificates(view)
+            .into_iter()
+            .chain(lock(view))
+            .collect();
+    }
     let mut all = different_data(view);
     all.extend(unique_data(view));
     all.extend(alarm(

@@ -17,6 +17,8 @@ pub enum Cause {
     /// It lacks entries that it had confirmed, as after a return to an old disk image.
     OutdatedData,
     NoData,
+    /// Its host has the data, but not what it takes to run etcd.
+    NotSetUp,
     /// The volume for its data isn't mounted.
     NotMounted,
     /// It has writes that the working cluster lacks.
@@ -44,6 +46,8 @@ pub enum Cause {
     /// A learner, or a member that never started.
     UnfinishedJoin,
     OtherCluster,
+    /// It was restored without its member flags, and is a cluster of its own.
+    RestoredAlone,
     /// It runs, but too few others do.
     WaitsForQuorum,
     /// It has no leader although enough members run.
@@ -79,6 +83,7 @@ impl Cause {
             Self::DamagedDatabase => "damaged-database",
             Self::OutdatedData => "outdated-data",
             Self::NoData => "no-data",
+            Self::NotSetUp => "not-set-up",
             Self::NotMounted => "not-mounted",
             Self::UniqueData => "unique-data",
             Self::WrongOwner => "wrong-owner",
@@ -95,6 +100,7 @@ impl Cause {
             Self::NotInInventory => "not-in-inventory",
             Self::UnfinishedJoin => "unfinished-join",
             Self::OtherCluster => "other-cluster",
+            Self::RestoredAlone => "restored-alone",
             Self::WaitsForQuorum => "waits-for-quorum",
             Self::NoLeader => "no-leader",
             Self::CutOff => "cut-off",
@@ -120,8 +126,10 @@ impl Cause {
                 | Self::DamagedDatabase
                 | Self::OutdatedData
                 | Self::NoData
+                | Self::NotSetUp
                 | Self::Removed
                 | Self::OtherCluster
+                | Self::RestoredAlone
                 | Self::DataDiffers
         )
     }

@@ -1,6 +1,7 @@
 //! What is wrong with one member and its host.
 
 use super::log::{RECENT_S, complaint, last_line, recent_slow_syncs};
+use super::restored_alone::{is_scattered, restored_alone};
 use super::{Cause, Finding, KUBELET};
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::data::DataCopy;
@@ -66,7 +67,11 @@ impl Member<'_> {
     /// Why it doesn't serve as a voter of the cluster.
     fn state(&self) -> Option<Finding> {
         let probe = self.view.cluster.members.get(&self.spec.host)?;
-        if let Some(finding) = self.unmounted().or_else(|| self.membership(probe)) {
+        if let Some(finding) = self
+            .unmounted()
+            .or_else(|| restored_alone(self.spec, self.view))
+            .or_else(|| self.membership(probe))
+        {
             return Some(finding);
         }
         let (cause, detail) = match probe {
@@ -103,7 +108,9 @@ impl Member<'_> {
     /// Whether it isn't a voter of the cluster at all.
     fn membership(&self, probe: &MemberProbe) -> Option<Finding> {
         let (host, cluster) = (&self.spec.host, &self.view.cluster);
-        let main = cluster.main_cluster_id()?;
+        let main = cluster
+            .main_cluster_id()
+            .filter(|_| !is_scattered(self.view))?;
         let on_disk = self
             .view
             .stored_data(host)
@@ -209,9 +216,18 @@ impl Member<'_> {
         let cause = logged.as_ref().map(|(cause, _)| *cause);
         let finding = self.damage().or_else(|| self.moved());
         let finding = finding.or_else(|| self.obstacle(facts));
+        let finding = finding.or_else(|| self.not_set_up());
         let finding = finding.or_else(|| self.of_log(cause?, facts));
         let finding = finding.unwrap_or_else(|| self.unexplained(facts));
         finding.shown_by(quoted).shown_by(self.data_left())
+    }
+
+    /// As after a new operating system, next to the old data disk.
+    fn not_set_up(&self) -> Option<Finding> {
+        let installation = self.view.installation(&self.spec.host)?;
+        let summary = "down: its host has data, but etcd isn't set up there";
+        (installation.is_blank() && installation.start_settings().is_empty())
+            .then(|| Finding::new(Cause::NotSetUp, summary))
     }
 
     /// A member that is between two starts, as the kubelet's often are.

@@ -11,6 +11,7 @@ mod log;
 mod member;
 mod rebuild;
 mod remedy;
+mod restored_alone;
 
 use std::collections::BTreeMap;
 
@@ -77,4 +78,11 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
     specs
         .filter_map(|(host, spec)| Some((host.clone(), request(spec)?)))
         .collect()
+}
+
+impl View {
+    /// Whether no proper cluster works, so that disks and backups are worth reading whole.
+    pub fn may_need_rebuild(&self) -> bool {
+        !self.quorum().holds() || restored_alone::is_scattered(self)
+    }
 }

@@ -189,6 +189,7 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
     let name = (!backup.is_latest).then(|| format!("snapshot={}", backup.id));
     remedy.arguments.extend(name);
     remedy.may_override = vec![
+        ("attested-dead", SILENT_ARE_DEAD),
         ("restore-over-live", if_running),
         CLOCK_SKEW,
         WITHOUT_BUMP,

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::cluster::lacked_backup;
 use super::rebuild::{DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild};
+use super::restored_alone::is_scattered;
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
 use crate::data::{DataCopy, Kept, Stake};
@@ -112,6 +113,11 @@ pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
     // A run would wait in vain for a pod, perhaps after its point of no return.
     if situation.has(Cause::Locked) || situation.has(Cause::KubeletStopped) {
         return Remedies::default();
+    }
+    if is_scattered(view) && view.quorum().holds() {
+        let mut out = Remedies::default();
+        rebuild(view, &mut out);
+        return out;
     }
     if view.cluster.has_separate_clusters() {
         let task = format!(

@@ -138,6 +138,9 @@ fn check_each(
 }
 
 fn reachable(hosts: &[HostName], view: &View) -> Verdict {
+    if hosts.is_empty() {
+        return holds("there is no such host");
+    }
     let results = hosts
         .iter()
         .map(|host| match view.hosts.get(host) {

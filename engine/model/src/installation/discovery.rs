@@ -43,13 +43,20 @@ impl View {
             })
             .collect();
         let running = || found.values().filter(|(_, is_running)| *is_running);
+        // In a cluster that is down, the stopped members show what a new one should look like.
+        let examples = found
+            .values()
+            .filter(|(member, is_running)| match running().next() {
+                Some(_) => *is_running,
+                None => self.is_installed(member, std::iter::empty()),
+            });
         let installed = self.specs.keys().map(|host| {
             let others = running().map(|(member, _)| member);
             let found = found.get(host).filter(|(member, is_running)| {
                 *is_running || self.is_installed(member, others.clone())
             });
             let new = || {
-                let mut member = like_others(&declared[host], others.clone());
+                let mut member = like_others(&declared[host], examples.clone().map(|(m, _)| m));
                 member
                     .settings_files
                     .extend(self.new_manifest(&member, others.clone()));
@@ -91,6 +98,8 @@ impl View {
                 let next = service.next_start.as_ref();
                 next.is_some_and(|next| has_member_settings(&next.settings))
                     || member.is_declared("etcd_config") && !files.is_empty()
+                    // A single member needs no more than its package's settings.
+                    || self.specs.len() == 1 && service.enabled && !files.is_empty()
             }
         };
         service.exists && (belongs || is_like_others)
@@ -114,11 +123,13 @@ impl View {
         use_variables(&mut found, installation);
         use_files(&mut found, installation);
         if let Some(settings) = installation.current_settings() {
-            let mut members = self.cluster.membership().unwrap_or_default().iter();
+            let mut members = self.member_list_for(&found.host).iter();
             let listed = members.find(|listed| match status {
                 Some(status) => listed.id == status.member_id,
                 None => listed.name == found.name,
             });
+            // No other member could reach it there, so its settings say what was meant.
+            let listed = listed.filter(|m| self.specs.len() == 1 || !m.has_default_peer_url());
             use_peer_urls(&mut found, settings, listed);
         }
         found
@@ -138,10 +149,19 @@ impl View {
         Some(format!("{dir}/{}.yaml", member.unit))
     }
 
+    /// The list in which a host's member id means that member. Clusters of one may share their ids.
+    fn member_list_for(&self, host: &HostName) -> &[Member] {
+        let twin = self
+            .status_of(host)
+            .filter(|status| self.cluster.has_twin(status));
+        let own = twin.and_then(|status| status.members.as_deref());
+        own.or(self.cluster.membership()).unwrap_or_default()
+    }
+
     /// Takes a member's name from the member list. Its settings may be unreadable, or its host down.
     fn use_listed_name(&self, member: &mut MemberSpec) {
         const VARIABLE: &str = "etcd_name";
-        let listed = self.cluster.membership().unwrap_or_default();
+        let listed = self.member_list_for(&member.host);
         let id = self.status_of(&member.host).map(|status| status.member_id);
         let listed = listed.iter().find(|listed| Some(listed.id) == id);
         let is_unseen = self.facts(&member.host).is_none();

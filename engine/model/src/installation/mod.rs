@@ -23,8 +23,8 @@ pub(crate) use process::{own_process, several_etcds};
 pub use restart::{PlannedStart, hazards_of_work, stops_service};
 pub use urls::{listens_at, moved_urls};
 
-use crate::facts::{EtcdProcess, HostFacts, Launcher, ServiceFacts, StaticPodFacts};
-use crate::host::{HostName, MemberSpec, ServiceManager};
+use crate::facts::{EtcdProcess, FileKind, HostFacts, Launcher, ServiceFacts, StaticPodFacts};
+use crate::host::{HostName, Install, MemberSpec, Scheme, ServiceManager};
 use crate::view::View;
 
 /// A member as it is installed on its host, or as a run would install it there.
@@ -166,6 +166,41 @@ impl<'a> Installation<'a> {
     pub fn current_settings(&self) -> Option<&'a Settings> {
         let next = || Some(&self.next_start()?.settings);
         self.running_settings().or_else(next)
+    }
+
+    /// Whether the member has to be set up before it can start. Files that weren't looked for don't
+    /// count as missing.
+    pub fn is_blank(&self) -> bool {
+        let Self { spec, facts, .. } = self;
+        let lacks = |path: &String| {
+            facts
+                .files
+                .get(path)
+                .is_some_and(|f| f.kind == FileKind::Absent)
+        };
+        let lacks_unit = match self.runtime {
+            Runtime::Unit => self.service().is_some_and(|unit| !unit.exists),
+            Runtime::Process => false,
+            Runtime::StaticPod(_) | Runtime::Container(_) | Runtime::Embedded(_) => return false,
+        };
+        // A stopped container looks like this, and so does a pod whose manifest someone has moved.
+        let may_run_otherwise = lacks_unit
+            && facts.files.get(&spec.config).is_none_or(|file| !file.ours)
+            && spec.install == Install::Present
+            && facts
+                .data_dirs
+                .get(&spec.data_dir)
+                .is_some_and(|dir| dir.has_member);
+        let is_incomplete = lacks_unit
+            || lacks(&spec.config)
+            || facts.tool("etcd").is_none()
+            || spec.scheme == Scheme::Https && lacks(&spec.pki_file("server.crt"));
+        is_incomplete && self.process.is_none() && self.settings.is_ours() && !may_run_otherwise
+    }
+
+    /// Whether systemd creates the member's user at each start, and gives it its directories.
+    pub fn has_dynamic_user(&self) -> bool {
+        self.service().is_some_and(|unit| unit.has_dynamic_user)
     }
 
     /// The tool that installed etcd, if it is a known one.

@@ -69,6 +69,8 @@ fn inventory_machines_and_cluster_id_decide_whose_a_snapshot_is() {
         let mut view = cluster(state);
         let own = machine_fingerprint(facts(&mut view, 2), &spec(2));
         snapshot(&mut view).source = Some(SnapshotSource {
+            cas: Vec::new(),
+            secrets: None,
             cluster_id: id.into(),
             machines: match machines {
                 "same" => vec!["replaced since".into(), own],

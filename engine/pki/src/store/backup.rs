@@ -68,8 +68,8 @@ pub fn reinstate(
     Ok(changed)
 }
 
-/// Only the owner may read keys.
-fn mode(path: &Path) -> u32 {
-    let is_key = path.extension().is_some_and(|e| e == "key");
-    if is_key { 0o600 } else { 0o644 }
+/// Any file but a certificate may hold a key, which only the owner may read.
+pub(super) fn mode(path: &Path) -> u32 {
+    let is_public = path.extension().is_some_and(|e| e == "crt");
+    if is_public { 0o644 } else { 0o600 }
 }

@@ -9,6 +9,7 @@ mod error;
 mod files;
 mod rotate;
 mod survey;
+pub mod transfer;
 
 use std::path::{Path, PathBuf};
 
@@ -27,6 +28,7 @@ pub use change::{CertificateAction, CertificateChange, CertificateId};
 pub use error::PkiError;
 pub use files::hide_from_git;
 pub use rotate::{import_ca, plan_rotation, rotate};
+pub use survey::CLIENT;
 
 /// The certificates that a cluster needs.
 #[derive(Clone, Copy, Debug)]

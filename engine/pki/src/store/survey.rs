@@ -18,7 +18,7 @@ const RENEW_S: i64 = DAY_S;
 
 /// Common name of the client certificate. If etcd's authentication is on (a restored snapshot can
 /// turn it on), this is the etcd user, and only `root` may run maintenance.
-const CLIENT: &str = "root";
+pub const CLIENT: &str = "root";
 
 /// What was found for one certificate.
 pub(super) struct Finding {

@@ -1,6 +1,7 @@
 //! The second half of planning: goes through the runbook on a prediction of the cluster's state.
 
 mod host_values;
+mod later_programs;
 mod losses;
 mod snapshot_warnings;
 mod step;
@@ -8,7 +9,7 @@ mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_dsl::catalogue::GuardName;
+use runbook_dsl::catalogue::{GuardName, Verb};
 use runbook_dsl::checked::{GuardUse, Item, OnFailure};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::Node;
@@ -28,7 +29,7 @@ use crate::limits::load_ms;
 use crate::predict::Prediction;
 use crate::prepare::{PreparedRequest, eval_lets};
 use crate::value::Value;
-use crate::{guards, host_files, loops, targets};
+use crate::{guards, host_files, loops, targets, walk};
 
 /// Plans the run on the observed state.
 pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<PlanError>> {
@@ -331,11 +332,22 @@ impl<'a> PlanBuilder<'a> {
     /// the guards.
     fn plan_items_or_refuse(&mut self, requires: &mut Vec<PlannedGuard>) -> PlanResult<()> {
         let planned = self.plan_body();
+        self.defer_program_guards(requires);
+        // On a blank host, such a guard only fails because the error has prevented the installation.
+        let mut hosts = self.observed.specs.keys();
+        let has_blank = hosts.any(|host| {
+            self.observed
+                .installation(host)
+                .is_some_and(|found| found.is_blank())
+        });
+        let sets_up = has_blank && walk::uses(self.prepared.request.checked, Verb::Install);
+        let is_own_reason =
+            |g: &PlannedGuard| g.refuses() && !(sets_up && later_programs::is_about_programs(g));
         if planned.is_err() || requires.iter().any(PlannedGuard::refuses) {
             requires.splice(0..0, self.installation_mismatch());
         }
         match planned {
-            Err(problem) if requires.iter().any(PlannedGuard::refuses) => {
+            Err(problem) if requires.iter().any(is_own_reason) => {
                 self.warn(format!("no step is planned: {}", problem.kind));
                 self.items.clear();
                 self.implied.clear();

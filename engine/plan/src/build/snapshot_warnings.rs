@@ -4,12 +4,15 @@ use runbook_model::agreement::Agreement;
 use runbook_model::guard::{SnapshotOwner, listed_member, snapshot_owner};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::next_settings;
+use runbook_model::snapshot::ENCRYPTION_FILE;
 use runbook_model::units;
 use runbook_model::view::{SnapshotFacts, View};
 use runbook_snapshot::{LEASE_TTL_S, MinorVersion};
 
 use crate::prepare::PreparedRequest;
 use crate::rehearse::restores_data;
+use crate::verbs::other_ca_warning;
+use crate::verbs::secrets::installed_config;
 use crate::walk;
 
 /// What a restore of this snapshot brings back.
@@ -76,13 +79,23 @@ fn skipped_versions(found: &SnapshotFacts, view: &View) -> Option<String> {
 }
 
 /// Warnings for a run that saves or restores a snapshot.
-pub(super) fn of_run(prepared: &PreparedRequest<'_>, view: &View) -> Vec<String> {
+pub(super) fn of_run(
+    prepared: &PreparedRequest<'_>,
+    view: &View,
+    afterwards: &View,
+) -> Vec<String> {
     let checked = prepared.request.checked;
     let restores = restores_data(checked);
     let mut out = Vec::new();
     if restores {
         let valid = view.snapshots.values().filter(|f| f.refused.is_empty());
         out.extend(valid.flat_map(|found| source_warnings(found, view)));
+        out.extend(other_ca_warning(view, afterwards));
+        out.extend(
+            view.snapshots
+                .values()
+                .filter_map(|found| secrets_warning(found, view, afterwards)),
+        );
         if view.cluster.is_split() {
             out.push(format!(
                 "the members belong to different clusters, and this run makes one of them all: {}",
@@ -119,6 +132,17 @@ fn source_warnings(found: &SnapshotFacts, view: &View) -> Vec<String> {
         );
     }
     out
+}
+
+fn secrets_warning(found: &SnapshotFacts, view: &View, afterwards: &View) -> Option<String> {
+    let saved = match found.source.as_ref()?.secrets.as_ref()? {
+        Ok(saved) => saved.files.get(ENCRYPTION_FILE)?,
+        Err(why) => return Some(format!("the backup's secrets aren't restored: {why}")),
+    };
+    let differs =
+        |host: &&HostName| installed_config(afterwards, host).is_some_and(|own| own != saved);
+    let hosts = Vec::from_iter(view.hosts.keys().filter(differs).cloned());
+    (!hosts.is_empty()).then(|| format!("the encryption configuration on {} isn't the backup's: unless it has the old keys, API servers can't read the restored Secrets. `--override replace-files` replaces it", crate::targets::join_names(&hosts)))
 }
 
 fn different_data(view: &View) -> Option<String> {

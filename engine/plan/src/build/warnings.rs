@@ -22,7 +22,9 @@ pub(super) fn collect(
 ) -> Vec<String> {
     let mut out = Vec::new();
     out.extend(match (voter_count(view), voter_count(afterwards)) {
-        (Some(now), Some(then)) if now != then => size_warning(then, "members afterwards"),
+        (now, Some(then)) if now.unwrap_or(prepared.members.len()) != then => {
+            size_warning(then, "members afterwards")
+        }
         _ => size_warning(prepared.members.len(), "members"),
     });
     out.extend(member_warnings(prepared, view));
@@ -33,7 +35,7 @@ pub(super) fn collect(
             out.extend(snapshot_warnings::of_file(path, view, prepared.request.now));
         }
     }
-    out.extend(snapshot_warnings::of_run(prepared, view));
+    out.extend(snapshot_warnings::of_run(prepared, view, afterwards));
     out
 }
 

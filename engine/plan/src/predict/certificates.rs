@@ -1,14 +1,44 @@
 //! Predicts which certificate files a run creates on this machine, and which certificates members
 //! serve afterwards.
 
+use std::path::Path;
+
 use runbook_model::action::Rotation;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::host::HostName;
+use runbook_model::snapshot::ENCRYPTION_FILE;
 use runbook_pki::layout::Layout;
+use runbook_pki::store::CLIENT;
 
 use super::Prediction;
+use crate::verbs::secrets;
 
 impl Prediction {
+    pub(super) fn issue_certificates(&mut self, dir: &str, makes: &[String]) {
+        self.view.created_files.extend(makes.iter().cloned());
+        let client = Layout::new(dir).client().cert.display().to_string();
+        if makes.contains(&client) {
+            self.view
+                .client_name
+                .get_or_insert_with(|| CLIENT.to_owned());
+        }
+    }
+
+    pub(super) fn restore_secrets(&mut self, source: &str, dir: &str, files: &[String]) {
+        let view = &mut self.view;
+        let paths = files.iter().map(|name| Path::new(dir).join(name));
+        view.created_files
+            .extend(paths.map(|path| path.display().to_string()));
+        view.has_restored_certificates |= files.iter().any(|name| name != ENCRYPTION_FILE);
+        if let Some(saved) = view.snapshots.get(source).and_then(secrets::saved)
+            && files.iter().any(|name| name == "client.key")
+        {
+            view.client_name.clone_from(&saved.client_name);
+            view.client_not_after = saved.client_not_after;
+            view.unusable_certificates = None;
+        }
+    }
+
     pub(super) fn rotate_ca(&mut self, dir: &str, to: Rotation) {
         let layout = Layout::new(dir);
         let mut created = vec![layout.ca().cert];

@@ -4,7 +4,7 @@
 mod certificates;
 mod cluster_change;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::cluster::{Member, MemberProbe, MemberStatus, SilentCause};
@@ -32,8 +32,8 @@ pub(crate) struct Prediction {
     members_changed: bool,
     /// Members that were restarted, in order.
     restarted: Vec<HostName>,
-    /// The hosts whose data this plan restores.
-    restored: BTreeSet<HostName>,
+    /// The hosts whose data this plan restores, each with its `--initial-cluster`.
+    restored: BTreeMap<HostName, String>,
 }
 
 impl Prediction {
@@ -49,7 +49,7 @@ impl Prediction {
             last_status,
             members_changed: false,
             restarted: Vec::new(),
-            restored: BTreeSet::new(),
+            restored: BTreeMap::new(),
         }
     }
 
@@ -61,9 +61,10 @@ impl Prediction {
                 self.view.snapshots.remove(dest);
                 self.view.created_files.insert(dest.clone());
             }
-            Action::IssueCertificates { makes, .. } => {
-                self.view.created_files.extend(makes.iter().cloned());
-            }
+            Action::IssueCertificates { dir, makes, .. } => self.issue_certificates(dir, makes),
+            Action::RestoreSecrets {
+                source, dir, files, ..
+            } => self.restore_secrets(source, dir, files),
             Action::RotateCa { dir, to, .. } => self.rotate_ca(dir, *to),
             Action::ChangeCluster { change, .. } => self.change_cluster(change),
             Action::Service { unit, state, .. }
@@ -71,7 +72,16 @@ impl Prediction {
                 name: unit, state, ..
             } => self.change_service(host, action, unit, *state),
             Action::Reboot { .. } => self.reboot(host, action),
-            Action::Upload { dest, sha256, .. } => {
+            Action::Upload {
+                source,
+                dest,
+                sha256,
+                without_leases_s,
+                ..
+            } => {
+                self.view
+                    .removed_leases
+                    .extend(without_leases_s.map(|s| (source.clone(), s)));
                 self.serve_certificate(host, dest, sha256.is_some());
                 self.apply_to_host(host, action);
             }
@@ -88,8 +98,10 @@ impl Prediction {
             Action::InstallArchive {
                 bin_dir, version, ..
             } => self.add_tools(host, bin_dir, version.as_deref()),
-            Action::RestoreDataDir { .. } => {
-                self.restored.insert(host.clone());
+            Action::RestoreDataDir {
+                initial_cluster, ..
+            } => {
+                self.restored.insert(host.clone(), initial_cluster.clone());
                 self.apply_to_host(host, action);
             }
             Action::User { .. }
@@ -140,7 +152,11 @@ impl Prediction {
         let Some(Ok(facts)) = self.view.hosts.get_mut(host) else {
             return;
         };
-        for name in ["etcd", "etcdctl"] {
+        let restorer = version.and_then(Version::parse).map(restore_tool);
+        for name in ["etcd", "etcdctl"]
+            .into_iter()
+            .chain(restorer.map(|(name, _)| name))
+        {
             let path = format!("{dir}/{name}");
             if let Some(known) = facts.tools.iter_mut().find(|t| t.path == path) {
                 if let Some(version) = version {
@@ -152,8 +168,8 @@ impl Prediction {
                 name: name.to_owned(),
                 path,
                 version: version.unwrap_or_default().to_owned(),
-                restore_bump: false,
-                can_restore: false,
+                restore_bump: restorer == Some((name, true)),
+                can_restore: restorer.is_some_and(|(tool, _)| tool == name),
             };
             let rank = |dir: &str| spec.map(|spec| member::search_rank(spec, dir));
             let is_later = |other: &Tool| rank(paths::parent(&other.path)) > rank(dir);
@@ -433,11 +449,15 @@ impl Prediction {
             return members;
         }
         let token = hosts.iter().find_map(|host| self.cluster_token(host));
-        let single = hosts.iter().find(|host| self.is_single_member(host));
+        let restored = hosts.iter().find_map(|host| self.restored.get(host));
+        let is_among = |spec: &MemberSpec, all: &String| {
+            all.split(',')
+                .any(|entry| entry == format!("{}={}", spec.name, spec.peer_url()))
+        };
         self.view
             .specs
             .values()
-            .filter(|spec| single.is_none_or(|host| spec.host == *host))
+            .filter(|spec| restored.is_none_or(|all| is_among(spec, all)))
             .map(|spec| {
                 let known = self.status(&spec.host).map(|s| s.member_id);
                 let created = token
@@ -457,21 +477,9 @@ impl Prediction {
     /// Where a member's data comes from, if this plan restores it. The receipt of an earlier restore
     /// predicts nothing: it stays when the data is lost, and when the member joins another cluster.
     fn origin(&self, host: &HostName) -> Option<&DataDirOrigin> {
-        let spec = self.view.specs.get(self.restored.get(host)?)?;
+        let spec = self.view.specs.get(self.restored.get_key_value(host)?.0)?;
         let data = self.view.facts(host)?.data_dirs.get(&spec.data_dir)?;
         data.origin.as_ref()
-    }
-
-    /// Whether a host's data was restored as a cluster with a single member: the cluster id tells.
-    fn is_single_member(&self, host: &HostName) -> bool {
-        let Some(spec) = self.view.specs.get(host) else {
-            return false;
-        };
-        self.origin(host).is_some_and(|origin| {
-            let own = member::initial_cluster(std::iter::once(spec));
-            ids::cluster_id(&origin.token, &own)
-                .is_ok_and(|id| format!("{id:x}") == origin.cluster_id)
-        })
     }
 
     fn cluster_token(&self, host: &HostName) -> Option<String> {
@@ -482,5 +490,13 @@ impl Prediction {
         }
         let settings = next_settings(facts, spec);
         Some(settings.get("initial-cluster-token")?.to_owned())
+    }
+}
+
+/// The program of a release that restores snapshots, and whether it can bump revisions.
+fn restore_tool(version: Version) -> (&'static str, bool) {
+    match version.series() {
+        (3, ..=4) => ("etcdctl", version >= Version::new(3, 4, 27)),
+        _ => ("etcdutl", version >= Version::new(3, 5, 10)),
     }
 }

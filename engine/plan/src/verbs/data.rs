@@ -11,8 +11,9 @@ use runbook_model::view::SnapshotFacts;
 use runbook_snapshot::ids;
 
 use super::member::configure::new_cluster_token;
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, unchanged};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::eval::to_hosts;
 use crate::{member, paths};
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
@@ -166,16 +167,15 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         return Ok(missing_tool(spec));
     };
     let found = source_snapshot(context, &snapshot);
-    let from = found.map(|(_, found)| found);
+    let limit_s = |path| context.view.removed_leases.get(path).copied();
+    let from = found.and_then(|(path, _)| context.view.uploaded_snapshot(path, limit_s(path)));
+    let from = from.as_ref();
     let requested_bump = call.int("bump").filter(|bump| *bump > 0);
     let bump = requested_bump.filter(|_| tool.restore_bump);
     let bump = bump.map(|bump| bump.saturating_add(skipped_earlier(context, from)));
     let run = call.run;
     let token = new_cluster_token(run.cluster, run.id);
-    let initial_cluster = match call.text("alone")? {
-        Some(_) => member::initial_cluster(std::iter::once(spec)),
-        None => member::initial_cluster(run.members.iter()),
-    };
+    let initial_cluster = initial_cluster(context, spec)?;
     let cluster_id = ids::cluster_id(&token, &initial_cluster)
         .map_err(|e| PlanErrorKind::Expression { why: e.to_string() })?;
     // 0 if the run itself saves the snapshot: its revision isn't known yet.
@@ -201,7 +201,10 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
             token,
             peer_url: spec.peer_urls().join(","),
             bump,
-            owner: member::owner(spec, Some(context.facts)).to_owned(),
+            owner: match context.installation(spec).has_dynamic_user() {
+                true => String::new(),
+                false => member::owner(spec, Some(context.facts)).to_owned(),
+            },
             skip_hash_check: from.is_some_and(|s| !s.has_hash),
             origin,
         },
@@ -228,6 +231,27 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     Ok(work)
+}
+
+fn initial_cluster(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<String> {
+    let call = &context.call;
+    let hosts = match (call.text("alone")?, call.arguments.get("among")) {
+        (Some(_), _) => vec![spec.host.clone()],
+        (None, Some(hosts)) => to_hosts(&context.scope, hosts.clone())?,
+        (None, None) => context.member_hosts(),
+    };
+    if !hosts.contains(&spec.host) {
+        return refuse(
+            format!(
+                "`{}` wouldn't be a member of the cluster that it restores",
+                spec.host
+            ),
+            "name all hosts of the step after `among`",
+        );
+    }
+    Ok(member::initial_cluster(
+        call.run.members.iter().filter(|m| hosts.contains(&m.host)),
+    ))
 }
 
 /// How far an earlier restore has put the cluster ahead of the snapshot. A bump has to count from

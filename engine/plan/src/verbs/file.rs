@@ -314,6 +314,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
             size,
             access: file.access,
             secret: file.secret,
+            without_leases_s: None,
         },
     });
     work

@@ -9,9 +9,11 @@ use runbook_model::version::Version;
 
 use super::file::{PlannedUpload, disk_path, remove_uploaded, upload_file};
 use super::{
-    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, refuse, runtime, unchanged,
+    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, refuse, restore_version,
+    runtime, unchanged,
 };
 use crate::error::{PlanErrorKind, PlanResult, quoted};
+use crate::rehearse::restores_data;
 use crate::{archives, host_files, member, paths};
 
 /// The distribution's packages.
@@ -187,6 +189,13 @@ fn check_installed(
 fn target_version(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Option<String>> {
     if let Some(asked) = context.call.text("version")? {
         return Ok(Some(asked));
+    }
+    let is_blank = context
+        .observed
+        .installation(&spec.host)
+        .is_some_and(|found| found.is_blank());
+    if is_blank && restores_data(context.call.run.checked) {
+        return restore_version::choose(context, spec).map(Some);
     }
     let data = context.facts.data_dirs.get(&spec.data_dir);
     let own = member::installed_version(spec, context.facts)

@@ -7,13 +7,16 @@ mod data;
 mod file;
 mod install;
 pub(crate) mod keys;
+mod leases;
 mod line;
 mod member;
 mod package;
 pub(crate) mod programs;
 mod reboot;
+mod restore_version;
 mod restored_start;
 mod runtime;
+pub(crate) mod secrets;
 mod service;
 mod shell;
 mod snapshot;
@@ -41,6 +44,7 @@ use crate::template::TemplateHost;
 use crate::value::Value;
 
 pub use certificates::certificate_requests;
+pub(crate) use certificates::continuity::other_ca_warning;
 pub(crate) use member::configure::check_values;
 
 type NeedsFn = fn(&VerbCall<'_>) -> PlanResult<ProbeRequest>;
@@ -59,7 +63,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::User => (install::user_needs, install::user, false),
         Verb::Directory => (file::directory_needs, file::directory, false),
         Verb::Template => (file::template_needs, file::template, false),
-        Verb::Upload => (file::upload_needs, file::upload, false),
+        Verb::Upload => (file::upload_needs, leases::upload, false),
         Verb::Link => (file::path_needs, file::link, false),
         Verb::File => (file::path_needs, file::absent, false),
         Verb::Line => (line::needs, line::work, false),
@@ -68,6 +72,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::Reboot => (reboot::needs, reboot::work, false),
         Verb::RemoveUpload => (file::remove_needs, file::remove, false),
         Verb::IssueCertificates => (certificates::issue_needs, certificates::issue, true),
+        Verb::RestoreSecrets => (no_needs, secrets::restore, false),
         Verb::RotateCa => (
             certificates::foreign::rotation_needs,
             certificates::rotate,
@@ -313,6 +318,11 @@ impl<'a> VerbCall<'a> {
             }
             .into()),
         }
+    }
+
+    /// Whether an argument is set to `true`.
+    pub(crate) fn is_true(&self, name: &str) -> bool {
+        self.arguments.get(name) == Some(&Value::Bool(true))
     }
 
     /// A whole number argument.

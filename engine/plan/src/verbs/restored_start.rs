@@ -6,13 +6,16 @@ use std::collections::BTreeSet;
 use runbook_etcd::Settings;
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::change::ClusterChange;
-use runbook_model::cluster::DEFAULT_QUOTA;
+use runbook_model::cluster::{DEFAULT_QUOTA, MemberProbe};
 use runbook_model::facts::DataDirOrigin;
-use runbook_model::guard::Guard;
+use runbook_model::guard::{Guard, evaluate};
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_model::installation::next_settings;
 use runbook_model::snapshot::RestoredSnapshot;
+use runbook_model::view::View;
+use runbook_pki::layout::Layout;
 
+use super::certificates::is_created;
 use super::{ActionDraft, VerbContext, Work, changes, cluster};
 use crate::error::PlanResult;
 
@@ -34,10 +37,47 @@ pub(super) fn service(context: &VerbContext<'_>) -> PlanResult<Work> {
         && let Some(snapshot) = restored_snapshot(context, own, origin)
     {
         work.actions.extend(disarm(context, own, origin, &snapshot));
-        work.requires
-            .extend(context.failing(guards(context, &restored, snapshot)));
+        let mut failing = context.failing(guards(context, &restored, snapshot));
+        if !failing.is_empty() {
+            let view = with_later_client(context, own);
+            failing.retain(|guard| !evaluate(guard, &view).holds());
+        }
+        work.requires.extend(failing);
     }
     Ok(work)
+}
+
+/// The observed state, but with the client certificate that this machine has by the time of the start.
+fn with_later_client(context: &VerbContext<'_>, spec: &MemberSpec) -> View {
+    let mut view = context.observed.clone();
+    if is_created(context, &Layout::new(&spec.control_pki_dir).client().key) {
+        let is_issued = !context.view.has_restored_certificates
+            || context
+                .call
+                .run
+                .members
+                .iter()
+                .any(|m| gets_certificate(context, m));
+        view.client_name.clone_from(&context.view.client_name);
+        view.client_not_after = context
+            .view
+            .client_not_after
+            .filter(|_| !is_issued)
+            .or(Some(i64::MAX));
+        view.unusable_certificates = None;
+        view.cluster
+            .members
+            .retain(|_, probe| matches!(probe, MemberProbe::Serving(_)));
+    }
+    view
+}
+
+fn gets_certificate(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+    let [before, after] = [context.observed, context.view].map(|view| {
+        ["server.crt", "peer.crt"]
+            .map(|name| view.facts(&spec.host)?.files.get(&spec.pki_file(name)))
+    });
+    before != after
 }
 
 fn starts(work: &Work, spec: &MemberSpec) -> bool {
@@ -99,12 +139,11 @@ fn guards(
             quotas: quotas.collect(),
         },
     ];
-    // An earlier step may have issued new ones.
-    let mut created = context.view.created_files.iter();
-    if !created.any(|path| path.ends_with(".crt")) {
-        let members = restored.iter().map(|spec| spec.host.clone()).collect();
-        guards.push(Guard::CertificatesUsable { members });
-    }
+    let unchanged = restored
+        .iter()
+        .filter(|spec| !gets_certificate(context, spec));
+    let members = unchanged.map(|spec| spec.host.clone()).collect();
+    guards.push(Guard::CertificatesUsable { members });
     // A member that lets this machine take a snapshot already has a user for it.
     if let RestoredSnapshot::File { path } = snapshot {
         guards.push(Guard::SnapshotGrantsAccess {

@@ -8,7 +8,7 @@ use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::units;
 
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, secrets};
 use crate::error::{PlanErrorKind, PlanResult};
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
@@ -48,10 +48,17 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         (Some(_), None) => format!("the disk of {}", spec.name),
         (None, None) => spec.name.clone(),
     };
-    let (place, change) = match PendingBackup::parse(Path::new(&dest)) {
+    let pending = PendingBackup::parse(Path::new(&dest));
+    let (secrets, notes) = pending.and_then(|_| secrets::sources(context)).unzip();
+    let with = match &secrets {
+        None => "",
+        Some(found) if found.encryption_configs.is_empty() => ", with `pki_dir`",
+        Some(_) => ", with `pki_dir` and the API server's encryption configuration",
+    };
+    let (place, change) = match pending {
         Some(of_run) => (
             format!("as a new backup in {}", of_run.store.display()),
-            format!("absent -> {size}, compressed"),
+            format!("absent -> {size}, compressed{with}"),
         ),
         None if is_url(Path::new(&dest)) => {
             return Err(PlanErrorKind::Expression {
@@ -72,12 +79,14 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             dest,
             from_disk_with: etcd.map(|tool| tool.path.clone()),
             onto,
+            secrets,
         },
         undo: Vec::new(),
     }]);
+    work.notes = notes.unwrap_or_default();
     let members = context.member_hosts();
     work.requires = context.failing([Guard::OneCluster { members }]);
-    if from_disk {
+    if from_disk && etcd.is_none() {
         let (members, tools) = (vec![spec.host.clone()], vec!["etcd".to_owned()]);
         work.requires
             .extend(context.failing([Guard::ToolsPresent { members, tools }]));

@@ -65,8 +65,8 @@ fn restore_by_procedure() -> String {
         .replace("snap.revision", "revision")
         .replace(" bump bump", " bump data");
     format!(
-        "{head}  rebuild(members, movers, apis, snapshot, sha256, bump, snap.revision, patience)\n\n  on failure{tail}\n\
-         procedure rebuild(etcd: target, movers: target?, apis: target?, snapshot: path, sha256: sha256?, data: int, revision: int, patience: duration) {{\n\
+        "{head}  rebuild(members, certified, apis, snapshot, sha256, bump, snap.revision, patience, leases, replace_ca)\n\n  on failure{tail}\n\
+         procedure rebuild(etcd: target, certified: target?, apis: target?, snapshot: path, sha256: sha256?, data: int, revision: int, patience: duration, leases: leases, replace_ca: bool) {{\n\
          \x20 step \"Push{body}}}\n"
     )
 }

@@ -111,8 +111,8 @@ fn header(plan: &Plan, style: Style) -> String {
 }
 
 /// For runs that don't show their plan: which snapshots they use, and the warnings, which say how
-/// old they are and what is lost. Backups and renewals of certificates or of the CA have warnings, too.
-/// Otherwise empty.
+/// old they are and what is lost. Backups, renewals of certificates or of the CA, and runs that bring
+/// a cluster up have warnings, too. Otherwise empty.
 pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
     let valid = view
         .snapshots
@@ -133,8 +133,9 @@ pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
                 | Action::SaveSnapshot { .. }
         )
     });
+    let revives = !plan.quorum_before.holds() && plan.steps().any(|step| step.quorum_after.holds());
     match lines.collect::<String>() {
-        lines if lines.is_empty() && !warns => lines,
+        lines if lines.is_empty() && !warns && !revives => lines,
         lines => lines + &warnings(plan, style),
     }
 }

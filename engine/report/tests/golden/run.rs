@@ -165,6 +165,7 @@ fn rolled_back_run_needs_another_file_for_its_snapshot() {
     work.actions[0].action = Action::SaveSnapshot {
         from_disk_with: None,
         onto: None,
+        secrets: None,
         member: work.host.clone(),
         dest: "/srv/before.db".to_owned(),
     };

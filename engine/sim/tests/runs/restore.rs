@@ -76,6 +76,7 @@ fn upload_snapshot(specs: &Specs, sha256: &str) -> PlanStep {
             size: Some(20_512),
             access: access(0o600),
             secret: false,
+            without_leases_s: None,
         };
         let undo = Action::RemoveUpload {
             path: UPLOADED.to_owned(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use etcd_client::{Client, SnapshotStreaming};
 use runbook_backups::{
     Backup, BackupError, BackupKeys, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
-    TemporaryFile,
+    SealedSecrets, TemporaryFile,
 };
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
@@ -39,6 +39,8 @@ pub struct SourceCluster {
     pub inventory: Option<String>,
     pub machines: Vec<String>,
     pub has_v2_keys: bool,
+    pub cas: Vec<String>,
+    pub secrets: Option<SealedSecrets>,
     /// The receipts that restores have left on its hosts.
     pub receipts: Vec<DataDirOrigin>,
 }
@@ -308,7 +310,8 @@ async fn store(
     let cluster_id = u64::from_str_radix(&of_member.cluster_id, 16).unwrap_or(0);
     let is_own = |receipt: &DataDirOrigin| receipt.is_of(cluster_id, database.current_revision());
     let manifest = Manifest {
-        format: Manifest::format(),
+        cas: source.cas.clone(),
+        secrets: source.secrets.clone(),
         run: destination.run.to_owned(),
         cluster: source.name_of(spec),
         hosts: source.hosts.clone(),
@@ -324,7 +327,8 @@ async fn store(
         total_keys: database.total_key,
         auth_enabled: database.auth.enabled,
         ..of_member
-    };
+    }
+    .with_format();
     let manifest = match backups {
         Some(backups) => add_to_store(backups, &part, manifest).await?,
         None => {

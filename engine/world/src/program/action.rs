@@ -92,6 +92,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
         | Action::Reboot { .. }
         | Action::IssueCertificates { .. }
         | Action::RotateCa { .. }
+        | Action::RestoreSecrets { .. }
         | Action::ReinstateCertificates { .. }
         | Action::SaveSnapshot { .. }
         | Action::RestoreKeys { .. }
@@ -391,7 +392,10 @@ fn compile_restore(action: &Action) -> Result<String, BadValue> {
                     .map(normalize_path)
                     .transpose()?
                     .unwrap_or_default(),
-                check_name("owner", owner)?.to_owned(),
+                match owner.as_str() {
+                    "" => String::new(),
+                    owner => check_name("owner", owner)?.to_owned(),
+                },
                 origin,
             ];
             arguments.push(format!("--name={member}"));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use runbook_etcd::{PodContainer, pod_containers};
 use runbook_model::facts::EtcdServersError;
+use runbook_model::snapshot::ENCRYPTION_FLAG;
 
 use super::names::normalize_path;
 
@@ -59,13 +60,14 @@ pub(super) fn unit_command(shown: &str) -> Words {
     Ok(words.collect())
 }
 
-/// By flag: the absolute path that it names, if it ends in `file` or starts with `kubelet-`.
+/// By flag: the absolute path that it names, if it is for a certificate, a key or another such file.
 pub(super) fn parse_files(words: &[String]) -> BTreeMap<String, String> {
     let found = words.iter().enumerate().filter_map(|(at, word)| {
         let flag = word.strip_prefix("--")?;
         let separate = || Some((flag, words.get(at + 1)?.as_str()));
         let (flag, path) = flag.split_once('=').or_else(separate)?;
-        let is_file = flag.ends_with("file") || flag.starts_with("kubelet-");
+        let is_file =
+            flag.ends_with("file") || flag.starts_with("kubelet-") || flag == ENCRYPTION_FLAG;
         Some((
             flag.to_owned(),
             normalize_path(path).ok().filter(|_| is_file)?,

@@ -77,6 +77,7 @@ const fn is_control_action(action: &Action) -> bool {
         action,
         Action::IssueCertificates { .. }
             | Action::RotateCa { .. }
+            | Action::RestoreSecrets { .. }
             | Action::ReinstateCertificates { .. }
             | Action::SaveSnapshot { .. }
             | Action::RestoreKeys { .. }

@@ -7,6 +7,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
+use runbook_model::snapshot::SecretSources;
 use runbook_pki::{PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate};
 use runbook_run::ChangeTarget;
 use runbook_run::world::{Order, Progress, World as _};
@@ -15,6 +16,7 @@ use tokio::time::timeout_at;
 use super::apply::OrderExecutor;
 use super::observe::now_ms;
 use super::salvage::Salvage;
+use super::secrets;
 use crate::etcd::{Destination, save_from_disk};
 
 /// How long a snapshot stream may stall.
@@ -33,9 +35,25 @@ impl OrderExecutor<'_> {
                 dest,
                 from_disk_with,
                 onto,
+                secrets,
             } => {
                 let etcd = from_disk_with.as_deref();
-                Box::pin(self.save_snapshot(member, dest, etcd, onto.as_ref())).await
+                Box::pin(self.save_snapshot(member, dest, etcd, onto.as_ref(), secrets.as_ref()))
+                    .await
+            }
+            Action::RestoreSecrets {
+                source,
+                dir,
+                aside,
+                files,
+            } => {
+                let (source, dir, aside, files) =
+                    (source.clone(), dir.clone(), aside.clone(), files.clone());
+                let keys = self.world.state.settings.backup_keys.clone();
+                off_thread(move || {
+                    secrets::restore(&source, dir.as_ref(), aside.as_ref(), &files, &keys)
+                })
+                .await
             }
             Action::ChangeCluster {
                 change,
@@ -89,12 +107,20 @@ impl OrderExecutor<'_> {
         dest: &str,
         from_disk_with: Option<&str>,
         onto: Option<&ReplayBase>,
+        secrets: Option<&SecretSources>,
     ) -> Outcome {
         let world = self.world;
         let Some(spec) = world.specs.get(member) else {
             return failed(format!("`{member}` has no etcd member"));
         };
-        let source = world.source_cluster(spec);
+        let mut source = world.source_cluster(spec);
+        if let Some(sources) = secrets {
+            let warn = |text| drop(self.progress.send(Progress::Warning(text)));
+            match Box::pin(world.seal_secrets(spec, sources, dest, warn)).await {
+                Ok(sealed) => source.secrets = Some(sealed),
+                Err(why) => return failed(why),
+            }
+        }
         let destination = Destination {
             path: Path::new(dest),
             source: &source,
@@ -145,10 +171,17 @@ pub(super) fn failed(reason: String) -> Outcome {
 }
 
 async fn update_certificates(action: Action) -> Outcome {
-    // Generating keys takes a while.
-    match tokio::task::spawn_blocking(move || update_and_hide(&action)).await {
+    off_thread(move || {
+        update_and_hide(&action).map_err(|error| format!("{error}: {}", error.help()))
+    })
+    .await
+}
+
+/// For work that blocks, such as generating keys. It returns whether it has changed anything.
+async fn off_thread(work: impl FnOnce() -> Result<bool, String> + Send + 'static) -> Outcome {
+    match tokio::task::spawn_blocking(work).await {
         Ok(Ok(changed)) => Outcome::Done { changed },
-        Ok(Err(error)) => failed(format!("{error}: {}", error.help())),
+        Ok(Err(why)) => failed(why),
         Err(error) => failed(error.to_string()),
     }
 }

@@ -1,13 +1,14 @@
-//! Temporary snapshots of earlier revisions.
+//! Temporary snapshots of earlier revisions, or without some leases.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use runbook_backups::{BackupKeys, Manifest, TemporaryFile};
 use runbook_model::backup_name::EarlierRevision;
 use runbook_model::snapshot::{CutFacts, SnapshotFacts};
-use runbook_snapshot::{Allow, Cut, cut};
+use runbook_snapshot::{Allow, Cut, CutError, cut, without_leases};
 
 use super::snapshot::{UnpackedSnapshots, source, verified_facts, with_help};
 use crate::etcd::EtcdUser;
@@ -29,23 +30,57 @@ impl UnpackedSnapshots {
         earlier: EarlierRevision<'_>,
         keys: &BackupKeys,
     ) -> Result<Arc<CutSnapshot>, String> {
+        let original = self
+            .open(Path::new(earlier.snapshot), keys)
+            .map_err(|error| with_help(&error))?;
+        self.rewritten(earlier.to_string(), earlier.snapshot, |allow, out| {
+            cut(original.path(), earlier.revision, allow, out)
+        })
+    }
+
+    /// The file to send for a snapshot without its leases of up to `limit_s` seconds, and its SHA-256.
+    /// `plain` has the content of `source`.
+    pub(super) fn without_leases(
+        &self,
+        source: &str,
+        plain: &Path,
+        sha256: Option<&str>,
+        limit_s: u64,
+    ) -> Result<(PathBuf, String), String> {
+        let write = |allow, out: &File| without_leases(plain, limit_s, allow, out);
+        let snapshot = self.rewritten(format!("{source}/leases={limit_s}"), source, write)?;
+        if sha256.is_some_and(|planned| planned != snapshot.cut.source_sha256) {
+            return Err(format!("`{source}` has changed since the plan was made"));
+        }
+        let path = snapshot.file.path();
+        let facts = snapshot
+            .facts
+            .get_or_init(|| verified_facts(&path, None, None));
+        match facts.refused.first() {
+            Some(why) => Err(format!("`{source}` is invalid without its leases: {why}")),
+            None => Ok((path, facts.sha256.clone())),
+        }
+    }
+
+    fn rewritten(
+        &self,
+        name: String,
+        source: &str,
+        write: impl FnOnce(Allow, &File) -> Result<Cut, CutError>,
+    ) -> Result<Arc<CutSnapshot>, String> {
         let mut cuts = self.cuts.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = cuts.get(&earlier.to_string()) {
+        if let Some(known) = cuts.get(&name) {
             return Ok(Arc::clone(known));
         }
         let failed = |error| with_help(&error);
-        let original = self
-            .open(Path::new(earlier.snapshot), keys)
-            .map_err(failed)?;
         let file = TemporaryFile::create().map_err(failed)?;
         let out = file.reopen().map_err(|error| failed(file.failed(error)))?;
         // A missing hash is checked by a separate guard.
-        let allow = Allow { missing_hash: true };
-        let cut = cut(original.path(), earlier.revision, allow, &out)
-            .map_err(|error| format!("`{}`: {error}; {}", earlier.snapshot, error.help()))?;
+        let cut = write(Allow { missing_hash: true }, &out)
+            .map_err(|error| format!("`{source}`: {error}; {}", error.help()))?;
         let facts = OnceLock::new();
         let snapshot = Arc::new(CutSnapshot { file, cut, facts });
-        cuts.insert(earlier.to_string(), Arc::clone(&snapshot));
+        cuts.insert(name, Arc::clone(&snapshot));
         Ok(snapshot)
     }
 

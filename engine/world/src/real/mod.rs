@@ -35,6 +35,7 @@ mod receipt;
 mod receipt_collector;
 mod receipt_lookup;
 mod salvage;
+mod secrets;
 mod snapshot;
 mod source_cluster;
 mod upload;

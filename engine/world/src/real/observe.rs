@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use runbook_backups::{describe_file, search_file};
+use runbook_backups::{describe_file, leases_in_file, search_file};
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
+use runbook_model::leases::Leases;
 use runbook_model::program::TIME_LIMIT_S;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
@@ -68,6 +69,10 @@ impl Observe for RealWorld {
 
     async fn snapshot_data(&self, path: &str) -> Option<StoredDatabase> {
         self.with_snapshot(path, describe_file).await
+    }
+
+    async fn snapshot_leases(&self, path: &str) -> Option<Leases> {
+        self.with_snapshot(path, leases_in_file).await
     }
 
     async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {

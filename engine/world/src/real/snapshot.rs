@@ -150,9 +150,11 @@ pub(super) fn snapshot_facts(
 
 pub(super) fn source(manifest: Manifest, settings: &WorldSettings) -> SnapshotSource {
     SnapshotSource {
+        is_this_inventory: manifest.is_of_inventory(settings.inventory.as_deref()),
+        secrets: super::secrets::describe(&manifest, &settings.backup_keys),
+        cas: manifest.cas,
         cluster_id: manifest.cluster_id,
         machines: manifest.machines,
-        is_this_inventory: manifest.inventory.is_some() && manifest.inventory == settings.inventory,
         inventory: manifest.inventory,
         had_v2_keys: manifest.had_v2_keys,
     }
@@ -243,6 +245,7 @@ fn facts(report: &SnapshotReport, refused: Vec<String>, user: Option<&EtcdUser>)
     if let Some(database) = &report.database {
         facts.hash = database.hash;
         facts.revision = database.revision;
+        facts.has_leases = database.leases > 0;
         facts.total_keys = database.total_key;
         // The placeholder that a revision bump leaves counts as a key, but can't be read.
         let placeholder = u64::from(database.keys.placeholders > 0);

@@ -42,7 +42,14 @@ impl RealWorld {
         let settings = &self.state.settings;
         let seen = self.state.seen_members.0.lock();
         let seen = seen.unwrap_or_else(PoisonError::into_inner);
+        let tls = self
+            .members
+            .credentials(spec)
+            .ok()
+            .and_then(|found| found.tls.clone());
+        let cas = tls.iter().flat_map(|tls| tls.trust.ca_certificates());
         let mut source = SourceCluster {
+            cas: cas.map(|ca| ca.fingerprint.clone()).collect(),
             name: settings.backup_names.get(&spec.cluster).cloned(),
             inventory: settings.inventory.clone(),
             ..SourceCluster::default()

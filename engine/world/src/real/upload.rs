@@ -97,20 +97,29 @@ impl OrderExecutor<'_> {
                 source,
                 sha256,
                 size,
+                without_leases_s,
                 ..
             } = action
             else {
                 continue;
             };
             let (source, sha256, size) = (source.clone(), sha256.clone(), *size);
-            let state = Arc::clone(&self.world.state);
+            let (state, without_leases_s) = (Arc::clone(&self.world.state), *without_leases_s);
             let open = move || {
                 let keys = &state.settings.backup_keys;
                 let path = state
                     .snapshots
                     .path_to_send(Path::new(&source), size, keys)
                     .map_err(UploadSourceError::Snapshot)?;
-                open_source(index, path.display().to_string(), sha256, size)
+                let Some(limit_s) = without_leases_s else {
+                    return open_source(index, path.display().to_string(), sha256, size);
+                };
+                let changed =
+                    state
+                        .snapshots
+                        .without_leases(&source, &path, sha256.as_deref(), limit_s);
+                let (path, sha256) = changed.map_err(UploadSourceError::Snapshot)?;
+                open_source(index, path.display().to_string(), Some(sha256), None)
             };
             let reason = match tokio::task::spawn_blocking(open).await {
                 Ok(Ok(source)) => {

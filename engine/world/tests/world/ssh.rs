@@ -326,6 +326,7 @@ async fn resumes_an_interrupted_upload() {
         size: None,
         access: Access::default(),
         secret: false,
+        without_leases_s: None,
     };
     let before = proxy.bytes_passed();
     assert_eq!(

@@ -182,7 +182,10 @@ fn control_snapshot(facts: SnapshotFacts) -> ControlFile {
         size: facts.size,
         snapshot: Some(store),
         refused: Vec::new(),
-        facts: Some(facts),
+        facts: Some(SnapshotFacts {
+            has_leases: false,
+            ..facts
+        }),
     }
 }
 

@@ -1,13 +1,14 @@
 //! `issue-certificates`, `rotate-ca`, `install-certificates`.
 
 pub(super) mod client;
+pub(super) mod continuity;
 pub(super) mod foreign;
 
 use std::path::{Path, PathBuf};
 
 use runbook_model::action::{Action, CertificateRequest, Rotation};
 use runbook_model::facts::{FileKind, ProbeRequest};
-use runbook_model::guard::{certificates, listed_member};
+use runbook_model::guard::listed_member;
 use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
 use runbook_model::plan::Change;
 use runbook_model::view::View;
@@ -96,7 +97,7 @@ fn keeps_certificates() -> Work {
 }
 
 /// Where a run keeps the files on this machine that it replaces.
-fn backup_dir(dir: &str, run: &str) -> String {
+pub(super) fn backup_dir(dir: &str, run: &str) -> String {
     format!("{}.{run}", dir.trim_end_matches('/'))
 }
 
@@ -123,7 +124,8 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let renew_s = call.seconds("renew");
     let layout = Layout::new(&spec.control_pki_dir);
     // If an earlier step replaces the CA, everything is reissued.
-    let has_new_ca = is_created(context, &layout.ca().key);
+    let has_new_ca =
+        is_created(context, &layout.ca().key) && !context.view.has_restored_certificates;
     let others = call.run.members.iter();
     let others = others.filter(|member| !has_new_ca && foreign::are_used(context, member));
     let (replaced_on, kept_on): (Vec<_>, Vec<_>) =
@@ -153,15 +155,20 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         let action = issuance.with_new_ca(context, "reissue every certificate with the new CA")?;
         return Ok(vec![action].into());
     }
+    if context.view.has_restored_certificates {
+        return Ok(vec![issuance.after_restored_secrets(context)?].into());
+    }
     foreign::check_ca(context, &replaced_on, &kept_on)?;
+    continuity::check_others_trust_ca(context, spec)?;
     let planned = issuance.read(context, |pki| runbook_pki::plan(pki, call.run.now))?;
     let creates_ca = |change: &runbook_pki::CertificateChange| {
         change.certificate == CertificateId::Ca && change.action == CertificateAction::Create
     };
-    if planned.iter().any(creates_ca) {
-        check_no_ca_in_use(context, spec)?;
-    }
     let mut notes = Vec::new();
+    if planned.iter().any(creates_ca) {
+        continuity::check_no_ca_in_use(context, spec)?;
+        notes.extend(continuity::new_ca_note(context, spec));
+    }
     if !replaced_on.is_empty() {
         notes.push(foreign::CLIENTS_NOTE.to_owned());
     }
@@ -190,30 +197,6 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         notes,
         ..vec![issuance.action(context, change, &issued, &replaced)].into()
     })
-}
-
-/// Members wouldn't accept certificates of a second CA, and this machine would no longer accept
-/// theirs. No one can use an expired CA any more.
-fn check_no_ca_in_use(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
-    let (view, now) = (context.observed, context.call.run.now);
-    let trusts_one = |member: &&MemberSpec| {
-        let dir = view
-            .facts(&member.host)
-            .and_then(|facts| facts.data_dirs.get(&member.data_dir));
-        let is_member =
-            view.cluster.status(&member.host).is_some() || dir.is_some_and(|dir| dir.has_member);
-        let mut found = certificates([&member.host], view).into_iter();
-        is_member && found.any(|found| found.kind == "CA" && found.not_after > now)
-    };
-    let Some(member) = context.call.run.members.iter().find(trusts_one) else {
-        return Ok(());
-    };
-    Err(PlanErrorKind::Pki {
-        dir: spec.control_pki_dir.clone(),
-        detail: format!("`{}` trusts the CA in its {}, which isn't here", member.host, member.pki_file("ca.crt")),
-        help: "set `pki_dir` to the directory that the cluster was deployed with, or copy its ca.crt and ca.key into this one. If they are lost, `rotate-ca.etcdrb` replaces the CA",
-    }
-    .into())
 }
 
 /// Certificates to issue on this machine. The fields are those of [`Action::IssueCertificates`].
@@ -255,6 +238,27 @@ impl Issuance<'_> {
     ) -> PlanResult<ActionDraft> {
         let all = self.read(context, runbook_pki::certificate_ids)?;
         Ok(self.action(context, changes(summary), &all, &all))
+    }
+
+    /// After `restore-secrets`. Which of the backup's certificates still fit shows only then.
+    fn after_restored_secrets(self, context: &VerbContext<'_>) -> PlanResult<ActionDraft> {
+        let (all, layout) = (
+            self.read(context, runbook_pki::certificate_ids)?,
+            Layout::new(self.dir),
+        );
+        let exists = |path: &Path| context.call.run.files.exists(&path.display().to_string());
+        let is_there = |path: &Path| exists(path) || is_created(context, path);
+        let mut paths = all.iter().map(|id| id.pair(&layout).cert);
+        if let Some(path) = paths.find(|path| !is_there(path) && !is_there(&layout.ca().key)) {
+            return self.read(context, |_| Err(PkiError::NoCaKey { path }));
+        }
+        let undone = Vec::from_iter(
+            all.iter()
+                .filter(|id| exists(&id.pair(&layout).cert))
+                .cloned(),
+        );
+        let change = changes("those that the backup lacks, or has for other addresses");
+        Ok(self.action(context, change, &all, &undone))
     }
 
     fn action(
@@ -381,7 +385,7 @@ pub(super) fn is_created(context: &VerbContext<'_>, path: &Path) -> bool {
 }
 
 /// Puts back the files that the run replaced.
-fn reinstate(context: &VerbContext<'_>, dir: &str, files: &[PathBuf]) -> Vec<Action> {
+pub(super) fn reinstate(context: &VerbContext<'_>, dir: &str, files: &[PathBuf]) -> Vec<Action> {
     if files.is_empty() {
         return Vec::new();
     }

@@ -87,6 +87,9 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     work.actions.extend(create_data_dir(context, spec));
     work.actions.extend(create_above_wal_dir(context, spec));
     work.append(written);
+    if state == "new" {
+        work.notes.extend(earlier_backups(context));
+    }
     if let Some(former) = spec.former_addresses.first() {
         work.notes.push(format!(
             "`{}` no longer has {former}, so its member moves to {}: update its clients, such as API servers; \
@@ -95,6 +98,14 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     Ok(work)
+}
+
+/// Whoever deploys after a disaster probably wants the data back.
+fn earlier_backups(context: &VerbContext<'_>) -> Option<String> {
+    match context.call.run.files.latest_backup() {
+        Ok(latest) => latest.map(|backup| format!("this creates an empty cluster, but the store has backups of it, the latest {}. To get that data back, run `restore.etcdrb` instead: it sets up blank hosts, too", backup.id)),
+        Err(why) => Some(format!("it is unknown whether the store has backups of this cluster: {why}")),
+    }
 }
 
 /// The version that the member will run: the installed one, or that of the other members.
@@ -112,7 +123,9 @@ pub(in crate::verbs) fn member_version(
 /// Creates the data directory if there is none. etcd's user may not be allowed to create it.
 fn create_data_dir(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<ActionDraft> {
     let found = context.facts.data_dirs.get(&spec.data_dir);
-    if found.is_some_and(|dir| dir.exists && !dir.empty) {
+    if found.is_some_and(|dir| dir.exists && !dir.empty)
+        || context.installation(spec).has_dynamic_user()
+    {
         return None;
     }
     let access = host_files::user_access(0o700, member::owner(spec, Some(context.facts)));

@@ -12,6 +12,7 @@ use serde_json::Value as Json;
 use super::configure::{QUOTA, has_no_data, member_version, new_cluster_token};
 use super::{inherited, peers};
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::rehearse::restores_data;
 use crate::template::{self, CONFIG_TEMPLATE};
 use crate::verbs::file::{keep_copy, write_file};
 use crate::verbs::{ActionDraft, VerbContext, Work, cluster, runtime};
@@ -161,7 +162,9 @@ fn check_startable(
         host: context.call.host.to_string(),
         what,
     };
-    if context.facts.users.get(user) == Some(&false) {
+    if context.facts.users.get(user) == Some(&false)
+        && runtime::needs_account(&context.installation(spec))
+    {
         return Err(error(format!("there is no user `{user}`")).into());
     }
     for path in settings.files() {
@@ -238,7 +241,15 @@ fn extra_settings(
     let runs = status.and_then(|status| Version::parse(&status.version));
     let changes_version =
         runs.is_some() && runs.map(Version::series) != version.map(Version::series);
-    let gets_on = state == "new" || changes_version;
+    let is_blank = |m: &MemberSpec| {
+        context
+            .observed
+            .installation(&m.host)
+            .is_none_or(|found| found.is_blank())
+    };
+    let gets_on = state == "new"
+        || changes_version
+        || restores_data(context.call.run.checked) && members.clone().all(is_blank);
     if !has_own && (gets_on || members.any(|member| is_on(member) == Some(true))) {
         // The version of a package that isn't installed yet is unknown.
         extra.extend(version.and_then(spelling::corruption_check));

@@ -155,9 +155,19 @@ pub(super) fn later_tool(
     Some(LaterTool::Path(format!("{}/{name}", paths::parent(&etcd))))
 }
 
+/// False if the member's user is only a number, or only exists while its unit runs.
+pub(super) fn needs_account(installation: &Installation<'_>) -> bool {
+    installation.spec.user.parse::<u32>().is_err() && !installation.has_dynamic_user()
+}
+
 /// Why the member needs no user of its own.
 pub(super) fn without_user(installation: &Installation<'_>) -> Option<String> {
     let owner = member::owner(installation.spec, Some(installation.facts));
+    if !needs_account(installation) {
+        return Some(format!(
+            "no user is created: etcd runs as `{owner}`, which needs no account"
+        ));
+    }
     (installation.runtime == Runtime::Process)
         .then(|| format!("no user is created: etcd runs as a plain process of `{owner}`"))
 }

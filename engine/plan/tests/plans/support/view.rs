@@ -145,6 +145,17 @@ fn snapshot() -> SnapshotFacts {
 
 /// An existing cluster in which no member runs.
 pub fn failed(needs: &Needs) -> View {
+    let mut view = with_data(needs);
+    for spec in needs.members.values() {
+        let facts = view.hosts.get_mut(&spec.host).and_then(|f| f.as_mut().ok());
+        if let Some(file) = facts.and_then(|facts| facts.files.get_mut(&spec.config)) {
+            (file.kind, file.mode, file.content) = (FileKind::File, 0o644, Some(String::new()));
+        }
+    }
+    view
+}
+
+fn with_data(needs: &Needs) -> View {
     let mut view = bare(needs);
     for spec in needs.members.values() {
         let Some(Ok(facts)) = view.hosts.get_mut(&spec.host) else {
@@ -187,7 +198,7 @@ pub fn failed(needs: &Needs) -> View {
 /// The same cluster with all members healthy. They are at revision 1000, and the first one is the
 /// leader.
 pub fn running(needs: &Needs) -> View {
-    let mut view = failed(needs);
+    let mut view = with_data(needs);
     if needs.members.is_empty() {
         return view;
     }

@@ -91,6 +91,7 @@ fn is_preparation(action: &Action) -> bool {
         Action::CopyFile { .. }
         | Action::PutBack { .. }
         | Action::RotateCa { .. }
+        | Action::RestoreSecrets { .. }
         | Action::ReinstateCertificates { .. }
         | Action::Service { .. }
         | Action::Reboot { .. }

@@ -102,6 +102,7 @@ fn changed_item(action: &Action) -> Option<&str> {
         | Action::InstallArchive { .. }
         | Action::IssueCertificates { .. }
         | Action::RotateCa { .. }
+        | Action::RestoreSecrets { .. }
         | Action::ReinstateCertificates { .. }
         | Action::DaemonReload
         | Action::MeasureDisk { .. }

@@ -28,6 +28,7 @@ impl ProbeAnswers<'_> {
                 active: value("ActiveState").to_owned(),
                 pid: value("MainPID").parse().unwrap_or(0),
                 restarts: value("NRestarts").parse().unwrap_or(0),
+                has_dynamic_user: value("DynamicUser") == "yes",
                 lacks_reload: value("CanReload") == "no",
                 sources: sources
                     .filter(|s| !s.is_empty())

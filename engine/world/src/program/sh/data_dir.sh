@@ -170,10 +170,22 @@ trial_restore() {
   [ "$RESTORED" = 0 ] || fail "the snapshot \`$t_snapshot\` cannot be restored on this host" "$RESTORED"
 }
 
-# give DIR OWNER
-give() { [ -z "$2" ] || [ "$(id -un)" = "$2" ] || must chown -R -- "$2:" "$1"; }
+# give DIR IDS
+give() { [ -z "$2" ] || [ "$(id -u)" = "${2%:*}" ] || must chown -R -- "$2" "$1"; }
 
-# place_wal FROM WAL_DIR OWNER ORIGIN: moves a restored log to a directory of its own, which may be
+# data_owner DATA_DIR OWNER: sets IDS. Without an OWNER, systemd creates the user at each start. It
+# then only changes the owner of all files if the directory itself has another one.
+data_owner() {
+  if [ -n "$2" ]; then
+    ids_of "$2" "$1" "$1".*/
+  elif [ ! -e "$1" ] && [ -d "/var/lib/private/${1#/var/lib/}" ]; then
+    fail "the link \`$1\` is gone, but \`/var/lib/private/${1#/var/lib/}\` may have data: link it again"
+  else
+    IDS=$(stat -L -c %u:%g -- "$1" 2>/dev/null || stat -L -c %u:%g -- "${1%/*}/" 2>/dev/null)
+  fi
+}
+
+# place_wal FROM WAL_DIR IDS ORIGIN: moves a restored log to a directory of its own, which may be
 # on another disk.
 place_wal() {
   protected "$2"
@@ -199,6 +211,10 @@ restore() {
   shift 6
   protected "$data_dir"
   place=$REAL receipt=$data_dir.runbook.json
+  # A link may outlive its directory.
+  [ ! -L "$data_dir" ] || [ -e "$place" ] || must mkdir -m 700 -- "$place"
+  data_owner "$data_dir" "$owner"
+  owner=$IDS
   if [ -d "$data_dir" ] && in_place "$data_dir"; then inside=1 fresh=$place/.runbook-new; else inside= fresh=$data_dir.runbook-new; fi
   if [ -d "$data_dir" ] && ! is_bare "$place"; then
     if [ -f "$receipt" ] && [ "$(cat -- "$receipt")" = "$origin" ] && [ -s "$place/member/snap/db" ] && [ ! -e "$fresh" ]; then
@@ -228,7 +244,7 @@ restore() {
   # only the data existed, no one would know where it came from.
   printf '%s\n' "$origin" >"$receipt.part" && sync -- "$receipt.part" && mv -fT -- "$receipt.part" "$receipt" || fail "\`$receipt\` cannot be written"
   if [ -n "$inside" ]; then
-    if [ -n "$owner" ] && [ "$(id -un)" != "$owner" ]; then must chown -- "$owner:" "$place"; fi
+    if [ -n "$owner" ] && [ "$(id -u)" != "${owner%:*}" ]; then must chown -- "$owner" "$place"; fi
     move_content "$fresh" "$place"
     rm -rf -- "$fresh"
   else

@@ -86,13 +86,30 @@ has_receipts() {
   return 1
 }
 
+# ids_of OWNER PATH...: sets IDS to `UID:GID`. An owner that is a number without a name gets the group
+# of the first of these files that it owns.
+ids_of() {
+  if IDS=$(id -u -- "$1" 2>/dev/null); then
+    IDS=$IDS:$(id -g -- "$1")
+    return 0
+  fi
+  case $1 in '' | *[!0-9]*) fail "there is no user \`$1\`" ;; esac
+  i_uid=$1
+  shift
+  for IDS in $(stat -L -c %u:%g -- "$@" 2>/dev/null) "$i_uid:$i_uid"; do
+    [ "${IDS%:*}" != "$i_uid" ] || return 0
+  done
+}
+
 # access PATH MODE OWNER GROUP [KEEP]: sets permission bits, owner and group. An empty name means no
 # change, but a new owner brings its group. With KEEP, a copy of the file is kept first.
 access() {
-  have=$(stat -c '%a %U:%G' -- "$1") || fail "\`$1\` cannot be inspected"
+  case $3 in '' | *[!0-9]*) a_format=%U ;; *) a_format=%u ;; esac
+  case $4 in '' | *[!0-9]*) a_format=$a_format:%G ;; *) a_format=$a_format:%g ;; esac
+  have=$(stat -c "%a $a_format" -- "$1") || fail "\`$1\` cannot be inspected"
   a_now=${have#* } a_group=$4
   if [ "$a_now" != "${3:-${a_now%:*}}:${4:-${a_now#*:}}" ]; then
-    [ -n "$a_group" ] || a_group=$(id -gn -- "$3") || fail "there is no user \`$3\`"
+    [ -n "$a_group" ] || { ids_of "$3" "$1".* "${1%/*}/" && a_group=${IDS#*:}; }
     [ -z "${5-}" ] || keep "$1"
     must chown -- "$3:$a_group" "$1"
     changed
@@ -385,7 +402,9 @@ file_access() { access "$1" "$4" "$5" "$6" keep; }
 # fresh_access FILE MODE OWNER GROUP: sets owner and mode of a file that was just created. The modes
 # 644, 640 and 600 are already set then.
 fresh_access() {
-  [ -z "$3$4" ] || must chown -- "$3:$4" "$1"
+  IDS=$3:$4
+  case $IDS in [0-9]*:) ids_of "$3" "${1%/*}/" ;; esac
+  [ -z "$3$4" ] || must chown -- "$IDS" "$1"
   case $2 in 644 | 640 | 600) ;; *) must chmod -- "$2" "$1" ;; esac
 }
 

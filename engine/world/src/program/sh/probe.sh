@@ -258,7 +258,7 @@ listeners() {
 units() {
   [ "$systemd" = 1 ] || return 0
   shown=$(systemctl show -p LoadState -p ActiveState -p MainPID -p NRestarts -p FragmentPath -p DropInPaths \
-    -p NeedDaemonReload -p CanReload -p User -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
+    -p NeedDaemonReload -p CanReload -p User -p DynamicUser -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
   case $shown in *EnvironmentFile*) shown=$(printf '%s\n' "$shown" | one_file_per_line) ;; esac
   frame units
   printf '%s\n' "$shown"

@@ -62,7 +62,7 @@ prepare_copy() {
   must mkdir -m 711 -- "$dir"
   : >"$dir/.runbook-scratch"
   must mkdir -m 700 -- "$dir/run"
-  if [ -n "$user" ] && [ "$(id -un)" != "$user" ]; then must chown -- "$user:" "$dir/run"; fi
+  if [ -n "$user" ] && [ "$(id -un)" != "$user" ]; then ids_of "$user" && give "$dir/run" "$IDS"; fi
   changed
 }
 
@@ -91,17 +91,21 @@ launch_copy() {
   log=$dir/etcd.log
   set -- "$2" "$3" "$4" "$5" "$6"
   other=
-  if [ -n "$3" ] && [ "$(id -un)" != "$3" ]; then other=1; fi
+  if [ -n "$3" ] && [ "$(id -un)" != "$3" ]; then
+    ids_of "$3"
+    other=--init-groups
+    id -u -- "$3" >/dev/null 2>&1 || other=--clear-groups
+  fi
   (
     cd "$dir/run" || exit 126
     # If memory gets short, the copy is killed, and not the member. The copy also yields processor
     # and disk.
     printf '1000\n' >/proc/self/oom_score_adj
-    etcd=$1 name=$2 user=$3 quota=$4 life=$5
+    etcd=$1 name=$2 quota=$4 life=$5
     set -- env -i PATH="$PATH" "ETCD_NAME=$name" "ETCD_DATA_DIR=$dir/data" "ETCD_QUOTA_BACKEND_BYTES=$quota" \
       ETCD_LISTEN_CLIENT_URLS=unix://client:1 ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:1 ETCD_LISTEN_PEER_URLS=unix://peer:1 \
       ETCD_ENABLE_GRPC_GATEWAY=false "$etcd"
-    [ -z "$other" ] || set -- setpriv --reuid "$user" --regid "$(id -gn -- "$user")" --init-groups --inh-caps=-all --no-new-privs "$@"
+    [ -z "$other" ] || set -- setpriv --reuid "${IDS%:*}" --regid "${IDS#*:}" "$other" --inh-caps=-all --no-new-privs "$@"
     ! command -v ionice >/dev/null || set -- ionice -c 3 "$@"
     exec setsid timeout -s KILL "$life" nice -n 19 "$@"
   ) </dev/null >"$log" 2>&1 &

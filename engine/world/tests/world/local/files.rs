@@ -202,6 +202,7 @@ async fn uploads_files_once() {
             ..Access::default()
         },
         secret: true,
+        without_leases_s: None,
     };
     let actions = || {
         vec![
@@ -269,6 +270,7 @@ async fn removes_an_uploaded_file_and_its_directory() {
         size: None,
         access: Access::default(),
         secret: false,
+        without_leases_s: None,
     };
     assert_eq!(
         lab.apply(order("r1", vec![upload])).await.unwrap(),

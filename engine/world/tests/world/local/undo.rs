@@ -44,6 +44,7 @@ impl FileLab {
             size: None,
             access: access(mode),
             secret: true,
+            without_leases_s: None,
         }
     }
 

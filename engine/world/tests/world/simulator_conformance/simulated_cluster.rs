@@ -226,6 +226,7 @@ impl SimulatedCluster {
         let action = Action::SaveSnapshot {
             from_disk_with: None,
             onto: None,
+            secrets: None,
             member: self.host(i),
             dest: SNAPSHOT.to_owned(),
         };

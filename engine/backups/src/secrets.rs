@@ -1,0 +1,76 @@
+//! The files that a cluster needs besides its data: its CA, and Kubernetes' encryption keys.
+//!
+//! They are small, so they are kept in the manifest, encrypted like the snapshot. That way they are
+//! signed, stored and pruned with it.
+
+use std::collections::BTreeMap;
+use std::io::{self, Cursor};
+use std::path::{Component, Path};
+
+use age::armor::{ArmoredWriter, Format};
+use age::secrecy::{ExposeSecret as _, SecretString};
+use serde::{Deserialize, Serialize};
+
+use crate::encryption::{decrypt, encrypt, recipients};
+use crate::error::BackupError;
+use crate::keys::BackupKeys;
+
+/// Texts by their paths within `pki_dir`.
+pub type SecretFiles = BTreeMap<String, SecretString>;
+
+/// The files as a JSON object, encrypted with age, in its text format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SealedSecrets(String);
+
+impl SealedSecrets {
+    /// `backup` is for messages.
+    ///
+    /// # Errors
+    /// If there is no valid recipient.
+    pub fn seal(
+        files: &SecretFiles,
+        backup: &Path,
+        keys: &BackupKeys,
+    ) -> Result<Self, BackupError> {
+        let recipients = recipients(keys)?;
+        let texts = BTreeMap::from_iter(
+            files
+                .iter()
+                .map(|(name, text)| (name, text.expose_secret())),
+        );
+        let write = || {
+            let armored = ArmoredWriter::wrap_output(Vec::new(), Format::AsciiArmor)?;
+            let mut encrypted = encrypt(&recipients, armored)?;
+            serde_json::to_writer(&mut encrypted, &texts)?;
+            String::from_utf8(encrypted.finish()?.finish()?).map_err(io::Error::other)
+        };
+        write()
+            .map(Self)
+            .map_err(|error| BackupError::file("encrypt the secrets for", backup, error))
+    }
+
+    /// # Errors
+    /// If they can't be decrypted, or a path would lead out of `pki_dir`.
+    pub fn open(&self, backup: &Path, keys: &BackupKeys) -> Result<SecretFiles, BackupError> {
+        let plain = decrypt(Cursor::new(self.0.clone()), backup, keys)?;
+        // The parser's error could quote a key.
+        let texts = serde_json::from_reader::<_, BTreeMap<String, String>>(plain).ok();
+        let is_within = |name: &String| {
+            let mut parts = Path::new(name).components();
+            !name.is_empty() && parts.all(|part| matches!(part, Component::Normal(_)))
+        };
+        let texts = texts
+            .filter(|texts| texts.keys().all(is_within))
+            .ok_or_else(|| {
+                BackupError::file(
+                    "read the secrets in",
+                    backup,
+                    io::Error::other("they are damaged"),
+                )
+            })?;
+        Ok(texts
+            .into_iter()
+            .map(|(name, text)| (name, text.into()))
+            .collect())
+    }
+}

@@ -1,0 +1,42 @@
+//! Members that someone has restored by hand, as most tutorials show it: without member flags.
+
+use super::{Cause, Finding};
+use crate::host::MemberSpec;
+use crate::view::View;
+
+/// The id that follows from etcd's default token and peer URL.
+const DEFAULT_MEMBER_ID: u64 = 0x8e9e_05c5_2164_694d;
+
+pub(super) fn restored_alone(spec: &MemberSpec, view: &View) -> Option<Finding> {
+    let own = view
+        .held_data(&spec.host)
+        .filter(|own| own.database.member_ids.len() == 1)?;
+    let twins = view.held_copies().filter(|other| own.is_twin_of(other));
+    let twins: Vec<_> = twins.map(|twin| twin.source.to_string()).collect();
+    let listed = view
+        .cluster
+        .status(&spec.host)
+        .and_then(|s| s.members.as_deref());
+    let has_defaults = view.specs.len() > 1
+        && own.database.member_ids == [DEFAULT_MEMBER_ID]
+        && spec.peer_address() != "localhost"
+        && listed.is_none_or(|all| all.iter().all(|member| member.has_default_peer_url()));
+    let evidence = match has_defaults {
+        true => "it has etcd's default member id, as after `snapshot restore` without `--name`, `--initial-cluster` and `--initial-advertise-peer-urls`".to_owned(),
+        false if twins.is_empty() => return None,
+        false => format!("it has the same member id as {}", twins.join(", ")),
+    };
+    let summary = format!("it is a cluster of its own, at {}", own.position());
+    Some(Finding::new(Cause::RestoredAlone, summary).shown_by([evidence]))
+}
+
+/// Whether there are such members, and no proper cluster that they could join. Then all hosts have to
+/// become a new cluster, and comparing them with any member list means nothing.
+pub(super) fn is_scattered(view: &View) -> bool {
+    let is_alone = |spec: &MemberSpec| restored_alone(spec, view).is_some();
+    let mut working = view
+        .specs
+        .values()
+        .filter(|spec| view.is_in_step(&spec.host));
+    working.all(is_alone) && view.specs.values().any(is_alone)
+}

@@ -1,0 +1,208 @@
+//! `restore-secrets`, and the secrets that `save-snapshot` adds to a backup.
+
+use std::path::Path;
+
+use runbook_model::action::Action;
+use runbook_model::facts::{FileKind, ProbeRequest};
+use runbook_model::host::HostName;
+use runbook_model::snapshot::{ENCRYPTION_FILE, SavedSecrets, SecretSources};
+use runbook_model::view::{Needs, SnapshotFacts, View};
+
+use super::certificates::{backup_dir, continuity, reinstate};
+use super::file::{PlannedUpload, upload_file};
+use super::{ActionDraft, VerbContext, Work, changes, digest_only, refuse};
+use crate::error::PlanResult;
+use crate::{host_files, paths};
+
+/// None unless the inventory sets `backup_secrets`. Also returns notes for the reviewer.
+pub(super) fn sources(context: &VerbContext<'_>) -> Option<(SecretSources, Vec<String>)> {
+    let view = context
+        .call
+        .run
+        .files
+        .saves_secrets()
+        .then_some(context.observed)?;
+    let configs = view
+        .hosts
+        .keys()
+        .filter_map(|host| Some((host.clone(), view.facts(host)?.encryption_config()?.clone())));
+    let sources = SecretSources {
+        encryption_configs: configs.collect(),
+    };
+    let silent = view
+        .hosts
+        .keys()
+        .filter(|host| view.facts(host).is_none() && sources.encryption_configs.is_empty());
+    let notes = silent.map(|host| format!("`{host}` doesn't answer: if it has an API server, the backup lacks its encryption configuration"));
+    let notes = notes.collect();
+    Some((sources, notes))
+}
+
+pub(crate) fn saved(found: &SnapshotFacts) -> Option<&SavedSecrets> {
+    found.source.as_ref()?.secrets.as_ref()?.as_ref().ok()
+}
+
+/// Only an API server's flags say where its encryption configuration belongs.
+pub(crate) fn needs_after(view: &View) -> Needs {
+    let mut all = view.snapshots.values().filter_map(saved);
+    let is_saved = all.any(|secrets| secrets.files.contains_key(ENCRYPTION_FILE));
+    let requests = view.hosts.keys().filter(|_| is_saved).filter_map(|host| {
+        let path = view.facts(host)?.encryption_config()?;
+        let request = ProbeRequest {
+            dirs: vec![paths::parent(path).to_owned()],
+            files: vec![digest_only(path.clone())],
+            ..ProbeRequest::default()
+        };
+        Some((host.clone(), request))
+    });
+    Needs {
+        hosts: requests.collect(),
+        ..Needs::default()
+    }
+}
+
+/// The files on this machine are listed under the step's first host.
+pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
+    let call = &context.call;
+    let source = call.required_text("from")?;
+    let (Some(found), Some(first)) = (
+        context.view.snapshots.get(&source),
+        call.run.members.first(),
+    ) else {
+        return refuse(
+            format!("`{source}` wasn't read as a backup of a cluster"),
+            "add `require snapshot-fits(members, snapshot)` above the first step",
+        );
+    };
+    let Some((origin, secrets)) = found.source.as_ref().zip(saved(found)) else {
+        return Ok(Work::skipped("the snapshot brings no secrets".to_owned()));
+    };
+    let dir = &first.control_pki_dir;
+    let mut work = Work::default();
+    if context.step_hosts.first() == Some(call.host) {
+        let mut files = certificate_files(context, dir, secrets, &origin.cas);
+        let config = secrets.files.get(ENCRYPTION_FILE).filter(|sha256| {
+            let is_in_use = |host| installed_config(context.observed, host) == Some(*sha256);
+            let mut apis = context
+                .step_hosts
+                .iter()
+                .filter(|h| {
+                    context
+                        .observed
+                        .facts(h)
+                        .is_some_and(|f| f.encryption_config().is_some())
+                })
+                .peekable();
+            let is_needed = apis.peek().is_none() || !apis.all(is_in_use);
+            is_needed && stored(context, dir, ENCRYPTION_FILE).as_ref() != Some(*sha256)
+        });
+        files.extend(config.map(|_| ENCRYPTION_FILE.to_owned()));
+        work.actions.extend(write_here(context, source, dir, files));
+    }
+    work.append(encryption_config(context, dir, secrets).unwrap_or_default());
+    Ok(work)
+}
+
+/// The SHA-256 of a file in `pki_dir`.
+fn stored(context: &VerbContext<'_>, dir: &str, name: &str) -> Option<String> {
+    Some(
+        context
+            .call
+            .run
+            .files
+            .digest(&format!("{dir}/{name}"))
+            .ok()?
+            .sha256,
+    )
+}
+
+/// The SHA-256 of the encryption configuration on a host.
+pub(crate) fn installed_config<'a>(view: &'a View, host: &HostName) -> Option<&'a String> {
+    let facts = view.facts(host)?;
+    facts.files.get(facts.encryption_config()?)?.sha256.as_ref()
+}
+
+/// A CA that has replaced the backup's stays, unless the operator wants the old one back.
+fn certificate_files(
+    context: &VerbContext<'_>,
+    dir: &str,
+    secrets: &SavedSecrets,
+    cas: &[String],
+) -> Vec<String> {
+    let names = secrets.files.keys().filter(|name| *name != ENCRYPTION_FILE);
+    let exists = |name: &str| context.call.run.files.exists(&format!("{dir}/{name}"));
+    let differs = |name: &str| stored(context, dir, name).as_ref() != secrets.files.get(name);
+    let is_replaced = exists("ca.crt") && differs("ca.crt")
+        || context
+            .call
+            .run
+            .members
+            .iter()
+            .any(|member| continuity::trusts_none(context.observed, member, cas));
+    // A certificate only works with its own key.
+    let is_incomplete = |name: &String| {
+        let stem = |name: &String| Path::new(name).with_extension("");
+        names
+            .clone()
+            .any(|other| stem(other) == stem(name) && !exists(other))
+    };
+    let wanted = names.clone().filter(|name| match is_replaced {
+        true => context.call.is_true("replace"),
+        false => is_incomplete(name),
+    });
+    wanted.filter(|name| differs(name)).cloned().collect()
+}
+
+fn write_here(
+    context: &VerbContext<'_>,
+    source: String,
+    dir: &str,
+    files: Vec<String>,
+) -> Option<ActionDraft> {
+    let paths = files.iter().map(|name| Path::new(dir).join(name));
+    let replaced = Vec::from_iter(
+        paths.filter(|path| context.call.run.files.exists(&path.display().to_string())),
+    );
+    let before = if replaced.is_empty() {
+        "absent"
+    } else {
+        "other files"
+    };
+    (!files.is_empty()).then(|| ActionDraft {
+        summary: format!("write the backup's secrets to {dir} on this machine"),
+        change: changes(format!("{before} -> {}", files.join(", "))),
+        undo: reinstate(context, dir, &replaced),
+        action: Action::RestoreSecrets {
+            source,
+            dir: dir.to_owned(),
+            aside: backup_dir(dir, context.call.run.id),
+            files,
+        },
+    })
+}
+
+/// A different file may have the old keys and newer ones, so it is only replaced on request.
+fn encryption_config(context: &VerbContext<'_>, dir: &str, secrets: &SavedSecrets) -> Option<Work> {
+    let (sha256, dest) = (
+        secrets.files.get(ENCRYPTION_FILE)?,
+        context.facts.encryption_config()?,
+    );
+    let found = context.facts.files.get(dest)?;
+    let is_absent = found.kind == FileKind::Absent;
+    let is_replaced = context.call.run.replaces_files && found.sha256.as_ref() != Some(sha256);
+    (is_absent || is_replaced).then(|| {
+        let file = PlannedUpload {
+            source: format!("{dir}/{ENCRYPTION_FILE}"),
+            dest: dest.clone(),
+            digest: None,
+            access: if is_absent {
+                host_files::root_access(0o600)
+            } else {
+                found.access()
+            },
+            secret: true,
+            may_replace: false,
+        };
+        upload_file(context, file)
+    })
+}
