@@ -10,6 +10,7 @@ mod capacity;
 mod cloud_backups;
 mod data;
 mod dependencies;
+mod disasters;
 mod documents;
 mod dry_run;
 mod editors;

@@ -14,12 +14,17 @@ PROGRAMS = pathlib.Path(os.environ.get("RUNBOOK_LAB_CACHE", "/var/cache/runbook-
 ENCRYPTED = {"secrets": "aescbc", "configmaps": "aesgcm", "serviceaccounts": "secretbox"}
 
 
+def installed_programs():
+    if not (PROGRAMS / "bin/kubectl").exists():
+        subprocess.run(["micromamba", "create", "--yes", "--quiet", "--prefix", PROGRAMS, "--override-channels", "--channel", "conda-forge",
+                        "--no-deps", f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}"], check=True)
+    return PROGRAMS / "bin"
+
+
 class ControlPlane:
     def __init__(self, etcd):
         self.etcd, self.dir, self.processes = etcd, etcd.dir, []
-        if not (PROGRAMS / "bin/kubectl").exists():
-            subprocess.run(["micromamba", "create", "--yes", "--quiet", "--prefix", PROGRAMS, "--override-channels", "--channel", "conda-forge",
-                            "--no-deps", f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}"], check=True)
+        installed_programs()
         self.port = free_port()
         self.env = dict(os.environ, HOME=str(self.dir), KUBECONFIG=str(self.dir / "admin.conf"), PATH=f"{PROGRAMS}/bin:{os.environ['PATH']}")
         resources = [{"resources": [name], "providers": [{provider: {"keys": [{"name": "key1", "secret": b64(f"{provider:-<32}")}]}}]}

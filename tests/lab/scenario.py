@@ -229,7 +229,7 @@ def with_archives(lab, *versions):
 def deployed(lab):
     """Deploys a cluster, which also creates the certificates for etcdctl."""
     r = lab.runbook("exec", "deploy.etcdrb", "--yes", "--output", "plain")
-    fact(f"deploy of {len(lab.hosts)} members exits 0 ({r.took:.1f} s)", r.returncode == 0, r.all)
+    fact(f"deploy of {len(lab.members)} members exits 0 ({r.took:.1f} s)", r.returncode == 0, r.all)
 
 
 def killed(lab, words, title, inventory=None):

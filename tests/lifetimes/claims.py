@@ -5,7 +5,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 
+from . import leases
 from .clients import Clients
+from .cluster import unpack
 from .command import Command
 from .member import Member
 from .salvage import Salvage, image_of, mentioned
@@ -32,7 +34,7 @@ class Claims:
         if command.code == 0 and health and HEALTHY.match(health[-1]) and not self.clients.write_works(members):
             raise Violation(3, f"{command.name} says healthy, but no write works", health[-1])
         if command.code == 0 and not {"-C", "--dry-run"} & set(command.words):
-            self.check_purpose(members)
+            self.check_purpose([member for member in members if not member.is_gone])
 
     def require(self, holds: object, otherwise: str) -> None:
         if not holds:
@@ -51,6 +53,7 @@ class Claims:
             case "repair" | "deploy":
                 self.require_writes(members)
                 self.require(all(reports(member, lambda it: len(it.endpoint.voters(3)) == len(members)) for member in members), "a voter is missing")
+                self.check_restored()
             case "recover-majority":
                 self.require_writes([member for member in members if member not in before.paused])
             case "restore":
@@ -89,6 +92,9 @@ class Claims:
         if used and used[1] in self.before.backups and changed and self.after.view:
             image = image_of(self.before.backups[used[1]])
             self.require(not self.salvage.gives("the restored backup", image, mentioned(image) - self.after.served), "keys of the backup are missing")
+            if self.command.name != "restore-keys":
+                wanted = leases.long_lived(unpack(self.before.backups[used[1]]))
+                self.require(reports(next(iter(self.after.view)), lambda it: leases.held(it) == wanted), "a lock is back, or a long lease isn't")
 
 
 def reports(member: Member, fact: Callable[[Member], bool]) -> bool:

@@ -1,7 +1,9 @@
 """The members of a life, their inventory and their backups."""
 
 import json
+import os
 import subprocess
+import tempfile
 from pathlib import Path
 
 from .endpoint import PASSWORD
@@ -10,7 +12,10 @@ from .script import VERSIONS, Script
 from .system import ETCD, HOME
 
 NAME = "life"
-INVENTORY = HOME / "prod.inv"
+# In the working directory, which is the checkout.
+INVENTORY = Path("prod.inv")
+# Nothing listens there.
+UNREACHABLE = " ansible_connection=ssh ansible_host=127.0.0.1 ansible_port=1"
 STORE = HOME / "backups" / NAME
 PKI = HOME / "pki" / NAME
 ARCHIVES = HOME / "archives"
@@ -28,14 +33,21 @@ class Cluster:
         ]
         # The members whose files a fault has ever changed.
         self.tampered: set[Member] = set()
+        self.has_users = False
 
     def running(self) -> list[Member]:
         return [member for member in self.members if member.is_running()]
 
-    def write_inventory(self, login: bool) -> None:
+    def move_checkout(self) -> None:
+        INVENTORY.unlink()
+        os.chdir(tempfile.mkdtemp(prefix="checkout-", dir=HOME))
+        STORE.mkdir(parents=True, exist_ok=True)
+        self.write_inventory()
+
+    def write_inventory(self) -> None:
         hosts = [
             f"{member.name} etcd_client_port={member.port} etcd_peer_port={member.port + 1} etcd_data_dir={member.data} "
-            f"etcd_pki_dir={member.home}/pki etcd_config={member.config} etcd_bin_dir={member.programs}"
+            f"etcd_pki_dir={member.home}/pki etcd_config={member.config} etcd_bin_dir={member.programs}{UNREACHABLE * member.is_gone}"
             for member in self.members
         ]
         settings = {"HEARTBEAT_INTERVAL": 50, "ELECTION_TIMEOUT": 500, "BCRYPT_COST": 4, "SNAPSHOT_COUNT": self.setup.snapshot_count}
@@ -51,7 +63,9 @@ class Cluster:
         ]
         if self.installs:
             variables += ["etcd_install=archive", f"etcd_archive={ARCHIVES}"]
-        if login:
+        if Path.cwd() != HOME:
+            variables += [f"pki_dir={PKI}", f"backup_store={STORE}"]
+        if self.has_users:
             (HOME / "password").touch(mode=0o600)
             (HOME / "password").write_text(PASSWORD)
             variables += ["etcd_username=root", f"etcd_password_file={HOME}/password"]

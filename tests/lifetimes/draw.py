@@ -7,8 +7,11 @@ Each life also favors some kinds of events and neglects the others (swarm testin
 import random
 from collections.abc import Callable
 
+from .leases import LOCK_SECONDS, YEAR_SECONDS
 from .script import OPERATORS, VERSIONS, Script, Setup
 
+# Lower seeds have no disasters, so that the ones in `./test` keep their events.
+FIRST_DISASTER = 1_000_000
 # Runbooks that ask a question on a terminal.
 ASKING = "exec restore ", "exec recover-majority", "exec replace", "exec scale-down", "repair"
 CHORES = (
@@ -36,7 +39,7 @@ def draw(seed: int) -> Script:
         snapshot_count=dice.choice((20, 20, 10_000)),
         writes_per_second=dice.choice((1, 4, 10)),
     )
-    generator = Generator(dice, setup)
+    generator = (Disasters if seed >= FIRST_DISASTER and dice.random() < 0.5 else Generator)(dice, setup)
     return Script(setup, tuple(generator.event() for _ in range(int(dice.triangular(10, 31, 10)))))
 
 
@@ -251,6 +254,43 @@ class Generator:
 
     def printed(self) -> str:
         return self.command(f"@printed{max(self.percent(), self.percent())}")
+
+
+class Disasters(Generator):
+    """Also takes whole hosts and the checkout away."""
+
+    def themes(self) -> list[list[Callable[[], str]]]:
+        common = [self.lease, self.backup, self.restore, self.repair]
+        return [
+            [*common, self.vanish, self.lose, self.come_back],
+            [*common, self.blank, self.move_checkout, self.prune],
+            [*common, self.blank, self.vanish, self.put_back, self.come_back, self.recover, self.revisit],
+            list(self.weights()),
+        ]
+
+    def weights(self) -> dict[Callable[[], str], float]:
+        usual = super().weights()
+        harm = usual[self.halt] * (1 if self.backups else 0.2)
+        return usual | {self.vanish: harm * (len(self.members) > 1), self.blank: harm, self.move_checkout: 2, self.lease: 2 * usual[self.write]}
+
+    def vanish(self) -> str:
+        victims = set(self.dice.sample(self.members, self.dice.choice((1, 1, 2))))
+        self.down |= victims
+        return f"vanish {listed(victims)}"
+
+    def blank(self) -> str:
+        return f"blank {self.hit(damages=True)}"
+
+    def move_checkout(self) -> str:
+        return "move-checkout"
+
+    def lease(self) -> str:
+        self.backup_is_current = False
+        return f"lease {self.dice.choice((LOCK_SECONDS, YEAR_SECONDS))}"
+
+    def command(self, line: str, heals: bool = False) -> str:
+        attests = line.startswith(("exec restore ", "repair")) and self.percent() < 70
+        return super().command(line + " --override attested-dead" * attests, heals)
 
 
 def listed(members: set[int]) -> str:

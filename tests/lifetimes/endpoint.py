@@ -54,7 +54,7 @@ class Endpoint:
         self.send("Auth/UserGrantRole", ("root", "root"), timeout)
         self.send("Auth/AuthEnable", (), timeout)
 
-    def call(self, method: str, fields: tuple[str, ...], timeout: float) -> grpc.Message:
+    def call(self, method: str, fields: tuple[str | int, ...], timeout: float) -> grpc.Message:
         """Logs in only when it has to: a cluster that has lost its data has no users either."""
         try:
             return self.send(method, fields, timeout)
@@ -67,7 +67,7 @@ class Endpoint:
             self.token = self.send("Auth/Authenticate", ("root", PASSWORD), timeout).text(2)
         return self.send(method, fields, timeout)
 
-    def send(self, method: str, fields: tuple[str, ...], timeout: float) -> grpc.Message:
+    def send(self, method: str, fields: tuple[str | int, ...], timeout: float) -> grpc.Message:
         metadata = {"hasleader": "true"} | ({"token": self.token} if self.token else {})
         with self.open_socket() as connection:
             connection.settimeout(timeout)

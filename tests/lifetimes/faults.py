@@ -2,13 +2,14 @@
 
 import os
 import signal
+import socket
 import subprocess
 from pathlib import Path
 
 from .cluster import STORE, Cluster, backups, unpack
 from .files import Image, files_in, pick, read_file, remove, write_image
 from .member import Member
-from .system import HOME, etcdutl, send
+from .system import HOME, RECORDS, etcdutl, send
 from .transcript import note
 
 PARTS = {
@@ -50,7 +51,12 @@ class Faults:
                 member.end(signal.SIGTERM)
             case ["pause"]:
                 send(member.pids(), signal.SIGSTOP)
+            case ["vanish"]:
+                member.is_gone = True
+                self.cluster.write_inventory()
             case ["return"]:
+                member.is_gone = False
+                self.cluster.write_inventory()
                 send(member.pids(), signal.SIGCONT)
                 member.start()
             case _:
@@ -59,6 +65,8 @@ class Faults:
 
     def change_disk(self, member: Member, words: list[str]) -> None:
         match words:
+            case ["blank"]:
+                self.reinstall(member)
             case ["lose", part]:
                 remove(member.home / PARTS[part])
             case ["put-back", part, percent]:
@@ -75,6 +83,15 @@ class Faults:
                 member.start(ETCD_INITIAL_CLUSTER_STATE="new", ETCD_INITIAL_CLUSTER=initial_cluster(founders))
             case _:
                 raise ValueError(f"unknown event: {' '.join(words)}")
+
+    def reinstall(self, member: Member) -> None:
+        for path in [*member.home.iterdir(), *RECORDS.glob(f"*/{member.name}")]:
+            remove(path)
+        # Its old data may turn up again, but not its settings.
+        for image in self.images[member]:
+            image.pop(Path(PARTS["settings"]), None)
+        if not any(other.config.exists() for other in self.cluster.members):
+            socket.sethostname(f"machine-{len(self.images[member])}")
 
     def restore_by_hand(self, percent: int) -> bool:
         """Follows etcd's manual, with a backup or an earlier copy of a database. Returns whether that could be restored."""
@@ -106,7 +123,7 @@ class Faults:
             "initial-advertise-peer-urls": member.peer_url,
             "skip-hash-check": "true",
         }
-        command = [str(own if own.exists() else etcdutl(self.cluster.setup.etcd)), "snapshot", "restore", "by-hand.db"]
+        command = [str(own if own.exists() else etcdutl(self.cluster.setup.etcd)), "snapshot", "restore", str(HOME / "by-hand.db")]
         command += [f"--{name}={value}" for name, value in options.items()]
         return subprocess.run(command, capture_output=True, check=False).returncode == 0
 

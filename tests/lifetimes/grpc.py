@@ -54,15 +54,22 @@ def with_length(text: str) -> bytes:
     return bytes([len(text)]) + text.encode()
 
 
+def field(number: int, value: str | int) -> bytes:
+    if isinstance(value, str):
+        return bytes([number << 3 | 2]) + with_length(value)
+    *lower, highest = (value >> shift & 127 for shift in range(0, max(1, value.bit_length()), 7))
+    return bytes([number << 3, *(bits | 128 for bits in lower), highest])
+
+
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
     return len(payload).to_bytes(3) + bytes([kind, flags]) + stream.to_bytes(4) + payload
 
 
-def call(connection: socket.socket, path: str, fields: tuple[str, ...], metadata: dict[str, str]) -> Message:
-    """Sends a request whose first fields are these strings."""
+def call(connection: socket.socket, path: str, fields: tuple[str | int, ...], metadata: dict[str, str]) -> Message:
+    """Sends a request whose first fields have these values."""
     headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "127.0.0.1"}
     headers |= {"content-type": "application/grpc", "te": "trailers"} | metadata
-    body = b"".join(bytes([number << 3 | 2]) + with_length(text) for number, text in enumerate(fields, 1))
+    body = b"".join(field(number, value) for number, value in enumerate(fields, 1))
     connection.sendall(
         PREFACE
         + frame(SETTINGS, 0, 0, INITIAL_WINDOW_SIZE + WINDOW)

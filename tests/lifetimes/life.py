@@ -2,11 +2,10 @@
 
 import json
 import random
-import signal
 import sys
 import traceback
 
-from . import system
+from . import leases, system
 from .clients import Clients, describe, served
 from .cluster import Cluster, offer_archive
 from .faults import Faults, damage_backup
@@ -37,14 +36,15 @@ class Life:
         self.between_events()
         print("\n== the faults end")
         for member in self.cluster.members:
-            system.send(member.pids(), signal.SIGCONT)
+            if member.is_gone or member.is_paused():
+                self.faults.hit(member, ["return"])
         for operator in OPERATORS:
             self.operators.answer(operator, "yes")
         Recovery(self.operators, random.Random(str(self.script.setup))).follow_advice()
 
     def deploy(self) -> None:
         print(f"== {self.script.setup}")
-        self.cluster.write_inventory(login=False)
+        self.cluster.write_inventory()
         # `deploy` installs the newest archive that there is.
         offer_archive(self.script.setup.etcd)
         if self.operators.run(OPERATORS[0], "exec deploy", silence=SILENCE).code != 0:
@@ -53,7 +53,8 @@ class Life:
             offer_archive(version)
         if self.script.setup.password:
             self.cluster.members[0].endpoint.enable_users(system.PATIENCE)
-            self.cluster.write_inventory(login=True)
+            self.cluster.has_users = True
+            self.cluster.write_inventory()
         self.clients.start()
 
     def between_events(self) -> None:
@@ -76,6 +77,10 @@ class Life:
                 self.operators.act(operator, " ".join(words))
             case ["write", count]:
                 self.write(int(count))
+            case ["lease", seconds]:
+                leases.take(self.clients, int(seconds))
+            case ["move-checkout"]:
+                self.cluster.move_checkout()
             case ["damage-backup", percent]:
                 damage_backup(int(percent))
             case ["restore-by-hand", percent]:

@@ -42,6 +42,8 @@ class Losses:
         if after.view and (lost := self.without_kept(before.agreed & missing, after)):
             raise Violation(1, f"{command.name} lost writes that the cluster served", summary(lost))
         check_figure(command, before, after)
+        if "attested-dead" in consent.overrides and before.disks.keys() != after.disks.keys():
+            self.written_off.update(*(missing & mentioned(disk.image) for disk in before.disks.values() if disk.member.is_gone))
 
     def given_up(self, command: Command, before: State, after: State) -> dict[int, Disk]:
         moved = {inode: disk for inode, disk in before.disks.items() if inode not in after.disks}

@@ -23,6 +23,8 @@ class Member:
         self.port = 20_000 + 10 * number
         self.peer_url = f"{'https' if pki else 'http'}://127.0.0.1:{self.port + 1}"
         self.endpoint = Endpoint(self.port, pki)
+        # Its host is off.
+        self.is_gone = False
 
     def pids(self) -> list[int]:
         return processes(f"ETCD_DATA_DIR={self.data}", etcd=True)
@@ -45,7 +47,7 @@ class Member:
         return sum(map(self.log().count, CRASHES))
 
     def start(self, **changes: str) -> None:
-        if self.pids() or not self.config.exists():
+        if self.pids() or self.is_gone or not self.config.exists():
             return
         settings = dict(word.split("=", 1) for word in shlex.split(self.config.read_text(), comments=True))
         script = '"$0" >>etcd.log 2>&1 & echo "$! $(cut -d" " -f22 /proc/$!/stat)" >etcd.pid'

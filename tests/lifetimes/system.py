@@ -12,8 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 
 # The shell is the namespace's init: it reaps the members whose parents have ended.
-ISOLATE = "unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", '"$@"; exit', "init"
-PRIVATE = Path("/var/tmp"), Path("/var/lib/runbook")
+ISOLATE = "unshare", "--mount", "--net", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c", '"$@"; exit', "init"
+RECORDS = Path("/var/lib/runbook")
+PRIVATE = Path("/var/tmp"), RECORDS
 HOME = Path("/var/tmp/life")
 ETCD = Path(os.environ.get("RUNBOOK_LAB_CACHE", "/var/cache/runbook-lab")) / "etcd"
 # Seconds for what must happen. Only a life that fails waits this long, so it can suit a very busy machine.
