@@ -138,6 +138,8 @@ fn clears_the_alarm_of_a_full_snapshot_once_the_quota_is_large_enough() {
     cluster.succeeds(&exec("backup", "2.inv", &[]));
     cluster.kill(2);
     wait_for_no_quorum(&cluster, "2.inv");
+    // The members' files differ in size, and the one that didn't raise the alarm may still fit 1 MiB.
+    set(&cluster, "2.inv", "etcd_quota_bytes=512KiB");
     let runs = [
         exec("recover-majority", "2.inv", &[]),
         exec("restore", "2.inv", &OVER_LIVE),
