@@ -103,7 +103,13 @@ fn restores_without_a_dead_host_and_takes_it_back() {
         ),
     );
     let attested = "restore -i 3.inv --override attested-dead --reason test";
-    // Only its sshd is down.
+    // Only sshd is down on a majority, which would go on serving next to the new cluster.
+    shell(
+        &cluster,
+        &format!(
+            "cp 3.inv one.inv; sed -i -e '/^etcd2 /s/$/ {closed}/' -e s,=e2/,=$PWD/e2/,g 3.inv"
+        ),
+    );
     exec(
         &cluster,
         &format!("{attested} --override restore-over-live"),
@@ -111,7 +117,7 @@ fn restores_without_a_dead_host_and_takes_it_back() {
     .assert_stderr(4, &["etcd3"]);
 
     (1..=3).for_each(|n| cluster.kill(n));
-    shell(&cluster, "rm -r e1/data e2");
+    shell(&cluster, "mv one.inv 3.inv; rm -r e1/data e2");
     exec(&cluster, "restore -i 3.inv").assert_stderr(4, &["--override attested-dead"]);
     exec(&cluster, attested).assert_stderr(0, &[]);
     assert_eq!(cluster.voters(), ["etcd1", "etcd2"]);

@@ -359,6 +359,17 @@ fn cluster_down() {
 }
 
 #[test]
+fn everything_is_gone() {
+    let cluster = deployed("");
+    cluster.etcdctl(&["put", "precious", "kept"]);
+    cluster.succeeds(&["exec", "backup", "-i", "prod.inv"]);
+    kill(&cluster, &[1, 2, 3]);
+    succeeds(&cluster.sandbox, "rm -r e1 e2 e3 state");
+    follow("everything-is-gone", &cluster.sandbox, |_| {});
+    assert!(cluster.etcdctl(&["get", "precious"]).contains("kept"));
+}
+
+#[test]
 fn review_upgrade_and_downgrade() {
     let variables = "etcd_install=archive\netcd_archive=archives\n";
     let cluster = LocalCluster::prepare(3, variables);

@@ -171,7 +171,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         Function::Remaining,
         "remaining",
         false,
-        "the hosts that answer, or whose members do; all of them if none answers",
+        "the hosts that answer, or whose members do; all of them if none answers, or if the others still keep a leader in office",
         "target left = remaining(members)",
     ),
     of_target(

@@ -69,7 +69,7 @@ pub(crate) fn select(
                 .collect()
         }
         "gone" => hosts.into_iter().filter(|h| is_gone(h, view)).collect(),
-        "remaining" if hosts.iter().all(|h| is_gone(h, view)) => hosts,
+        "remaining" if hosts.iter().all(|h| is_gone(h, view)) || has_unseen_voters(view) => hosts,
         "remaining" => hosts
             .into_iter()
             .filter(|h| !is_gone(h, view) || status(h, view).is_some())
@@ -107,6 +107,17 @@ pub(crate) fn select(
 
 fn is_gone(host: &HostName, view: &View) -> bool {
     matches!(view.hosts.get(host), Some(Err(error)) if error.is_unreachable())
+}
+
+/// Whether a member has a leader that the members that answer can't have elected by themselves.
+fn has_unseen_voters(view: &View) -> bool {
+    let answering = || view.cluster.serving().map(|(_, status)| status);
+    answering().filter(|led| led.leader != 0).any(|led| {
+        let answers = |id| answering().any(|status| status.member_id == id);
+        let voters = led.members.iter().flatten().filter(|m| !m.is_learner);
+        let (seen, unseen): (Vec<_>, Vec<_>) = voters.partition(|m| answers(m.id));
+        !answers(led.leader) || !unseen.is_empty() && seen.len() <= unseen.len()
+    })
 }
 
 /// A host that can't be reached may have one.
