@@ -66,7 +66,14 @@ pub fn shell_command(
         return words;
     }
     // sudo only needs a controlling terminal. The data stays in pipes, which change no byte.
-    let sudo = sudo.join(" ");
+    let quote = |word: String| {
+        if is_plain(&word) {
+            word
+        } else {
+            format!("\"{word}\"")
+        }
+    };
+    let sudo = Vec::from_iter(sudo.into_iter().map(quote)).join(" ");
     words.extend([
         "SHELL=/bin/sh".to_owned(),
         format!("PROGRAM={program}"),
@@ -78,7 +85,7 @@ pub fn shell_command(
     words
 }
 
-/// Everything before the shell's program. [`check`] has found each word to be plain.
+/// Everything before the shell's program. [`check`] has found each word to be safe in quotes.
 fn sudo_words(sudo: &Become, prompt: Option<&str>) -> Vec<String> {
     let mut words = sudo.program.clone();
     if words.is_empty() {
@@ -127,8 +134,8 @@ pub fn command_line(words: &[String]) -> String {
 
 /// Rejects settings that ssh or a shell could misread.
 pub fn check(connection: &Connection) -> Result<(), BadConnection> {
-    let plain = |what, value: &str| {
-        if is_plain(value) && !value.starts_with('-') {
+    let plain = |what, value: &str, is_valid: fn(&str) -> bool| {
+        if is_valid(value) && !value.starts_with('-') {
             return Ok(());
         }
         Err(BadConnection::NotAWord {
@@ -136,12 +143,12 @@ pub fn check(connection: &Connection) -> Result<(), BadConnection> {
             value: crate::text::escape_line(value.as_bytes()),
         })
     };
-    plain("address", &connection.address)?;
+    plain("address", &connection.address, is_plain)?;
     if let Some(user) = &connection.user {
-        plain("user", user)?;
+        plain("user", user, is_user)?;
     }
     if let Some(escalation) = &connection.r#become {
-        plain("become user", &escalation.user)?;
+        plain("become user", &escalation.user, is_user)?;
         for flag in escalation.program.iter().chain(&escalation.flags) {
             if !is_plain(flag) {
                 let value = crate::text::escape_line(flag.as_bytes());
@@ -153,6 +160,13 @@ pub fn check(connection: &Connection) -> Result<(), BadConnection> {
         }
     }
     Ok(())
+}
+
+/// Also the accounts of a domain: `CORP\ops`, `jürgen`, or `backup$`. In these places, no shell gives
+/// `\` and `$` a meaning within quotes.
+fn is_user(name: &str) -> bool {
+    let mut parts = name.strip_suffix('$').unwrap_or(name).splitn(2, '\\');
+    parts.all(|part| is_plain(&part.replace(char::is_alphanumeric, "a")))
 }
 
 /// Letters, digits, and punctuation that has no meaning in a shell or for ssh.
@@ -171,6 +185,18 @@ mod tests {
         Connection {
             address: address.to_owned(),
             ..Connection::default()
+        }
+    }
+
+    #[test]
+    fn accepts_the_users_of_a_domain() {
+        for name in [r"CORP\ops", r"CORP\backup$", "ops@corp.example", "jürgen"] {
+            assert!(is_user(name), "{name}");
+        }
+        for name in [
+            r"CORP\", r"a\\b", r"a\$", "$HOME", "a'b", "a\"b", "a b", "`id`",
+        ] {
+            assert!(!is_user(name), "{name}");
         }
     }
 

@@ -125,8 +125,7 @@ impl Login<'_> {
     ) -> Result<SecretText, String> {
         let asked = (question.asker, question.wanted.clone());
         let is_repeated = self.answered.contains(&asked);
-        // A wrapper around ssh is a process of its own, but then nothing else is expected to ask.
-        let is_host = is_master || self.connection.ssh_program.is_some();
+        let is_host = is_master || self.has_reached_host();
         let passwords = self.settings.passwords.get(self.host);
         let answer = match &question.wanted {
             Wanted::Trust => return Ok(SecretText::new("no".to_owned())),
@@ -146,6 +145,13 @@ impl Login<'_> {
         };
         self.answered.push(asked);
         Ok(answer)
+    }
+
+    /// Behind a wrapper, the master's process id isn't known. But only the master writes to this log,
+    /// and it can't reach its host while a jump host still has a question.
+    fn has_reached_host(&self) -> bool {
+        let is_login = |line: &[u8]| line.starts_with(b"debug1: Authenticating to ");
+        fs::read(&self.files.log).is_ok_and(|log| log.split(|byte| *byte == b'\n').any(is_login))
     }
 
     async fn ask(&self, prompt: String) -> Option<SecretText> {
