@@ -2,8 +2,7 @@
 
 use miette::{Diagnostic, MietteDiagnostic, Report};
 use runbook_model::format::Newer;
-use runbook_report::style::Style;
-use runbook_report::text::diagnostic_handler;
+pub use runbook_report::diagnostic::render;
 use runbook_run::JournalError;
 
 use crate::exit;
@@ -86,13 +85,5 @@ impl Failure {
 impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
         Self::with_message(exit::INTERNAL, error, None)
-    }
-}
-
-pub fn render(diagnostic: &dyn Diagnostic, style: Style) -> String {
-    let mut out = String::new();
-    match diagnostic_handler(style).render_report(&mut out, diagnostic) {
-        Ok(()) => out,
-        Err(_) => format!("{diagnostic}\n"),
     }
 }

@@ -12,6 +12,7 @@
 //! This crate does no I/O, except that [`run::LiveView`] draws on the terminal. It reads no clock.
 //! It escapes all text that comes from hosts.
 
+pub mod diagnostic;
 pub mod fleet;
 pub mod plan;
 pub mod rehearsal;

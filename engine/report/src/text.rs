@@ -63,21 +63,6 @@ pub fn wrap(text: &str, width: usize, indentation: &str) -> String {
     out
 }
 
-/// Renders errors. Lines break only at spaces, so that paths, options and names can be copied.
-pub fn diagnostic_handler(style: crate::style::Style) -> miette::GraphicalReportHandler {
-    let theme = if style.color {
-        miette::GraphicalTheme::unicode()
-    } else {
-        miette::GraphicalTheme::unicode_nocolor()
-    };
-    miette::GraphicalReportHandler::new_themed(theme)
-        .with_width(style.width)
-        .with_links(false)
-        .with_break_words(false)
-        .with_word_separator(textwrap::WordSeparator::AsciiSpace)
-        .with_word_splitter(textwrap::WordSplitter::NoHyphenation)
-}
-
 #[cfg(test)]
 mod tests {
     use super::{escape, escape_lines, one_line, wrap};

@@ -17,7 +17,7 @@ use super::failures::{ActionFailure, failures};
 use super::tracker::{FailedGuard, HostView, StepView, Tracker};
 use crate::plan::{host_list, with_host_placeholder};
 use crate::style::Style;
-use crate::text::{diagnostic_handler, escape, escape_lines, indent, pad, wrap};
+use crate::text::{escape, escape_lines, indent, pad, wrap};
 
 /// `now_ms` is the current time. `flags` are those that the next commands need to reach the same
 /// hosts, such as ` -i prod.inv`.
@@ -187,11 +187,7 @@ impl Message {
                 ..diagnostic
             }),
         };
-        let mut out = String::new();
-        match diagnostic_handler(style).render_report(&mut out, report.as_ref()) {
-            Ok(()) => out,
-            Err(_) => format!("{title}: {label}\n"),
-        }
+        crate::diagnostic::render(report.as_ref(), style)
     }
 }
 
