@@ -1,6 +1,6 @@
 //! Evaluates expressions of the runbook.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::{Function, HostFact};
 use runbook_dsl::checked::{Let, Target};
@@ -10,6 +10,7 @@ use runbook_inventory::{Inventory, Overrides};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 
+use crate::budget::{Budget, LargeTexts};
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
 use crate::request::{Files, Request};
 use crate::secrets::Secret;
@@ -39,6 +40,10 @@ pub(crate) struct EvalScope<'a> {
     /// The current host.
     pub(crate) host: Option<&'a HostName>,
     pub(crate) member: Option<&'a MemberSpec>,
+    /// None gives each expression a budget of its own.
+    pub(crate) budget: Option<&'a Budget>,
+    /// None unless the values go into a plan.
+    pub(crate) large_texts: Option<&'a LargeTexts>,
 }
 
 impl<'a> EvalScope<'a> {
@@ -56,6 +61,8 @@ impl<'a> EvalScope<'a> {
             view: None,
             host: None,
             member: None,
+            budget: None,
+            large_texts: None,
         }
     }
 }
@@ -65,7 +72,26 @@ fn expression_error(why: impl Into<String>) -> SpannedError {
 }
 
 pub(crate) fn eval(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Value> {
-    let value = match &node.value {
+    let Some(budget) = scope.budget else {
+        let budget = Budget::default();
+        let value = eval(
+            &EvalScope {
+                budget: Some(&budget),
+                ..*scope
+            },
+            node,
+        )?;
+        if let (Some(large), Value::Text(text)) = (scope.large_texts, &value) {
+            large.add(text).map_err(|problem| problem.at(node.span))?;
+        }
+        return Ok(value);
+    };
+    let value = budget.step(|| eval_expr(scope, &node.value, budget));
+    value.map_err(|problem| problem.at(node.span))
+}
+
+fn eval_expr(scope: &EvalScope<'_>, expr: &Expr, budget: &Budget) -> PlanResult<Value> {
+    match expr {
         Expr::Bool(b) => Ok(Value::Bool(*b)),
         Expr::Int(n) => Ok(Value::Int(*n)),
         Expr::Mode(bits) => Ok(Value::Mode(*bits)),
@@ -77,7 +103,7 @@ pub(crate) fn eval(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Value
             .map(|item| eval(scope, item))
             .collect::<PlanResult<_>>()
             .map(Value::List),
-        Expr::Name(name) => eval_name(scope, name),
+        Expr::Name(name) => eval_name(scope, name, budget),
         Expr::Field(base, field) => eval_field(scope, base, &field.value),
         Expr::Call(name, arguments) => eval_call(scope, &name.value, arguments),
         Expr::Binary(op, left, right) => eval_binary(scope, *op, left, right),
@@ -89,16 +115,15 @@ pub(crate) fn eval(scope: &EvalScope<'_>, node: &Node<Expr>) -> PlanResult<Value
                 other.kind()
             ))),
         },
-    };
-    value.map_err(|problem| problem.at(node.span))
+    }
 }
 
-fn eval_name(scope: &EvalScope<'_>, name: &str) -> PlanResult<Value> {
+fn eval_name(scope: &EvalScope<'_>, name: &str, budget: &Budget) -> PlanResult<Value> {
     if let Some(value) = scope.values.get(name) {
         return Ok(value.clone());
     }
     if let Some(binding) = host_values::host_let(scope, name) {
-        return host_values::eval_let(scope, binding);
+        return budget.host_let(name, || host_values::eval_let(scope, binding));
     }
     Ok(match name {
         "cluster" if scope.cluster.is_empty() => Value::Unknown("the cluster's name".to_owned()),
@@ -354,23 +379,22 @@ fn eval_set(
 
 /// Whether an expression selects hosts by the observed state.
 pub(crate) fn depends_on_view(targets: &[Target], expr: &Expr) -> bool {
-    match expr {
-        // Targets are declared before they are used, so this terminates.
-        Expr::Name(name) => targets
-            .iter()
-            .find(|t| t.name.value == *name)
-            .is_some_and(|t| depends_on_view(targets, &t.hosts.value)),
-        // A group may have the same name as a target.
-        Expr::Call(name, _) if name.value == "group" => false,
-        Expr::Call(name, arguments) => {
-            select::needs_view(&name.value)
-                || arguments.iter().any(|a| depends_on_view(targets, &a.value))
+    let (mut open, mut seen) = (vec![expr], BTreeSet::new());
+    while let Some(expr) = open.pop() {
+        match expr {
+            Expr::Name(name) if seen.insert(name) => {
+                let target = targets.iter().find(|t| t.name.value == *name);
+                open.extend(target.map(|t| &t.hosts.value));
+            }
+            // A group may have the same name as a target.
+            Expr::Call(name, _) if name.value == "group" => {}
+            Expr::Call(name, _) if select::needs_view(&name.value) => return true,
+            Expr::Call(_, arguments) => open.extend(arguments.iter().map(|a| &a.value)),
+            Expr::Binary(_, left, right) => open.extend([&left.value, &right.value]),
+            _ => {}
         }
-        Expr::Binary(_, left, right) => {
-            depends_on_view(targets, &left.value) || depends_on_view(targets, &right.value)
-        }
-        _ => false,
     }
+    false
 }
 
 /// Both operands must be of one kind. An `int` can be combined with a size or a duration, as in

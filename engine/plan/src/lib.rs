@@ -20,6 +20,7 @@
 //! - `plan_file`, `facts` and `drift`: saved plans, what they depend on, and what changed since.
 
 mod archives;
+mod budget;
 mod build;
 mod data_needs;
 mod drift;

@@ -288,9 +288,12 @@ pub(crate) fn eval_lets(
     values: &mut BTreeMap<String, Value>,
     problems: &mut Vec<SpannedError>,
 ) {
+    // All their values are kept, so they share one budget.
+    let budget = crate::budget::Budget::default();
     for binding in request.checked.lets().iter().filter(|l| !l.per_host) {
         let scope = EvalScope {
             values: &*values,
+            budget: Some(&budget),
             ..*scope
         };
         match eval(&scope, &binding.value) {

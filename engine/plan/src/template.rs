@@ -165,7 +165,11 @@ pub(crate) fn file_content(
     let text = find(runbook, name)?;
     let context = Context::new(on, text)?;
     if context.secrets.is_empty() {
-        return render(name, text, host, &context).map(FileContent::Text);
+        let text = render(name, text, host, &context)?;
+        on.scope
+            .large_texts
+            .map_or(Ok(()), |large| large.add(&text))?;
+        return Ok(FileContent::Text(text));
     }
     let Context {
         mut values,

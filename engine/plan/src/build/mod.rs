@@ -87,6 +87,7 @@ struct PlanBuilder<'a> {
     values: BTreeMap<String, Value>,
     prediction: Prediction,
     step_count: usize,
+    large_texts: crate::budget::LargeTexts,
     /// Guards that verbs add, and the verbs' places.
     implied: Vec<(Guard, Place)>,
     /// `when` conditions that are unknown: neither running nor skipping the step would be right.
@@ -131,6 +132,7 @@ impl<'a> PlanBuilder<'a> {
             values,
             prediction: Prediction::new(observed),
             step_count: 0,
+            large_texts: Default::default(),
             implied: Vec::new(),
             undecided: Vec::new(),
             certain_refusals: Vec::new(),
@@ -243,6 +245,7 @@ impl<'a> PlanBuilder<'a> {
         EvalScope {
             cluster: &self.prepared.cluster,
             view: Some(view),
+            large_texts: Some(&self.large_texts),
             ..EvalScope::new(&self.prepared.request, &self.values)
         }
     }

@@ -1,0 +1,104 @@
+//! The work and memory that an expression may take, together with the lets that it uses.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+
+use crate::error::{PlanErrorKind, PlanResult};
+use crate::value::Value;
+
+/// Bytes of all values that are made or read.
+const BYTES: usize = 128 << 20;
+/// What each value counts besides its text, so that the bytes also limit the number of steps.
+const VALUE_BYTES: usize = 32;
+/// Operations and lets that wait for each other.
+const DEPTH: usize = 300;
+
+/// It's for at most one host.
+#[derive(Default)]
+pub(crate) struct Budget {
+    spent: Cell<usize>,
+    depth: Cell<usize>,
+    lets: RefCell<BTreeMap<String, Value>>,
+}
+
+fn exceeded<T>(why: &str) -> PlanResult<T> {
+    Err(PlanErrorKind::Expression {
+        why: why.to_owned(),
+    }
+    .into())
+}
+
+impl Budget {
+    /// Runs one operation, and pays for its result.
+    pub(crate) fn step(&self, operation: impl FnOnce() -> PlanResult<Value>) -> PlanResult<Value> {
+        self.spend(0)?;
+        let value = self.nested(operation)?;
+        self.pay_for(&value).map(|()| value)
+    }
+
+    /// The value of a let that differs from host to host. It's only evaluated once.
+    pub(crate) fn host_let(
+        &self,
+        name: &str,
+        evaluate: impl FnOnce() -> PlanResult<Value>,
+    ) -> PlanResult<Value> {
+        if let Some(known) = self.lets.borrow().get(name) {
+            return Ok(known.clone());
+        }
+        let value = evaluate()?;
+        self.lets
+            .borrow_mut()
+            .insert(name.to_owned(), value.clone());
+        Ok(value)
+    }
+
+    fn nested<T>(&self, work: impl FnOnce() -> PlanResult<T>) -> PlanResult<T> {
+        let depth = self.depth.get();
+        if depth >= DEPTH {
+            return exceeded("this goes through more than 300 operations and lets");
+        }
+        self.depth.set(depth + 1);
+        let result = work();
+        self.depth.set(depth);
+        result
+    }
+
+    fn pay_for(&self, value: &Value) -> PlanResult<()> {
+        self.spend(VALUE_BYTES)?;
+        match value {
+            Value::Text(text) | Value::Snapshot(text) => self.spend(text.len()),
+            Value::Hosts(hosts) => self.spend(hosts.len() * VALUE_BYTES),
+            Value::List(items) => {
+                self.nested(|| items.iter().try_for_each(|item| self.pay_for(item)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn spend(&self, bytes: usize) -> PlanResult<()> {
+        self.spent.set(self.spent.get() + bytes);
+        match self.spent.get() > BYTES {
+            true => exceeded("the values up to here are larger than 128 MiB together"),
+            false => Ok(()),
+        }
+    }
+}
+
+/// Counts the large texts in a plan: many steps on many hosts can each repeat one.
+#[derive(Default)]
+pub(crate) struct LargeTexts(Cell<usize>);
+
+impl LargeTexts {
+    pub(crate) fn add(&self, text: &str) -> PlanResult<()> {
+        if text.len() < 1 << 20 {
+            return Ok(());
+        }
+        self.0.set(self.0.get() + text.len());
+        match self.0.get() > 256 << 20 {
+            true => exceeded(
+                "the plan's texts are larger than 256 MiB together; use `upload` for large files",
+            ),
+            false => Ok(()),
+        }
+    }
+}
