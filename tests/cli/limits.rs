@@ -142,3 +142,73 @@ fn a_newline_in_a_value_starts_no_line_of_a_plan() {
         planned.stdout
     );
 }
+
+#[test]
+fn a_refusal_is_short_whatever_it_is_about() {
+    let long = "x".repeat(300_000);
+    let sandbox = sandbox(&format!("let a = {long}\n{STEP}"));
+    sandbox.write("dump.json", format!("{{\"key\": \"{long}\"}},").as_bytes());
+    for (command, place) in [
+        (&["check", "dump.json"][..], "dump.json:1:1"),
+        (&["check", "own.etcdrb"], "own.etcdrb:5:"),
+        (&["inventory", "list", "-i", "dump.json"], "dump.json:1:"),
+    ] {
+        let refused = sandbox.runbook(command);
+        assert!(
+            refused.stderr.len() < 5_000,
+            "{command:?}: {}",
+            refused.stderr.len()
+        );
+        refused.assert_stderr(10, &[place]);
+    }
+}
+
+#[test]
+fn aliases_count_with_their_text_and_their_depth() {
+    let sandbox = Sandbox::new();
+    for (count, uses, error) in [(6, 9, "16 MiB"), (200, 1, "nested too deeply")] {
+        let mut text = format!("a0: &a0 {}\n", "x".repeat(20_000));
+        for n in 0..count {
+            writeln!(
+                text,
+                "a{0}: &a{0} [{1}]",
+                n + 1,
+                format!("*a{n},").repeat(uses)
+            )
+            .unwrap();
+        }
+        sandbox.write("group_vars/all", text.as_bytes());
+        sandbox
+            .runbook(&["vars", "etcd1", "-i", "local.inv"])
+            .assert_stderr(10, &[error]);
+    }
+}
+
+#[test]
+fn values_that_are_made_from_each_other_share_a_budget() {
+    let chain = |keyword: &str, first: &str, next: &str, count: usize| {
+        let line = |n| {
+            format!(
+                "{keyword} a{} = {}\n",
+                n + 1,
+                next.replace('X', &format!("a{n}"))
+            )
+        };
+        let step = match keyword {
+            "let" => STEP.replace("true", &format!("echo {{a{count}}}")),
+            _ => STEP.replace("servers", &format!("a{count}")),
+        };
+        let lines = String::from_iter((0..count).map(line));
+        sandbox(&format!("{keyword} a0 = {first}\n{lines}{step}")).runbook(&PLAN)
+    };
+    chain("let", "host.cores", "X + X", 40).assert_stderr(0, &[]);
+    chain("target", "servers", "X union X", 60).assert_stderr(0, &[]);
+    chain("let", "host.cores", "X + 1", 400).assert_stderr(10, &["300 operations"]);
+    chain(
+        "let",
+        &format!("\"{}\"", "x".repeat(300_000)),
+        "\"{X}\"",
+        400,
+    )
+    .assert_stderr(10, &["128 MiB"]);
+}

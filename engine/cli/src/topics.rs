@@ -355,15 +355,23 @@ const TEMPLATE_WORDS: &[Entry] = &[
     ),
     (
         "lookups",
-        "`env`, `file` and `vars`, with `lookup` or `query`.",
+        "`env`, `file` and `vars`, with `lookup` or `query`, and the options `default`, `errors`, `wantlist`, `lstrip` and `rstrip`.",
     ),
     (
         "filters of Jinja",
-        "Those that minijinja has, such as `default`, `int`, `join`, `lower`, `map`, `replace`, `select` and `split`; also Python's common methods of texts and mappings.",
+        "`abs`, `batch`, `capitalize`, `count`, `default`, `dictsort`, `escape`, `first`, `float`, `format`, `groupby`, `indent`, `int`, `items`, `join`, `last`, `length`, `list`, `lower`, `map`, `max`, `min`, `reject`, `rejectattr`, `replace`, `reverse`, `round`, `select`, `selectattr`, `slice`, `sort`, `string`, `sum`, `title`, `trim`, `unique` and `upper`; the tests for types, numbers and comparisons.",
     ),
     (
         "filters of Ansible",
-        "`b64decode`, `b64encode`, `basename`, `bool`, `combine`, `dict2items`, `difference`, `dirname`, `expanduser`, `extract`, `flatten`, `from_json`, `intersect`, `mandatory`, `path_join`, `quote`, `regex_escape`, `regex_findall`, `regex_replace`, `regex_search`, `ternary`, `to_json` and `union`; the tests `match`, `regex` and `search`.",
+        "`b64decode`, `b64encode`, `basename`, `bool`, `combine`, `dict2items`, `difference`, `dirname`, `expanduser`, `extract`, `flatten`, `from_json`, `intersect`, `items2dict`, `mandatory`, `path_join`, `product`, `quote`, `regex_escape`, `regex_findall`, `regex_replace`, `regex_search`, `split`, `ternary`, `to_json`, `union` and `zip`; the tests `contains`, `falsy`, `match`, `regex`, `search`, `truthy` and `version`.",
+    ),
+    (
+        "methods",
+        "Python's common ones for texts, lists and mappings, such as `split`, `rsplit`, `partition`, `zfill`, `format`, `index`, `append`, `get` and `update`; also `%` for formats.",
+    ),
+    (
+        "statements",
+        "`if`, `for`, `set`, `with`, `filter`, `macro` and `raw`.",
     ),
     (
         "host facts",

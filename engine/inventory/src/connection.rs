@@ -68,6 +68,13 @@ pub(crate) fn variables() -> impl Iterator<Item = &'static str> {
     all.filter(|name| name.starts_with("ansible_"))
 }
 
+/// Whether a connection variable holds a password or a key.
+pub(crate) fn is_credential(name: &str) -> bool {
+    [PASSWORD, PASSPHRASE, BECOME_PASSWORD, KEY]
+        .iter()
+        .any(|names| names.contains(&name))
+}
+
 /// All names of the setting that has this one.
 pub(crate) fn aliases(name: &str) -> impl Iterator<Item = &'static str> {
     let names = ALL.into_iter().find(|names| names.contains(&name));
@@ -137,6 +144,7 @@ impl Inventory {
             vars: VarReader::new(self, host),
             secrets: Vec::new(),
         };
+        self.trace_secrets([host]);
         reader.vars.problems = self.file_problems(host).1;
         let connection = reader.read(overrides)?;
         Some((connection, reader.vars.problems))
@@ -215,7 +223,10 @@ impl ConnectionReader<'_> {
             ssh_args,
             connect_timeout_s: overrides.connect_timeout_s.or(timeout),
             r#become: self.r#become(overrides),
-            ssh_program: self.text(SSH_PROGRAM).filter(|program| program != "ssh"),
+            ssh_program: self
+                .text(SSH_PROGRAM)
+                .filter(|program| program != "ssh")
+                .map(|program| self.vars.inventory.context.process.expand_home(&program)),
             secrets: std::mem::take(&mut self.secrets),
         })
     }
@@ -258,14 +269,14 @@ impl ConnectionReader<'_> {
         given.clone()
     }
 
-    fn is_from_vault(&mut self, names: Names) -> bool {
+    fn is_secret(&mut self, names: Names) -> bool {
         let found = self.vars.find(&self.names(names));
-        found.is_some_and(|(_, var)| var.secrecy == Secrecy::Vault)
+        found.is_some_and(|(_, var)| var.secrecy >= Secrecy::Password)
     }
 
     /// Remembers the texts that have to be hidden.
     fn keep_secret<'t>(&mut self, names: Names, texts: impl IntoIterator<Item = &'t String>) {
-        if self.is_from_vault(names) {
+        if self.is_secret(names) {
             let is_flag =
                 |text: &&String| text.len() <= 2 && text.starts_with('-') || text.is_empty();
             let texts = texts.into_iter().filter(|text| !is_flag(text));

@@ -14,6 +14,7 @@ use crate::load::{parse_vars, read_text};
 use crate::member::{FOREIGN_VARIABLES, VARIABLES};
 use crate::problem::{Errors, InputText, Location, Problem};
 use crate::problem_kind::ProblemKind;
+use crate::secret_flow::SecretFlow;
 use crate::text::{nearest, printable};
 use crate::value::{Layer, Origin, Secrecy, VAULT_KEY, Var, Vars, is_secret_name};
 
@@ -84,6 +85,15 @@ impl Inventory {
             vars.extend(reader.read(text, files)?);
         }
         Arc::make_mut(&mut self.extra).extend(vars.clone());
+        let secrets = parameters
+            .into_iter()
+            .flatten()
+            .filter(|(_, is_secret)| **is_secret);
+        self.secret_flow =
+            Arc::new(SecretFlow::new(secrets.map(|(name, _)| name.clone()).collect()).into());
+        if !vars.is_empty() {
+            self.trace_secrets(self.hosts());
+        }
         let reader = ExtraReader {
             inventory: self,
             parameters,
@@ -109,12 +119,20 @@ impl Inventory {
             let mut words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
             words.any(|word| word == name)
         };
-        own_variables().any(|known| known == name)
+        is_own_variable(name)
+            || self
+                .extra
+                .get(name)
+                .is_some_and(|var| self.secrecy_by_use(name, &var.value) != Secrecy::Public)
             || self.all_vars().any(|vars| {
                 vars.contains_key(name) && vars[name].origin.layer != Layer::Extra
                     || vars.values().any(is_in_template)
             })
     }
+}
+
+pub(crate) fn is_own_variable(name: &str) -> bool {
+    own_variables().any(|known| known == name)
 }
 
 fn own_variables<'a>() -> impl Iterator<Item = &'a str> {
@@ -149,7 +167,9 @@ impl ExtraReader<'_> {
             let context = &self.inventory.context;
             let path = context.process.expand_home(path);
             let input = read_text(Path::new(&path), files, &context.vaults)?;
-            return parse_vars(&input, &Layer::Extra, &mut Vec::new());
+            // Which of its values are secrets can't be known if it has an error.
+            return parse_vars(&input, &Layer::Extra, &mut Vec::new())
+                .inspect_err(|problem| problem.location.hide_all());
         }
         if text.trim_start().starts_with(['{', '[']) {
             // Errors must not quote it: which of its values are secrets isn't known yet.
@@ -204,18 +224,26 @@ impl ExtraReader<'_> {
                     name: name.to_owned(),
                 });
             }
+            if !is_secret && self.inventory.secrecy_by_use(name, &var.value) == Secrecy::Password {
+                return problem(ProblemKind::PasswordShown {
+                    name: name.to_owned(),
+                });
+            }
             arguments
                 .parameters
                 .insert(name.to_owned(), self.decrypted(name, var)?);
             return Ok(());
         }
         if self.inventory.uses(name) {
-            match is_encrypted || may_hold_secret(name) {
+            match is_encrypted
+                || may_hold_secret(name)
+                || self.inventory.has_secret(name, &var.value)
+            {
                 true => arguments.secret_variables.push(name.to_owned()),
                 false => drop(
                     arguments
                         .variables
-                        .insert(name.to_owned(), var.value.clone()),
+                        .insert(name.to_owned(), var.marked().into_owned()),
                 ),
             }
             return Ok(());

@@ -31,7 +31,8 @@ pub struct ScriptOutput {
 
 /// Reads files and runs inventory scripts.
 pub trait InventoryFiles {
-    /// `None` if nothing exists at `path`.
+    /// `None` if nothing exists at `path`. What can't be examined counts as a file, so that reading
+    /// it gives the reason.
     fn kind(&self, path: &Path) -> Option<PathKind>;
     fn read(&self, path: &Path) -> Result<Vec<u8>, FileError>;
     /// The names in a directory, in any order.

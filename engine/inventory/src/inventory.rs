@@ -13,6 +13,7 @@ use crate::facts::Facts;
 use crate::load::{Group, Host, InventoryBuilder, VarsFile};
 use crate::problem::{Errors, Location, Problem};
 use crate::problem_kind::ProblemKind;
+use crate::secret_flow::SecretFlow;
 use crate::text::printable;
 use crate::value::{Origin, Var, Vars};
 use crate::vault::VaultError;
@@ -38,10 +39,16 @@ pub struct Inventory {
     pub(crate) facts: Arc<BTreeMap<HostName, Facts>>,
     /// Single values by their encrypted text: deriving a key is slow on purpose.
     decrypted: Arc<Mutex<HashMap<String, Result<SecretText, VaultError>>>>,
+    pub(crate) secret_flow: Arc<Mutex<SecretFlow>>,
+    /// A variable that has used up its budget isn't evaluated again for each host.
+    pub(crate) too_costly: Arc<Mutex<Vec<(Attempt, Problem)>>>,
 }
 
+/// A variable's name and place, and whether it was only traced.
+type Attempt = (String, Location, bool);
+
 /// Some of the variables of a host.
-enum VarsLayer<'a> {
+pub(crate) enum VarsLayer<'a> {
     Vars(&'a Vars),
     File(&'a VarsFile),
 }
@@ -91,6 +98,8 @@ impl Inventory {
             extra: Arc::default(),
             facts: Arc::default(),
             decrypted: Arc::default(),
+            secret_flow: Arc::default(),
+            too_costly: Arc::default(),
         };
         inventory.host_names = inventory
             .hosts_below("all")
@@ -110,6 +119,7 @@ impl Inventory {
 
     pub fn set_facts(&mut self, host: HostName, facts: Facts) {
         Arc::make_mut(&mut self.facts).insert(host, facts);
+        self.secret_flow().forget_hosts();
     }
 
     /// Makes `etcd` in runbooks refer to this group.
@@ -246,7 +256,7 @@ impl Inventory {
     /// A host's variables in Ansible's order of precedence, the lowest first: groups by depth,
     /// priority and name; `group_vars` of `all`; `group_vars` of other groups, directory by
     /// directory; the host's own; `host_vars`; `-e`.
-    fn layers(&self, host: &HostName) -> Vec<VarsLayer<'_>> {
+    pub(crate) fn layers(&self, host: &HostName) -> Vec<VarsLayer<'_>> {
         let Some(host) = self.hosts.get(host.as_str()) else {
             return Vec::new();
         };
@@ -270,30 +280,19 @@ impl Inventory {
         layers
     }
 
-    fn open<'a>(&self, layer: VarsLayer<'a>) -> Result<&'a Vars, &'a Problem> {
+    pub(crate) fn open<'a>(&self, layer: VarsLayer<'a>) -> Result<&'a Vars, &'a Problem> {
         match layer {
             VarsLayer::Vars(vars) => Ok(vars),
             VarsLayer::File(file) => file.vars(&self.context.vaults),
         }
     }
 
-    /// The host's vaults that can't be opened, and the errors in its other files.
-    pub(crate) fn file_problems(&self, host: &HostName) -> (Vec<Problem>, Vec<Problem>) {
-        let layers = self.layers(host).into_iter();
-        let problems = layers.filter_map(|layer| self.open(layer).err().cloned());
-        problems.partition(|problem| matches!(*problem.kind, ProblemKind::Vault { .. }))
-    }
-
     /// # Errors
     /// A file in `group_vars` or `host_vars` for one of these hosts is invalid.
     pub fn check_files(&self, hosts: &[HostName]) -> Result<(), Errors> {
+        self.trace_secrets(hosts);
         let problems = hosts.iter().flat_map(|host| self.file_problems(host).1);
         Errors::unless_empty(problems.collect(), ())
-    }
-
-    /// Says which of the host's vaults can't be opened, why, and what to do.
-    pub fn closed_vault(&self, host: &HostName) -> Option<String> {
-        self.file_problems(host).0.first().map(Problem::with_help)
     }
 
     pub(crate) fn decrypt(&self, text: &str) -> Result<String, VaultError> {

@@ -14,6 +14,7 @@
 //! To read the code, start with `load/source.rs`, then `load/builder.rs` and `inventory.rs`. The
 //! parsers of each format are in `syntax/`. Only [`StdFiles`] touches the machine.
 
+mod closed_vaults;
 mod config;
 mod connection;
 mod context;
@@ -21,12 +22,14 @@ mod extra;
 mod facts;
 mod files;
 mod inventory;
+mod jinja;
 mod load;
 mod member;
 mod pattern;
 mod problem;
 mod problem_kind;
 mod render;
+mod secret_flow;
 mod std_files;
 mod syntax;
 mod template;

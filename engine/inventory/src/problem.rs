@@ -1,8 +1,10 @@
 //! Errors and warnings with their location in the text, and how miette renders them.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use miette::{
     Diagnostic, LabeledSpan, MietteError, MietteSpanContents, Severity, SourceCode, SourceSpan,
@@ -14,15 +16,16 @@ use runbook_text::invisible::is_invisible;
 use crate::problem_kind::ProblemKind;
 use crate::value::is_secret_name;
 
-/// Bytes of an input that a message quotes at most.
-const QUOTE_LIMIT: usize = 2_000;
-
 /// A text that was read, with the name that messages use for it.
 pub struct InputText {
     name: String,
     text: String,
     /// It comes from a vault, so no part of it is ever shown.
     is_decrypted: bool,
+    /// It has a secret that [`redact`] wouldn't find, so its lines aren't quoted.
+    has_secret: AtomicBool,
+    /// The secrets that it was searched for.
+    searched: Mutex<HashSet<String>>,
     redacted: OnceLock<String>,
     line_starts: OnceLock<Vec<usize>>,
 }
@@ -38,6 +41,8 @@ impl InputText {
             name,
             text,
             is_decrypted,
+            has_secret: AtomicBool::new(false),
+            searched: Mutex::default(),
             redacted: OnceLock::new(),
             line_starts: OnceLock::new(),
         })
@@ -282,16 +287,30 @@ impl Location {
         self.input.is_decrypted
     }
 
-    /// Whether a message can show its line. A line that is very long would bury the message.
+    /// Keeps messages from quoting this input.
+    pub(crate) fn hide_all(&self) {
+        self.input.has_secret.store(true, Ordering::Relaxed);
+    }
+
+    /// Keeps messages from quoting a secret in this input. Under a name such as `password`, it's
+    /// usually masked anyway.
+    pub(crate) fn hide(&self, secret: &str, has_secret_name: bool) {
+        /// With a password for each of many hosts, searching would take long.
+        const MAX_SEARCHES: usize = 100;
+        let mut searched = self
+            .input
+            .searched
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let is_new = self.can_be_quoted() && searched.insert(secret.to_owned());
+        let is_visible = || secret.len() >= 6 && self.input.redacted().contains(secret);
+        if !has_secret_name || is_new && (searched.len() > MAX_SEARCHES || is_visible()) {
+            self.hide_all();
+        }
+    }
+
     fn can_be_quoted(&self) -> bool {
-        let starts = self.input.line_starts();
-        let line = self.line();
-        let start = starts[line.saturating_sub(2)];
-        let end = starts
-            .get(line + 1)
-            .copied()
-            .unwrap_or(self.input.text.len());
-        self.has_text() && !self.is_decrypted() && end.max(self.span.end) - start <= QUOTE_LIMIT
+        self.has_text() && !self.is_decrypted() && !self.input.has_secret.load(Ordering::Relaxed)
     }
 }
 
@@ -477,7 +496,7 @@ impl Diagnostic for Errors {
 
 /// A problem with a group's variable is reported once, not once per host.
 pub(crate) fn without_duplicates(problems: Vec<Problem>) -> Vec<Problem> {
-    let mut seen = std::collections::HashSet::new();
+    let mut seen = HashSet::new();
     problems
         .into_iter()
         .filter(|p| {

@@ -67,6 +67,10 @@ pub enum ProblemKind {
     InVault,
     #[error("`{name}` comes from a vault, but plans and journals would show it")]
     SecretShown { name: String },
+    #[error(
+        "`{name}` has a value that is used as a password, but plans and journals would show it"
+    )]
+    PasswordShown { name: String },
     // -e
     #[error("`{text}` has no value")]
     ExtraWithoutValue { text: String },
@@ -264,7 +268,9 @@ impl ProblemKind {
             Self::NeedsAnsible => "needs_ansible",
             Self::Config { .. } => "ansible_cfg",
             Self::Vault { .. } | Self::InVault => "vault",
-            Self::SecretShown { .. } | Self::Revealed { .. } => "secret_shown",
+            Self::SecretShown { .. } | Self::PasswordShown { .. } | Self::Revealed { .. } => {
+                "secret_shown"
+            }
             Self::ExtraWithoutValue { .. } | Self::UnknownExtra { .. } => "extra_vars",
             Self::Undefined { .. } => "undefined",
             Self::NeedsFacts { .. } => "facts",
@@ -407,6 +413,9 @@ impl ProblemKind {
             }
             Self::Vault { error, .. } => error.help(),
             Self::InVault => "`ansible-vault edit` opens the file",
+            Self::PasswordShown { .. } => {
+                "only parameters of the type `secret` are hidden; use that type, or another value"
+            }
             Self::SecretShown { .. } => {
                 "only parameters of the type `secret` are hidden; keep other values outside of vaults, or pass them with `-e NAME=VALUE`"
             }

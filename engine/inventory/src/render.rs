@@ -7,7 +7,8 @@ use serde_json::{Map, Value, json};
 
 use crate::connection;
 use crate::inventory::Inventory;
-use crate::value::{Secrecy, VAULT_KEY, Var, is_secret_name, marked};
+use crate::secret_flow::{SecretFlow, item_name, looks_secret};
+use crate::value::{Secrecy, Var};
 
 /// Variables that Ansible leaves out of its own listing.
 const INTERNAL: [&str; 31] = [
@@ -44,8 +45,8 @@ const INTERNAL: [&str; 31] = [
     "role_names",
 ];
 
-/// Whether secrets are shown: what comes from a vault, private keys, and variables with names such
-/// as `db_password`. Ansible always shows them.
+/// Whether secrets are shown: what comes from a vault, private keys, variables with names such as
+/// `db_password`, and what those are made from. Ansible always shows them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Secrets {
     /// Printed as `********`.
@@ -56,30 +57,32 @@ pub enum Secrets {
 
 impl Secrets {
     /// The value as it is printed.
-    fn render(self, name: &str, var: &Var) -> Value {
+    fn render(self, name: &str, var: &Var, flow: &SecretFlow) -> Value {
         match self {
             Self::Shown => var.value.clone(),
             Self::Masked if var.secrecy != Secrecy::Public => json!(MASK),
-            Self::Masked => masked(name, &var.value),
+            Self::Masked => masked(name, &var.value, flow),
         }
     }
 }
 
-fn masked(name: &str, value: &Value) -> Value {
+fn masked(name: &str, value: &Value, flow: &SecretFlow) -> Value {
+    let inner = |key: &str, item| masked(&item_name(name, key), item, flow);
     match value {
         Value::Null | Value::Bool(_) => value.clone(),
-        _ if is_secret_name(name) || marked(value, VAULT_KEY).is_some() => json!(MASK),
-        Value::String(text)
-            if ["PRIVATE KEY-----", "AGE-SECRET-KEY-"]
-                .iter()
-                .any(|key| text.contains(key)) =>
+        _ if looks_secret(name, value)
+            || flow.secrecy_at(name, value.as_str()) != Secrecy::Public =>
         {
             json!(MASK)
         }
-        Value::Array(items) => items.iter().map(|item| masked("", item)).collect(),
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .map(|(at, item)| inner(&at.to_string(), item))
+            .collect(),
         Value::Object(fields) => fields
             .iter()
-            .map(|(k, v)| (k.clone(), masked(k, v)))
+            .map(|(k, v)| (k.clone(), inner(k, v)))
             .collect(),
         other => other.clone(),
     }
@@ -87,6 +90,7 @@ fn masked(name: &str, value: &Value) -> Value {
 
 /// What `ansible-inventory --list` prints, optionally limited to some hosts.
 pub fn list_json(inventory: &Inventory, limit: Option<&[HostName]>, secrets: Secrets) -> Value {
+    inventory.trace_secrets(inventory.hosts());
     let selected: IndexSet<&str> = limit
         .unwrap_or(inventory.hosts())
         .iter()
@@ -103,7 +107,12 @@ pub fn list_json(inventory: &Inventory, limit: Option<&[HostName]>, secrets: Sec
             .vars(host)
             .into_iter()
             .filter(|(name, _)| !INTERNAL.contains(name))
-            .map(|(name, var)| (name.to_owned(), secrets.render(name, var)))
+            .map(|(name, var)| {
+                (
+                    name.to_owned(),
+                    secrets.render(name, var, &inventory.secret_flow()),
+                )
+            })
             .collect();
         if !vars.is_empty() {
             hostvars.insert(host.to_string(), Value::Object(vars));
@@ -184,6 +193,8 @@ pub struct VarLine {
 /// All variables of a host, evaluated and sorted by name. Ansible's settings are among them, unless
 /// a variable overrides them.
 pub fn vars(inventory: &Inventory, host: &HostName, secrets: Secrets) -> Vec<VarLine> {
+    // A variable of this host may be the password of another.
+    inventory.trace_secrets(inventory.hosts());
     let mut vars = inventory.vars(host);
     for (name, var) in &inventory.context.config.defaults {
         if !connection::aliases(name).any(|alias| vars.contains_key(alias)) {
@@ -196,10 +207,12 @@ pub fn vars(inventory: &Inventory, host: &HostName, secrets: Secrets) -> Vec<Var
             .as_ref()
             .ok()
             .and_then(Option::as_ref)
+            // Without templates, only the secret parts of a value are masked.
+            .filter(|_| var.unevaluated.is_some())
             .unwrap_or(var);
         VarLine {
             name: name.to_owned(),
-            value: secrets.render(name, shown),
+            value: secrets.render(name, shown, &inventory.secret_flow()),
             origin: var.origin.to_string(),
             problem: evaluated
                 .as_ref()

@@ -30,12 +30,12 @@ impl Default for StdFiles {
 
 impl InventoryFiles for StdFiles {
     fn kind(&self, path: &Path) -> Option<PathKind> {
-        let metadata = std::fs::metadata(path).ok()?;
-        Some(if metadata.is_dir() {
-            PathKind::Dir
-        } else {
-            PathKind::File
-        })
+        use std::io::ErrorKind::{InvalidFilename, InvalidInput, NotADirectory, NotFound};
+        match std::fs::metadata(path).map_err(|error| error.kind()) {
+            Ok(metadata) if metadata.is_dir() => Some(PathKind::Dir),
+            Err(NotFound | NotADirectory | InvalidFilename | InvalidInput) => None,
+            _ => Some(PathKind::File),
+        }
     }
 
     fn read(&self, path: &Path) -> Result<Vec<u8>, FileError> {

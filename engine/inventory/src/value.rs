@@ -1,13 +1,34 @@
 //! Variables and where they were written.
 
+use std::borrow::Cow;
+
 use serde_json::{Value, json};
 
 use crate::problem::Location;
+use crate::problem_kind::ProblemKind;
 
 /// An encrypted value is an object with only this key, as in the output of `ansible-inventory`.
 pub const VAULT_KEY: &str = "__ansible_vault";
 /// The same for text that only looks like a template.
 pub const UNSAFE_KEY: &str = "__ansible_unsafe";
+/// Starts a key that isn't text, as in `{1: a}`. JSON has no such keys, but templates tell them apart.
+const TYPED_KEY: &str = "__typed_key:";
+
+pub fn mark_key(key: &Value) -> String {
+    key.as_str()
+        .map_or_else(|| format!("{TYPED_KEY}{key}"), str::to_owned)
+}
+
+pub fn plain_key(key: &str) -> &str {
+    key.strip_prefix(TYPED_KEY).unwrap_or(key)
+}
+
+pub fn typed_key(key: &str) -> Value {
+    let typed = key
+        .strip_prefix(TYPED_KEY)
+        .and_then(|text| serde_json::from_str(text).ok());
+    typed.unwrap_or_else(|| key.into())
+}
 
 /// Where a variable can be set. Later layers override earlier ones; within `Group` and `GroupFile`,
 /// Ansible's group order decides.
@@ -86,8 +107,10 @@ impl VarValue {
 pub enum Secrecy {
     #[default]
     Public,
-    /// It was made from a variable whose name suggests a secret.
+    /// It was made from a variable whose name suggests a secret, or it's part of a secret.
     Likely,
+    /// It's used as a password, a key or a `secret` parameter, or was made from one.
+    Password,
     /// It was decrypted, or made from something that was.
     Vault,
 }
@@ -117,6 +140,22 @@ impl Var {
                 Secrecy::Public
             },
             origin,
+        }
+    }
+
+    /// The value with marks around everything that only looks like a template.
+    pub(crate) fn marked(&self) -> Cow<'_, Value> {
+        let data = || Cow::Owned(VarValue::from(self.value.clone()).into_data().typed);
+        self.unevaluated.as_ref().map_or_else(data, Cow::Borrowed)
+    }
+
+    /// Why a plan can't show this variable, if it can't.
+    pub fn refusal_to_show(&self, name: &str) -> Option<ProblemKind> {
+        let name = name.to_owned();
+        match self.secrecy {
+            Secrecy::Public | Secrecy::Likely => None,
+            Secrecy::Password => Some(ProblemKind::PasswordShown { name }),
+            Secrecy::Vault => Some(ProblemKind::SecretShown { name }),
         }
     }
 
@@ -181,7 +220,9 @@ pub fn without_marks(value: Value) -> Value {
         Value::Array(items) => items.into_iter().map(without_marks).collect(),
         Value::Object(fields) => {
             let fields = fields.into_iter();
-            fields.map(|(k, v)| (k, without_marks(v))).collect()
+            fields
+                .map(|(k, v)| (plain_key(&k).to_owned(), without_marks(v)))
+                .collect()
         }
         other => other,
     }
@@ -193,7 +234,10 @@ fn needs_evaluation(value: &Value) -> bool {
         _ if marked(value, UNSAFE_KEY).is_some() => false,
         Value::Array(items) => items.iter().any(needs_evaluation),
         Value::Object(fields) => {
-            fields.contains_key(VAULT_KEY) || fields.values().any(needs_evaluation)
+            fields
+                .keys()
+                .any(|key| key == VAULT_KEY || key.starts_with(TYPED_KEY))
+                || fields.values().any(needs_evaluation)
         }
         _ => false,
     }
@@ -217,4 +261,10 @@ pub fn is_secret_name(name: &str) -> bool {
             .any(|end| name.ends_with(end))
         || name == "pass";
     is_secret && !is_about_secret.iter().any(|end| name.ends_with(end))
+}
+
+pub fn is_private_key(text: &str) -> bool {
+    ["PRIVATE KEY-----", "AGE-SECRET-KEY-"]
+        .iter()
+        .any(|start| text.contains(start))
 }

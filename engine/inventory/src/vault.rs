@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use aes::Aes256;
 use ctr::cipher::{KeyIvInit as _, StreamCipher as _};
@@ -52,6 +53,7 @@ pub struct VaultId {
     /// None to ask for it.
     path: Option<PathBuf>,
     password: OnceLock<Result<SecretSlice<u8>, String>>,
+    has_opened: AtomicBool,
 }
 
 impl VaultId {
@@ -74,6 +76,7 @@ impl VaultId {
             label: label.to_owned(),
             path,
             password: OnceLock::new(),
+            has_opened: AtomicBool::new(false),
         }
     }
 
@@ -125,6 +128,12 @@ pub struct Vaults {
 }
 
 impl Vaults {
+    pub(crate) fn has_opened_any(&self) -> bool {
+        self.ids
+            .iter()
+            .any(|id| id.has_opened.load(Ordering::Relaxed))
+    }
+
     /// Tries the password with the vault's ID first, then the others.
     pub(crate) fn open(&self, text: &str) -> Result<Vec<u8>, VaultError> {
         let vault = Vault::parse(text)?;
@@ -134,16 +143,21 @@ impl Vaults {
         for id in ids {
             match id.password.get_or_init(|| id.read(self.ask)) {
                 Ok(password) => match vault.decrypt(password.expose_secret()) {
-                    Some(plain) => return Ok(plain),
+                    Some(plain) => {
+                        id.has_opened.store(true, Ordering::Relaxed);
+                        return Ok(plain);
+                    }
                     None => tried.push(id.describe()),
                 },
                 Err(why) => unreadable = unreadable.or(Some(why)),
             }
         }
         Err(match unreadable {
-            Some(why) => VaultError::Unreadable(why.clone()),
+            Some(why) if tried.is_empty() || self.has_opened_any() => {
+                VaultError::Unreadable(why.clone())
+            }
             None if tried.is_empty() => VaultError::NoPassword,
-            None => VaultError::WrongPassword(tried.join(" and ")),
+            _ => VaultError::WrongPassword(tried.join(" and ")),
         })
     }
 

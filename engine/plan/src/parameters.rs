@@ -6,7 +6,7 @@ use std::path::Path;
 
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::Parameter;
-use runbook_inventory::{Problem, ProblemKind, Secrecy};
+use runbook_inventory::Problem;
 use runbook_model::backup_name::{EarlierRevision, Wanted, is_url};
 use runbook_model::host::HostName;
 use runbook_model::keys::LIVE;
@@ -227,6 +227,7 @@ fn find_file(
             {
                 return find_backup(request, parameter, &wanted).map(Value::Text);
             }
+            let path = request.inventory.context().process.expand_home(&path);
             let dir = dir.filter(|_| !is_url(Path::new(&path)));
             let joined =
                 dir.map_or_else(|| path.clone(), |dir| dir.join(&path).display().to_string());
@@ -335,8 +336,10 @@ fn from_inventory(
         .values(hosts, name)
         .map_err(of_inventory)?
     {
-        if var.secrecy == Secrecy::Vault && !is_secret(&parameter.ty) {
-            let kind = ProblemKind::SecretShown { name: name.clone() };
+        if let Some(kind) = var
+            .refusal_to_show(name)
+            .filter(|_| !is_secret(&parameter.ty))
+        {
             return Err(of_inventory(Problem::new(kind, var.origin.location)).into());
         }
         if let Some(clash) = request

@@ -78,18 +78,17 @@ impl AnsibleConfig {
     /// machine's.
     fn find_file(&mut self, process: &Process, files: &dyn InventoryFiles) -> Option<PathBuf> {
         let directory = &process.directory;
-        let is_readable = |path: &PathBuf| files.read(path).is_ok();
         if let Some(name) = process.environment.get("ANSIBLE_CONFIG") {
             let path = process.resolve(name, directory);
             let is_dir = files.kind(&path) == Some(PathKind::Dir);
             let path = if is_dir { path.join(FILE_NAME) } else { path };
-            if is_readable(&path) {
+            if files.read(&path).is_ok() {
                 return Some(path);
             }
             let reason = format!("`{}` can't be read", path.display());
             self.ignore(Location::without_text("$ANSIBLE_CONFIG"), reason);
         }
-        let mut own = Some(directory.join(FILE_NAME)).filter(is_readable);
+        let mut own = Some(directory.join(FILE_NAME)).filter(|path| self.can_read(path, files));
         if own.is_some() && files.is_world_writable(directory) {
             let reason = "everyone can write to this directory; run `chmod o-w .`, or set ANSIBLE_CONFIG to the file";
             self.ignore(Location::without_text(FILE_NAME), reason.to_owned());
@@ -97,7 +96,22 @@ impl AnsibleConfig {
         }
         let others = ["~/.ansible.cfg", "/etc/ansible/ansible.cfg"];
         let others = others.map(|path| process.resolve(path, directory));
-        own.or_else(|| others.into_iter().find(is_readable))
+        own.or_else(|| others.into_iter().find(|path| self.can_read(path, files)))
+    }
+
+    /// Like Ansible, skips a file that can't be read. Unlike Ansible, says so.
+    fn can_read(&mut self, path: &Path, files: &dyn InventoryFiles) -> bool {
+        let Err(error) = files.read(path) else {
+            return true;
+        };
+        let names = path.parent().and_then(|dir| files.list_dir(dir).ok());
+        if names.iter().flatten().any(|name| path.ends_with(name)) {
+            self.ignore(
+                Location::without_text(path.display().to_string()),
+                format!("it can't be read: {error}"),
+            );
+        }
+        false
     }
 
     fn find_setting(&self, known: &Known, file: &ConfigFile, process: &Process) -> Option<Setting> {

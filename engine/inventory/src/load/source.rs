@@ -98,7 +98,10 @@ fn find_sources(
     let (mut sources, mut vars_dirs) = (Vec::new(), Vec::new());
     for spec in specs {
         let path = PathBuf::from(spec.as_str());
-        let kind = files.kind(&path);
+        // A list of hosts also works in a directory that this user can't enter.
+        let is_list = spec.as_str().contains(',')
+            && files.list_dir(&Path::new(".").join(parent(&path))).is_err();
+        let kind = files.kind(&path).filter(|_| !is_list);
         builder.sources.extend(kind.map(|_| files.absolute(&path)));
         let of_kind = |kind| move |path| Source { path, kind };
         match kind {

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use super::builder::InventoryBuilder;
 use super::text::{decode, read_bytes};
 use super::yaml_inventory::{value_span, wrong_type};
-use crate::files::{InventoryFiles, PathKind};
+use crate::files::{FileError, InventoryFiles, PathKind};
 use crate::problem::{InputText, Location, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::syntax::yaml::{self, Data};
@@ -31,6 +31,20 @@ pub struct VarsFile {
 impl VarsFile {
     pub(crate) const fn is_vault(&self) -> bool {
         !self.vault.is_empty()
+    }
+
+    /// Stands for the files in a directory that can't be listed.
+    fn unreadable(path: &Path, layer: &Layer, error: &FileError) -> Arc<Self> {
+        let kind = ProblemKind::Unreadable {
+            reason: error.to_string(),
+        };
+        let problem = Problem::new(kind, Location::without_text(path.display().to_string()));
+        Arc::new(Self {
+            path: path.to_owned(),
+            layer: layer.clone(),
+            vault: Vec::new(),
+            vars: Err(problem).into(),
+        })
     }
 
     fn read(
@@ -85,19 +99,19 @@ pub fn read(dir: &Path, files: &dyn InventoryFiles, builder: &mut InventoryBuild
 struct VarsDir<'a> {
     path: PathBuf,
     /// Names of its files and directories: one listing replaces four lookups per host.
-    names: HashSet<String>,
+    names: Result<HashSet<String>, FileError>,
     files: &'a dyn InventoryFiles,
 }
 
 impl<'a> VarsDir<'a> {
     fn open(path: PathBuf, files: &'a dyn InventoryFiles) -> Self {
         let names = match files.kind(&path) {
-            Some(PathKind::Dir) => files.list_dir(&path).unwrap_or_default(),
-            _ => Vec::new(),
+            Some(PathKind::Dir) => files.list_dir(&path),
+            _ => Ok(Vec::new()),
         };
         Self {
             path,
-            names: names.into_iter().collect(),
+            names: names.map(HashSet::from_iter),
             files,
         }
     }
@@ -105,21 +119,29 @@ impl<'a> VarsDir<'a> {
     /// Reads the first of NAME, NAME.yml, NAME.yaml and NAME.json that exists. If it's a directory,
     /// reads all files below it.
     fn read(&self, name: &str, layer: &Layer, warnings: &mut Vec<Problem>) -> Vec<Arc<VarsFile>> {
+        let names = match &self.names {
+            Ok(names) => names,
+            Err(error) => return vec![VarsFile::unreadable(&self.path, layer, error)],
+        };
         // A name with a slash could point outside the directory.
-        if self.names.is_empty() || name.contains('/') || matches!(name, "." | "..") {
+        if names.is_empty() || name.contains('/') || matches!(name, "." | "..") {
             return Vec::new();
         }
         let Some(file_name) = EXTENSIONS
             .iter()
             .map(|extension| format!("{name}{extension}"))
-            .find(|file_name| self.names.contains(file_name))
+            .find(|file_name| names.contains(file_name))
         else {
             return Vec::new();
         };
         let path = self.path.join(file_name);
         let mut paths = Vec::new();
         match self.files.kind(&path) {
-            Some(PathKind::Dir) => find_files(&path, 0, self.files, &mut paths),
+            Some(PathKind::Dir) => {
+                if let Err((dir, error)) = find_files(&path, 0, self.files, &mut paths) {
+                    return vec![VarsFile::unreadable(&dir, layer, &error)];
+                }
+            }
             _ => paths.push(path),
         }
         let read = |path| Arc::new(VarsFile::read(path, layer, self.files, warnings));
@@ -127,11 +149,21 @@ impl<'a> VarsDir<'a> {
     }
 }
 
-fn find_files(dir: &Path, depth: usize, files: &dyn InventoryFiles, found: &mut Vec<PathBuf>) {
-    let mut names = files.list_dir(dir).unwrap_or_default();
+fn find_files(
+    dir: &Path,
+    depth: usize,
+    files: &dyn InventoryFiles,
+    found: &mut Vec<PathBuf>,
+) -> Result<(), (PathBuf, FileError)> {
+    if depth > MAX_DEPTH {
+        return Err((dir.to_owned(), FileError("nested too deeply".to_owned())));
+    }
+    let mut names = files
+        .list_dir(dir)
+        .map_err(|error| (dir.to_owned(), error))?;
     names.sort_unstable();
     for name in names {
-        if name.starts_with('.') || name.ends_with('~') || depth > MAX_DEPTH {
+        if name.starts_with('.') || name.ends_with('~') {
             continue;
         }
         let path = dir.join(&name);
@@ -140,12 +172,13 @@ fn find_files(dir: &Path, depth: usize, files: &dyn InventoryFiles, found: &mut 
             .map_or(String::new(), |e| format!(".{}", e.to_string_lossy()));
         match files.kind(&path) {
             Some(PathKind::Dir) if extension.is_empty() => {
-                find_files(&path, depth + 1, files, found);
+                find_files(&path, depth + 1, files, found)?;
             }
             Some(PathKind::File) if EXTENSIONS.contains(&extension.as_str()) => found.push(path),
             _ => {}
         }
     }
+    Ok(())
 }
 
 /// Reads a YAML or JSON mapping of variables.

@@ -31,11 +31,23 @@ pub struct BackupSettings {
     pub without_conditions: bool,
     /// Backups include `pki_dir` and the API server's encryption configuration.
     pub secrets: bool,
+    pub unknown: UnknownSettings,
+}
+
+/// For each setting that may have another value than it seems to have: the vault that could set it,
+/// and why that is closed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnknownSettings {
+    pub store: Option<String>,
+    pub keep: Option<String>,
+    pub recipients: Option<String>,
+    pub signing_key: Option<String>,
 }
 
 impl Inventory {
     /// The settings are the cluster's, so they must be the same for all its hosts.
     pub fn backup_settings(&self, hosts: &[HostName]) -> Result<BackupSettings, Errors> {
+        self.check_files(hosts)?;
         let mut problems = Vec::new();
         let mut common = |name| self.common_text(hosts, name, &mut problems);
         let (store, keep) = (common("backup_store"), common("backup_keep"));
@@ -55,10 +67,23 @@ impl Inventory {
         let dir = hosts.first().and_then(|host| self.dir_of(host));
         let dir = dir.unwrap_or(Path::new("/"));
         let store = store.as_deref().and_then(store_path);
+        let local = |path: &str| dir.join(self.context.process.expand_home(path));
+        let hidden = |name| {
+            hosts
+                .iter()
+                .find_map(|host| self.hidden_by(host, name))
+                .map(|problem| problem.to_string())
+        };
         let settings = BackupSettings {
+            unknown: UnknownSettings {
+                store: hidden("backup_store"),
+                keep: hidden("backup_keep"),
+                recipients: hidden("backup_recipients"),
+                signing_key: hidden("backup_signing_key"),
+            },
             store: store.map(|path| match path.contains("://") {
                 true => path.into(),
-                false => dir.join(path),
+                false => local(path),
             }),
             keep,
             without_conditions,
@@ -71,10 +96,10 @@ impl Inventory {
                 .filter(|key| !key.is_empty())
                 .map(str::to_owned)
                 .collect(),
-            identity: identity.map(|path| dir.join(path)),
-            signing_key: signing_key.map(|path| dir.join(path)),
-            signers: signers.map(|path| dir.join(path)),
-            passphrase_file: passphrase_file.map(|path| dir.join(path)),
+            identity: identity.as_deref().map(local),
+            signing_key: signing_key.as_deref().map(local),
+            signers: signers.as_deref().map(local),
+            passphrase_file: passphrase_file.as_deref().map(local),
         };
         Errors::unless_empty(problems, settings)
     }

@@ -128,6 +128,10 @@ impl Inventory {
     /// duplicates.
     pub fn warnings_for(&self, hosts: &[HostName], overrides: &Overrides) -> Vec<Problem> {
         let mut warnings = self.warnings().to_vec();
+        if warnings.iter().any(|warning| warning.as_note().is_none()) {
+            // They may quote the files of other hosts.
+            self.trace_secrets(self.hosts());
+        }
         let group = self.resolve_group(MEMBER_GROUP);
         for host in hosts {
             warnings.extend(

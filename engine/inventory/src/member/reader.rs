@@ -18,7 +18,6 @@ use crate::context::join;
 use crate::problem::Location;
 use crate::problem_kind::ProblemKind;
 use crate::text::printable;
-use crate::value::Secrecy;
 use crate::var_reader::{VarReader, invalid_word};
 
 struct ServiceSettings {
@@ -280,7 +279,8 @@ impl<'a> MemberReader<'a> {
 
     /// A path on the control host, relative to the inventory.
     fn control_path(&self, path: &str) -> String {
-        join(self.inventory_dir(), path)
+        let path = self.vars.inventory.context.process.expand_home(path);
+        join(self.inventory_dir(), &path)
             .to_string_lossy()
             .into_owned()
     }
@@ -349,10 +349,8 @@ impl<'a> MemberReader<'a> {
             return Vec::new();
         };
         let location = &var.origin.location;
-        if var.secrecy == Secrecy::Vault {
-            let name = "etcd_extra".to_owned();
-            self.vars
-                .report(ProblemKind::SecretShown { name }, location);
+        if let Some(kind) = var.refusal_to_show("etcd_extra") {
+            self.vars.report(kind, location);
             return Vec::new();
         }
         let Some(variables) = parse_extra(&var.value) else {

@@ -122,9 +122,8 @@ impl LiteralParser<'_> {
         let mut dict = Map::new();
         while !self.eat("}") {
             let key = match self.value()? {
-                Value::String(text) => text,
                 Value::Array(_) | Value::Object(_) => return None,
-                other => other.to_string(),
+                other => crate::value::mark_key(&other),
             };
             if !self.eat(":") {
                 return None;

@@ -10,8 +10,8 @@ use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use super::yaml_scalar;
-use super::yaml_size::{MAX_NODES, excess};
-use crate::value::{VAULT_KEY, VarValue, mark_unsafe, without_marks};
+use super::yaml_size::{MAX_ALIAS_BYTES, MAX_NODES, Size, excess};
+use crate::value::{VAULT_KEY, VarValue, mark_key, mark_unsafe, without_marks};
 
 /// Maximum nesting of a document.
 const MAX_DEPTH: usize = 100;
@@ -66,7 +66,7 @@ impl YamlNode {
             Data::Map(entries) => Value::Object(
                 entries
                     .iter()
-                    .map(|(k, v)| (k.key(), v.to_value()))
+                    .map(|(k, v)| (mark_key(&without_marks(k.to_value())), v.to_value()))
                     .collect::<Map<_, _>>(),
             ),
         };
@@ -107,6 +107,13 @@ impl YamlNode {
             Data::Scalar(Value::String(s)) => s.clone(),
             _ => self.to_value().to_string(),
         }
+    }
+
+    /// The length of a scalar's text.
+    pub fn text_bytes(&self) -> usize {
+        self.written
+            .as_ref()
+            .map_or_else(|| self.key().len(), String::len)
     }
 
     /// What the node is, for messages.
@@ -174,7 +181,7 @@ pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
         stack: Vec::new(),
         anchors: HashMap::new(),
         roots: Vec::new(),
-        nodes: 0,
+        size: Size::default(),
         duplicate_keys: Vec::new(),
     };
     let built = Parser::new_from_str(text).try_for_each(|event| {
@@ -182,7 +189,7 @@ pub fn parse(text: &str) -> Result<YamlDocument, YamlError> {
         let span = span.byte_range().unwrap_or(0..0);
         builder.handle(event, span)
     });
-    let json = (is_json && built.is_err() && builder.nodes <= MAX_NODES)
+    let json = (is_json && built.is_err() && builder.size.nodes <= MAX_NODES)
         .then(|| serde_json::from_str(text).ok())
         .flatten();
     match (built, json) {
@@ -265,10 +272,10 @@ struct YamlBuilder<'a> {
     text: &'a str,
     is_json: bool,
     stack: Vec<OpenCollection>,
-    /// Each anchor's node, and the number of nodes in it.
-    anchors: HashMap<usize, (Rc<YamlNode>, usize)>,
+    /// Each anchor's node, and its size.
+    anchors: HashMap<usize, (Rc<YamlNode>, Size)>,
     roots: Vec<Rc<YamlNode>>,
-    nodes: usize,
+    size: Size,
     duplicate_keys: Vec<(Range<usize>, String)>,
 }
 
@@ -316,13 +323,21 @@ impl YamlBuilder<'_> {
             || self.stack.last().is_some_and(|open| open.is_unsafe)
     }
 
-    /// Counts nodes, and fails if there are too many.
-    fn count(&mut self, nodes: usize, span: &Range<usize>) -> Result<(), YamlError> {
-        self.nodes = self.nodes.saturating_add(nodes);
-        if self.nodes > MAX_NODES {
-            return Err(too_many_nodes(span.clone()));
-        }
-        Ok(())
+    /// Adds to the document's size, and fails if that is too large.
+    fn count(&mut self, more: Size, span: &Range<usize>) -> Result<(), YamlError> {
+        self.size = self.size.beside(more);
+        let reason = match self.size {
+            Size { nodes, .. } if nodes > MAX_NODES => return Err(too_many_nodes(span.clone())),
+            Size { bytes, .. } if bytes > MAX_ALIAS_BYTES => {
+                "its aliases expand to more than 16 MiB of text"
+            }
+            _ if self.stack.len() + more.depth > MAX_DEPTH => "nested too deeply",
+            _ => return Ok(()),
+        };
+        Err(YamlError {
+            reason: reason.into(),
+            span: span.clone(),
+        })
     }
 
     fn open(
@@ -419,15 +434,15 @@ impl YamlBuilder<'_> {
         for (key, value) in merged.into_iter().chain(own) {
             all.insert(key.key(), (key, value));
         }
-        self.count(all.len(), &open.span)?;
+        self.count(Size::of_nodes(all.len()), &open.span)?;
         Ok(Data::Map(all.into_values().collect()))
     }
 
     fn add(&mut self, node: YamlNode, anchor: usize) -> Result<(), YamlError> {
-        self.count(1, &node.span)?;
+        self.count(Size::of_nodes(1), &node.span)?;
         let node = Rc::new(node);
         if anchor > 0 {
-            let size = node_count(&node);
+            let size = Size::of(&node);
             self.anchors.insert(anchor, (Rc::clone(&node), size));
         }
         self.push(node);
@@ -488,16 +503,6 @@ fn tag_name(tag: &Tag) -> String {
             full["tag:yaml.org,2002:".len()..].to_owned()
         }
         full => full,
-    }
-}
-
-fn node_count(node: &YamlNode) -> usize {
-    match &node.data {
-        Data::Scalar(_) => 1,
-        Data::List(items) => items.iter().fold(1, |n, i| n.saturating_add(node_count(i))),
-        Data::Map(entries) => entries.iter().fold(1, |n, (_, v)| {
-            n.saturating_add(1).saturating_add(node_count(v))
-        }),
     }
 }
 

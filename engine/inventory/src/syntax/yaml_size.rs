@@ -1,9 +1,62 @@
-//! Finds a document with too many nodes before its tree takes any memory.
+//! The size of a document. One with too many nodes is found before its tree takes any memory.
 
 use granit_parser::{Event, Parser};
 
+use super::yaml::{Data, YamlNode};
+
 /// Maximum number of nodes of a document. Each use of an alias counts.
 pub(super) const MAX_NODES: usize = 1_000_000;
+/// Bytes of text that all aliases of a document may add.
+pub(super) const MAX_ALIAS_BYTES: usize = 16 << 20;
+
+/// What a node takes once its aliases are expanded.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Size {
+    pub nodes: usize,
+    pub bytes: usize,
+    pub depth: usize,
+}
+
+impl Size {
+    pub fn of_nodes(nodes: usize) -> Self {
+        Self {
+            nodes,
+            ..Self::default()
+        }
+    }
+
+    pub fn of(node: &YamlNode) -> Self {
+        let own = Self::of_nodes(1);
+        let all = match &node.data {
+            Data::Scalar(_) => {
+                return Self {
+                    bytes: node.text_bytes(),
+                    ..own
+                };
+            }
+            Data::List(items) => items
+                .iter()
+                .map(|item| Self::of(item))
+                .fold(own, Self::beside),
+            Data::Map(entries) => entries
+                .iter()
+                .map(|(k, v)| Self::of(k).beside(Self::of(v)))
+                .fold(own, Self::beside),
+        };
+        Self {
+            depth: all.depth + 1,
+            ..all
+        }
+    }
+
+    pub fn beside(self, other: Self) -> Self {
+        Self {
+            nodes: self.nodes + other.nodes,
+            bytes: self.bytes + other.bytes,
+            depth: self.depth.max(other.depth),
+        }
+    }
+}
 
 /// The byte offset at which there are certainly too many nodes. Aliases aren't expanded.
 pub(super) fn excess(text: &str, is_json: bool) -> Option<usize> {

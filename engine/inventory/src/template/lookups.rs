@@ -1,136 +1,150 @@
-//! `lookup` and `query`, with the plugins `env`, `file` and `vars`.
+//! What a variable's template can reach: its host's names, and the lookups `env`, `file` and `vars`.
 
-use std::sync::Arc;
-
-use minijinja::value::{Kwargs, Rest, from_args};
-use minijinja::{Environment, Error, ErrorKind, Value};
-
+use super::Place;
 use super::scope::HostScope;
-use super::{Evaluation, Place};
 use crate::files::InventoryFiles as _;
-use crate::problem::Problem;
-use crate::problem_kind::ProblemKind;
+use crate::jinja::{
+    Arguments, Budget, Fault, Names as _, Outcome, Surroundings, Value, invalid, short_name,
+    unknown,
+};
+use crate::problem::Location;
 use crate::std_files::StdFiles;
 use crate::text::printable;
-use crate::value::{Secrecy, is_secret_name};
+use crate::value::Secrecy;
 use crate::vault::is_vault;
 
-pub fn add(environment: &mut Environment<'_>, evaluation: &Arc<Evaluation>, place: &Place) {
-    for name in ["lookup", "query", "q"] {
-        let (evaluation, place) = (Arc::clone(evaluation), place.clone());
-        environment.add_function(name, move |arguments: Rest<Value>| {
-            let (plugin, terms, options): (&str, Rest<String>, Kwargs) = from_args(&arguments)?;
-            let lookup = Lookup {
-                evaluation: &evaluation,
-                place: &place,
-                options: &options,
-            };
-            lookup.all(plugin, &terms, name != "lookup")
-        });
+/// Steps for opening a file.
+const OPENING: usize = 200;
+
+pub struct Template<'a> {
+    pub scope: HostScope,
+    pub place: &'a Place,
+}
+
+impl Surroundings for Template<'_> {
+    fn variable(&self, name: &str) -> Outcome<Option<Value>> {
+        self.scope.get(name)?.map(Value::forced).transpose()
     }
-}
 
-struct Lookup<'a> {
-    evaluation: &'a Arc<Evaluation>,
-    place: &'a Place,
-    options: &'a Kwargs,
-}
-
-impl Lookup<'_> {
-    fn all(&self, plugin: &str, terms: &[String], wants_list: bool) -> Result<Value, Error> {
-        let is_list = self.option("wantlist")?.map_or(wants_list, |v| v.is_true());
-        let ignores_errors = self
-            .option("errors")?
-            .is_some_and(|v| v.as_str() != Some("strict"));
-        let found = terms
-            .iter()
-            .map(|term| match plugin.trim_start_matches("ansible.builtin.") {
-                "env" => self.variable_of_environment(term),
-                "file" => self.file(term),
-                "vars" => self.variable(term),
-                other => Err(Error::new(
-                    ErrorKind::UnknownFunction,
-                    format!("lookup {other} is unknown"),
-                )),
-            });
-        let values: Vec<Value> = match found.collect::<Result<_, _>>() {
-            Err(error) if ignores_errors && error.kind() == ErrorKind::InvalidOperation => {
-                Vec::new()
-            }
+    fn lookup(&self, mut arguments: Arguments, wants_list: bool) -> Outcome {
+        let (plugin, terms) = (arguments.required("")?, arguments.rest());
+        let is_list = arguments.flag("wantlist")? || wants_list;
+        let ignores_errors = matches!(arguments.or("errors", "strict").text()?, "ignore" | "warn");
+        let plugin = match short_name(plugin.text()?) {
+            "env" => Self::variable_of_environment,
+            "file" => Self::file,
+            "vars" => Self::variable_of_host,
+            other => return unknown("lookup", other),
+        };
+        terms.iter().try_for_each(|term| term.defined().map(drop))?;
+        let found = terms.iter().map(|term| {
+            let mut options = arguments.clone();
+            let value = plugin(self, term.text()?, &mut options)?;
+            self.budget().measure(&value)?;
+            options.finish("lookup").and_then(|()| match value {
+                Value::Range(_) => value.mismatch("a list"),
+                _ => Ok(value.copied()),
+            })
+        });
+        let values: Vec<Value> = match found.collect() {
+            Err(Fault::Invalid(_)) if ignores_errors && is_list => Vec::new(),
+            Err(Fault::Invalid(_)) if ignores_errors => return Ok(Value::None),
             found => found?,
         };
-        Ok(match &values[..] {
-            _ if is_list => values.into(),
-            [] => Value::from(()),
-            [one] => one.clone(),
-            several => Vec::from_iter(several.iter().map(Value::to_string))
-                .join(",")
-                .into(),
+        let texts: Outcome<Vec<_>> = values.iter().map(Value::text).collect();
+        Ok(match (&values[..], texts) {
+            ([one], _) if !is_list => one.clone(),
+            ([_, ..], Ok(texts)) if !is_list => texts.join(",").into(),
+            _ => Value::from_iter(values.clone()),
         })
     }
 
-    fn option(&self, name: &str) -> Result<Option<Value>, Error> {
-        self.options.get(name)
-    }
-
-    fn variable_of_environment(&self, name: &str) -> Result<Value, Error> {
-        if is_secret_name(name) {
-            self.evaluation.raise_secrecy(Secrecy::Likely);
-        }
-        match self
+    fn expand_home(&self, path: &str) -> String {
+        self.scope
             .evaluation
             .inventory
             .context
             .process
-            .environment
-            .get(name)
-        {
-            Some(value) => Ok(value.as_str().into()),
-            None => Ok(self.option("default")?.unwrap_or_else(|| "".into())),
-        }
+            .expand_home(path)
     }
 
-    fn variable(&self, name: &str) -> Result<Value, Error> {
-        let scope = Value::from_object(HostScope::new(self.evaluation, &self.place.host));
-        let value = Some(scope.get_attr(name)?).filter(|value| !value.is_undefined());
-        Ok(value.or(self.option("default")?).unwrap_or_default())
+    fn budget(&self) -> &Budget {
+        &self.scope.evaluation.budget
+    }
+
+    fn is_tracing(&self) -> bool {
+        self.scope.evaluation.is_tracing
+    }
+
+    fn set_choosing(&self, is_choosing: bool) -> bool {
+        std::mem::replace(&mut self.scope.evaluation.state().is_choosing, is_choosing)
+    }
+}
+
+impl Template<'_> {
+    /// Notes that a text from outside of the inventory was read.
+    fn found(&self, name: String, text: &str) -> Value {
+        let place = Place::new(&self.scope.host, &name, &Location::without_text(""));
+        self.scope.evaluation.note(&place, Some(text));
+        text.into()
+    }
+
+    fn variable_of_environment(&self, term: &str, options: &mut Arguments) -> Outcome {
+        let (evaluation, default) = (&self.scope.evaluation, options.unless_none("default"));
+        let Some(name) = term.split_whitespace().next() else {
+            return invalid("the lookup `env` needs a name");
+        };
+        Ok(
+            match evaluation.inventory.context.process.environment.get(name) {
+                Some(value) => self.found(format!("${name}"), value),
+                None => default.unwrap_or_else(|| "".into()),
+            },
+        )
+    }
+
+    fn variable_of_host(&self, name: &str, options: &mut Arguments) -> Outcome {
+        let value = self.variable(name)?.or(options.unless_none("default"));
+        Ok(value.unwrap_or_else(|| Value::no_key(name.to_owned())))
     }
 
     /// Like Ansible, looks in `files` first.
-    fn file(&self, name: &str) -> Result<Value, Error> {
-        let inventory = &self.evaluation.inventory;
+    fn file(&self, name: &str, options: &mut Arguments) -> Outcome {
+        let evaluation = &self.scope.evaluation;
+        self.budget().spend(OPENING)?;
         let wrong = |why: &dyn std::fmt::Display| {
-            Error::new(
-                ErrorKind::InvalidOperation,
-                format!("`{name}` can't be read: {why}"),
-            )
+            let is_public = evaluation.state().secrecy == Secrecy::Public;
+            let name = if is_public {
+                format!("`{}`", printable(name))
+            } else {
+                "a file".to_owned()
+            };
+            Fault::Invalid(format!("{name} can't be read: {why}"))
         };
-        let dir = inventory.context.playbook_dir.as_ref();
+        let dir = evaluation.inventory.context.playbook_dir.as_ref();
         let dir = dir.ok_or_else(|| wrong(&"there are no files here"))?;
-        let (files, path) = (
-            StdFiles::default(),
-            inventory.context.process.expand_home(name),
-        );
-        let bytes = files.read(&dir.join("files").join(&path));
-        let bytes = bytes
-            .or_else(|_| files.read(&dir.join(&path)))
+        let (files, path) = (StdFiles::default(), self.expand_home(name));
+        let in_files =
+            Some(dir.join("files").join(&path)).filter(|path| files.kind(path).is_some());
+        let bytes = files
+            .read(&in_files.unwrap_or_else(|| dir.join(&path)))
             .map_err(|e| wrong(&e))?;
+        self.budget().spend_on_text(bytes.len())?;
         let mut text = String::from_utf8(bytes).map_err(|_| wrong(&"it isn't UTF-8 text"))?;
         if is_vault(text.as_bytes()) {
-            self.evaluation.raise_secrecy(Secrecy::Vault);
-            text = match inventory.decrypt(&text) {
-                Ok(plain) => plain,
-                Err(error) => {
-                    let what = format!("the file `{}`", printable(name));
-                    let kind = ProblemKind::Vault { what, error };
-                    let location = self.place.location.clone();
-                    return Ok(self.evaluation.fail(Problem::new(kind, location)));
-                }
-            };
+            text =
+                evaluation.decrypt(&text, format!("the file `{}`", printable(name)), self.place)?;
         }
-        let keeps_end = self.option("rstrip")?.is_some_and(|v| !v.is_true());
-        let text = if keeps_end { &text } else { text.trim_end() };
-        let trims_start = self.option("lstrip")?.is_some_and(|v| v.is_true());
-        Ok(if trims_start { text.trim_start() } else { text }.into())
+        let text = if options.or("rstrip", true).int()? != 0 {
+            text.trim_end()
+        } else {
+            &text
+        };
+        let text = if options.or("lstrip", false).int()? != 0 {
+            text.trim_start()
+        } else {
+            text
+        };
+        // Encoded, because a path such as `secrets/key.pub` says nothing about its content.
+        Ok(self.found(format!("<{}", hex::encode(path)), text))
     }
 }

@@ -1,46 +1,53 @@
 //! Evaluates a variable when it's needed: its Jinja templates, and what is encrypted in it.
 //!
-//! `scope` gives templates their names, `filters` and `lookups` their functions. A result is data:
-//! it is never evaluated again.
+//! `scope` gives templates their names, `lookups` their lookups, and [`crate::jinja`] runs them. A
+//! result is data: it is never evaluated again.
 
-mod filters;
 mod lookups;
 mod scope;
 
+use std::cell::{OnceCell, RefCell, RefMut};
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::rc::Rc;
+use std::sync::PoisonError;
 
-use minijinja::syntax::SyntaxConfig;
-use minijinja::value::{Serde, ValueKind};
-use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, Value};
 use runbook_model::host::HostName;
 use serde_json::Value as Json;
 
 use crate::inventory::Inventory;
+use crate::jinja::{self, Budget, Fault, Missing, Outcome, Value};
 use crate::problem::{Location, Problem};
 use crate::problem_kind::ProblemKind;
+use crate::secret_flow::{item_name, last_key};
 use crate::text::{nearest, printable};
-use crate::value::{Secrecy, UNSAFE_KEY, VAULT_KEY, Var, is_template, mark_unsafe, marked};
+use crate::value::{
+    Secrecy, UNSAFE_KEY, VAULT_KEY, Var, is_secret_name, is_template, marked, typed_key,
+};
+use lookups::Template;
 use scope::HostScope;
 
-/// Steps that one template may take.
-const FUEL: u64 = 1_000_000;
 /// How many templates may wait for each other.
 const MAX_DEPTH: usize = 32;
-/// Bytes of all results that go into one variable.
-const MAX_BYTES: usize = 4 << 20;
-/// The value of `omit`: a variable that has it counts as not set.
-const OMIT: &str = "__omit_place_holder__";
+/// Steps for finding a variable or an item, and noting its use.
+const READING: usize = 8;
 
 /// A value in a variable of a host. `name` is as in `users.admin`.
 #[derive(Clone, Debug)]
-struct Place {
+pub struct Place {
     host: HostName,
-    name: String,
-    location: Location,
+    pub name: String,
+    pub location: Location,
 }
 
 impl Place {
+    fn new(host: &HostName, name: &str, location: &Location) -> Self {
+        Self {
+            host: host.clone(),
+            name: name.to_owned(),
+            location: location.clone(),
+        }
+    }
+
     fn problem(&self, reason: impl Into<String>, help: impl Into<String>) -> Problem {
         let kind = ProblemKind::Template {
             name: printable(&self.name),
@@ -51,33 +58,31 @@ impl Place {
     }
 }
 
+/// A value that flows into another, and its text unless it's a template.
+pub type Source = (Place, Option<String>);
+
 /// The evaluation of one variable, with all others that it uses.
-#[derive(Debug)]
-struct Evaluation {
+pub struct Evaluation {
     inventory: Inventory,
-    state: Mutex<State>,
+    budget: Budget,
+    /// See [`jinja::Surroundings::is_tracing`].
+    is_tracing: bool,
+    state: RefCell<State>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     /// The templates that are being evaluated, the outermost first.
     open: Vec<Place>,
-    results: HashMap<(HostName, String), Value>,
-    bytes: usize,
+    /// By host, name, template, and `is_choosing`.
+    results: HashMap<(HostName, String, String, bool), Value>,
     secrecy: Secrecy,
     /// Hosts whose facts were used, but aren't known.
     missing_facts: BTreeSet<HostName>,
-    /// The first error that `default` can't catch.
-    failure: Option<Problem>,
-    /// Why the last value that was looked up is undefined.
-    undefined: Option<Undefined>,
-}
-
-#[derive(Debug)]
-enum Undefined {
-    Name(String),
-    /// Its own template uses something undefined.
-    Inner(Problem),
+    /// The names that templates have looked for, except for special variables.
+    read: BTreeSet<(HostName, String)>,
+    is_choosing: bool,
+    sources: Vec<Source>,
 }
 
 impl Inventory {
@@ -120,20 +125,15 @@ impl Inventory {
         let Some(var) = self.var(host, name) else {
             return Ok(None);
         };
+        self.trace_secrets([host]);
         if var.unevaluated.is_none() {
-            return Ok(Some(var.clone()));
+            let mut var = var.clone();
+            var.secrecy = var.secrecy.max(self.secrecy_by_use(name, &var.value));
+            return Ok(Some(var));
         }
-        let evaluation = Arc::new(Evaluation {
-            inventory: self.clone(),
-            state: Mutex::default(),
-        });
-        let place = Place {
-            host: host.clone(),
-            name: name.to_owned(),
-            location: var.origin.location.clone(),
-        };
-        let value = evaluation.to_json(&evaluation.variable(host, name, var), &place);
-        let state = std::mem::take(&mut *evaluation.state());
+        let place = Place::new(host, name, &var.origin.location);
+        let (value, state) =
+            self.evaluate(&place, false, |evaluation| evaluation.variable(host, name));
         if !state.missing_facts.is_empty() {
             let (name, hosts) = (place.name, state.missing_facts);
             return Err(Problem::new(
@@ -141,21 +141,97 @@ impl Inventory {
                 place.location,
             ));
         }
-        match (state.failure, value) {
-            (Some(problem), _) | (_, Err(problem)) => Err(problem),
-            (None, Ok(value)) => Ok((value != OMIT).then(|| var.evaluated(value, state.secrecy))),
+        Ok(value?.map(|value| var.evaluated(value, state.secrecy)))
+    }
+
+    /// A variable and all that it uses, also those that aren't set.
+    pub(crate) fn variables_read(
+        &self,
+        host: &HostName,
+        name: &str,
+    ) -> BTreeSet<(HostName, String)> {
+        let mut read = BTreeSet::from([(host.clone(), name.to_owned())]);
+        if let Some(var) = self.var(host, name) {
+            let place = Place::new(host, name, &var.origin.location);
+            read.extend(
+                self.evaluate(&place, false, |evaluation| evaluation.variable(host, name))
+                    .1
+                    .read,
+            );
         }
+        read
+    }
+
+    /// The text of a value, if it has one, and everything that could flow into it.
+    pub(crate) fn trace(
+        &self,
+        host: &HostName,
+        (name, value): (&str, &Json),
+        location: &Location,
+    ) -> (Option<String>, Vec<Source>) {
+        let place = Place::new(host, name, location);
+        let (value, state) =
+            self.evaluate(&place, true, |evaluation| evaluation.data(value, &place));
+        // An error is reported where the password is needed.
+        (
+            value.ok().flatten().as_ref().and_then(scalar_text),
+            state.sources,
+        )
+    }
+
+    /// The value is None for `omit`.
+    fn evaluate(
+        &self,
+        place: &Place,
+        is_tracing: bool,
+        start: impl FnOnce(&Rc<Evaluation>) -> Outcome,
+    ) -> (Result<Option<Json>, Problem>, State) {
+        let too_costly = || {
+            self.too_costly
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+        };
+        let key = (place.name.clone(), place.location.clone(), is_tracing);
+        if let Some((_, problem)) = too_costly().iter().find(|(known, _)| *known == key) {
+            return (Err(problem.clone()), State::default());
+        }
+        let evaluation = Rc::new(Evaluation {
+            inventory: self.clone(),
+            budget: Budget::default(),
+            is_tracing,
+            state: RefCell::default(),
+        });
+        let value = start(&evaluation).and_then(|value| match value.finished()? {
+            Value::Omit => Ok(None),
+            value => value.to_json().map(Some),
+        });
+        let value = value.map_err(|fault| evaluation.explain(fault, place));
+        if let (Err(problem), true) = (&value, evaluation.budget.is_used_up()) {
+            too_costly().push((key, problem.clone()));
+        }
+        evaluation.budget.release();
+        (value, evaluation.state.take())
     }
 }
 
-impl Evaluation {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+fn scalar_text(value: &Json) -> Option<String> {
+    match value {
+        Json::Number(number) => Some(number.to_string()),
+        other => other.as_str().map(str::to_owned),
     }
+}
 
-    fn fail(&self, problem: Problem) -> Value {
-        self.state().failure.get_or_insert(problem);
-        Value::UNDEFINED
+fn is_collection(value: &Json) -> bool {
+    value.is_array()
+        || value.is_object()
+            && marked(value, UNSAFE_KEY)
+                .or(marked(value, VAULT_KEY))
+                .is_none()
+}
+
+impl Evaluation {
+    fn state(&self) -> RefMut<'_, State> {
+        self.state.borrow_mut()
     }
 
     fn raise_secrecy(&self, secrecy: Secrecy) {
@@ -163,207 +239,189 @@ impl Evaluation {
         state.secrecy = state.secrecy.max(secrecy);
     }
 
-    fn variable(self: &Arc<Self>, host: &HostName, name: &str, var: &Var) -> Value {
-        self.raise_secrecy(var.secrecy);
-        // Plain data takes the same way, so that a key such as `password` in it is noticed.
-        let unevaluated = &var.unevaluated.clone().unwrap_or_else(|| {
-            let mut data = var.value.clone();
-            mark_unsafe(&mut data);
-            data
-        });
-        let place = Place {
-            host: host.clone(),
-            name: name.to_owned(),
-            location: var.origin.location.clone(),
+    /// Notes that a value is used.
+    fn note(&self, place: &Place, text: Option<&str>) {
+        let is_choosing = self.state().is_choosing;
+        if !self.is_tracing {
+            let by_use = self.inventory.secret_flow().secrecy_at(&place.name, text);
+            // `'a' if password else 'b'` doesn't give the password away.
+            self.raise_secrecy(if is_choosing {
+                by_use.min(Secrecy::Likely)
+            } else {
+                by_use
+            });
+        } else if !is_choosing {
+            self.state()
+                .sources
+                .push((place.clone(), text.map(str::to_owned)));
+        }
+        let is_inner = !self.state().open.is_empty() || last_key(&place.name) != place.name;
+        if is_inner && place.name.split('.').any(is_secret_name) {
+            self.raise_secrecy(Secrecy::Likely);
+        }
+    }
+
+    fn variable(self: &Rc<Self>, host: &HostName, name: &str) -> Outcome {
+        let Some(var) = self.inventory.var(host, name) else {
+            return Ok(Value::undefined(name));
         };
-        self.evaluate(unevaluated, place)
+        self.raise_secrecy(var.secrecy);
+        self.data(&var.marked(), &Place::new(host, name, &var.origin.location))
     }
 
-    /// The items of lists and mappings are only evaluated when they are used.
-    fn evaluate(self: &Arc<Self>, value: &Json, place: Place) -> Value {
-        if let Some(text) = marked(value, UNSAFE_KEY) {
-            return text.into();
-        }
-        if let Some(text) = marked(value, VAULT_KEY) {
-            return self.decrypt(text, &place);
-        }
-        match value {
-            Json::String(text) if is_template(text) => self.template(text, place),
-            Json::Array(_) | Json::Object(_) => scope::collection(self, value, place),
-            other => Value::from(Serde(other)),
-        }
-    }
-
-    fn decrypt(&self, text: &str, place: &Place) -> Value {
-        self.raise_secrecy(Secrecy::Vault);
-        match self.inventory.decrypt(text) {
-            Ok(plain) => plain.into(),
-            Err(error) => {
-                let what = format!("`{}`", printable(&place.name));
-                self.fail(Problem::new(
-                    ProblemKind::Vault { what, error },
-                    place.location.clone(),
-                ))
+    fn data(self: &Rc<Self>, value: &Json, place: &Place) -> Outcome {
+        self.budget.spend(READING)?;
+        let text = match (value, marked(value, UNSAFE_KEY), marked(value, VAULT_KEY)) {
+            (_, Some(text), _) => text.to_owned(),
+            (.., Some(text)) => {
+                self.decrypt(text, format!("`{}`", printable(&place.name)), place)?
             }
-        }
+            (Json::String(text), ..) if is_template(text) => return self.template(text, place),
+            (Json::String(text), ..) => text.clone(),
+            (Json::Array(items), ..) => {
+                let items = items.iter().enumerate();
+                return items
+                    .map(|(index, item)| self.item(item, &index.to_string(), place))
+                    .collect();
+            }
+            (Json::Object(fields), ..) => {
+                let entry = |(key, item): (&String, _)| {
+                    Ok(((&typed_key(key)).into(), self.item(item, key, place)?))
+                };
+                return Value::map(fields.iter().map(entry).collect::<Outcome<Vec<_>>>()?);
+            }
+            (Json::Number(number), ..) => {
+                self.note(place, Some(&number.to_string()));
+                return Ok(value.into());
+            }
+            _ => return Ok(value.into()),
+        };
+        self.budget.spend_on_text(text.len())?;
+        self.note(place, Some(&text));
+        Ok(text.into())
     }
 
-    fn template(self: &Arc<Self>, text: &str, place: Place) -> Value {
-        let key = (place.host.clone(), place.name.clone());
-        let mut state = self.state();
-        if let Some(known) = state.results.get(&key) {
-            return known.clone();
+    /// An item of a list or a mapping is only evaluated when it's used.
+    fn item(self: &Rc<Self>, item: &Json, key: &str, owner: &Place) -> Outcome {
+        let place = Place::new(&owner.host, &item_name(&owner.name, key), &owner.location);
+        let text = item
+            .as_str()
+            .or(marked(item, UNSAFE_KEY))
+            .or(marked(item, VAULT_KEY));
+        self.budget
+            .spend(READING + (key.len() + text.map_or(0, str::len)) / 16)?;
+        if is_collection(item) {
+            return self.data(item, &place);
         }
-        if state.failure.is_some() {
-            return Value::UNDEFINED;
+        // A template must find its changes to a list again.
+        let (evaluation, item, kept) = (Rc::clone(self), item.clone(), OnceCell::new());
+        Ok(Value::Lazy(Rc::new(move || {
+            let value = match evaluation.data(&item, &place)? {
+                value @ (Value::List(_) | Value::Map(_)) => kept.get_or_init(|| value).clone(),
+                value => return Ok(value),
+            };
+            evaluation.budget.measure(&value).map(|()| value)
+        })))
+    }
+
+    fn decrypt(&self, text: &str, what: String, place: &Place) -> Outcome<String> {
+        self.raise_secrecy(Secrecy::Vault);
+        let problem =
+            |error| Problem::new(ProblemKind::Vault { what, error }, place.location.clone());
+        self.inventory
+            .decrypt(text)
+            .map_err(problem)
+            .map_err(Fault::Inner)
+    }
+
+    fn template(self: &Rc<Self>, text: &str, place: &Place) -> Outcome {
+        self.budget.spend_on_text(text.len())?;
+        self.note(place, None);
+        let key = (
+            place.host.clone(),
+            place.name.clone(),
+            text.to_owned(),
+            self.state().is_choosing,
+        );
+        let known = self.state().results.get(&key).cloned();
+        let value = known.map_or_else(|| self.render(text, place), Ok)?;
+        self.budget.measure(&value)?;
+        self.state().results.insert(key, value.clone());
+        Ok(value.copied())
+    }
+
+    fn render(self: &Rc<Self>, text: &str, place: &Place) -> Outcome {
+        if let Some(problem) = endless(&self.state().open, place) {
+            return Err(Fault::Inner(problem));
         }
-        if let Some(problem) = endless(&state.open, &place) {
-            drop(state);
-            return self.fail(problem);
-        }
-        state.open.push(place.clone());
-        drop(state);
-        let result = self.render(text, &place);
+        self.state().open.push(place.clone());
+        let scope = HostScope {
+            evaluation: Rc::clone(self),
+            host: place.host.clone(),
+        };
+        let result = jinja::render(text, &Template { scope, place }).and_then(|value| {
+            self.budget.measure(value.defined()?)?;
+            let is_outermost = self.state().open.len() == 1;
+            if is_outermost {
+                value.settled()
+            } else {
+                Ok(value)
+            }
+        });
         self.state().open.pop();
         match result {
-            Ok(json) => {
-                let value = Value::from(Serde(json));
-                self.state().results.insert(key, value.clone());
-                value
-            }
-            Err(problem) if matches!(*problem.kind, ProblemKind::Undefined { .. }) => {
-                self.state().undefined = Some(Undefined::Inner(problem));
-                Value::UNDEFINED
-            }
-            Err(problem) => self.fail(problem),
+            Ok(value) => Ok(value),
+            Err(fault @ Fault::Undefined(_)) => Ok(Value::Undefined(Rc::new(Missing::Inner(
+                self.explain(fault, place),
+            )))),
+            Err(fault) => Err(Fault::Inner(self.explain(fault, place))),
         }
     }
 
-    fn render(self: &Arc<Self>, text: &str, place: &Place) -> Result<Json, Problem> {
-        runbook_text::template::check_size(text)
-            .map_err(|why| place.problem(why, "split it into several variables"))?;
-        let text = keep_backslashes(text);
-        let run = |undefined| {
-            let environment = self.environment(place, undefined)?;
-            let names = Value::from_object(HostScope::new(self, &place.host));
-            match sole_expression(&text) {
-                Some(expression) => environment.compile_expression(expression)?.eval(names),
-                None => environment.render_str(&text, names).map(Value::from),
-            }
-        };
-        let mut result = run(UndefinedBehavior::Strict);
-        // Ansible allows `a.b | default(1)` even if `a` is undefined.
-        let has_fallback = ["default", "d(", "defined"]
-            .iter()
-            .any(|w| text.contains(w));
-        if has_fallback
-            && result
-                .as_ref()
-                .is_err_and(|e| e.kind() == ErrorKind::UndefinedError)
-        {
-            result = run(UndefinedBehavior::Chainable);
-        }
-        match result {
-            Ok(value) => self.to_json(&value, place),
-            Err(error) => Err(self.explain(&error, place)),
-        }
-    }
-
-    fn environment(
-        self: &Arc<Self>,
-        place: &Place,
-        undefined: UndefinedBehavior,
-    ) -> Result<Environment<'static>, minijinja::Error> {
-        let mut environment = Environment::new();
-        let mut syntax = SyntaxConfig::builder();
-        environment.set_syntax(
-            syntax
-                .trim_blocks(true)
-                .keep_trailing_newline(true)
-                .build()?,
-        );
-        environment.set_undefined_behavior(undefined);
-        environment.set_auto_escape_callback(|_| AutoEscape::None);
-        environment.set_formatter(|out, _, value| match value.kind() {
-            ValueKind::Undefined => Err(ErrorKind::UndefinedError.into()),
-            ValueKind::None => Ok(()),
-            _ => Ok(write!(out, "{value}")?),
-        });
-        environment.set_fuel(Some(FUEL));
-        environment
-            .set_unknown_method_callback(minijinja_contrib::pycompat::unknown_method_callback);
-        environment.add_global("omit", OMIT);
-        filters::add(&mut environment, &self.inventory.context);
-        lookups::add(&mut environment, self, place);
-        Ok(environment)
-    }
-
-    /// Evaluates whatever is left in a value.
-    fn to_json(&self, value: &Value, place: &Place) -> Result<Json, Problem> {
-        let size = value.as_str().map_or(0, str::len) + size_of::<Json>();
-        let mut state = self.state();
-        state.bytes += size;
-        if state.bytes > MAX_BYTES {
-            return Err(place.problem("its value is larger than 4 MiB", "make it smaller"));
-        }
-        drop(state);
-        let items = || value.try_iter().into_iter().flatten();
-        match value.kind() {
-            ValueKind::Undefined => Err(self.undefined(place)),
-            ValueKind::Seq | ValueKind::Iterable => {
-                items().map(|i| self.to_json(&i, place)).collect()
-            }
-            ValueKind::Map => {
-                let item =
-                    |key: &Value| self.to_json(&value.get_item(key).unwrap_or_default(), place);
-                items()
-                    .map(|key| Ok((key.to_string(), item(&key)?)))
-                    .collect()
-            }
-            _ => serde_json::to_value(value)
-                .map_err(|_| place.problem("its result isn't a value", "check the template")),
-        }
-    }
-
-    fn undefined(&self, place: &Place) -> Problem {
-        let undefined = self.state().undefined.take();
-        let missing = match undefined {
-            Some(Undefined::Inner(problem)) => return problem,
-            Some(Undefined::Name(name)) => Some(name).filter(|_| !place.location.is_decrypted()),
-            None => None,
+    fn undefined(&self, missing: &Missing, place: &Place) -> Problem {
+        let missing = match missing {
+            Missing::Inner(problem) => return problem.clone(),
+            Missing::Name(name) => Some(name).filter(|_| !place.location.is_decrypted()),
+            Missing::Key(key) => Some(key).filter(|_| self.state().secrecy == Secrecy::Public),
+            Missing::Item => None,
         };
         let defined = self.inventory.vars(&place.host);
         let others = defined.keys().copied().filter(|name| *name != place.name);
         let kind = ProblemKind::Undefined {
             name: printable(&place.name),
-            suggestion: missing.as_ref().and_then(|name| nearest(name, others)),
-            missing: missing.as_deref().map(printable),
+            suggestion: missing.and_then(|name| nearest(name, others)),
+            missing: missing.map(|name| printable(name)),
             vault: self.inventory.closed_vault(&place.host),
         };
         Problem::new(kind, place.location.clone())
     }
 
-    fn explain(&self, error: &minijinja::Error, place: &Place) -> Problem {
-        let mut error = error;
-        // An error in `map` or `select` wraps that of its filter.
-        while let Some(inner) = std::error::Error::source(error).and_then(|e| e.downcast_ref()) {
-            error = inner;
-        }
-        let help = match error.kind() {
-            ErrorKind::UndefinedError => return self.undefined(place),
-            ErrorKind::UnknownFilter
-            | ErrorKind::UnknownTest
-            | ErrorKind::UnknownFunction
-            | ErrorKind::UnknownMethod => {
-                "`runbook explain ansible-templates` lists what templates can use; `-e NAME=VALUE` replaces a variable"
+    fn explain(&self, fault: Fault, place: &Place) -> Problem {
+        let (reason, help) = match fault {
+            Fault::Inner(problem) => return problem,
+            Fault::Undefined(missing) | Fault::Mandatory(missing) => {
+                return self.undefined(&missing, place);
             }
-            _ => "correct the template; `-e NAME=VALUE` replaces a variable",
+            Fault::Limit(reason) => return place.problem(reason, "make it smaller"),
+            Fault::Invalid(reason) => (reason, "correct the template"),
+            Fault::Unsupported(reason) => (
+                reason,
+                "`runbook explain ansible-templates` lists what templates can use",
+            ),
         };
-        // The details of an error may quote a value.
-        let is_public = self.state().secrecy == Secrecy::Public;
-        let detail = error.detail().filter(|_| is_public);
-        let reason = detail.map_or_else(|| error.kind().to_string(), printable);
-        place.problem(reason, help)
+        // A reason may quote a word of the template.
+        let reason = match place.location.is_decrypted() {
+            true => "its template has an error".to_owned(),
+            false => reason
+                .chars()
+                .filter(|c| !c.is_control())
+                .take(300)
+                .collect(),
+        };
+        place.problem(
+            reason,
+            format!("{help}; `-e NAME=VALUE` replaces a variable"),
+        )
     }
 }
 
@@ -383,22 +441,4 @@ fn endless(open: &[Place], next: &Place) -> Option<Problem> {
         false => format!("it refers to itself, through {}", others.join(", ")),
     };
     Some(next.problem(reason, "use another name for the value that it's made from"))
-}
-
-/// The expression of a template that is nothing but `{{ ... }}`. Its result keeps its type.
-fn sole_expression(text: &str) -> Option<&str> {
-    let inner = text.strip_prefix("{{")?.strip_suffix("}}")?;
-    let is_sole = !inner.contains("}}") && !inner.starts_with('-') && !inner.ends_with('-');
-    is_sole.then_some(inner)
-}
-
-/// Within `{{ ... }}`, Ansible takes backslashes literally, so that `'\1'` needs no second one.
-fn keep_backslashes(text: &str) -> String {
-    let mut parts = text.split("{{");
-    let mut out = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let (inside, after) = part.split_at(part.find("}}").unwrap_or(part.len()));
-        out.extend(["{{", &inside.replace('\\', r"\\"), after]);
-    }
-    out
 }

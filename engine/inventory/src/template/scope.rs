@@ -1,34 +1,32 @@
 //! The names that a template can use. Each is evaluated when the template reaches it.
 
-use std::sync::Arc;
+use std::rc::Rc;
 
-use minijinja::Value;
-use minijinja::value::{Enumerator, Object, ObjectRepr, Serde};
 use runbook_model::host::HostName;
-use serde_json::Value as Json;
 
-use super::{Evaluation, Place, Undefined};
+use super::Evaluation;
 use crate::facts;
-use crate::value::{Secrecy, is_secret_name};
+use crate::jinja::{Names, Outcome, Value, unsupported};
 
-/// Functions and constants. Templates look for them among the variables first.
-const GLOBALS: [&str; 7] = ["lookup", "query", "q", "omit", "range", "dict", "namespace"];
+/// Ansible always has these, so `default` must not replace them.
+const ONLY_IN_ANSIBLE: [&str; 7] = [
+    "ansible_forks",
+    "ansible_inventory_sources",
+    "ansible_playbook_python",
+    "ansible_run_tags",
+    "ansible_skip_tags",
+    "ansible_verbosity",
+    "ansible_version",
+];
 
 /// The variables and facts of one host.
-#[derive(Debug)]
+#[derive(Clone)]
 pub struct HostScope {
-    evaluation: Arc<Evaluation>,
-    host: HostName,
+    pub evaluation: Rc<Evaluation>,
+    pub host: HostName,
 }
 
 impl HostScope {
-    pub fn new(evaluation: &Arc<Evaluation>, host: &HostName) -> Self {
-        Self {
-            evaluation: Arc::clone(evaluation),
-            host: host.clone(),
-        }
-    }
-
     /// Ansible's special variables.
     fn special(&self, name: &str) -> Option<Value> {
         let (inventory, host) = (&self.evaluation.inventory, &self.host);
@@ -42,14 +40,24 @@ impl HostScope {
             "inventory_dir" => path(inventory.dir_of(host)?),
             "inventory_file" => path(inventory.hosts.get(host.as_str())?.file.as_deref()?),
             "playbook_dir" => path(inventory.context.playbook_dir.as_deref()?),
-            "ansible_config_file" => path(inventory.context.config.file.as_deref()?),
+            "ansible_config_file" => inventory
+                .context
+                .config
+                .file
+                .as_deref()
+                .map_or(Value::None, path),
+            // A dry run shows the plan of the real one.
+            "ansible_check_mode" | "ansible_diff_mode" => false.into(),
             "group_names" => {
                 let mut groups: Vec<&str> = inventory.groups_of(host).skip(1).collect();
                 groups.sort_unstable();
                 groups.into_iter().collect()
             }
-            "groups" => Value::from_object(Groups(Arc::clone(&self.evaluation))),
-            "hostvars" => Value::from_object(HostVars(Arc::clone(&self.evaluation))),
+            "groups" => Value::Names(Rc::new(Groups(
+                Rc::clone(&self.evaluation),
+                Value::record([]),
+            ))),
+            "hostvars" => Value::Names(Rc::new(HostVars(Rc::clone(&self.evaluation)))),
             _ => return None,
         })
     }
@@ -66,125 +74,91 @@ impl HostScope {
             return None;
         };
         match fact {
-            "facts" => Some(Value::from(Serde(&facts.0))),
-            fact => facts.0.get(fact).map(|value| Value::from(Serde(value))),
+            "facts" => Some(Value::record(facts.0.iter().map(|(k, v)| (&**k, v.into())))),
+            fact => facts.0.get(fact).map(Value::from),
+        }
+    }
+}
+
+impl Names for HostScope {
+    fn names(&self) -> Outcome<Vec<String>> {
+        let names = self.evaluation.inventory.vars(&self.host).into_keys();
+        self.evaluation.paid_names(names)
+    }
+
+    fn get(&self, name: &str) -> Outcome<Option<Value>> {
+        let own = || {
+            self.evaluation
+                .state()
+                .read
+                .insert((self.host.clone(), name.to_owned()));
+            self.evaluation.inventory.var(&self.host, name)?;
+            let (scope, name) = (self.clone(), name.to_owned());
+            Some(Value::Lazy(Rc::new(move || {
+                scope.evaluation.variable(&scope.host, &name)
+            })))
+        };
+        match (
+            self.special(name).or_else(own).or_else(|| self.fact(name)),
+            name,
+        ) {
+            (Some(value), _) => self.evaluation.budget.measure(&value).map(|()| Some(value)),
+            // As in Ansible, these two are defined even if the inventory doesn't set them.
+            (_, "ansible_host" | "ansible_ssh_host") => Ok(Some(self.host.as_str().into())),
+            (_, "vars") => Ok(Some(Value::Names(Rc::new(self.clone())))),
+            _ if ONLY_IN_ANSIBLE.contains(&name) => unsupported(&format!("`{name}`")),
+            _ => Ok(None),
         }
     }
 }
 
 impl Evaluation {
-    /// Remembers what is missing, for the error.
-    fn found(&self, name: &str, value: Option<Value>) -> Option<Value> {
-        if value.is_none() && !GLOBALS.contains(&name) {
-            self.state().undefined = Some(Undefined::Name(name.to_owned()));
+    fn paid_names<'a>(&self, names: impl Iterator<Item = &'a str>) -> Outcome<Vec<String>> {
+        names
+            .map(|name| {
+                self.budget
+                    .spend_on_text(name.len())
+                    .map(|()| name.to_owned())
+            })
+            .collect()
+    }
+}
+
+struct HostVars(Rc<Evaluation>);
+
+impl Names for HostVars {
+    fn names(&self) -> Outcome<Vec<String>> {
+        self.0
+            .paid_names(self.0.inventory.hosts.keys().map(String::as_str))
+    }
+
+    fn get(&self, name: &str) -> Outcome<Option<Value>> {
+        let (evaluation, host) = (Rc::clone(&self.0), HostName::new(name));
+        let exists = self.0.inventory.has_host(&host);
+        Ok(exists.then(|| Value::Names(Rc::new(HostScope { evaluation, host }))))
+    }
+}
+
+/// With the lists that a template has read, so that it finds its changes to them again.
+struct Groups(Rc<Evaluation>, Value);
+
+impl Names for Groups {
+    fn names(&self) -> Outcome<Vec<String>> {
+        self.0.paid_names(self.0.inventory.groups())
+    }
+
+    fn get(&self, name: &str) -> Outcome<Option<Value>> {
+        let key = Value::from(name);
+        if self.1.get(&key)?.is_none()
+            && let Some(hosts) = self.0.inventory.hosts_of(name)
+        {
+            let names = self.0.paid_names(hosts.iter().map(HostName::as_str))?;
+            self.1.insert(key.clone(), Value::from_iter(names))?;
         }
-        if value.is_some() && is_secret_name(name) {
-            self.raise_secrecy(Secrecy::Likely);
-        }
-        value
-    }
-}
-
-impl Object for HostScope {
-    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let (name, evaluation) = (key.as_str()?, &self.evaluation);
-        let own = || {
-            let var = evaluation.inventory.var(&self.host, name)?;
-            Some(evaluation.variable(&self.host, name, var))
-        };
-        let value = self.special(name).or_else(own).or_else(|| self.fact(name));
-        // As in Ansible, these two are defined even if the inventory doesn't set them.
-        let is_address = matches!(name, "ansible_host" | "ansible_ssh_host");
-        let address = || is_address.then(|| self.host.as_str().into());
-        evaluation.found(name, value.or_else(address))
-    }
-
-    fn enumerate(self: &Arc<Self>) -> Enumerator {
-        let names = self.evaluation.inventory.vars(&self.host).into_keys();
-        Enumerator::Values(names.map(Value::from).collect())
-    }
-}
-
-#[derive(Debug)]
-struct HostVars(Arc<Evaluation>);
-
-impl Object for HostVars {
-    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let host = HostName::new(key.as_str()?);
-        let scope = self
-            .0
-            .inventory
-            .has_host(&host)
-            .then(|| HostScope::new(&self.0, &host));
-        self.0.found(host.as_str(), scope.map(Value::from_object))
-    }
-
-    fn enumerate(self: &Arc<Self>) -> Enumerator {
-        let hosts = self.0.inventory.hosts().iter();
-        Enumerator::Values(hosts.map(|host| host.as_str().into()).collect())
-    }
-}
-
-#[derive(Debug)]
-struct Groups(Arc<Evaluation>);
-
-impl Object for Groups {
-    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let hosts = self.0.inventory.hosts_of(key.as_str()?);
-        let names = hosts.map(|hosts| hosts.iter().map(HostName::as_str).collect());
-        self.0.found(key.as_str()?, names)
-    }
-
-    fn enumerate(self: &Arc<Self>) -> Enumerator {
-        Enumerator::Values(self.0.inventory.groups().map(Value::from).collect())
-    }
-}
-
-/// A list or a mapping with templates in it.
-#[derive(Debug)]
-struct Collection {
-    evaluation: Arc<Evaluation>,
-    items: Json,
-    place: Place,
-}
-
-pub fn collection(evaluation: &Arc<Evaluation>, items: &Json, place: Place) -> Value {
-    Value::from_object(Collection {
-        evaluation: Arc::clone(evaluation),
-        items: items.clone(),
-        place,
-    })
-}
-
-impl Object for Collection {
-    fn repr(self: &Arc<Self>) -> ObjectRepr {
-        match self.items.is_array() {
-            true => ObjectRepr::Seq,
-            false => ObjectRepr::Map,
-        }
-    }
-
-    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let name = key.to_string();
-        let item = match &self.items {
-            Json::Array(items) => items.get(key.as_usize()?),
-            fields => fields.get(&name),
-        };
-        let place = Place {
-            name: format!("{}.{name}", self.place.name),
-            ..self.place.clone()
-        };
-        let value = item.map(|item| self.evaluation.evaluate(item, place));
-        self.evaluation.found(&name, value)
-    }
-
-    fn enumerate(self: &Arc<Self>) -> Enumerator {
-        match &self.items {
-            Json::Array(items) => Enumerator::Seq(items.len()),
-            Json::Object(fields) => {
-                Enumerator::Values(fields.keys().map(|key| key.as_str().into()).collect())
-            }
-            _ => Enumerator::Empty,
-        }
+        let hosts = self.1.get(&key)?;
+        hosts
+            .iter()
+            .try_for_each(|hosts| self.0.budget.measure(hosts))?;
+        Ok(hosts)
     }
 }

@@ -8,4 +8,5 @@ mod repositories;
 mod scripts;
 mod shipped;
 mod support;
+mod templates;
 mod variables;

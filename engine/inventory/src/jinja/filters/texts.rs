@@ -1,0 +1,150 @@
+//! Filters for texts, paths and encodings.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+
+use super::{Call, Filter};
+use crate::jinja::{Outcome, Value, formatting, invalid, regexes, text_methods, unsupported};
+
+pub fn named(name: &str) -> Option<Filter> {
+    Some(match name {
+        "string" | "safe" => |v, _| Ok(v.printed()?.into()),
+        "lower" => |v, _| Ok(v.printed()?.to_lowercase().into()),
+        "upper" => |v, _| Ok(v.printed()?.to_uppercase().into()),
+        "capitalize" => |v, _| text_methods::capitalized(&v.printed()?, |_| false),
+        "title" => |v, _| {
+            text_methods::capitalized(&v.printed()?, |c| c.is_whitespace() || "-({[<".contains(c))
+        },
+        "trim" => {
+            |v, c| text_methods::strip(&v.printed()?, "strip", c.arguments.unless_none("chars"))
+        }
+        "split" => |v, c| text_methods::call(v.text()?, "split", &mut c.arguments, c.budget),
+        "replace" => replace,
+        "format" => format,
+        "indent" => indent,
+        "escape" | "e" => escape,
+        "pprint" => pprint,
+        "quote" => |v, _| match v {
+            Value::None => Ok("''".into()),
+            _ => Ok(runbook_model::shell::quote(&v.printed()?)
+                .replace(r"'\''", r#"'"'"'"#)
+                .into()),
+        },
+        "regex_replace" => |v, c| regexes::replace(&v.printed()?, &mut c.arguments, c.budget),
+        "regex_search" => |v, c| regexes::search(&v.printed()?, &mut c.arguments, c.budget),
+        "regex_findall" => |v, c| regexes::find_all(&v.printed()?, &mut c.arguments, c.budget),
+        "regex_escape" => |v, _| Ok(regexes::escape(&v.printed()?).into()),
+        "basename" => |v, _| Ok(v.text()?.rsplit('/').next().unwrap_or_default().into()),
+        "dirname" => |v, _| Ok(dirname(v.text()?).into()),
+        "path_join" => path_join,
+        "expanduser" => |v, c| match c.outside.expand_home(v.text()?) {
+            path if path.starts_with('~') => unsupported("a home directory other than $HOME"),
+            path => Ok(path.into()),
+        },
+        "b64encode" => |v, _| Ok(BASE64.encode(v.printed()?).into()),
+        "b64decode" => b64decode,
+        "to_json" => |v, c| {
+            let sorts_keys = c
+                .arguments
+                .keyword("sort_keys")
+                .map_or(Ok(false), |flag| flag.is_true())?;
+            Ok(formatting::json(&v.settled()?, sorts_keys)?.into())
+        },
+        "from_json" => |v, _| match serde_json::from_str::<serde_json::Value>(v.text()?) {
+            Ok(json) => Ok((&json).into()),
+            Err(_) => invalid("a text isn't JSON"),
+        },
+        _ => return None,
+    })
+}
+
+fn replace(value: &Value, call: &mut Call<'_>) -> Outcome {
+    let old = call.arguments.required("old")?.printed()?;
+    let new = call.arguments.required("new")?.printed()?;
+    text_methods::replace(
+        &value.printed()?,
+        &old,
+        &new,
+        call.arguments.unless_none("count"),
+        call.budget,
+    )
+}
+
+fn format(value: &Value, call: &mut Call<'_>) -> Outcome {
+    let values = match call.arguments.named.is_empty() {
+        true => Value::Tuple(call.arguments.rest().into()),
+        false => Value::map(call.arguments.keywords())?,
+    };
+    formatting::percent(&value.printed()?, &values, call.budget)
+}
+
+fn indent(value: &Value, call: &mut Call<'_>) -> Outcome {
+    let margin = match call.arguments.or("width", 4_usize) {
+        Value::Text(margin) => margin.to_string(),
+        width => {
+            call.budget.spend_on_text(width.count()?)?;
+            " ".repeat(width.count()?)
+        }
+    };
+    let (first, blank) = (call.arguments.flag("first")?, call.arguments.flag("blank")?);
+    let text = format!("{}\n", value.text()?);
+    let lines = text_methods::lines(&text, false)?;
+    call.budget
+        .spend_on_text(lines.len().saturating_mul(margin.len()))?;
+    let lines = lines.iter().enumerate().map(|(index, line)| {
+        let is_indented = if index == 0 {
+            first
+        } else {
+            blank || !line.is_empty()
+        };
+        format!("{}{line}", if is_indented { &margin } else { "" })
+    });
+    Ok(Vec::from_iter(lines).join("\n").into())
+}
+
+fn escape(value: &Value, _: &mut Call<'_>) -> Outcome {
+    let entities = [
+        ('&', "&amp;"),
+        ('<', "&lt;"),
+        ('>', "&gt;"),
+        ('"', "&#34;"),
+        ('\'', "&#39;"),
+    ];
+    let replace = |text: String, (c, entity)| text.replace::<char>(c, entity);
+    Ok(entities.into_iter().fold(value.printed()?, replace).into())
+}
+
+fn pprint(value: &Value, _: &mut Call<'_>) -> Outcome {
+    match formatting::repr(&value.settled()?)? {
+        text if text.len() > 80 || text.contains('{') => {
+            unsupported("`pprint` of a mapping or a long value")
+        }
+        text => Ok(text.into()),
+    }
+}
+
+fn dirname(path: &str) -> &str {
+    let with_slashes = path.trim_end_matches(|c| c != '/');
+    match with_slashes.trim_end_matches('/') {
+        "" => with_slashes,
+        dir => dir,
+    }
+}
+
+fn path_join(value: &Value, _: &mut Call<'_>) -> Outcome {
+    if !value.is_sequence() || value.length()? == 0 {
+        return value.text().map(Value::from);
+    }
+    let parts = value.items()?;
+    let path: std::path::PathBuf = parts.iter().map(Value::text).collect::<Outcome<_>>()?;
+    Ok(path.display().to_string().into())
+}
+
+fn b64decode(value: &Value, _: &mut Call<'_>) -> Outcome {
+    let bytes = BASE64.decode(value.text()?.replace(char::is_whitespace, ""));
+    match bytes.map(String::from_utf8) {
+        Ok(Ok(text)) => Ok(text.into()),
+        Ok(Err(_)) => unsupported("Base64 of anything but UTF-8 text"),
+        Err(_) => invalid("a text isn't Base64"),
+    }
+}

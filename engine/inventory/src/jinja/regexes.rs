@@ -1,0 +1,255 @@
+//! Python's regular expressions, as far as the `regex` crate can give the same matches.
+
+use regex::{Captures, Regex, RegexBuilder};
+
+use super::{Arguments, Budget, Fault, Outcome, Value, invalid, unsupported};
+
+/// Steps for compiling a pattern.
+const COMPILING: usize = 1000;
+
+/// A pattern, and the text that it's applied to.
+struct Search<'a> {
+    regex: Regex,
+    text: &'a str,
+    budget: &'a Budget,
+}
+
+fn refusal() -> Fault {
+    Fault::Unsupported(
+        "a regular expression is invalid, or looks around or back, which runbook can't".to_owned(),
+    )
+}
+
+/// Rewrites what the two syntaxes read differently. `end` stands for `$`, if anything can.
+fn translate(pattern: &str, end: Option<&str>) -> Outcome<String> {
+    let (mut out, mut letters) = (String::new(), pattern.chars());
+    // Where the items of the open `[...]` start in `out`.
+    let mut class = None;
+    while let Some(c) = letters.next() {
+        let rest = letters.as_str();
+        match (c, class) {
+            ('\\', _) => match letters.next() {
+                Some('Z') => out += r"\z",
+                Some(plain @ ('<' | '>')) => out.push(plain),
+                Some('p' | 'P' | 'z') | None => return Err(refusal()),
+                Some(other) => out.extend(['\\', other]),
+            },
+            ('[' | '&' | '~', Some(_)) => out.extend(['\\', c]),
+            ('-', Some(_)) if rest.starts_with('-') => return Err(refusal()),
+            ('*' | '+' | '?' | '}' | '^', None) if rest.starts_with(['*', '+']) => {
+                return Err(refusal());
+            }
+            ('(', None) if rest.starts_with("?<") => return Err(refusal()),
+            ('$', None) => {
+                out += end.map_or_else(
+                    || unsupported("`$` in a text of several lines that ends with a newline"),
+                    Ok,
+                )?
+            }
+            _ => {
+                match (c, class) {
+                    ('[', None) => class = Some(out.len() + 1 + usize::from(rest.starts_with('^'))),
+                    (']', Some(start)) if out.len() > start => class = None,
+                    _ => {}
+                }
+                out.push(c);
+            }
+        }
+    }
+    Ok(out)
+}
+
+impl<'a> Search<'a> {
+    fn new(
+        text: &'a str,
+        pattern: &Value,
+        flags: &mut Arguments,
+        budget: &'a Budget,
+    ) -> Outcome<Self> {
+        let (pattern, ignores_case) = (pattern.text()?, flags.flag("ignorecase")?);
+        let is_multiline = flags.flag("multiline")? || pattern.starts_with("(?m)");
+        budget.spend(COMPILING + pattern.len().saturating_mul(8 + text.len() / 16))?;
+        // Python's `$` also matches before a newline at the very end.
+        let end = match text.strip_suffix('\n').filter(|_| !is_multiline) {
+            Some(line) => (!line.contains('\n')).then_some("(?m:$)"),
+            None => Some("$"),
+        };
+        let mut builder = RegexBuilder::new(&translate(pattern, end)?);
+        let regex = builder
+            .case_insensitive(ignores_case)
+            .multi_line(is_multiline)
+            .build();
+        Ok(Self {
+            regex: regex.map_err(|_| refusal())?,
+            text,
+            budget,
+        })
+    }
+
+    /// Unlike the crate's iterator, Python finds an empty match right after another match.
+    fn all(&self, most: usize) -> Outcome<Vec<Captures<'a>>> {
+        let (mut all, mut at, pattern) = (Vec::new(), 0, self.regex.as_str());
+        while let Some(found) = self
+            .regex
+            .captures_at(self.text, at)
+            .filter(|_| all.len() < most)
+        {
+            // Each search may read all the remaining text.
+            self.budget
+                .spend(8 * found.len() + (self.text.len() - at) / 64)?;
+            let whole = found.get_match();
+            all.push(found);
+            at = whole.end();
+            if whole.is_empty() {
+                let Some(next) = self.text[at..].chars().next() else {
+                    break;
+                };
+                // Python would now look for a longer match at the same place.
+                if pattern != "^|$"
+                    && ["*?", "??", "}?", "|"]
+                        .iter()
+                        .any(|lazy| pattern.contains(lazy))
+                {
+                    return unsupported("a regular expression that prefers an empty match");
+                }
+                at += next.len_utf8();
+            }
+        }
+        Ok(all)
+    }
+
+    /// The group that a text refers to after its backslash, as `1` or `g<name>`, and the rest.
+    fn group<'t>(&self, text: &'t str) -> Outcome<(usize, &'t str)> {
+        let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+        let named = text
+            .strip_prefix("g<")
+            .and_then(|rest| rest.split_once('>'));
+        let (name, rest) = named.unwrap_or(text.split_at(digits));
+        let by_name = || {
+            self.regex
+                .capture_names()
+                .position(|known| known == Some(name))
+        };
+        match name.parse().ok().or_else(by_name) {
+            Some(index) if index < self.regex.captures_len() => Ok((index, rest)),
+            _ => invalid("a backslash doesn't refer to a group of the regular expression"),
+        }
+    }
+
+    fn expand(
+        &self,
+        mut rest: &str,
+        found: Option<&Captures<'_>>,
+        out: &mut String,
+    ) -> Outcome<()> {
+        self.budget.spend_on_text(rest.len())?;
+        while let Some((before, after)) = rest.split_once('\\') {
+            let (part, after) = match after.chars().next() {
+                Some('n') => ("\n", &after[1..]),
+                Some('r') => ("\r", &after[1..]),
+                Some('t') => ("\t", &after[1..]),
+                Some('\\') => ("\\", &after[1..]),
+                Some('0') => return unsupported("an octal number in a replacement"),
+                Some(c) if !c.is_ascii_alphanumeric() => ("\\", after),
+                _ => {
+                    let (index, after) = self.group(after)?;
+                    (
+                        found
+                            .and_then(|f| f.get(index))
+                            .map_or("", |group| group.as_str()),
+                        after,
+                    )
+                }
+            };
+            self.budget.spend_on_text(part.len())?;
+            out.extend([before, part]);
+            rest = after;
+        }
+        out.push_str(rest);
+        Ok(())
+    }
+}
+
+pub fn is_match(
+    text: &str,
+    is_anchored: bool,
+    arguments: &mut Arguments,
+    budget: &Budget,
+) -> Outcome<bool> {
+    let search = Search::new(text, &arguments.required("pattern")?, arguments, budget)?;
+    Ok(search
+        .regex
+        .find(text)
+        .is_some_and(|found| !is_anchored || found.start() == 0))
+}
+
+pub fn replace(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
+    let (pattern, with) = (
+        arguments.required("pattern")?,
+        arguments.or("replacement", ""),
+    );
+    let search = Search::new(text, &pattern, arguments, budget)?;
+    let count = arguments.or("count", 0_usize);
+    let most = if count.int()? == 0 {
+        usize::MAX
+    } else {
+        count.count()?
+    };
+    // A wrong replacement is an error even without a match.
+    search.expand(with.text()?, None, &mut String::new())?;
+    let (mut out, mut at) = (String::new(), 0);
+    for found in search.all(most)? {
+        out += &text[at..found.get_match().start()];
+        search.expand(with.text()?, Some(&found), &mut out)?;
+        at = found.get_match().end();
+    }
+    Ok((out + &text[at..]).into())
+}
+
+/// The match, or a list of the groups that the arguments refer to; none without a match.
+pub fn search(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
+    let (pattern, groups) = (arguments.required("regex")?, arguments.rest());
+    let search = Search::new(text, &pattern, arguments, budget)?;
+    let index = |group: &Value| {
+        Ok(search
+            .group(group.text()?.strip_prefix('\\').unwrap_or_default())?
+            .0)
+    };
+    let groups = groups.iter().map(index).collect::<Outcome<Vec<_>>>()?;
+    budget.spend_on_text(groups.len().saturating_mul(text.len()))?;
+    Ok(match search.regex.captures(text) {
+        None => Value::None,
+        Some(found) if groups.is_empty() => found[0].into(),
+        Some(found) => groups
+            .iter()
+            .map(|at| found.get(*at).map_or(Value::None, |g| g.as_str().into()))
+            .collect(),
+    })
+}
+
+pub fn find_all(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
+    let pattern = arguments.required("regex")?;
+    // This filter has its two flags the other way around.
+    let multiline = arguments.or("multiline", false);
+    arguments.named.push(("multiline".to_owned(), multiline));
+    let all = Search::new(text, &pattern, arguments, budget)?.all(usize::MAX)?;
+    let value = |found: &Captures<'_>| {
+        let group = |at| Value::from(found.get(at).map_or("", |group| group.as_str()));
+        match found.len() {
+            count @ (1 | 2) => group(count - 1),
+            count => Value::Tuple(Vec::from_iter((1..count).map(group)).into()),
+        }
+    };
+    Ok(all.iter().map(value).collect())
+}
+
+pub fn escape(text: &str) -> String {
+    let backslash = |c| {
+        "()[]{}?*+-|^$\\.&~# \t\n\r\x0b\x0c"
+            .contains(c)
+            .then_some('\\')
+    };
+    text.chars()
+        .flat_map(|c| backslash(c).into_iter().chain([c]))
+        .collect()
+}
