@@ -22,6 +22,13 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
+fn local_path(path: impl AsRef<Path>) -> PathBuf {
+    match (path.as_ref().strip_prefix("~"), variable("HOME")) {
+        (Ok(rest), Some(home)) => Path::new(&home).join(rest),
+        _ => path.as_ref().to_owned(),
+    }
+}
+
 impl AwsProfile {
     pub(crate) fn load() -> Result<Self, BackupError> {
         let named = variable("AWS_PROFILE").or_else(|| variable("AWS_DEFAULT_PROFILE"));
@@ -35,11 +42,13 @@ impl AwsProfile {
             ("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials"),
         ] {
             let home = || Some(Path::new(&variable("HOME")?).join(place));
-            let Some(path) = variable(file).map(PathBuf::from).or_else(home) else {
+            let Some(path) = variable(file).map(local_path).or_else(home) else {
                 continue;
             };
             match std::fs::read_to_string(&path) {
-                Ok(text) => profile.add(&text, &name),
+                Ok(text) => profile
+                    .add(&text, &name)
+                    .map_err(|line| BackupError::InvalidProfile { path, line })?,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(BackupError::file("read", &path, error)),
             }
@@ -98,29 +107,44 @@ impl AwsProfile {
         !when.is_some_and(|when| when.eq_ignore_ascii_case("when_required"))
     }
 
-    fn add(&mut self, text: &str, name: &str) {
+    /// The error is the number of a line of the profile that can't be read.
+    fn add(&mut self, text: &str, name: &str) -> Result<(), usize> {
         let mut is_in_profile = false;
-        for line in text.lines() {
+        // The indentation of a key without a value, such as `s3 =`. Deeper lines belong to that key.
+        let mut block = None;
+        for (index, whole) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+            let (line, indent) = (whole.trim(), whole.len() - whole.trim_start().len());
+            if line.is_empty()
+                || line.starts_with(['#', ';'])
+                || block.is_some_and(|outer| indent > outer)
+            {
+                continue;
+            }
+            block = None;
             if let Some(section) = line.strip_prefix('[') {
                 let section = section.split(']').next().unwrap_or_default().trim();
                 let section = section.strip_prefix("profile ").unwrap_or(section);
-                is_in_profile = section.trim().trim_matches('"') == name;
+                is_in_profile = section.trim().trim_matches(['"', '\'']) == name;
                 self.exists |= is_in_profile;
-            } else if is_in_profile
-                && !line.starts_with(['#', ';', ' ', '\t'])
-                && let Some((key, value)) = line.split_once('=')
-            {
-                let key = key.trim().to_ascii_lowercase();
-                self.settings.insert(key, value.trim().to_owned());
+            } else if is_in_profile {
+                match line.split_once(['=', ':']) {
+                    Some((_, "")) => block = Some(indent),
+                    Some((key, value)) => drop(
+                        self.settings
+                            .insert(key.trim().to_ascii_lowercase(), value.trim().to_owned()),
+                    ),
+                    None => return Err(index + 1),
+                }
             }
         }
+        Ok(())
     }
 
     /// The file with the CAs of servers, if it isn't the system's.
     pub(crate) fn ca_bundle(&self) -> Option<PathBuf> {
         let variable = std::env::var_os("AWS_CA_BUNDLE").filter(|path| !path.is_empty());
-        let setting = || self.settings.get("ca_bundle").map(Into::into);
-        variable.map(PathBuf::from).or_else(setting)
+        let setting = || self.settings.get("ca_bundle").map(local_path);
+        variable.map(local_path).or_else(setting)
     }
 
     pub(crate) fn settings(&self) -> impl Iterator<Item = (Setting, &str)> {
@@ -141,16 +165,34 @@ mod tests {
     use super::*;
 
     #[test]
+    fn reads_indented_keys_and_names_a_line_that_is_no_setting() {
+        let mut profile = AwsProfile::default();
+        let text = " [lab]\r\n  aws_access_key_id = key\r\n  s3 =\n    region = no\n\taws_secret_access_key: a\n";
+        profile.add(text, "lab").unwrap();
+        assert_eq!(
+            Vec::from_iter(profile.settings()),
+            [
+                (Setting::AccessKeyId, "key"),
+                (Setting::SecretAccessKey, "a")
+            ]
+        );
+        assert_eq!(
+            profile.add("[other]\nx\n[lab]\naws_access_key_id key", "lab"),
+            Err(4)
+        );
+    }
+
+    #[test]
     fn reads_one_profile() {
         let mut profile = AwsProfile::default();
         profile.add(
             "[default]\nregion = eu-west-1\n[profile lab]\nregion=eu-north-1\ns3 =\n  region = no\n# region=no\n",
             "lab",
-        );
+        ).unwrap();
         profile.add(
             "[lab]\naws_access_key_id = key\naws_secret_access_key = a=b\n[other]\naws_access_key_id = no\n",
             "lab",
-        );
+        ).unwrap();
         let found: Vec<_> = profile.settings().collect();
         assert_eq!(
             found,

@@ -64,6 +64,10 @@ impl Backups {
         &self.keys
     }
 
+    pub const fn keys_mut(&mut self) -> &mut BackupKeys {
+        &mut self.keys
+    }
+
     pub(crate) const fn cluster(&self) -> &Cluster {
         &self.cluster
     }
@@ -89,7 +93,7 @@ impl Backups {
     fn check_can_add(&self) -> Result<(), BackupError> {
         recipients(&self.keys)?;
         signing_key(&self.keys, Timestamp::now())?;
-        self.recent(&self.names()?, Purpose::Adding).map(drop)
+        self.check_protection(&self.recent(&self.names()?, Purpose::Adding)?)
     }
 
     /// The backup that a run will save.
@@ -116,6 +120,7 @@ impl Backups {
         )?;
         let names = self.names()?;
         let listing = self.recent(&names, Purpose::Adding)?;
+        self.check_protection(&listing)?;
         manifest.previous = listing.chain.ends();
         let newest = listing.backups.first().map(|b| b.manifest.position());
         let ahead = newest.filter(|newest| *newest >= manifest.position());
@@ -240,6 +245,7 @@ impl Backups {
         if let Some(newer) = unusable.iter().find(|b| b.doubt == Some(Doubt::Newer)) {
             return Err(BackupError::NewerInStore(newer.clone()));
         }
+        self.check_signing(&listing)?;
         let unclaimed = self.cluster.unclaimed(&self.store, &backups)?;
         if backups.is_empty() {
             return Ok(Pruned::default());

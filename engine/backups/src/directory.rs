@@ -115,7 +115,12 @@ impl Directory {
         let mut found = Vec::new();
         for id in self.prefixes()?.iter().filter(|id| is_id(id)) {
             let dir = self.path.join(id);
-            if dir.join(MANIFEST).exists() {
+            // A manifest that can't be examined may be there.
+            if !dir
+                .join(MANIFEST)
+                .symlink_metadata()
+                .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+            {
                 continue;
             }
             let entries = self.unless_missing(id, |dir| fs::read_dir(dir))?;

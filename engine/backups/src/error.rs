@@ -7,6 +7,7 @@ use runbook_model::format::Newer;
 use runbook_model::units::bytes;
 
 use crate::backup::{Doubt, Unusable};
+use crate::protection::Unread;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -43,6 +44,14 @@ pub enum BackupError {
         setting: &'static str,
         help: &'static str,
     },
+    #[error("{risk}; `{setting}` may be set in {vault}")]
+    UnreadSetting {
+        setting: &'static str,
+        risk: String,
+        vault: String,
+    },
+    #[error("line {line} of `{}` is neither `[profile]` nor `name = value`", path.display())]
+    InvalidProfile { path: PathBuf, line: usize },
     #[error("AWS' files have no profile `{0}`")]
     NoProfile(String),
     #[error("the AWS profile `{profile}` logs in with `{setting}`, but {why}")]
@@ -221,6 +230,8 @@ impl BackupError {
             Self::NoConditions { .. } => {
                 "if only one machine saves this cluster's backups, set `backup_conditional_writes=false` in the inventory"
             }
+            Self::UnreadSetting { .. } => Unread::HELP,
+            Self::InvalidProfile { .. } => "correct the line, or start it with `#`",
             Self::NoProfile(_) => "correct `AWS_PROFILE`, or add the profile to `~/.aws/config`",
             Self::ProfileLogin { .. } => {
                 "`aws configure export-credentials` has to work with this profile, and may need `aws sso login` first; or set `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`"

@@ -7,6 +7,7 @@ use age::secrecy::SecretString;
 use crate::encryption::check_identity;
 use crate::error::BackupError;
 use crate::memory::Memory;
+use crate::protection::Unread;
 use crate::signature::signing_key;
 
 /// As the inventory names them. Private keys are read from their files when they are needed.
@@ -27,6 +28,7 @@ pub struct BackupKeys {
     pub ask_passphrase: Option<fn(&Path) -> Option<SecretString>>,
     /// The inventory accepts a server without conditional writes.
     pub without_conditions: bool,
+    pub unread: Unread,
     pub memory: Memory,
 }
 

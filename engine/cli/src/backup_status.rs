@@ -16,6 +16,8 @@ use runbook_text::file::{dir_of, replace};
 use sha2::{Digest as _, Sha256};
 
 use crate::environment::Environment;
+use crate::failure::Failure;
+use crate::fleet::summary_of;
 use crate::rehearsals::{last_in_store, proven_restores};
 
 const SILENCE_LIMIT: Duration = Duration::from_secs(5);
@@ -69,6 +71,17 @@ pub fn read(
         status,
         listing.map_or_else(Vec::new, |listing| to_compare(listing, seen, is_patient)),
     )
+}
+
+/// For settings that don't even say which store it is.
+pub fn unreadable(failure: &Failure) -> BackupStatus {
+    BackupStatus {
+        unreadable: Some(summary_of(failure)),
+        newest_at: None,
+        failed_at: None,
+        proven_at: None,
+        restore_ms: None,
+    }
 }
 
 /// The error says why the store can't be read.

@@ -4,19 +4,22 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use runbook_backups::{
-    BackupError, BackupKeys, Backups, Cluster, Memory, RunBackup, Store, is_url,
+    BackupError, BackupKeys, Backups, Cluster, Memory, RunBackup, Store, Unread, is_url,
 };
 use runbook_inventory::{BackupSettings, Inventory};
 use runbook_model::action::Action;
 use runbook_model::backup_name::EarlierRevision;
 use runbook_model::plan::Plan;
+use runbook_run::RunState;
 
 use crate::args::ConnectionArgs;
+use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::inventories::{connections, overrides};
+use crate::inventories::{absolute_inventory, connections, overrides};
 use crate::operator::ask_passphrase;
 use crate::places::Places;
+use crate::stored_runs::runs_dir;
 
 /// The backups of a group's members, and their settings; none if the group has no hosts. `sources`
 /// are the values of `-i`.
@@ -56,6 +59,57 @@ pub fn of_group(
     Ok(Some((backups, settings)))
 }
 
+/// Like [`of_group`], for a run that may save a backup. If a closed vault could name another store,
+/// only this machine's journals know where the last backup went.
+pub fn for_run(
+    sources: &[String],
+    inventory: &Inventory,
+    group: &str,
+    args: &ConnectionArgs,
+    environment: &Environment,
+) -> Result<Option<(Backups, BackupSettings)>, Failure> {
+    let mut found = of_group(sources, inventory, group, args)?;
+    if let Some((backups, settings)) = &mut found
+        && let Some(vault) = &settings.unknown.store
+    {
+        let other = other_last_store(backups.store().place(), sources, group, environment);
+        backups.keys_mut().unread.store = other.map(|store| (vault.clone(), store));
+    }
+    Ok(found)
+}
+
+/// The store of the last run that was to save a backup of this cluster, unless it's `current`.
+fn other_last_store(
+    current: &Path,
+    sources: &[String],
+    group: &str,
+    environment: &Environment,
+) -> Option<PathBuf> {
+    let sources = Vec::from_iter(sources.iter().map(|name| absolute_inventory(name)));
+    let runs = runs_dir(environment);
+    let is_current = |store: &PathBuf| {
+        let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        real(store) == real(current)
+    };
+    let last = runs.list().ok()?.iter().rev().find_map(|run| {
+        let state = RunState::fold(&runs.read(run).ok()?);
+        let recorded = state
+            .connections
+            .filter(|c| c.inventory == sources && c.group == group)?;
+        let backup = state
+            .plan?
+            .actions()
+            .find_map(|planned| match &planned.action {
+                Action::SaveSnapshot { dest, .. } => RunBackup::parse(Path::new(dest)),
+                _ => None,
+            })?;
+        // A single backup that `-e` sent elsewhere says nothing about the vault.
+        Some(backup.store.place().to_owned())
+            .filter(|store| is_current(store) || !recorded.variables.contains_key("backup_store"))
+    });
+    last.filter(|store| !is_current(store))
+}
+
 /// The inventory as manifests name it: the same from every working directory. None for a list of
 /// hosts.
 pub fn inventory_paths(inventory: &Inventory) -> Option<String> {
@@ -77,6 +131,11 @@ pub fn keys(settings: &BackupSettings) -> BackupKeys {
         passphrase_file: settings.passphrase_file.clone(),
         ask_passphrase: Some(ask_passphrase),
         without_conditions: settings.without_conditions,
+        unread: Unread {
+            recipients: settings.unknown.recipients.clone(),
+            signing_key: settings.unknown.signing_key.clone(),
+            store: None,
+        },
         memory: MEMORY.clone(),
     }
 }

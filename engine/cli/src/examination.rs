@@ -111,7 +111,10 @@ fn read_backups(
     let inventory = read(&args.inventory).ok()?;
     let sources = &args.inventory.sources();
     let found = backups::of_group(sources, &inventory, &args.group, &args.connection);
-    let (backups, settings) = found.ok()??;
+    let (backups, settings) = match found {
+        Ok(found) => found?,
+        Err(failure) => return Some((backup_status::unreadable(&failure), Vec::new())),
+    };
     Some(backup_status::read(
         backups,
         &settings,

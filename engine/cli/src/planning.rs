@@ -95,7 +95,7 @@ impl Inputs {
             .any(|p| *p.ty.item() == Type::Backup);
         let with_store = || {
             let (sources, group) = (args.inventory.sources(), inventory.resolve_group("etcd"));
-            backups::of_group(&sources, &inventory, group, &args.connection)
+            backups::for_run(&sources, &inventory, group, &args.connection, environment)
                 .map(LocalFiles::with_backups)
         };
         let files = if uses_backups {

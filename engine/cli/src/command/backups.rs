@@ -372,6 +372,15 @@ fn forget(args: &ForgetArgs) -> CommandResult {
 
 fn prune(args: &PruneArgs) -> CommandResult {
     let (backups, settings) = open(&args.cluster)?;
+    if let Some(vault) = settings.unknown.keep {
+        let risk = "no backup is removed while the rule is unknown".to_owned();
+        return Err(BackupError::UnreadSetting {
+            setting: "backup_keep",
+            risk,
+            vault,
+        }
+        .into());
+    }
     let Some(keep) = settings.keep else {
         return Err(Failure::input(
             "`backup_keep` isn't set, so all backups are kept",

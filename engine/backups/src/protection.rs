@@ -1,0 +1,94 @@
+//! Keeps a setting that can't be read from weakening the backups.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use crate::backup::SIGNATURE;
+use crate::backups::Backups;
+use crate::error::BackupError;
+use crate::listing::Listing;
+
+/// For each setting that a closed vault could change: which vault, and why it's closed.
+#[derive(Clone, Debug, Default)]
+pub struct Unread {
+    pub recipients: Option<String>,
+    pub signing_key: Option<String>,
+    /// Only if the last backup went to another store, which is the path.
+    pub store: Option<(String, PathBuf)>,
+}
+
+impl Unread {
+    pub(crate) const HELP: &str = "pass the vault's password with `--vault-password-file FILE` or -J, or the setting with `-e NAME=VALUE`";
+}
+
+fn refuse(setting: &'static str, vault: &str, risk: String) -> Result<(), BackupError> {
+    Err(BackupError::UnreadSetting {
+        setting,
+        risk,
+        vault: vault.to_owned(),
+    })
+}
+
+impl Backups {
+    /// Fails if a new backup might be protected less than the last one.
+    pub(crate) fn check_protection(&self, listing: &Listing) -> Result<(), BackupError> {
+        let keys = self.keys();
+        if let Some((vault, last)) = &keys.unread.store {
+            let (last, next) = (last.display(), self.store().place().display());
+            return refuse(
+                "backup_store",
+                vault,
+                format!("the last backup went to `{last}`, but this one would go to `{next}`"),
+            );
+        }
+        if let Some(vault) = &keys.unread.recipients
+            && let Some(risk) = encryption_risk(listing, &keys.recipients)
+        {
+            return refuse("backup_recipients", vault, risk.to_owned());
+        }
+        self.check_signing(listing)
+    }
+
+    /// Fails if the last backup is signed, and the key may be in a closed vault.
+    pub(crate) fn check_signing(&self, listing: &Listing) -> Result<(), BackupError> {
+        match (
+            &self.keys().unread.signing_key,
+            &self.keys().signing_key,
+            newest_id(listing),
+        ) {
+            (Some(vault), None, Some(id))
+                if self.store().size(&format!("{id}/{SIGNATURE}"))?.is_some() =>
+            {
+                refuse(
+                    "backup_signing_key",
+                    vault,
+                    "the last backup is signed, but there is no key to sign with".to_owned(),
+                )
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn newest_id(listing: &Listing) -> Option<&String> {
+    let usable = listing.backups.first().map(|backup| &backup.id);
+    usable.or(listing.unusable.first().map(|backup| &backup.id))
+}
+
+fn encryption_risk(listing: &Listing, recipients: &[String]) -> Option<&'static str> {
+    let last = listing.backups.first().or(listing.others.first());
+    let unusable = listing.unusable.first().map(|backup| &backup.id);
+    if recipients.is_empty() && unusable > last.map(|backup| &backup.id) {
+        return Some(
+            "the last backup can't be read and may be encrypted, but this one wouldn't be",
+        );
+    }
+    match &last?.stored.recipients[..] {
+        [] => None,
+        _ if recipients.is_empty() => {
+            Some("the last backup is encrypted, but this one wouldn't be")
+        }
+        last => (BTreeSet::from_iter(last) != BTreeSet::from_iter(recipients))
+            .then_some("this backup would be encrypted for other keys than the last one"),
+    }
+}
