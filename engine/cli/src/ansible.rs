@@ -1,10 +1,12 @@
 //! What an Ansible repository says besides its inventory: `ansible.cfg`, `ANSIBLE_*`, and vault
 //! passwords.
 
+use std::any::TypeId;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use runbook_inventory::{AnsibleConfig, Context, Process, StdFiles, VaultId, Vaults};
 use secrecy::SecretString;
 
@@ -75,6 +77,29 @@ fn read_context(args: &VariableArgs) -> Result<Context, Failure> {
         process,
         config,
     })
+}
+
+/// Replaces `~` at the start of a path. A shell doesn't do that in `--option=~/file`.
+pub fn expand_home(path: &str) -> String {
+    let home = std::env::var("HOME").map(|home| ("HOME".to_owned(), home));
+    Process {
+        environment: home.into_iter().collect(),
+        ..Process::default()
+    }
+    .expand_home(path)
+}
+
+/// Makes each argument that is a path take `~`.
+pub fn with_home_paths(command: clap::Command) -> clap::Command {
+    let expand = |path: PathBuf| path.to_str().map(expand_home).map_or(path, PathBuf::from);
+    let command =
+        command.mut_args(
+            |arg| match arg.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+                true => arg.value_parser(PathBufValueParser::new().map(expand)),
+                false => arg,
+            },
+        );
+    command.mut_subcommands(with_home_paths)
 }
 
 /// The inventories that Ansible reads without `-i`.

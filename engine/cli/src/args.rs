@@ -51,7 +51,11 @@ impl InventoryArgs {
     /// Ansible's.
     pub fn sources(&self) -> Vec<String> {
         if !self.inventory.is_empty() {
-            return self.inventory.clone();
+            return self
+                .inventory
+                .iter()
+                .map(|name| ansible::expand_home(name))
+                .collect();
         }
         // One that this user can't see is reported when it's read.
         if std::fs::exists(DEFAULT_INVENTORY).unwrap_or(true) {

@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 
 use crate::args::{ConnectionArgs, InventoryArgs, MEMBER_GROUP, RunbookArgs, VariableArgs};
 use crate::library::EMBEDDED;
+use crate::secret_variables;
 
 /// The footer of a plan.
 pub fn footer(args: &RunbookArgs, plan: &Plan) -> Footer {
@@ -56,8 +57,11 @@ pub fn extra_flags(variables: &VariableArgs, is_secret: impl Fn(&str) -> bool) -
 /// A value of `-e`, masked from its first secret on: a secret may look like further pairs. A file
 /// (`@FILE`) is named, not read.
 fn without_secrets(given: &str, is_secret: impl Fn(&str) -> bool) -> String {
-    let is_secret =
-        |name: &str| is_secret(name) || name.starts_with("ansible_") && is_secret_name(name);
+    let is_secret = |name: &str| {
+        is_secret(name)
+            || secret_variables::is_masked(name)
+            || name.starts_with("ansible_") && is_secret_name(name)
+    };
     let pairs = inline_pairs(given);
     let Some((first, _)) = pairs.iter().find(|(name, _)| is_secret(name)) else {
         return given.to_owned();
@@ -217,7 +221,7 @@ pub fn plan_again(asked: &PlanRequest, file: &str) -> String {
     words.extend(asked.login.r#become.then(|| "-b".to_owned()));
     words.extend(asked.login.ask_become_pass.then(|| "-K".to_owned()));
     words.extend(["-o".to_owned(), quoted(file)]);
-    words.join(" ")
+    words.join(" ") + &secret_variables::flags()
 }
 
 /// `runbook exec FILE ...` for a saved plan. Secrets have to be passed again.
@@ -226,6 +230,7 @@ pub fn exec_saved(file: &str, digest: &str, secrets: &[String], args: &RunbookAr
     for name in secrets {
         command += &format!(" -e {name}=SECRET");
     }
+    command += &secret_variables::flags();
     if args.connection.ask_become_pass {
         command += " -K";
     }

@@ -37,7 +37,9 @@ pub fn read_with(
     let mut inventory = load_once(args)?;
     let arguments =
         inventory.add_extra_vars(&args.variables.extra, parameters, &StdFiles::default());
-    Ok((inventory, arguments.map_err(failure)?))
+    let arguments = arguments.map_err(failure)?;
+    crate::secret_variables::remember(&inventory, &arguments);
+    Ok((inventory, arguments))
 }
 
 /// A command reads its inventory for each plan, but scripts and plugins can be slow.
@@ -96,14 +98,19 @@ pub fn failure(errors: Errors) -> Failure {
     Failure::all(code, errors.into_problems())
 }
 
+pub fn parameters_of(runbook: &CheckedRunbook) -> Parameters {
+    let parameters = runbook.parameters().iter();
+    parameters
+        .map(|p| (p.name.value.clone(), *p.ty.item() == Type::Secret))
+        .collect()
+}
+
 /// Reads the inventories of a runbook, with the group of its members.
 pub fn read_for_runbook(
     args: &RunbookArgs,
     runbook: &CheckedRunbook,
 ) -> Result<(Inventory, Arguments), Failure> {
-    let parameters = runbook.parameters().iter();
-    let parameters = parameters.map(|p| (p.name.value.clone(), *p.ty.item() == Type::Secret));
-    let (mut inventory, arguments) = read_with(&args.inventory, Some(&parameters.collect()))?;
+    let (mut inventory, arguments) = read_with(&args.inventory, Some(&parameters_of(runbook)))?;
     if let Some(group) = &args.group {
         group_hosts(&inventory, group)?;
         inventory.set_member_group(group);

@@ -63,6 +63,7 @@ mod rehearsals;
 mod run_files;
 mod runbooks;
 mod runner;
+mod secret_variables;
 mod stored_runs;
 mod takeover;
 mod terminal;
@@ -72,7 +73,6 @@ mod version;
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use clap::error::{ContextKind, ContextValue};
 use runbook_world::{ASKPASS_VARIABLE, relay_question};
 
@@ -108,21 +108,24 @@ fn main() -> ExitCode {
         eprint!("{FIRST_STEPS}");
         return ExitCode::from(exit::USAGE);
     }
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        Err(error) => {
-            let tip = suggest_exec(&error).or_else(|| suggest_option(&error));
-            match tip.or_else(|| suggest_quotes(&error)) {
-                Some(tip) => eprintln!("error: {tip}"),
-                None => drop(error.print()),
+    let matches =
+        ansible::with_home_paths(<Cli as clap::CommandFactory>::command()).try_get_matches();
+    let cli =
+        match matches.and_then(|found| <Cli as clap::FromArgMatches>::from_arg_matches(&found)) {
+            Ok(cli) => cli,
+            Err(error) => {
+                let tip = suggest_exec(&error).or_else(|| suggest_option(&error));
+                match tip.or_else(|| suggest_quotes(&error)) {
+                    Some(tip) => eprintln!("error: {tip}"),
+                    None => drop(error.print()),
+                }
+                return ExitCode::from(if error.use_stderr() {
+                    exit::USAGE
+                } else {
+                    exit::OK
+                });
             }
-            return ExitCode::from(if error.use_stderr() {
-                exit::USAGE
-            } else {
-                exit::OK
-            });
-        }
-    };
+        };
     let environment = Environment::read();
     ticker::start(environment.stderr_is_terminal);
     match command::run(&cli.command, &environment) {

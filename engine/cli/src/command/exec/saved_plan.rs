@@ -141,7 +141,16 @@ fn is_fixed(what: &str, args: &ExecArgs, saved: &SavedPlan) -> Failure {
 /// `-e` has to give the plan's secrets, and no other parameter.
 fn check_secrets(inputs: &Inputs, args: &ExecArgs, saved: &SavedPlan) -> Result<(), Failure> {
     let (given, asked) = (&inputs.arguments, &saved.asked);
-    let is_fixed_name = |name: &&String| !asked.secrets.contains(name) && !args.fleet.is_unsaved;
+    // The file that has the secrets may also have the other parameters that the plan was made with.
+    let again =
+        runbook_plan::saved_arguments(&inputs.checked, given, &[], &*inputs.files).arguments;
+    let has_secrets = !asked.secrets.is_empty() || !inputs.extra.secret_variables.is_empty();
+    let is_repeated = |name: &str| {
+        has_secrets && again.contains_key(name) && again.get(name) == asked.arguments.get(name)
+    };
+    let is_fixed_name = |name: &&String| {
+        !asked.secrets.contains(name) && !is_repeated(name) && !args.fleet.is_unsaved
+    };
     if let Some(name) = given.keys().find(is_fixed_name) {
         return Err(is_fixed(
             &format!("parameters: omit `-e {name}=...`"),

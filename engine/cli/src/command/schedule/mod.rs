@@ -193,12 +193,19 @@ fn check_secrets(command: &[String], environment: &Environment) -> Result<(), Fa
     let runbook = runbook
         .map(|name| runbooks::read(name, environment))
         .transpose()?;
+    if !given.is_empty() {
+        crate::secret_variables::find(matches, runbook.as_ref());
+    }
     let is_secret = |name: &&String| {
         let mut all = runbook.iter().flat_map(|runbook| runbook.parameters());
         let parameter = all.find(|p| p.name.value == **name);
         // `resume` only takes secrets.
         parameter.map_or_else(
-            || is_secret_name(name) || command[0] == "resume",
+            || {
+                is_secret_name(name)
+                    || crate::secret_variables::is_masked(name)
+                    || command[0] == "resume"
+            },
             |p| *p.ty.item() == Type::Secret,
         )
     };
