@@ -83,7 +83,9 @@ fn cluster_backups_are_neither_weakened_nor_removed_by_a_closed_vault() {
     prune(&[]).assert_stderr(10, &["`backup_keep` may be set in group_vars/etcd"]);
     prune(&["-ebackup_keep='daily 1d'"]).assert_stderr(10, &["the last backup is signed"]);
     assert_eq!(count(), 2);
-    backup(&[recipients, "-ebackup_signing_key=key"]).assert_stderr(0, &[]);
+    let signed = "-ebackup_signing_key=key";
+    backup(&[recipients, signed, "-ebackup_secrets=true"]).assert_stderr(0, &[]);
+    backup(&[recipients, signed]).assert_stderr(10, &["includes the cluster's secrets"]);
 
     fs::create_dir(sandbox.path().join("elsewhere")).unwrap();
     sandbox.write("group_vars/etcd", STORE);

@@ -13,6 +13,8 @@ use crate::listing::Listing;
 pub struct Unread {
     pub recipients: Option<String>,
     pub signing_key: Option<String>,
+    /// Only if it seems to be off.
+    pub secrets: Option<String>,
     /// Only if the last backup went to another store, which is the path.
     pub store: Option<(String, PathBuf)>,
 }
@@ -45,6 +47,15 @@ impl Backups {
             && let Some(risk) = encryption_risk(listing, &keys.recipients)
         {
             return refuse("backup_recipients", vault, risk.to_owned());
+        }
+        if let Some(vault) = &keys.unread.secrets
+            && listing
+                .backups
+                .first()
+                .is_some_and(|last| last.manifest.secrets.is_some())
+        {
+            let risk = "the last backup includes the cluster's secrets, but this one wouldn't";
+            return refuse("backup_secrets", vault, risk.to_owned());
         }
         self.check_signing(listing)
     }

@@ -134,6 +134,11 @@ pub fn keys(settings: &BackupSettings) -> BackupKeys {
         unread: Unread {
             recipients: settings.unknown.recipients.clone(),
             signing_key: settings.unknown.signing_key.clone(),
+            secrets: settings
+                .unknown
+                .secrets
+                .clone()
+                .filter(|_| !settings.secrets),
             store: None,
         },
         memory: MEMORY.clone(),

@@ -42,6 +42,7 @@ pub struct UnknownSettings {
     pub keep: Option<String>,
     pub recipients: Option<String>,
     pub signing_key: Option<String>,
+    pub secrets: Option<String>,
 }
 
 impl Inventory {
@@ -80,6 +81,7 @@ impl Inventory {
                 keep: hidden("backup_keep"),
                 recipients: hidden("backup_recipients"),
                 signing_key: hidden("backup_signing_key"),
+                secrets: hidden("backup_secrets"),
             },
             store: store.map(|path| match path.contains("://") {
                 true => path.into(),
