@@ -11,9 +11,11 @@
 mod diff;
 mod keyspace;
 mod namespace;
+mod teardown;
 mod usage;
 
 pub use diff::{Difference, differences};
 pub use keyspace::{Keyspace, Selection};
-pub use namespace::{NamespaceError, Unreadable};
+pub use namespace::{FoundNamespace, NamespaceError, Unreadable};
+pub use teardown::DeletedObject;
 pub use usage::{Grouping, Measure, Usage, largest};

@@ -1,9 +1,10 @@
 //! Collects what a namespace of Kubernetes held, also if it was deleted since.
 
 use runbook_kubernetes::{DecodeError, NamespaceContent, Object, is_object};
-use runbook_snapshot::{KeyVersion, ReadError};
+use runbook_snapshot::{KeySummary, KeyVersion, ReadError};
 
 use crate::keyspace::{Keyspace, Selection};
+use crate::teardown::DeletedObject;
 
 #[derive(Debug, thiserror::Error)]
 pub enum NamespaceError {
@@ -25,6 +26,18 @@ pub enum NamespaceError {
 
 /// A key whose object can't be decoded, and why.
 pub type Unreadable = (Box<[u8]>, DecodeError);
+
+#[derive(Debug, Default)]
+pub struct FoundNamespace {
+    pub content: NamespaceContent,
+    pub unreadable: Vec<Unreadable>,
+    /// Deleted objects that are in the content, in the order of their deletion.
+    pub deleted_first: Vec<DeletedObject>,
+    /// Deleted objects that aren't in the content, in the same order.
+    pub deleted_earlier: Vec<DeletedObject>,
+    /// The snapshot's oldest revision, if the teardown may have begun before it.
+    pub unknown_before: Option<i64>,
+}
 
 impl Keyspace<'_> {
     /// The last revision before the most recent deletion of a namespace began. Kubernetes first gives
@@ -63,44 +76,72 @@ impl Keyspace<'_> {
         }
     }
 
-    /// The namespace at this revision, and the keys in it that can't be read.
+    /// The namespace at this revision. With `undoes_teardown`, it also has the objects that were
+    /// deleted since someone last created one.
     ///
     /// # Errors
     /// If it doesn't exist then, or is being deleted.
     pub fn namespace_content(
         self,
         namespace: &str,
-    ) -> Result<(NamespaceContent, Vec<Unreadable>), NamespaceError> {
+        undoes_teardown: bool,
+    ) -> Result<FoundNamespace, NamespaceError> {
         self.check_alive(namespace)?;
         let selection = Selection {
             namespace: Some(namespace.to_owned()),
             ..Selection::default()
         };
-        let (mut content, mut unreadable) = (NamespaceContent::default(), Vec::new());
-        for found in self.live_keys(&selection) {
-            let (key, version) = found?;
+        let mut found = FoundNamespace::default();
+        for live in self.live_keys(&selection) {
+            let (key, version) = live?;
             match self.object(&key, &version)? {
-                Ok(object) => content.objects.push(object),
-                Err(error) => unreadable.push((key, error)),
+                Ok(object) => found.content.objects.push(object),
+                Err(error) => found.unreadable.push((key, error)),
             }
         }
-        for found in self.history.keys(self.revision, is_shared) {
-            let summary = found?;
-            if let Some(version) = summary.live() {
-                content
-                    .shared
-                    .extend(self.object(&summary.key, version)?.ok());
+        let start = found.add_deleted(self.last_versions(&selection)?, undoes_teardown);
+        let oldest = self.history.oldest_revision();
+        found.unknown_before = (undoes_teardown && start < oldest).then_some(oldest);
+        self.add_shared(&mut found)?;
+        self.add_later_state(&mut found.content, start)?;
+        Ok(found)
+    }
+
+    /// Includes deleted ones: a teardown may have removed them before the namespace.
+    fn add_shared(self, found: &mut FoundNamespace) -> Result<(), ReadError> {
+        for summary in self.history.keys(self.revision, is_shared) {
+            let KeySummary { key, last_put, .. } = summary?;
+            let Some(version) = last_put else { continue };
+            let name = key.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+            match self.object(&key, &version)? {
+                Ok(object) => found.content.shared.push(object),
+                Err(error) if found.content.depends_on(&String::from_utf8_lossy(name)) => {
+                    found.unreadable.push((key, error));
+                }
+                Err(_) => {}
             }
         }
-        for found in self.history.keys(self.history.revision(), is_shared) {
-            let summary = found?;
-            if let (Some(_), Some(version)) = (summary.deleted_at, &summary.last_put) {
-                content
-                    .deleted_since
-                    .extend(self.object(&summary.key, version)?.ok());
+        Ok(())
+    }
+
+    /// What has become of the objects outside of namespaces. If a later version can't be decoded,
+    /// the export is like one from an earlier backup: its commands ask the cluster.
+    fn add_later_state(self, content: &mut NamespaceContent, since: i64) -> Result<(), ReadError> {
+        for summary in self.history.keys(self.history.revision(), |_| true) {
+            let summary = summary?;
+            let objects = match (is_shared(&summary.key), summary.deleted_at) {
+                (true, None) => &mut content.remaining,
+                (true, Some(_)) => &mut content.deleted_since,
+                (false, Some(at)) if at > since && self.namespace(&summary)?.is_none() => {
+                    &mut content.deleted_since
+                }
+                (false, _) => continue,
+            };
+            if let Some(version) = &summary.last_put {
+                objects.extend(self.object(&summary.key, version)?.ok());
             }
         }
-        Ok((content, unreadable))
+        Ok(())
     }
 
     fn check_alive(self, namespace: &str) -> Result<(), NamespaceError> {
@@ -124,7 +165,7 @@ impl Keyspace<'_> {
         Err(problem)
     }
 
-    fn object(
+    pub(crate) fn object(
         self,
         key: &[u8],
         version: &KeyVersion,

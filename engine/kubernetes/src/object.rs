@@ -100,12 +100,20 @@ impl Object {
         self.text("/metadata/name")
     }
 
-    pub(crate) fn uid(&self) -> &str {
+    pub(crate) fn namespace(&self) -> &str {
+        self.text("/metadata/namespace")
+    }
+
+    pub fn is_namespace(&self) -> bool {
+        self.built_in_kind() == "Namespace"
+    }
+
+    pub fn uid(&self) -> &str {
         self.text("/metadata/uid")
     }
 
     /// Such as `Deployment/web`.
-    pub(crate) fn title(&self) -> String {
+    pub fn title(&self) -> String {
         format!("{}/{}", self.kind(), self.name())
     }
 

@@ -4,11 +4,13 @@ use serde_json::Value;
 
 use crate::object::Object;
 
-const METADATA: [&str; 7] = [
+const METADATA: [&str; 9] = [
     "uid",
     "resourceVersion",
     "generation",
     "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
     "selfLink",
     "managedFields",
     "ownerReferences",

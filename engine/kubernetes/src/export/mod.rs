@@ -4,8 +4,10 @@
 //! afterward: the export also has patches, and the commands that apply them. These commands only name
 //! files of the export, so nothing from an object becomes a word of the shell.
 
+mod content;
 mod manifest;
 mod selection;
+mod volumes;
 
 use std::collections::BTreeMap;
 
@@ -14,15 +16,10 @@ use serde_json::{Value, json};
 use crate::object::Object;
 use crate::text::{to_json, to_yaml};
 
-#[derive(Debug, Default)]
-pub struct NamespaceContent {
-    /// The namespace, and the objects in it.
-    pub objects: Vec<Object>,
-    /// All volumes and CustomResourceDefinitions of that time.
-    pub shared: Vec<Object>,
-    /// Those of them that are known to be deleted by now.
-    pub deleted_since: Vec<Object>,
-}
+pub use content::NamespaceContent;
+
+/// The API server gives each namespace this label.
+const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 #[derive(Debug, Default)]
 pub struct Export {
@@ -48,19 +45,19 @@ pub fn export(content: &NamespaceContent, directory: &str) -> Export {
     };
     let created = exporter.select();
     exporter.add_definitions(&created);
-    exporter
-        .export
-        .commands
-        .push(format!("kubectl create -f {directory}"));
     for object in &created {
         exporter.add_manifest(object);
     }
+    // If a volume can't be had, nothing is in the namespace yet, and the commands can run again.
     for object in &created {
-        exporter.release_volume(object);
+        exporter.reserve_volume(object);
+    }
+    exporter.create(&created);
+    for object in &created {
         exporter.restore_status(object);
         exporter.link_owners(object);
     }
-    exporter.patch_default_account();
+    exporter.add_deleted_outside();
     exporter.export
 }
 
@@ -133,13 +130,6 @@ impl<'a> Exporter<'a> {
         })
     }
 
-    fn is_deleted(&self, shared: &Object) -> bool {
-        self.content
-            .deleted_since
-            .iter()
-            .any(|deleted| deleted.uid() == shared.uid())
-    }
-
     /// `kubectl` looks up all kinds before it creates anything, so definitions need a command of their
     /// own. Deleting a namespace leaves them alone.
     fn add_definitions(&mut self, created: &[&Object]) {
@@ -150,7 +140,7 @@ impl<'a> Exporter<'a> {
         for definition in used.into_values() {
             let path = self.add_yaml("cluster/", definition, manifest::of(definition));
             self.export.commands.extend([
-                format!("kubectl get -f {path} -o name || kubectl create -f {path}"),
+                create_if_missing(&path),
                 format!("kubectl wait -f {path} --for condition=established"),
             ]);
         }
@@ -164,14 +154,12 @@ impl<'a> Exporter<'a> {
                 .into_iter()
                 .for_each(|status| manifest.json["status"] = status);
         }
-        if let Some(volume) = self
-            .volume_of(object)
-            .filter(|volume| self.is_deleted(volume))
-        {
+        if self.has_lost_disk(object) {
             manifest.remove("/spec", "volumeName");
+        }
+        if selection::loses_old_pods(object) {
             self.export.warnings.push(format!(
-                "{} was deleted, so {} asks for a new, empty volume",
-                volume.title(),
+                "{} hadn't finished a rollout: all of its pods come back with the newest template",
                 object.title()
             ));
         }
@@ -186,33 +174,46 @@ impl<'a> Exporter<'a> {
         self.paths.insert(object.uid(), path);
     }
 
-    fn volume_of(&self, claim: &Object) -> Option<&'a Object> {
-        let mut volumes = self.content.shared.iter();
-        volumes.find(|volume| {
-            claim.kind() == "PersistentVolumeClaim"
-                && volume.kind() == "PersistentVolume"
-                && volume.name() == claim.text("/spec/volumeName")
-        })
+    /// Creates the namespace, then its default account, and then the other objects.
+    fn create(&mut self, created: &[&Object]) {
+        let path = |object: &&Object| self.paths.get(object.uid());
+        let (namespaces, others): (Vec<&Object>, Vec<_>) =
+            created.iter().partition(|object| object.is_namespace());
+        let has_label = |object: &Object| object.json["metadata"]["labels"][NAME_LABEL].is_string();
+        let files = match created.iter().all(|o| has_label(o) == o.is_namespace()) {
+            true => format!(" -f {} -l '!{NAME_LABEL}'", self.directory),
+            false => others
+                .iter()
+                .filter_map(path)
+                .flat_map(|path| [" -f ", path])
+                .collect(),
+        };
+        let first = namespaces.iter().filter_map(path);
+        self.export
+            .commands
+            .extend(first.map(|path| create_if_missing(path)));
+        self.create_default_account();
+        if !others.is_empty() {
+            self.export.commands.push(format!("kubectl create{files}"));
+        }
     }
 
-    /// The volume is still reserved for the uid of the old claim, so the new one would stay Pending.
-    fn release_volume(&mut self, claim: &Object) {
-        let Some(volume) = self.volume_of(claim).filter(|v| !self.is_deleted(v)) else {
+    /// Roles and webhooks affect the whole cluster, so the operator decides whether they come back.
+    fn add_deleted_outside(&mut self) {
+        let content = self.content;
+        let Some(namespace) = content.objects.iter().find(|o| o.is_namespace()) else {
             return;
         };
-        let mut manifest = manifest::of(volume);
-        for name in ["uid", "resourceVersion"] {
-            manifest.remove("/spec/claimRef", name);
-        }
-        let path = self.add_yaml("cluster/", volume, manifest);
-        let patch = json!({"spec": {"claimRef": {"uid": null, "resourceVersion": null}}});
-        self.patch(volume, &path, "", &patch);
-        if volume.text("/spec/persistentVolumeReclaimPolicy") == "Delete" {
-            self.export.warnings.push(format!(
-                "{} has the reclaim policy Delete. If it is gone, remove `volumeName` from the manifest of {}",
-                volume.title(),
-                claim.title()
-            ));
+        for object in &content.deleted_since {
+            let is_handled = content.shared.iter().any(|o| o.uid() == object.uid())
+                && content.depends_on(object.name());
+            if object.serves(namespace.name()) && !is_handled {
+                let path = self.add_yaml("cluster/", object, manifest::of(object));
+                self.export.warnings.push(format!(
+                    "{} was deleted, too, and isn't in the namespace. To bring it back, run `kubectl create -f {path}`",
+                    object.title()
+                ));
+            }
         }
     }
 
@@ -276,25 +277,19 @@ impl<'a> Exporter<'a> {
         }
     }
 
-    /// Kubernetes creates the account itself, but without what was added to it.
-    fn patch_default_account(&mut self) {
+    /// A pod takes pull secrets and other settings from its account only once, when it is created.
+    /// Kubernetes creates this account, too, but without what was added to it, and may be faster.
+    fn create_default_account(&mut self) {
         let mut objects = self.content.objects.iter();
-        let Some(account) = objects.find(|object| selection::is_default_account(object)) else {
-            return;
-        };
-        let manifest = manifest::of(account);
-        let added = [
-            "/imagePullSecrets",
-            "/automountServiceAccountToken",
-            "/secrets",
-        ];
-        let mut added = added
-            .iter()
-            .chain(&["/metadata/labels", "/metadata/annotations"]);
-        if added.any(|pointer| manifest.json.pointer(pointer).is_some()) {
-            let path = self.add_yaml("patches/", account, manifest);
-            let command = format!("kubectl patch -f {path} --type merge --patch-file {path}");
-            self.export.commands.push(command);
+        if let Some(account) = objects.find(|object| selection::is_default_account(object)) {
+            let path = self.add_yaml("patches/", account, manifest::of(account));
+            self.export.commands.push(format!(
+                "kubectl create -f {path} 2>/dev/null || kubectl patch -f {path} --type merge --patch-file {path}"
+            ));
         }
     }
+}
+
+fn create_if_missing(path: &str) -> String {
+    format!("kubectl get -f {path} -o name 2>/dev/null || kubectl create -f {path}")
 }

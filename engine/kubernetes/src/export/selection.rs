@@ -17,9 +17,10 @@ const ORDER: [&str; 20] = [
     "Service",
     "*",
     "DaemonSet",
+    // A paused Deployment would scale up the first of its ReplicaSets before the second one exists.
+    "ReplicaSet",
     "Deployment",
     "StatefulSet",
-    "ReplicaSet",
     "ReplicationController",
     "CronJob",
     "Job",
@@ -59,7 +60,9 @@ pub(super) fn why_left_out(object: &Object, all: &[Object]) -> Option<&'static s
         Some("they were already being deleted")
     } else if matches!(object.built_in_kind(), "Event" | "Lease") {
         Some("they only describe that moment")
-    } else if is_made_by_kubernetes(object, all) {
+    } else if is_uninstall_hook(object) {
+        Some("they are hooks that uninstall an application")
+    } else if is_made_by_kubernetes(object, all) && !has_paused_owner(object, all) {
         Some("Kubernetes makes them again")
     } else if has_finished(object) {
         Some("they had finished, and would run again")
@@ -89,6 +92,39 @@ fn is_made_by_kubernetes(object: &Object, all: &[Object]) -> bool {
         || is_default_account(object)
         || kind == "ConfigMap" && object.name() == "kube-root-ca.crt"
         || kind == "Endpoints" && all.iter().any(selects_pods)
+}
+
+fn is_paused(object: &Object) -> bool {
+    object.json["spec"]["paused"] == true && object.built_in_kind() == "Deployment"
+}
+
+/// A paused Deployment makes no ReplicaSet, and its template may never have been rolled out.
+fn has_paused_owner(object: &Object, all: &[Object]) -> bool {
+    object.built_in_kind() == "ReplicaSet"
+        && all.iter().any(|owner| {
+            is_paused(owner) && !owner.is_being_deleted() && object.is_controlled_by(owner)
+        })
+}
+
+/// Whether some pods had an earlier template, which the object's controller won't use again.
+pub(super) fn loses_old_pods(object: &Object) -> bool {
+    let count = |name: &str| object.json["status"][name].as_i64().unwrap_or(0);
+    match object.built_in_kind() {
+        "Deployment" | "StatefulSet" => {
+            !is_paused(object) && count("updatedReplicas") < count("replicas")
+        }
+        "DaemonSet" => count("updatedNumberScheduled") < count("currentNumberScheduled"),
+        _ => false,
+    }
+}
+
+/// Whether Helm or Argo CD only creates it to remove an application. Such a Job may erase data.
+fn is_uninstall_hook(object: &Object) -> bool {
+    ["helm.sh", "argocd.argoproj.io"].iter().any(|tool| {
+        let events = object.text(&format!("/metadata/annotations/{tool}~1hook"));
+        let mut events = events.split(',').map(str::trim);
+        events.all(|event| event.to_ascii_lowercase().ends_with("delete"))
+    })
 }
 
 fn has_finished(object: &Object) -> bool {

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use runbook_keys::{NamespaceError, Unreadable};
+use runbook_keys::{DeletedObject, FoundNamespace, NamespaceError, Unreadable};
 use runbook_kubernetes::{Export, export};
 use runbook_model::shell::quote;
 use runbook_report::text::escape;
@@ -51,20 +51,24 @@ pub fn run(args: &ExportArgs, environment: &Environment) -> CommandResult {
         let help = "remove it, or name another directory with -o".to_owned();
         return Err(Failure::input(format!("`{shown}` already exists"), help));
     }
-    let (content, unreadable, revision) =
-        args.source.read(environment, |source, mut keyspace| {
-            let failed = |error| failure(args, source, error);
-            if args.before_deletion {
-                keyspace.revision = keyspace.before_deletion(&args.namespace).map_err(failed)?;
-            }
-            let (content, unreadable) = keyspace
-                .namespace_content(&args.namespace)
-                .map_err(failed)?;
-            Ok((content, unreadable, keyspace.revision))
-        })?;
-    check_readable(&unreadable, args.skip_unreadable)?;
+    let (found, revision) = args.source.read(environment, |source, mut keyspace| {
+        let failed = |error| failure(args, source, error);
+        if args.before_deletion {
+            keyspace.revision = keyspace.before_deletion(&args.namespace).map_err(failed)?;
+        }
+        let found = keyspace
+            .namespace_content(&args.namespace, args.before_deletion)
+            .map_err(failed)?;
+        Ok((found, keyspace.revision))
+    })?;
+    check_readable(&found.unreadable, args.skip_unreadable)?;
     let directory = quote(&out.display().to_string());
-    let export = export(&content, &directory);
+    let mut export = export(&found.content, &directory);
+    export.warnings.extend(deletion_warnings(&found, revision));
+    if !found.deleted_earlier.is_empty() {
+        let names = titles(&found.deleted_earlier);
+        export.left_out.insert("they were deleted earlier", names);
+    }
     write(&out, &export).map_err(|error| {
         let help = "name a directory in a place that you can write to".to_owned();
         Failure::input(format!("cannot write `{shown}`: {error}"), help)
@@ -86,6 +90,26 @@ pub fn run(args: &ExportArgs, environment: &Environment) -> CommandResult {
     );
     print(&(export.commands.join("\n") + "\n"))?;
     Ok(exit::OK)
+}
+
+fn titles(objects: &[DeletedObject]) -> Vec<String> {
+    objects.iter().map(|object| object.title.clone()).collect()
+}
+
+/// Only the operator knows which deletions were meant, so each warning names the other choice.
+fn deletion_warnings(found: &FoundNamespace, revision: i64) -> Vec<String> {
+    let first = found.deleted_first.first().map(|_| format!(
+        "these objects were deleted before the namespace, and come back with it: {}. To leave them out, use `--revision {revision}` instead of --before-deletion",
+        first_names(&titles(&found.deleted_first))
+    ));
+    let earlier = found.deleted_earlier.first().map(|first| format!(
+        "the objects that were deleted earlier don't come back. `--revision {}` exports the namespace as it was before the first of them, {}, was deleted",
+        first.revision, first.title
+    ));
+    let unknown = found.unknown_before.map(|oldest| format!(
+        "the snapshot has no trace of objects that were deleted before revision {oldest}. If any are missing, use an earlier backup, without --before-deletion"
+    ));
+    [first, earlier, unknown].into_iter().flatten().collect()
 }
 
 fn first_names(names: &[String]) -> String {
