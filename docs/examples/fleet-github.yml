@@ -17,6 +17,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # The runner with the label `eu` runs the clusters `eu-*`.
+  REGIONS: '["eu", "us", "ap"]'
+
 jobs:
   # A pull request can contain any code, so this job has no keys, and reaches no cluster.
   check:
@@ -34,6 +38,8 @@ jobs:
     runs-on: [self-hosted, etcd-planner]
     outputs:
       digest: ${{ steps.plan.outputs.digest }}
+      regions: ${{ steps.plan.outputs.regions }}
+      workers: ${{ steps.plan.outputs.workers }}
     steps:
       - uses: actions/checkout@v4
       - id: plan
@@ -44,7 +50,11 @@ jobs:
             --waves 1,10%,rest --bake 2h -o upgrade.plan --format markdown >>"$GITHUB_STEP_SUMMARY"
           # There is a job for each wave below. Stages add waves.
           head -n 1 upgrade.plan | jq -e 'all(.content.clusters[]; .wave <= 3)'
-          echo "digest=$(head -n 1 upgrade.plan | jq -r .sha256)" >>"$GITHUB_OUTPUT"
+          {
+            echo "digest=$(head -n 1 upgrade.plan | jq -r .sha256)"
+            echo "regions=$REGIONS"
+            echo "workers=$(echo "$REGIONS" | jq -r 'map(. + "-*") | join(",")')"
+          } >>"$GITHUB_OUTPUT"
       - uses: actions/upload-artifact@v4
         with:
           name: plan
@@ -52,6 +62,7 @@ jobs:
           retention-days: 7
 
   # Each job ends once its clusters have baked. After a failure, rerun the failed jobs.
+  # --workers fails if a cluster is in no region. Exit code 11 means that another region goes first.
   wave-1:
     needs: plan
     environment: etcd-production
@@ -60,43 +71,61 @@ jobs:
       # A job that is cancelled leaves its clusters half done until it runs again.
       fail-fast: false
       matrix:
-        region: [eu, us, ap]
+        region: ${{ fromJSON(needs.plan.outputs.regions) }}
     runs-on: [self-hosted, "${{ matrix.region }}"]
     env:
       CLUSTERS: ${{ matrix.region }}-*
       DIGEST: ${{ needs.plan.outputs.digest }}
+      WORKERS: ${{ needs.plan.outputs.workers }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: runbook exec upgrade.plan --digest "$DIGEST" --cluster "$CLUSTERS" --wave 1 --yes
+      - run: |
+          until runbook exec upgrade.plan --digest "$DIGEST" --cluster "$CLUSTERS" --workers "$WORKERS" --wave 1 --yes; do
+            code=$?
+            [ "$code" = 11 ] || exit "$code"
+            sleep 30
+          done
 
   wave-2:
     needs: [plan, wave-1]
     environment: etcd-production
     timeout-minutes: 720
-    strategy: {fail-fast: false, matrix: {region: [eu, us, ap]}}
+    strategy: {fail-fast: false, matrix: {region: "${{ fromJSON(needs.plan.outputs.regions) }}"}}
     runs-on: [self-hosted, "${{ matrix.region }}"]
     env:
       CLUSTERS: ${{ matrix.region }}-*
       DIGEST: ${{ needs.plan.outputs.digest }}
+      WORKERS: ${{ needs.plan.outputs.workers }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: runbook exec upgrade.plan --digest "$DIGEST" --cluster "$CLUSTERS" --wave 2 --yes
+      - run: |
+          until runbook exec upgrade.plan --digest "$DIGEST" --cluster "$CLUSTERS" --workers "$WORKERS" --wave 2 --yes; do
+            code=$?
+            [ "$code" = 11 ] || exit "$code"
+            sleep 30
+          done
 
   wave-3:
     needs: [plan, wave-2]
     environment: etcd-production
     timeout-minutes: 720
-    strategy: {fail-fast: false, matrix: {region: [eu, us, ap]}}
+    strategy: {fail-fast: false, matrix: {region: "${{ fromJSON(needs.plan.outputs.regions) }}"}}
     runs-on: [self-hosted, "${{ matrix.region }}"]
     env:
       CLUSTERS: ${{ matrix.region }}-*
       DIGEST: ${{ needs.plan.outputs.digest }}
+      WORKERS: ${{ needs.plan.outputs.workers }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with: {name: plan}
-      - run: runbook exec upgrade.plan --digest "$DIGEST" --cluster "$CLUSTERS" --wave 3 --yes
+      - run: |
+          until runbook exec upgrade.plan --digest "$DIGEST" --cluster "$CLUSTERS" --workers "$WORKERS" --wave 3 --yes; do
+            code=$?
+            [ "$code" = 11 ] || exit "$code"
+            sleep 30
+          done

@@ -47,9 +47,23 @@ plan:
   parallel:
     matrix:
       - REGION: [eu, us, ap]
+  variables:
+    # One pattern for each region above. The jobs fail if a cluster matches no pattern.
+    WORKERS: eu-*,us-*,ap-*
   tags: [$REGION]
   script:
-    - runbook exec upgrade.plan --digest "$DIGEST" --cluster "$REGION-*" --wave "$WAVE" --yes
+    - |
+      patterns=$(echo "$WORKERS" | tr , '\n')
+      if [ "$(echo "$patterns" | wc -l)" -ne "$CI_NODE_TOTAL" ] || ! echo "$patterns" | grep -qxF "$REGION-*"; then
+        echo "WORKERS must have one pattern for each REGION" >&2
+        exit 1
+      fi
+      # Exit code 11 means that another region goes first.
+      until runbook exec upgrade.plan --digest "$DIGEST" --cluster "$REGION-*" --workers "$WORKERS" --wave "$WAVE" --yes; do
+        code=$?
+        [ "$code" = 11 ] || exit "$code"
+        sleep 30
+      done
 
 wave-1:
   extends: .wave

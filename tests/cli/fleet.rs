@@ -3,6 +3,7 @@
 mod input;
 mod real;
 mod review;
+mod sites;
 mod waves;
 
 use std::fs;

@@ -10,7 +10,7 @@ use crate::support::CommandOutput;
 
 /// Appends its cluster's name to the file `log`. It fails, or hangs, while a file with that name
 /// and the ending `.fails` or `.hangs` exists.
-const MARK: &str = r#"runbook mark {
+pub const MARK: &str = r#"runbook mark {
   about   "Leaves a mark."
   edition 1
   param dir: path = "."

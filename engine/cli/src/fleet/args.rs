@@ -80,7 +80,11 @@ impl SkipArgs {
 }
 
 /// The positions of the names that match any pattern in these lists.
-fn matching(option: &str, lists: &[String], names: &[&str]) -> Result<BTreeSet<usize>, Failure> {
+pub fn matching(
+    option: &str,
+    lists: &[String],
+    names: &[&str],
+) -> Result<BTreeSet<usize>, Failure> {
     let mut all = BTreeSet::new();
     for pattern in lists.iter().flat_map(|list| list.split(',')) {
         let matches = |at: &usize| match pattern.contains(['*', '?', '[']) {

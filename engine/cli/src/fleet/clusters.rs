@@ -311,14 +311,3 @@ fn check_distinct(clusters: &[FleetCluster]) -> Result<(), Failure> {
         None => Ok(()),
     }
 }
-
-/// Refuses if two of these clusters, given by ID and name, are the same one.
-pub fn check_cluster_ids<'a>(ids: impl IntoIterator<Item = (u64, &'a str)>) -> Result<(), Failure> {
-    match first_duplicate(ids) {
-        Some((id, a, b)) => Err(Failure::input(
-            escape(&format!("`{a}` and `{b}` have the same cluster ID, {id:x}")),
-            "their inventories probably lead to the same members: correct one of them, or leave it out of the fleet".to_owned(),
-        )),
-        None => Ok(()),
-    }
-}

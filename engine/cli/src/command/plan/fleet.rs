@@ -23,8 +23,8 @@ use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
 use crate::fleet::{
-    Fleet, FleetArgs, FleetCluster, PlannedFleet, SkipArgs, check_cluster_ids, has_outage,
-    only_saves_snapshots, placement, seconds, summary_of,
+    ClusterIdentity, DistinctClusters, Fleet, FleetArgs, FleetCluster, PlannedFleet, SkipArgs,
+    has_outage, only_saves_snapshots, placement, seconds, summary_of,
 };
 use crate::planning::{Inputs, unreachable_failure};
 use crate::real_hosts::{PlannedRun, exit_code, make_plan};
@@ -154,13 +154,13 @@ impl FleetRequest<'_> {
         let mut planned = PlannedFleet::new(self.empty_plan(&checked, environment));
         planned.plan.skipped = self.take_skipped(&mut fleet)?;
         let outcomes = fleet.each(|cluster, environment| self.plan_cluster(cluster, environment));
-        let (mut runs, mut ids) = (BTreeMap::new(), Vec::new());
+        let (mut runs, mut seen) = (BTreeMap::new(), DistinctClusters::default());
         for outcome in outcomes {
             outcome.print_stderr();
             let name = outcome.name;
             match outcome.result {
                 Ok((id, plan)) => {
-                    ids.extend(id.map(|id| (id, name.clone())));
+                    seen.add(&name, id)?;
                     match plan {
                         ClusterPlan::NothingToDo(reason) => {
                             planned.plan.nothing_to_do.push(LeftOut { name, reason });
@@ -180,7 +180,6 @@ impl FleetRequest<'_> {
                 Err(failure) => planned.refuse(name, failure),
             }
         }
-        check_cluster_ids(ids.iter().map(|(id, name)| (*id, name.as_str())))?;
         let waves = self.waves.waves.clone().unwrap_or_default();
         waves.assign(&mut planned.plan.clusters);
         let in_order = planned
@@ -258,7 +257,7 @@ impl FleetRequest<'_> {
         &self,
         cluster: &FleetCluster,
         environment: &Environment,
-    ) -> Result<(Option<u64>, ClusterPlan), Failure> {
+    ) -> Result<(Option<ClusterIdentity>, ClusterPlan), Failure> {
         let args = save::with_absolute_paths(&cluster.runbook_args(self.runbook), environment)?;
         let inputs = Inputs::read(&args, self.valid_ms.is_none(), environment)?;
         // They may also come from a file.
@@ -271,7 +270,7 @@ impl FleetRequest<'_> {
             let unfinished = planned.unfinished_run(&args).await;
             Ok((planned, unfinished))
         })?;
-        let (plan, id) = (&planned.plan, planned.view.cluster.main_cluster_id());
+        let (plan, id) = (&planned.plan, ClusterIdentity::of(&planned.view));
         check_ready(&planned, cluster, &inputs)?;
         if plan.converged.is_some() || !plan.has_changes() {
             let reason = plan

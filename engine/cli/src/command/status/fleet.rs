@@ -11,14 +11,14 @@ use crate::environment::Environment;
 use crate::examination::examine;
 use crate::exit;
 use crate::failure::Failure;
-use crate::fleet::{Fleet, FleetCluster, check_cluster_ids, summary_of};
+use crate::fleet::{ClusterIdentity, DistinctClusters, Fleet, FleetCluster, summary_of};
 use crate::output::{print, print_json};
 use crate::runner;
 
 /// What is kept of a cluster: whole views would need too much memory.
 struct ClusterStatus {
     row: StatusRow,
-    id: Option<u64>,
+    id: Option<ClusterIdentity>,
     json: Option<Json>,
     samples: Option<StatusSamples>,
 }
@@ -41,10 +41,10 @@ pub fn run(args: &StatusArgs, environment: &Environment) -> CommandResult {
         all.push((cluster, status));
     }
     all.sort_by_key(|(_, status)| status.row.concern);
-    let ids = all
-        .iter()
-        .filter_map(|(c, s)| Some((s.id?, c.name.as_str())));
-    let distinct = check_cluster_ids(ids);
+    let mut seen = DistinctClusters::default();
+    let distinct = all
+        .iter_mut()
+        .try_for_each(|(cluster, status)| seen.add(&cluster.name, status.id.take()));
     let code = match all.first().map(|(_, status)| status.row.concern) {
         Some(Concern::NoQuorum) => exit::REFUSED,
         Some(Concern::Unknown) => exit::UNREACHABLE,
@@ -75,7 +75,7 @@ async fn status_of(
     };
     Ok(ClusterStatus {
         row,
-        id: view.cluster.main_cluster_id(),
+        id: ClusterIdentity::of(view),
         json,
         samples: (args.format == StatusFormat::Prometheus)
             .then(|| samples(&examination, environment)),

@@ -15,7 +15,7 @@ use crate::command::exec::{ExecArgs, plan_and_run};
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::fleet::{Fleet, FleetCluster, Interrupt, Outcomes, check_cluster_ids};
+use crate::fleet::{ClusterIdentity, DistinctClusters, Fleet, FleetCluster, Interrupt, Outcomes};
 use crate::real_hosts::PlannedRun;
 
 /// Each backup needs a core, and room for a snapshot on this machine.
@@ -61,7 +61,7 @@ fn delay(cluster: &str, spread_s: u64) -> Duration {
 fn back_up(
     cluster: &FleetCluster,
     args: &ExecArgs,
-    ids: &Mutex<Vec<(u64, String)>>,
+    ids: &Mutex<DistinctClusters>,
     environment: &Environment,
 ) -> Result<(u8, String), Failure> {
     Interrupt::check()?;
@@ -73,13 +73,8 @@ fn back_up(
     let mut note = String::new();
     let code = plan_and_run(&args, environment, |PlannedRun { plan, view, .. }| {
         note = format!("saved in {}", stores(plan)?.join(", "));
-        let Some(id) = view.cluster.main_cluster_id() else {
-            return Ok(());
-        };
-        let mut ids = ids.lock().unwrap_or_else(PoisonError::into_inner);
-        ids.push((id, cluster.name.clone()));
-        let same = ids.iter().filter(|(other, _)| *other == id);
-        check_cluster_ids(same.map(|(id, name)| (*id, name.as_str())))
+        let mut seen = ids.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.add(&cluster.name, ClusterIdentity::of(view))
     })?;
     if code != exit::OK {
         "no backup was saved".clone_into(&mut note);

@@ -34,6 +34,9 @@ pub struct ExecFleetArgs {
     /// Only run this wave of a fleet's plan
     #[arg(long, value_name = "N", hide = true, value_parser = clap::value_parser!(u16).range(1..))]
     pub wave: Option<u16>,
+    /// The --cluster patterns of all workers; refuses a plan with a cluster that none of them runs
+    #[arg(long, value_name = "PATTERNS", hide = true)]
+    pub workers: Vec<String>,
     /// Exit with 11 instead of waiting while a wave bakes
     #[arg(long, hide = true)]
     pub no_wait: bool,
@@ -50,7 +53,11 @@ pub struct ExecFleetArgs {
 impl ExecFleetArgs {
     /// For a runbook, or the saved plan of one cluster.
     pub fn is_used(&self) -> Result<bool, Failure> {
-        let for_saved = [("--wave", self.wave.is_some()), ("--no-wait", self.no_wait)];
+        let for_saved = [
+            ("--wave", self.wave.is_some()),
+            ("--no-wait", self.no_wait),
+            ("--workers", !self.workers.is_empty()),
+        ];
         if let Some((option, _)) = for_saved.iter().find(|(_, is_given)| *is_given) {
             return Err(usage(
                 format!("`{option}` is for the saved plan of a fleet"),

@@ -20,7 +20,7 @@ use crate::command_line::quoted;
 use crate::environment::Environment;
 use crate::exit;
 use crate::failure::Failure;
-use crate::fleet::{Interrupt, Workers};
+use crate::fleet::{Interrupt, Workers, matching};
 use crate::operator::read_yes;
 use crate::output::print;
 
@@ -35,6 +35,12 @@ pub fn part(plan: &FleetPlan, args: &ExecArgs) -> Result<Part, Failure> {
     let is_selected = args.fleet.clusters.select(&names)?;
     let mut skipped = args.fleet.skip.positions(&names)?;
     skipped.retain(|at| *at < plan.clusters.len());
+    if !args.fleet.workers.is_empty() {
+        let covered = matching("--workers", &args.fleet.workers, &names)?;
+        let missed =
+            (0..plan.clusters.len()).filter(|at| !covered.contains(at) && !skipped.contains(at));
+        check_none_missed(&missed.map(|at| names[at]).collect::<Vec<_>>())?;
+    }
     Ok(Part {
         clusters: Some(
             (0..plan.clusters.len())
@@ -44,6 +50,17 @@ pub fn part(plan: &FleetPlan, args: &ExecArgs) -> Result<Part, Failure> {
         wave: args.fleet.wave.map(usize::from),
         skipped,
     })
+}
+
+/// Workers don't check each other's clusters, so no one would notice that even the canary never ran.
+fn check_none_missed(missed: &[&str]) -> Result<(), Failure> {
+    if missed.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::input(
+        escape(&format!("no worker runs {}; nothing was changed", runbook_report::fleet::name_list(missed, 10))),
+        "give each cluster a worker, and add its pattern to --workers; or use `--skip NAME --reason TEXT`".to_owned(),
+    ))
 }
 
 pub fn new_rollout(tasks: &Tasks<'_>, args: &ExecArgs) -> Result<Rollout, Failure> {
