@@ -303,6 +303,10 @@ const FLEET_OPTIONS: &[Entry] = &[
         "`exec` of a saved plan: only run the wave with this number.",
     ),
     (
+        "--workers",
+        "`exec` of a saved plan: the `--cluster` patterns of all workers, with commas. Refuses a plan with a cluster that matches none of them.",
+    ),
+    (
         "--no-wait",
         "`exec` of a saved plan: exit with 11 instead of waiting for a wave to bake, or for another process.",
     ),
