@@ -65,6 +65,9 @@ pub struct RehearseArgs {
     /// Same as `--format quiet`
     #[arg(short, long, conflicts_with = "format")]
     pub quiet: bool,
+    /// Use a client certificate from a member's host without asking
+    #[arg(short, long)]
+    pub yes: bool,
 }
 
 /// `--clean` takes no runbook. Its name is empty then.
@@ -99,6 +102,9 @@ impl RehearseFormat {
 }
 
 pub fn run(args: &RehearseArgs, environment: &Environment) -> CommandResult {
+    if args.yes {
+        crate::discovery::allow_host_certificate(environment);
+    }
     if args.fleet.is_used()? {
         return fleet::run(args, environment);
     }
