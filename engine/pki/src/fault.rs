@@ -88,7 +88,7 @@ impl CertificateFault {
 }
 
 /// Seconds since the epoch as RFC 3339.
-pub(crate) struct Rfc3339(pub(crate) i64);
+pub struct Rfc3339(pub i64);
 
 impl fmt::Display for Rfc3339 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

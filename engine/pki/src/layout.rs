@@ -29,8 +29,20 @@ impl Layout {
         &self.dir
     }
 
+    /// A CA that was copied from cfssl, kubespray or kubeasz can keep the names that it has there.
     pub fn ca(&self) -> Pair {
-        pair(&self.dir, "ca")
+        let choose = |usual: PathBuf, other: &str| {
+            let other = self.dir.join(other);
+            match usual.symlink_metadata().is_err() && other.exists() {
+                true => other,
+                false => usual,
+            }
+        };
+        let Pair { cert, key } = pair(&self.dir, "ca");
+        Pair {
+            cert: choose(cert, "ca.pem"),
+            key: choose(key, "ca-key.pem"),
+        }
     }
 
     /// The text of `ca.crt`, if it can be read.

@@ -23,7 +23,7 @@ pub mod store;
 mod trust;
 
 pub use ca::{CertificateAuthority, CertificateUsage, Leaf};
-pub use fault::CertificateFault;
+pub use fault::{CertificateFault, Rfc3339};
 pub use inspect::{
     CertificateInfo, file_not_after, inspect, inspect_all, inspect_der, is_issued_by,
 };

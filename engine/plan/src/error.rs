@@ -263,7 +263,7 @@ pub enum PlanErrorKind {
         dir: String,
         detail: String,
         /// How to fix it.
-        help: &'static str,
+        help: String,
     },
 }
 
@@ -366,7 +366,7 @@ impl PlanErrorKind {
             PlanErrorKind::Output { help, .. } | PlanErrorKind::ProgramValue { help, .. } => {
                 help.clone()
             }
-            PlanErrorKind::Pki { help, .. } => (*help).to_owned(),
+            PlanErrorKind::Pki { help, .. } => help.clone(),
             PlanErrorKind::EmptyTarget { by, .. } => match by {
                 HostSelection::Group => {
                     "add hosts to the group, or write `expect any` if it may be empty"

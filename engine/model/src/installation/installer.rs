@@ -22,6 +22,26 @@ impl Installer {
         }
     }
 
+    /// How to let the tool renew the members' certificates.
+    pub fn renewal(self) -> &'static str {
+        match self {
+            Self::Kubeadm => "run `kubeadm certs renew all` on each control plane",
+            Self::Kubespray => {
+                "run kubespray's `cluster.yml` with `-e force_etcd_cert_refresh=true`"
+            }
+            Self::Kubeasz => "let kubeasz renew it",
+        }
+    }
+
+    /// How to let the tool add a member.
+    pub fn joining(self) -> &'static str {
+        match self {
+            Self::Kubeadm => "add the host with `kubeadm join --control-plane`",
+            Self::Kubespray => "add the host with kubespray's `cluster.yml`",
+            Self::Kubeasz => "add the host with kubeasz's `ezctl add-etcd`",
+        }
+    }
+
     /// What else depends on a CA that it created.
     pub fn ca_advice(self) -> Option<&'static str> {
         match self {

@@ -149,8 +149,12 @@ pub(super) fn control_files(
     for member in prepared.members() {
         let ca = Layout::new(&member.control_pki_dir).ca().cert;
         if ca.exists() {
-            let file = ControlFile::default();
-            control.files.insert(ca.display().to_string(), file);
+            // The simulator knows the CA by its usual name.
+            for path in [ca.with_extension("crt"), ca] {
+                control
+                    .files
+                    .insert(path.display().to_string(), ControlFile::default());
+            }
         }
     }
     Ok(control)

@@ -33,7 +33,7 @@ fn next_to(spec: &MemberSpec) -> Vec<CertificateFiles> {
 }
 
 /// Where kubeadm and kubespray keep the CA's key.
-fn ca_key(spec: &MemberSpec) -> Option<String> {
+pub(super) fn ca_key(spec: &MemberSpec) -> Option<String> {
     let ca = spec.pki_file("ca.crt");
     match ca.rsplit_once('.')? {
         (stem, "crt") => Some(format!("{stem}.key")),

@@ -98,7 +98,7 @@ pub(super) fn are_installed(view: &View, spec: &MemberSpec) -> bool {
 }
 
 /// The text of `ca.crt` on this machine.
-fn stored_ca(spec: &MemberSpec) -> Option<String> {
+pub(super) fn stored_ca(spec: &MemberSpec) -> Option<String> {
     Layout::new(&spec.control_pki_dir).read_ca()
 }
 
@@ -161,13 +161,61 @@ pub(super) fn check_ca<'a>(
             spec.host,
             spec.pki_file(name)
         ),
-        help: match context.call.seconds("renew") {
-            None if !spec.former_addresses.is_empty() => "the member needs certificates for its new address: let that tool issue them; or copy the CA's ca.crt and ca.key into this directory",
-            Some(_) => "let that tool renew it, such as with `kubeadm certs renew all`; or copy the CA's ca.crt and ca.key into this directory; or only ca.crt, and have the requests signed that `runbook csr --renew` writes",
-            None => "let that tool add the host, such as with `kubeadm join --control-plane`; or copy the CA's ca.crt and ca.key into this directory; or only ca.crt, and have the requests signed that `runbook csr` writes",
-        },
+        help: missing_ca_help(context, spec),
     }
     .into())
+}
+
+/// Where another tool may keep its CA's key on the member's host.
+pub(super) fn possible_ca_key(spec: &MemberSpec) -> Option<String> {
+    let is_theirs = !SettingsOwner::of(spec).is_ours() || !spec.pki_files.is_empty();
+    super::client::ca_key(spec).filter(|_| is_theirs && !spec.certificate_files().is_empty())
+}
+
+/// The ways to get certificates from the CA of the tool that installed this member.
+fn missing_ca_help(context: &VerbContext<'_>, spec: &MemberSpec) -> String {
+    let view = context.observed;
+    let tool = view.installation(&spec.host).and_then(|found| found.tool());
+    let on_host = context.call.run.members.iter().find_map(|member| {
+        let (host, key) = (&member.host, possible_ca_key(member)?);
+        let ca = member.pki_file("ca.crt");
+        let names = match ca.ends_with("/ca.crt") || ca.ends_with("/ca.pem") {
+            true => "",
+            false => ", as ca.crt and ca.key",
+        };
+        (view.facts(host)?.files.get(&key)?.kind != FileKind::Absent).then(|| {
+            format!("the CA's key is on `{host}`: copy {ca} and {key} from there into this directory{names}")
+        })
+    });
+    let copy = on_host.unwrap_or_else(|| {
+        match tool {
+            Some(Installer::Kubeasz) => {
+                "copy ca.pem and ca-key.pem from kubeasz's clusters/NAME/ssl into this directory"
+            }
+            _ => {
+                "copy the CA's ca.crt and ca.key, or its ca.pem and ca-key.pem, into this directory"
+            }
+        }
+        .to_owned()
+    });
+    let (by_tool, csr) = match context.call.seconds("renew") {
+        None if !spec.former_addresses.is_empty() => {
+            return format!(
+                "the member needs certificates for its new address: let that tool issue them; or {copy}"
+            );
+        }
+        Some(_) => (
+            tool.map_or("let that tool renew it", Installer::renewal),
+            "csr --renew",
+        ),
+        None => (
+            tool.map_or("let that tool add the host", Installer::joining),
+            "csr",
+        ),
+    };
+    format!(
+        "{copy}; or {by_tool}; or copy only the CA's certificate, and have the requests signed that `runbook {csr}` writes"
+    )
 }
 
 /// runbook's keys are ECDSA keys. With TLS 1.2, a member that allows only RSA can't use them.

@@ -3,6 +3,7 @@
 pub(super) mod client;
 pub(super) mod continuity;
 pub(super) mod foreign;
+mod lifetime;
 
 use std::path::{Path, PathBuf};
 
@@ -102,8 +103,10 @@ pub(super) fn backup_dir(dir: &str, run: &str) -> String {
 }
 
 pub(super) fn issue_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    let files = call.member()?.certificate_files().into_iter();
+    let spec = call.member()?;
+    let files = spec.certificate_files().into_iter();
     Ok(ProbeRequest {
+        files: Vec::from_iter(foreign::possible_ca_key(spec).map(digest_only)),
         certificates: files.map(|(_, path)| path).collect(),
         ..ProbeRequest::default()
     })
@@ -138,22 +141,20 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     if context.step_hosts.first() != Some(call.host) {
         return Ok(Work::default());
     }
-    let days = call
-        .int("days")
-        .map_or(Some(DEFAULT_DAYS), |days| u32::try_from(days).ok())
-        .filter(|days| *days > 0)
-        .ok_or_else(|| PlanErrorKind::Expression {
-            why: "certificates must be valid for at least a day".to_owned(),
-        })?;
+    let lifetime = lifetime::Lifetime::of(context, has_new_ca || renew_s.is_some())?;
+    let mut notes = Vec::from_iter(lifetime.note(spec, has_new_ca));
     let issuance = Issuance {
         dir: &spec.control_pki_dir,
         members,
-        days,
+        days: lifetime.days,
         renew_s,
     };
     if has_new_ca {
         let action = issuance.with_new_ca(context, "reissue every certificate with the new CA")?;
-        return Ok(vec![action].into());
+        return Ok(Work {
+            notes,
+            ..vec![action].into()
+        });
     }
     if context.view.has_restored_certificates {
         return Ok(vec![issuance.after_restored_secrets(context)?].into());
@@ -164,7 +165,12 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let creates_ca = |change: &runbook_pki::CertificateChange| {
         change.certificate == CertificateId::Ca && change.action == CertificateAction::Create
     };
-    let mut notes = Vec::new();
+    if planned
+        .iter()
+        .all(|change| matches!(change.action, CertificateAction::Keep { .. }))
+    {
+        notes.clear();
+    }
     if planned.iter().any(creates_ca) {
         continuity::check_no_ca_in_use(context, spec)?;
         notes.extend(continuity::new_ca_note(context, spec));
@@ -226,7 +232,7 @@ impl Issuance<'_> {
         Ok(answer.map_err(|error| PlanErrorKind::Pki {
             dir: self.dir.to_owned(),
             detail: error.to_string(),
-            help: error.help(),
+            help: error.help().to_owned(),
         })?)
     }
 
