@@ -253,7 +253,7 @@ pub static VERBS: &[VerbEntry] = &[
                 "days",
                 "days",
                 INT,
-                "how many days the certificates are valid; 365 by default",
+                "how many days the certificates are valid; 365 by default, but `renew` and a new CA keep a longer lifetime",
             )),
             optional(labeled(
                 "renew",
