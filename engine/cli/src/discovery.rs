@@ -14,6 +14,7 @@ use runbook_world::RealWorld;
 use tokio::task::JoinSet;
 
 use crate::environment::Environment;
+use crate::inventories::print_note;
 use crate::operator;
 
 /// Looks at a host may show where to look next: its processes name the unit, which names a file. A
@@ -64,6 +65,9 @@ impl Discovery {
             self.has_asked = offer_certificates(view, &mut members, world, environment).await;
         }
         if members == view.specs || self.rounds == MAX_ROUNDS {
+            if let Some(warning) = view.unreadable_warning() {
+                print_note(&warning);
+            }
             return None;
         }
         *world = Arc::new(world.with_members(members.clone()));
@@ -131,7 +135,7 @@ fn may_use(host: &HostName, files: &CertificateFiles, environment: &Environment)
     *environment.may_use_host_certificate.get_or_init(|| {
         if !environment.can_ask || crate::capture::current().is_some() {
             eprintln!(
-                "This machine has no client certificate for the cluster, but {host} has one. To use it, pass --yes to `status`, `adopt` or `exec`, or set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
+                "This machine has no client certificate for the cluster, but {host} has one. To use it, pass --yes to `status`, `adopt`, `exec` or `rehearse`, or set these for that host in the inventory:\n  etcd_client_cert={cert} etcd_client_key={key}"
             );
             return false;
         }

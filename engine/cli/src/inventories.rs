@@ -179,7 +179,7 @@ pub fn print_notes(warnings: &[Problem]) {
         .for_each(|note| print_note(&note));
 }
 
-fn print_note(note: &str) {
+pub fn print_note(note: &str) {
     static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if PRINTED
         .lock()

@@ -5,7 +5,7 @@ mod host_error;
 mod log;
 mod probe_request;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -86,6 +86,12 @@ pub struct HostFacts {
     pub has_v2_keys: Option<bool>,
     /// Every process named etcd on the host.
     pub etcd_processes: Vec<EtcdProcess>,
+    /// Requested paths that the user isn't allowed to read. The other facts about them prove nothing.
+    #[serde(skip)]
+    pub unreadable: BTreeSet<String>,
+    /// By unit or static pod: a file with its settings that the user isn't allowed to read.
+    #[serde(skip)]
+    pub unreadable_settings: BTreeMap<String, String>,
     /// What the logs say about the member, if requested.
     #[serde(skip)]
     pub log: LogFacts,
@@ -531,6 +537,9 @@ pub struct EtcdProcess {
     /// The settings it was started with, by flag name; empty if they can't be read.
     #[serde(skip_serializing_if = "Settings::is_empty")]
     pub settings: Settings,
+    /// Its environment or its configuration file couldn't be read, so a missing flag isn't a default.
+    #[serde(skip)]
+    pub has_hidden_settings: bool,
     /// What started it.
     pub launcher: Launcher,
 }

@@ -255,7 +255,7 @@ fn is_other_program(listener: &Listener) -> bool {
 
 fn listens_elsewhere(spec: &MemberSpec, process: &EtcdProcess) -> Option<String> {
     let difference = address_difference(spec, &process.settings)?;
-    (!process.settings.is_empty()).then(|| {
+    process.shows("listen-client-urls").then(|| {
         format!(
             "etcd is running, but not on {}: it listens on {}; check `{}`",
             spec.client_url(),

@@ -293,6 +293,7 @@ impl SimHost {
                 data_dir: Some(etcd.data_dir.clone()),
                 settings: etcd.settings.clone(),
                 launcher: Launcher::Other,
+                has_hidden_settings: false,
             })
             .collect()
     }

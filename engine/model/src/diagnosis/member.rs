@@ -8,6 +8,7 @@ use crate::data::DataCopy;
 use crate::facts::{HostError, HostFacts};
 use crate::guard::{CLOCK_LIMIT_MS, blocked_path, listed_member, peers};
 use crate::host::MemberSpec;
+use crate::installation::BECOME_HELP;
 use crate::quorum::quorum;
 use crate::stored::{StoredDatabase, StoredLog};
 use crate::units::{bytes, duration};
@@ -68,7 +69,8 @@ impl Member<'_> {
     fn state(&self) -> Option<Finding> {
         let probe = self.view.cluster.members.get(&self.spec.host)?;
         if let Some(finding) = self
-            .unmounted()
+            .unreadable(probe)
+            .or_else(|| self.unmounted())
             .or_else(|| restored_alone(self.spec, self.view))
             .or_else(|| self.membership(probe))
         {
@@ -93,6 +95,22 @@ impl Member<'_> {
         };
         let answer = [Some(detail.clone()), self.service()].into_iter().flatten();
         Some(finding.shown_by([answer.collect::<Vec<_>>().join("; ")]))
+    }
+
+    /// Without its settings, any other finding would rest on a default address and data directory.
+    fn unreadable(&self, probe: &MemberProbe) -> Option<Finding> {
+        let MemberProbe::Silent { cause, detail } = probe else {
+            return None;
+        };
+        let why = self
+            .view
+            .installation(&self.spec.host)?
+            .unreadable_settings()?;
+        let finding = Finding::new(Cause::NoAnswer, format!("its settings are unknown: {why}"));
+        let has_answered = matches!(cause, SilentCause::NoLeader | SilentCause::Denied);
+        // The member may not use TLS at all.
+        let answer = (*cause != SilentCause::NoCertificate).then(|| detail.clone());
+        (!has_answered).then(|| finding.shown_by(answer).with_task(BECOME_HELP))
     }
 
     fn unmounted(&self) -> Option<Finding> {

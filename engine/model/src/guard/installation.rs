@@ -6,7 +6,9 @@ use super::{ReplacedFile, Verdict};
 use crate::facts::{FileKind, Launcher};
 use crate::host::HostName;
 use crate::installation::differences::differences;
-use crate::installation::{Distribution, Hazard, Installation, Runtime, several_etcds, too_old};
+use crate::installation::{
+    BECOME_HELP, Distribution, Hazard, Installation, Runtime, several_etcds, too_old,
+};
 use crate::view::View;
 
 const OTHER_TOOL: &str = "runbook can't change etcd there yet: use the tool that installed it; `runbook status` and `backup.etcdrb` work";
@@ -28,6 +30,9 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
             continue;
         };
         let (spec, facts, running) = (installation.spec, installation.facts, installation.process);
+        if let Some(why) = installation.unreadable_settings() {
+            return violated_help(format!("`{host}`: {why}"), BECOME_HELP);
+        }
         broken.extend(too_old(spec, facts));
         if running.is_some() || !installs.contains(host) {
             broken.extend(broken_unit(&installation));

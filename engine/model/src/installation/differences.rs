@@ -7,7 +7,7 @@ use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 
 use super::{Installation, Runtime};
 use crate::endpoint_url::EndpointUrl;
-use crate::facts::Launcher;
+use crate::facts::{EtcdProcess, Launcher};
 use crate::host::MemberSpec;
 
 /// A setting that differs between a host and the inventory.
@@ -61,8 +61,7 @@ pub(crate) fn differences(
     let next = installation.next_start();
     let next = next.filter(|_| !installs || running.is_some());
     let next = next.map(|next| next_start_differences(spec, next));
-    let process = installation.running_settings();
-    let process = process.map(|settings| settings_differences(spec, settings));
+    let process = running.map(|process| process_differences(spec, process));
     // Files say where a setting is. But a unit that isn't running may be an unused one.
     let is_own_unit =
         is_pod || launcher.is_none_or(|launcher| *launcher == Launcher::Unit(spec.unit.clone()));
@@ -81,6 +80,21 @@ pub(crate) fn differences(
             add(settings_differences(spec, &next));
         }
     }
+    found
+}
+
+/// Only for the settings that the process shows.
+fn process_differences(spec: &MemberSpec, process: &EtcdProcess) -> Vec<SettingDifference> {
+    let mut found = settings_differences(spec, &process.settings);
+    found.retain(|difference| {
+        process.shows(match difference.variable {
+            Some("etcd_name") => "name",
+            Some("etcd_data_dir") => "data-dir",
+            Some("etcd_pki_dir") => "cert-file",
+            Some("etcd_wal_dir") => "wal-dir",
+            _ => "listen-client-urls",
+        })
+    });
     found
 }
 

@@ -23,6 +23,18 @@ const PKI_FILES: [(&str, &str); 5] = [
     ("peer.key", "peer-key-file"),
 ];
 
+/// The variables that a new member takes from the others, if they all have the same value.
+pub const INHERITED: [&str; 8] = [
+    "etcd_client_port",
+    "etcd_data_dir",
+    "etcd_peer_port",
+    "etcd_pki_dir",
+    "etcd_scheme",
+    "etcd_peer_scheme",
+    "etcd_user",
+    "etcd_wal_dir",
+];
+
 impl View {
     /// The members as they are installed on their hosts. What the inventory doesn't set is as found
     /// there; what it sets stays, even if it's wrong.
@@ -195,7 +207,7 @@ impl View {
 
 /// Whether someone has set up a member. Packages come with a name, a data directory and URLs on the
 /// loopback address, and nothing else.
-fn has_member_settings(settings: &Settings) -> bool {
+pub(super) fn has_member_settings(settings: &Settings) -> bool {
     settings.iter().any(|(flag, _)| match flag {
         "name" | "data-dir" | CONFIG_FILE => false,
         _ if flag.ends_with("-urls") => {
@@ -286,16 +298,7 @@ fn like_others<'a>(
     others: impl Iterator<Item = &'a MemberSpec> + Clone,
 ) -> MemberSpec {
     let mut member = declared.clone();
-    for variable in [
-        "etcd_client_port",
-        "etcd_data_dir",
-        "etcd_peer_port",
-        "etcd_pki_dir",
-        "etcd_scheme",
-        "etcd_peer_scheme",
-        "etcd_user",
-        "etcd_wal_dir",
-    ] {
+    for variable in INHERITED {
         let mut values = others.clone().map(|other| other.found_value(variable));
         if let Some(value) = values.next()
             && member.origins.get(variable).is_none()

@@ -9,18 +9,21 @@ mod installer;
 mod old_host;
 mod process;
 mod restart;
+mod unreadable;
 mod urls;
 
 use std::borrow::Cow;
 
 use runbook_etcd::{NextStart, Settings};
 
+pub use discovery::INHERITED;
 pub use distribution::Distribution;
 pub use hazards::Hazard;
 pub use installer::Installer;
 pub(crate) use old_host::too_old;
 pub(crate) use process::{own_process, several_etcds};
 pub use restart::{PlannedStart, hazards_of_work, stops_service};
+pub use unreadable::BECOME_HELP;
 pub use urls::{listens_at, moved_urls};
 
 use crate::facts::{EtcdProcess, FileKind, HostFacts, Launcher, ServiceFacts, StaticPodFacts};
@@ -158,7 +161,7 @@ impl<'a> Installation<'a> {
 
     /// The settings that etcd runs with, if it runs and they can be read.
     pub fn running_settings(&self) -> Option<&'a Settings> {
-        let settings = &self.process?.settings;
+        let settings = &self.process.filter(|p| !p.has_hidden_settings)?.settings;
         (!settings.is_empty()).then_some(settings)
     }
 
@@ -172,6 +175,9 @@ impl<'a> Installation<'a> {
     /// count as missing.
     pub fn is_blank(&self) -> bool {
         let Self { spec, facts, .. } = self;
+        if self.unreadable_settings().is_some() {
+            return false;
+        }
         let lacks = |path: &String| {
             facts
                 .files
@@ -201,6 +207,14 @@ impl<'a> Installation<'a> {
     /// Whether systemd creates the member's user at each start, and gives it its directories.
     pub fn has_dynamic_user(&self) -> bool {
         self.service().is_some_and(|unit| unit.has_dynamic_user)
+    }
+
+    /// Whether the host has a member's settings, even if the user can't read them.
+    pub fn exists(&self) -> bool {
+        let next = self.next_start();
+        self.process.is_some()
+            || next.is_some_and(|next| discovery::has_member_settings(&next.settings))
+            || self.unreadable_settings().is_some()
     }
 
     /// The tool that installed etcd, if it is a known one.

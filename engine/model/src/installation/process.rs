@@ -44,7 +44,7 @@ fn candidates<'a>(spec: &MemberSpec, facts: &'a HostFacts, view: &View) -> Vec<&
     };
     let same_port = |p: &&EtcdProcess| {
         let urls = client_urls(&p.settings);
-        !p.settings.is_empty() && urls.iter().any(|url| url.port == spec.client_port)
+        p.shows("listen-client-urls") && urls.iter().any(|url| url.port == spec.client_port)
     };
     let mut others_here = view.specs.values().filter(|other| {
         let machine = |host| view.facts(host).map(|f: &HostFacts| &f.machine_id);

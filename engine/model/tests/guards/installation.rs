@@ -32,6 +32,7 @@ fn running(changed: &[(&str, &str)], launcher: Launcher) -> View {
         data_dir: Some(settings.data_dir("/")),
         settings,
         launcher,
+        has_hidden_settings: false,
     }];
     view
 }

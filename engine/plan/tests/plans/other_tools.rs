@@ -109,6 +109,7 @@ pub fn installed_by(tool: Tool, needs: &Needs) -> View {
             data_dir: Some(settings.data_dir("/")),
             settings,
             launcher,
+            has_hidden_settings: false,
         }];
         let running = ServiceFacts {
             exists: true,

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use runbook_model::cluster::ClusterView;
+use runbook_model::installation::BECOME_HELP;
+use runbook_model::view::View;
 use runbook_text::file::replace;
 use tokio::task::LocalSet;
 
@@ -78,6 +80,7 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         false => status_of(own.clone()),
     };
     let view = runner::block_on(observe_cluster(&known.cluster, environment))?;
+    check_readable(&view)?;
     if let Some((code, why)) = obstacle(&view.cluster) {
         status::run(&known, environment)?;
         return Err(Failure::with_message(
@@ -134,6 +137,19 @@ pub fn run(args: &AdoptArgs, environment: &Environment) -> CommandResult {
         ))?;
     }
     Ok(code)
+}
+
+/// Without a member's settings, the inventory would describe it with defaults.
+fn check_readable(view: &View) -> Result<(), Failure> {
+    let mut installations = view.specs.keys().filter_map(|host| view.installation(host));
+    match installations.any(|found| found.unreadable_settings().is_some()) {
+        true => Err(Failure::with_message(
+            exit::UNREACHABLE,
+            "a member's settings can't be read, so there is nothing to write",
+            BECOME_HELP.to_owned(),
+        )),
+        false => Ok(()),
+    }
 }
 
 /// Why no inventory can be written, with the exit code.

@@ -90,7 +90,7 @@ fn missing_ca(spec: &MemberSpec, member: &MemberSpec, help: &'static str) -> Pla
             member.host,
             member.pki_file("ca.crt")
         ),
-        help,
+        help: help.to_owned(),
     }
     .into())
 }

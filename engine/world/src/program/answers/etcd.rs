@@ -4,13 +4,19 @@ use std::collections::BTreeMap;
 
 use runbook_etcd::{CONFIG_FILE, Format, NextStart, Settings, SettingsFile};
 use runbook_model::facts::{EtcdProcess, Launcher};
+use runbook_model::installation::BECOME_HELP;
 
 use super::ProbeAnswers;
 use super::mounts::path_on_host;
 use crate::frame::Frame;
+use crate::program::names::normalize_path;
+use crate::program::probe::systemd_units;
 
 /// The source of settings that were read from a running process.
 const RUNNING: &str = "running process";
+
+/// Flags override the environment, so a command line with all of these describes its member.
+const MEMBER_FLAGS: [&str; 4] = ["name", "data-dir", "listen-client-urls", "listen-peer-urls"];
 
 /// Frames about etcd that can only be interpreted together.
 #[derive(Debug, Default)]
@@ -41,15 +47,22 @@ impl ProbeAnswers<'_> {
         let group = lines.next().unwrap_or_default();
         let variables = lines.by_ref().take_while(|line| *line != "=");
         let variables: Vec<_> = variables.filter_map(|l| l.split_once('=')).collect();
-        let settings = Settings::from_flags(lines.skip(1), RUNNING)
+        let mut settings = Settings::from_flags(lines.skip(1), RUNNING)
             .or(Settings::from_variables(variables, RUNNING));
         let reads_file = settings.get(CONFIG_FILE).is_some();
+        if let Some(path) = settings.get(CONFIG_FILE).map(str::to_owned) {
+            settings = Settings::default();
+            settings.set(CONFIG_FILE, &path, RUNNING);
+        }
+        let needs_environment = MEMBER_FLAGS.iter().any(|flag| settings.get(flag).is_none());
+        let has_hidden_settings = reads_file || needs_environment && frame.number(1) == Some(1);
         let data_dir = data_dir(&settings, directory).filter(|_| !reads_file);
         self.etcd.directories.insert(pid, directory.to_owned());
         self.facts.etcd_processes.push(EtcdProcess {
             pid,
             data_dir,
             settings,
+            has_hidden_settings,
             launcher: parse_launcher(group),
         });
     }
@@ -63,7 +76,10 @@ impl ProbeAnswers<'_> {
         let path = process.settings.get(CONFIG_FILE).unwrap_or_default();
         let path = path.to_owned();
         let file = SettingsFile::new(path.as_str(), Format::ConfigFile, text);
-        process.settings = file.settings().unwrap_or_default();
+        let Ok(settings) = file.settings() else {
+            return;
+        };
+        (process.settings, process.has_hidden_settings) = (settings, false);
         process.settings.set(CONFIG_FILE, &path, RUNNING);
         let directory = self.etcd.directories.get(&process.pid);
         let directory = directory.map(String::as_str).unwrap_or_default();
@@ -109,8 +125,25 @@ impl ProbeAnswers<'_> {
         }
     }
 
-    pub(super) fn read_unreadable_file(&mut self, path: &str) {
-        self.etcd.unreadable.push(path.to_owned());
+    /// Reads a path that the user isn't allowed to read.
+    pub(super) fn read_unreadable(&mut self, frame: &Frame) {
+        let path = frame.text();
+        match frame.tag() {
+            "unreadable-file" => self.etcd.unreadable.push(path),
+            "unreadable-manifest" => {
+                let units = systemd_units(&self.request.services);
+                let unit = frame.number(0).and_then(|at| units.get(at));
+                let settings = &mut self.facts.unreadable_settings;
+                settings.extend(unit.map(|unit| ((*unit).to_owned(), path)));
+            }
+            _ => {
+                // The other facts have the path as it was requested.
+                let files = self.request.files.iter().map(|file| &file.path);
+                let mut requested = files.chain(&self.request.dirs);
+                let found = requested.find(|p| normalize_path(p).is_ok_and(|p| p == path));
+                self.facts.unreadable.insert(found.cloned().unwrap_or(path));
+            }
+        }
     }
 
     /// Finds the processes of static pods, once all are known.
@@ -135,7 +168,10 @@ impl ProbeAnswers<'_> {
             let mut unreadable = self.etcd.unreadable.iter();
             if let Some(path) = unreadable.find(|path| shown.contains(path.as_str())) {
                 let user = &self.facts.user;
-                let why = format!("`{user}` can't read it: set `ansible_become=true`, or pass -b");
+                let why = format!("`{user}` can't read it; {BECOME_HELP}");
+                self.facts
+                    .unreadable_settings
+                    .insert(unit.clone(), path.clone());
                 service.problem = Some(format!("{path}: {why}"));
                 continue;
             }

@@ -147,7 +147,7 @@ impl<'a> ProbeAnswers<'a> {
             "etcd" => self.read_etcd_process(frame),
             "etcd-mounts" => self.read_etcd_mounts(&frame.text()),
             "etcd-config" => self.read_etcd_config(&frame.text()),
-            "unreadable-file" => self.read_unreadable_file(&frame.text()),
+            "denied" | "unreadable-file" | "unreadable-manifest" => self.read_unreadable(frame),
             "removed-file" => self.etcd.removed.push(frame.text().to_string()),
             "settings-file" => self.read_settings_file(&frame.text()),
             "unit-starts" => self.read_unit_starts(frame),

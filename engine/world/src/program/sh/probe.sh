@@ -27,6 +27,26 @@ base() {
   done </etc/os-release
 }
 
+# is_hidden PATH: whether it's below a directory that the user can't enter, and so may exist.
+is_hidden() {
+  [ "$WHO" != 0 ] && [ ! -e "$1" ] || return 1
+  above=$1
+  while [ ! -e "$above" ]; do
+    [ ! -L "$above" ] || case $(stat -L -- "$above" 2>&1) in *'Permission denied') return 0 ;; esac
+    case $above in /*/*) above=${above%/*} ;; *) return 1 ;; esac
+  done
+  [ -d "$above" ] && [ ! -x "$above" ]
+}
+
+is_denied() { if [ -e "$1" ]; then [ ! -r "$1" ]; else is_hidden "$1"; fi; }
+
+# tell_denied PATH [TAG [INDEX]]: reports the path if the user isn't allowed to read it.
+tell_denied() {
+  is_denied "$1" || return 1
+  frame "${2:-denied}${3:+ $3}"
+  printf '%s' "$1"
+}
+
 # stats PATH...: for each path that exists, its facts and its name, each followed by a NUL.
 stats() {
   count=$#
@@ -34,6 +54,7 @@ stats() {
     path=$1
     shift
     count=$((count - 1))
+    [ -d "$path" ] || tell_denied "$path"
     if [ -e "$path" ] || [ -L "$path" ]; then set -- "$@" "$path"; fi
   done
   frame stats
@@ -228,7 +249,7 @@ api_server() {
   if [ -f "$2" ] && [ -r "$2" ]; then
     frame api-manifest
     head -c "$1" -- "$2"
-  elif [ -e "$2" ]; then
+  elif [ -e "$2" ] || is_hidden "$2"; then
     frame api-unreadable
   else
     frame api-unit
@@ -321,7 +342,7 @@ one_file_per_line() {
     pattern=${pattern% (ignore_errors=*}
     for file in $pattern; do
       # An optional pattern without a match names no file that could be created.
-      case $optional$file in yes*[*?[]*) [ -e "$file" ] || continue ;; esac
+      case $optional$file in yes*[*?[]*) [ -e "$file" ] || is_denied "${file%/*}" || continue ;; esac
       printf 'EnvironmentFiles=%s (ignore_errors=%s\n' "$file" "$optional"
     done
   done
@@ -382,6 +403,8 @@ static_pods() {
         printf '%s\n' "$file"
         head -c 65536 -- "$file"
       done
+    elif [ -d /etc/kubernetes ]; then
+      tell_denied "$manifests/$name.yaml" unreadable-manifest "$index"
     fi
     index=$((index + 1))
   done
@@ -396,12 +419,8 @@ settings_files() {
   printf '%s\n' "$shown" | sed -n -e 's/^FragmentPath=//p' -e '/^DropInPaths=/{s///;y/ /\n/;p;}' \
     -e 's/^EnvironmentFiles=\(.*\) (ignore_errors=[a-z]*)$/\1/p' -e 's/^Environment=.*ETCD_CONFIG_FILE=\([^ "]*\).*/\1/p' \
     -e 's/^ExecStart=.*[ -]-config-file[= ]["'\'']\{0,1\}\([^ ;"'\'']*\).*/\1/p' | while IFS= read -r file; do
+    ! tell_denied "$file" unreadable-file || continue
     [ -f "$file" ] || continue
-    if [ ! -r "$file" ]; then
-      frame unreadable-file
-      printf '%s' "$file"
-      continue
-    fi
     frame settings-file
     printf '%s\n' "$file"
     head -c 65536 -- "$file"
@@ -413,6 +432,7 @@ plain_process() {
   pid= start= running=0 there=0
   [ ! -d "$2" ] || there=1
   if [ -r "$2/$3.pid" ] && read -r pid start <"$2/$3.pid" && [ -n "$start" ] && alive "$pid" "$start"; then running=1; fi
+  tell_denied "$2/$3.pid"
   frame process "$1" "$there" "$running" "${pid:-0}"
 }
 
@@ -507,6 +527,7 @@ users() {
 
 # certificate INDEX PATH: prints only the certificates, whatever else the file contains.
 certificate() {
+  tell_denied "$2"
   if [ -f "$2" ] && [ -r "$2" ]; then
     frame certificate "$1"
     sed -n '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -- "$2" | head -c 262144
@@ -529,6 +550,8 @@ data_dir() {
     readlink -f -- "$2"
     [ "$member" = 1 ] || { [ -x "$2" ] && ls -- "$2" >/dev/null 2>&1; } || frame unreadable-dir "$1"
     ! is_locked "$2" || frame locked-dir "$1"
+  elif is_hidden "$2"; then
+    frame unreadable-dir "$1"
   fi
   missing_mounts "$1" "$2" "$member"
   if [ -f "$2.runbook.json" ] && [ -r "$2.runbook.json" ]; then
@@ -565,6 +588,7 @@ etcds() {
     if [ "$name" = k3s-server ]; then
       # k3s runs etcd in its own process, unless it uses another database. It works in its server
       # directory.
+      [ -n "$cwd" ] || tell_denied "$dir/cwd"
       [ -r "$cwd/db/etcd/config" ] || continue
       words="k3s$NL--config-file=$cwd/db/etcd/config"
     fi
@@ -581,7 +605,9 @@ etcds() {
     read -r still 2>/dev/null <"$dir/cmdline"
     [ -n "$still" ] || continue
     etcd_pids="$etcd_pids ${dir#/proc/}"
-    frame etcd "${dir#/proc/}"
+    hidden=0
+    [ -r "$dir/environ" ] || hidden=1
+    frame etcd "${dir#/proc/}" "$hidden"
     printf '%s\n' "$cwd" "$group" "$variables" = "$words"
     case $group in
       *kubepods*) ;;
@@ -609,6 +635,7 @@ etcds() {
 
 # kernel_setting INDEX FILE
 kernel_setting() {
+  [ "$WHO" = 0 ] || tell_denied "$2"
   value=$(cat -- "$2" 2>/dev/null) || return 0
   frame sysctl "$1"
   printf '%s' "$value"

@@ -1,0 +1,107 @@
+//! What a host has, but doesn't let the user read. It is neither absent nor a default.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Installation, Runtime};
+use crate::facts::{EtcdProcess, FileKind, HostFacts};
+use crate::host::HostName;
+use crate::view::View;
+
+pub const BECOME_HELP: &str = "work as root: pass --become, or set `ansible_become=true`";
+
+fn cannot_read<'a>(user: &str, mut paths: impl Iterator<Item = &'a String>) -> Option<String> {
+    let shown: Vec<_> = paths.by_ref().take(3).map(String::as_str).collect();
+    let more = match paths.count() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    (!shown.is_empty()).then(|| format!("`{user}` can't read {}{more}", shown.join(", ")))
+}
+
+impl EtcdProcess {
+    /// Whether the flag's value is known, even if that is etcd's default.
+    pub fn shows(&self, flag: &str) -> bool {
+        self.settings.get(flag).is_some() || !self.has_hidden_settings && !self.settings.is_empty()
+    }
+}
+
+impl HostFacts {
+    /// The requested paths that look absent because the user can't enter their directories.
+    fn hidden_paths(&self) -> impl Iterator<Item = &String> {
+        self.unreadable.iter().filter(|path| {
+            self.files
+                .get(*path)
+                .is_some_and(|file| file.kind == FileKind::Absent)
+                || self.dirs.get(*path).is_some_and(|dir| !dir.exists)
+        })
+    }
+}
+
+impl Installation<'_> {
+    /// Why the member's settings are unknown, if another user could read them.
+    pub fn unreadable_settings(&self) -> Option<String> {
+        let HostFacts {
+            user,
+            unreadable,
+            unreadable_settings,
+            ..
+        } = self.facts;
+        let file = match self.runtime {
+            Runtime::Process => unreadable.get(&self.spec.config),
+            _ if self.next_start().is_some() => return None,
+            _ => unreadable_settings.get(&self.spec.unit),
+        };
+        cannot_read(user, file.into_iter()).or_else(|| {
+            // Without its settings, a process may not have been recognized as the member.
+            let may_be_member =
+                |p: &&EtcdProcess| p.data_dir.is_none() && self.runtime != Runtime::Process;
+            let process = self
+                .process
+                .or(self.facts.etcd_processes.iter().find(may_be_member));
+            let pid = process
+                .filter(|p| p.has_hidden_settings && user != "root")?
+                .pid;
+            Some(format!(
+                "`{user}` can't read the settings of the running etcd (process {pid})"
+            ))
+        })
+    }
+}
+
+impl View {
+    /// One line about all that the hosts didn't let the user read.
+    pub fn unreadable_warning(&self) -> Option<String> {
+        let mut hosts: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+        for host in self.hosts.keys() {
+            let settings = self
+                .installation(host)
+                .and_then(|i| i.unreadable_settings());
+            let others = || {
+                let facts = self.facts(host)?;
+                cannot_read(&facts.user, facts.unreadable.iter())
+            };
+            // Without the settings, the other paths are only defaults.
+            if let Some(what) = settings.or_else(others) {
+                hosts.entry(what).or_default().push(host.as_str());
+            }
+        }
+        let parts = hosts
+            .iter()
+            .map(|(what, hosts)| format!("{what} on {}; ", hosts.join(", ")));
+        (!hosts.is_empty()).then(|| parts.collect::<String>() + BECOME_HELP)
+    }
+
+    /// A host with files that a plan would wrongly take for absent, and what to say about them.
+    /// A member's settings are left to `installation-matches`: a run that only reads needs none.
+    pub fn hidden_files(&self) -> Option<(&HostName, String)> {
+        self.hosts.keys().find_map(|host| {
+            let facts = self.facts(host)?;
+            let spec = self.specs.get(host).into_iter();
+            let settings: BTreeSet<_> = spec
+                .flat_map(|s| s.settings_files.iter().chain([&s.config]))
+                .collect();
+            let paths = facts.hidden_paths().filter(|path| !settings.contains(path));
+            Some((host, cannot_read(&facts.user, paths)?))
+        })
+    }
+}
