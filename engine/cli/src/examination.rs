@@ -199,6 +199,9 @@ async fn observe_members(
     loop {
         let view = observe(&world, &needs(&specs, query), &specs, args.connection.forks).await;
         let Some(installed) = discovery.learn(&view, &mut world, environment).await else {
+            inventory
+                .check_set_aside(&view, &overrides(&args.connection), false)
+                .map_err(crate::inventories::failure)?;
             return Ok((view, world));
         };
         inventory.set_installed_members(installed);

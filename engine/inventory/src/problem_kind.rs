@@ -289,7 +289,6 @@ impl ProblemKind {
                 | Self::GroupNamedLikeHost { .. }
                 | Self::IgnoredKey { .. }
                 | Self::DuplicateKey { .. }
-                | Self::UnknownVariable { .. }
                 | Self::IgnoredPort { .. }
                 | Self::ScriptStderr { .. }
                 | Self::IniInYaml
@@ -302,6 +301,7 @@ impl ProblemKind {
             self,
             Self::Ignored { .. }
                 | Self::Unused(_)
+                | Self::UnknownVariable { .. }
                 | Self::Overridden { .. }
                 | Self::Revealed { .. }
         )

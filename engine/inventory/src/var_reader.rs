@@ -21,6 +21,8 @@ pub struct VarReader<'a> {
     pub inventory: &'a Inventory,
     pub host: &'a HostName,
     pub problems: Vec<Problem>,
+    /// Variables that count as not set, because they belong to another tool.
+    pub set_aside: &'a [&'static str],
     is_for_member: bool,
 }
 
@@ -37,6 +39,7 @@ impl<'a> VarReader<'a> {
             inventory,
             host,
             problems: Vec::new(),
+            set_aside: &[],
             is_for_member: false,
         }
     }
@@ -54,7 +57,7 @@ impl<'a> VarReader<'a> {
     pub fn find(&mut self, names: &[&'a str]) -> Option<(&'a str, Var)> {
         let is_empty = |v: &Var| v.value.as_str().is_some_and(|s| s.trim().is_empty());
         let mut is_cleared = false;
-        for name in names {
+        for name in names.iter().filter(|name| !self.set_aside.contains(name)) {
             match self.inventory.value(self.host, name) {
                 Ok(Some(var)) if is_empty(&var) => is_cleared = true,
                 Ok(Some(var)) if !var.value.is_null() => {

@@ -2,7 +2,9 @@
 
 mod backup_settings;
 mod limits;
+mod near_miss;
 mod reader;
+mod set_aside;
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -17,6 +19,7 @@ use crate::var_reader::VarReader;
 use reader::MemberReader;
 
 pub use backup_settings::BackupSettings;
+pub(crate) use near_miss::near_miss;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
 pub const VARIABLES: [&str; 38] = [
@@ -86,6 +89,24 @@ impl Inventory {
         group: &str,
         overrides: &Overrides,
     ) -> Option<(MemberSpec, Vec<Problem>)> {
+        let (spec, problems) = self.read_member_without(host, group, overrides, &[])?;
+        let set_aside = self.set_aside(host, &problems);
+        if set_aside.is_empty() {
+            return Some((spec, problems));
+        }
+        let names: Vec<_> = set_aside.iter().map(|variable| variable.name).collect();
+        let (spec, mut problems) = self.read_member_without(host, group, overrides, &names)?;
+        problems.extend(set_aside.into_iter().map(|v| v.problem.into_warning()));
+        Some((spec, problems))
+    }
+
+    fn read_member_without(
+        &self,
+        host: &HostName,
+        group: &str,
+        overrides: &Overrides,
+        set_aside: &[&'static str],
+    ) -> Option<(MemberSpec, Vec<Problem>)> {
         let host_location = self.location_of(host)?;
         let (connection, mut problems) = self.read_connection(host, overrides)?;
         let mut reader = MemberReader {
@@ -93,6 +114,7 @@ impl Inventory {
             host_location,
             is_local: connection.transport == Transport::Local,
         };
+        reader.vars.set_aside = set_aside;
         let spec = reader.read(group, &connection);
         problems.extend(reader.vars.problems);
         Some((spec, problems))
@@ -157,6 +179,12 @@ impl Inventory {
             warnings.extend(self.connection_warnings(host));
             warnings.extend(self.member_warnings(host));
         }
+        // A name that is misspelled on every host's line is one mistake.
+        let mut misspelled = BTreeSet::new();
+        warnings.retain(|warning| match &*warning.kind {
+            ProblemKind::UnknownVariable { name, .. } => misspelled.insert(name.clone()),
+            _ => true,
+        });
         without_duplicates(warnings)
     }
 
@@ -169,7 +197,7 @@ impl Inventory {
             .peekable();
         let cluster = self.value(host, "etcd_cluster").ok().flatten();
         let cluster = cluster.as_ref().and_then(|v| v.value.as_str());
-        match cluster.filter(|_| groups.peek().is_some()) {
+        match cluster.filter(|_| groups.peek().is_some() && self.names_cluster(host)) {
             Some(name) => BTreeSet::from([name.to_owned()]),
             None => groups
                 .map(|name| self.cluster_of(name).to_owned())
@@ -247,17 +275,13 @@ impl Inventory {
         names.iter().any(|name| self.var(host, name).is_some())
     }
 
-    /// Warnings about unknown `etcd_*` variables.
+    /// Warnings about misspelled variables. Any other name may be another tool's.
     pub fn member_warnings(&self, host: &HostName) -> Vec<Problem> {
-        let is_kubespray = self.is_kubespray(host);
-        let is_unknown = |name: &&str| name.starts_with("etcd_") && !VARIABLES.contains(name);
+        let is_unknown = |name: &&str| !VARIABLES.contains(name);
         let vars = self.vars(host);
         let unknown = vars.iter().filter(|(name, _)| is_unknown(name));
         let warnings = unknown.filter_map(|(name, var)| {
-            let suggestion = nearest(name, VARIABLES);
-            if is_kubespray && suggestion.is_none() {
-                return None;
-            }
+            let suggestion = Some(near_miss(name, VARIABLES)?);
             let kind = ProblemKind::UnknownVariable {
                 name: printable(name),
                 suggestion,

@@ -134,6 +134,7 @@ impl<'a> MemberReader<'a> {
     fn origins(&self) -> Origins {
         // Another reader, because the errors of variables that aren't needed don't count.
         let mut vars = VarReader::new(self.vars.inventory, self.vars.host);
+        vars.set_aside = self.vars.set_aside;
         let found = VARIABLES.iter().filter_map(|name| vars.find(&[name]));
         Origins::new(found.map(|(name, var)| (name.to_owned(), var.origin.to_string())))
     }
