@@ -140,7 +140,7 @@ impl Inventory {
     /// The name of a member's cluster in its backups. Unlike [`Defaults::cluster`], it is the same
     /// for every copy of the inventory, so that all of them can use one store.
     pub fn backup_name<'a>(&self, spec: &'a MemberSpec) -> &'a str {
-        let is_declared = self.var(&spec.host, "etcd_cluster").is_some()
+        let is_declared = self.names_cluster(&spec.host)
             || self.defaults.cluster.as_ref() != Some(&spec.cluster)
                 && self.groups.contains_key(&spec.cluster);
         match is_declared {
