@@ -11,7 +11,7 @@ use crate::connection;
 use crate::files::InventoryFiles;
 use crate::inventory::Inventory;
 use crate::load::{parse_vars, read_text};
-use crate::member::{FOREIGN_VARIABLES, VARIABLES};
+use crate::member::{FOREIGN_VARIABLES, VARIABLES, near_miss};
 use crate::problem::{Errors, InputText, Location, Problem};
 use crate::problem_kind::ProblemKind;
 use crate::secret_flow::SecretFlow;
@@ -99,7 +99,11 @@ impl Inventory {
             parameters,
         };
         let (mut arguments, mut problems) = (Arguments::default(), Vec::new());
-        for (name, var) in &vars {
+        let (unused, used): (Vec<_>, Vec<_>) = vars
+            .iter()
+            .partition(|(name, var)| reader.is_for_other_tool(name, var));
+        problems.extend(reader.unused_warning(&unused));
+        for (name, var) in used {
             problems.extend(reader.sort(name, var, &mut arguments).err());
         }
         let (warnings, errors): (Vec<_>, _) =
@@ -155,6 +159,34 @@ impl ExtraReader<'_> {
     fn known_names(&self) -> impl Iterator<Item = &str> {
         let parameters = self.parameters.into_iter().flat_map(Parameters::keys);
         parameters.map(String::as_str).chain(own_variables())
+    }
+
+    /// A file that is shared with Ansible sets more than runbook needs.
+    fn is_for_other_tool(&self, name: &str, var: &Var) -> bool {
+        var.origin.location.file() != "-e"
+            && !self.is_parameter(name)
+            && !self.inventory.uses(name)
+            && near_miss(name, self.known_names()).is_none()
+    }
+
+    /// One line for all names. The name that is most like a known one comes first.
+    fn unused_warning(&self, unused: &[(&String, &Var)]) -> Option<Problem> {
+        // A command that doesn't know its runbook's parameters yet can't tell what is unused.
+        if self.parameters.is_some_and(Parameters::is_empty) {
+            return None;
+        }
+        let mut unused = unused.to_vec();
+        unused.sort_by_cached_key(|(name, _)| nearest(name, self.known_names()).is_none());
+        let shown = unused.iter().take(3);
+        let shown: Vec<_> = shown
+            .map(|(name, _)| format!("`{}`", printable(name)))
+            .collect();
+        let reason = match unused.len() - shown.len() {
+            0 => format!("nothing uses {}", shown.join(", ")),
+            more => format!("nothing uses {} and {more} more", shown.join(", ")),
+        };
+        let location = unused.first()?.1.origin.location.clone();
+        Some(Problem::new(ProblemKind::Ignored { reason }, location))
     }
 
     fn read(&self, text: &str, files: &dyn InventoryFiles) -> Result<Vars, Problem> {
@@ -249,13 +281,7 @@ impl ExtraReader<'_> {
             return Ok(());
         }
         let suggestion = nearest(name, self.known_names());
-        // A file that is shared with Ansible sets more than runbook needs.
-        let is_shared =
-            var.origin.location.file() != "-e" && (is_encrypted || self.parameters.is_none());
         match suggestion {
-            None if is_shared => problem(ProblemKind::Ignored {
-                reason: format!("nothing uses `{}`", printable(name)),
-            }),
             _ if self.parameters.is_some()
                 && suggestion.as_ref().is_none_or(|s| self.is_parameter(s)) =>
             {
