@@ -5,6 +5,7 @@ mod later_programs;
 mod losses;
 mod snapshot_warnings;
 mod step;
+mod unknowns;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,6 +41,7 @@ pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<Pla
             .entry(member.host.clone())
             .or_insert_with(|| member.clone());
     }
+    unknowns::check(&prepared.request, &observed).map_err(|found| errors(prepared, found))?;
     let mut problems = Vec::new();
     let plan = PlanBuilder::new(prepared, &observed, &mut problems).and_then(|b| b.finish());
     match plan {
