@@ -31,6 +31,7 @@ mod local_cluster;
 mod monitor;
 mod opaque_programs;
 mod options;
+mod other_repositories;
 mod overtaken;
 #[path = "../support/ports.rs"]
 mod ports;
