@@ -45,6 +45,15 @@ impl Layout {
         }
     }
 
+    /// The file with this usual name, such as `ca.key`.
+    pub fn file(&self, name: &str) -> PathBuf {
+        match name {
+            "ca.crt" => self.ca().cert,
+            "ca.key" => self.ca().key,
+            _ => self.dir.join(name),
+        }
+    }
+
     /// The text of `ca.crt`, if it can be read.
     pub fn read_ca(&self) -> Option<String> {
         std::fs::read_to_string(self.ca().cert).ok()

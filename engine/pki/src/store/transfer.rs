@@ -7,6 +7,7 @@ use std::path::Path;
 use secrecy::{ExposeSecret as _, SecretString};
 
 use super::{PkiError, PkiSpec, backup, files};
+use crate::layout::Layout;
 
 /// The PEM files in the directory and in the directories right below it, by their paths within it.
 /// Empty if the directory doesn't exist.
@@ -25,6 +26,10 @@ pub fn read_all(dir: &Path) -> Result<BTreeMap<String, SecretString>, PkiError> 
             Err(PkiError::File { source, .. }) if source.kind() == ErrorKind::InvalidData => None,
             text => text?,
         };
+        // In a backup, the CA always has its usual names.
+        let is_this = |usual: &&str| Layout::new(dir).file(usual) == dir.join(&name);
+        let usual = ["ca.crt", "ca.key"].into_iter().find(is_this);
+        let name = usual.map_or(name, str::to_owned);
         all.extend(
             text.filter(|text| text.contains("-----BEGIN "))
                 .map(|text| (name, text.into())),
@@ -69,7 +74,7 @@ pub fn write_all(
     };
     let mut changed = false;
     for (name, text) in all {
-        let (path, text) = (dir.join(name), text.expose_secret());
+        let (path, text) = (Layout::new(dir).file(name), text.expose_secret());
         if files::read(&path)?.as_deref() != Some(text) {
             backup::back_up(&spec, &path)?;
             files::write(&path, text, backup::mode(&path))?;

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod issue;
+mod other_names;
 mod own_certificates;
 mod renewal;
 mod rotation;

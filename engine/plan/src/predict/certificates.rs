@@ -1,8 +1,6 @@
 //! Predicts which certificate files a run creates on this machine, and which certificates members
 //! serve afterwards.
 
-use std::path::Path;
-
 use runbook_model::action::Rotation;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::host::HostName;
@@ -26,7 +24,7 @@ impl Prediction {
 
     pub(super) fn restore_secrets(&mut self, source: &str, dir: &str, files: &[String]) {
         let view = &mut self.view;
-        let paths = files.iter().map(|name| Path::new(dir).join(name));
+        let paths = files.iter().map(|name| Layout::new(dir).file(name));
         view.created_files
             .extend(paths.map(|path| path.display().to_string()));
         view.has_restored_certificates |= files.iter().any(|name| name != ENCRYPTION_FILE);

@@ -7,6 +7,7 @@ use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::host::HostName;
 use runbook_model::snapshot::{ENCRYPTION_FILE, SavedSecrets, SecretSources};
 use runbook_model::view::{Needs, SnapshotFacts, View};
+use runbook_pki::layout::Layout;
 
 use super::certificates::{backup_dir, continuity, reinstate};
 use super::file::{PlannedUpload, upload_file};
@@ -103,6 +104,10 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     Ok(work)
 }
 
+fn path_in(dir: &str, name: &str) -> String {
+    Layout::new(dir).file(name).display().to_string()
+}
+
 /// The SHA-256 of a file in `pki_dir`.
 fn stored(context: &VerbContext<'_>, dir: &str, name: &str) -> Option<String> {
     Some(
@@ -110,7 +115,7 @@ fn stored(context: &VerbContext<'_>, dir: &str, name: &str) -> Option<String> {
             .call
             .run
             .files
-            .digest(&format!("{dir}/{name}"))
+            .digest(&path_in(dir, name))
             .ok()?
             .sha256,
     )
@@ -130,7 +135,7 @@ fn certificate_files(
     cas: &[String],
 ) -> Vec<String> {
     let names = secrets.files.keys().filter(|name| *name != ENCRYPTION_FILE);
-    let exists = |name: &str| context.call.run.files.exists(&format!("{dir}/{name}"));
+    let exists = |name: &str| context.call.run.files.exists(&path_in(dir, name));
     let differs = |name: &str| stored(context, dir, name).as_ref() != secrets.files.get(name);
     let is_replaced = exists("ca.crt") && differs("ca.crt")
         || context
@@ -159,7 +164,7 @@ fn write_here(
     dir: &str,
     files: Vec<String>,
 ) -> Option<ActionDraft> {
-    let paths = files.iter().map(|name| Path::new(dir).join(name));
+    let paths = files.iter().map(|name| Layout::new(dir).file(name));
     let replaced = Vec::from_iter(
         paths.filter(|path| context.call.run.files.exists(&path.display().to_string())),
     );
