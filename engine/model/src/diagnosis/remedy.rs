@@ -428,7 +428,9 @@ impl<'a> Situation<'a> {
             let waiting = self.hosts(|cause| cause == Cause::WaitsForQuorum).len();
             let is_enough = waiting + self.startable().len() >= needed && !view.lacks_voters();
             out.candidates.extend(self.start().filter(|_| is_enough));
-            if out.candidates.is_empty() {
+            // Members whose settings can't be read may well be running.
+            let mut installed = view.specs.keys().filter_map(|host| view.installation(host));
+            if out.candidates.is_empty() && installed.all(|i| i.unreadable_settings().is_none()) {
                 out.task = Some(format!(
                     "get {needed} members running, as shown above: nothing has to be rebuilt"
                 ));

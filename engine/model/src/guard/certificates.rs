@@ -157,6 +157,10 @@ pub(super) fn valid(members: &[HostName], within_s: u64, view: &View) -> Verdict
         None => CheckResult::unknown(why_unknown(host, view)),
         Some(_) => silent(host, view),
     }));
+    let unreadable = members
+        .iter()
+        .filter_map(|host| view.installation(host)?.unreadable_certificates());
+    results.extend(unreadable.map(CheckResult::unknown));
     match combine(results, "") {
         Verdict::Holds { .. } => holds(match known.iter().map(|c| c.not_after).min() {
             Some(first) => format!("the first certificate expires on {}", day(first)),

@@ -26,18 +26,27 @@ impl EtcdProcess {
 }
 
 impl HostFacts {
-    /// The requested paths that look absent because the user can't enter their directories.
+    /// The requested paths and kernel settings that only look absent.
     fn hidden_paths(&self) -> impl Iterator<Item = &String> {
         self.unreadable.iter().filter(|path| {
             self.files
                 .get(*path)
                 .is_some_and(|file| file.kind == FileKind::Absent)
                 || self.dirs.get(*path).is_some_and(|dir| !dir.exists)
+                || path.starts_with("/proc/sys/")
         })
     }
 }
 
 impl Installation<'_> {
+    /// Why it's unknown when some of the member's certificates expire.
+    pub(crate) fn unreadable_certificates(&self) -> Option<String> {
+        let files = self.spec.certificate_files().into_iter();
+        let paths = files.filter_map(|(_, path)| self.facts.unreadable.get(&path));
+        let what = cannot_read(&self.facts.user, paths)?;
+        Some(format!("{what} on `{}`; {BECOME_HELP}", self.spec.host))
+    }
+
     /// Why the member's settings are unknown, if another user could read them.
     pub fn unreadable_settings(&self) -> Option<String> {
         let HostFacts {
