@@ -14,7 +14,7 @@
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::{EtcdProcess, HostFacts, Launcher, Listener, ProbeRequest};
 use crate::guard::running_probe;
-use crate::host::{HostName, MemberSpec, Scheme};
+use crate::host::{HostName, MemberSpec, Scheme, ServiceManager};
 use crate::installation::differences::address_difference;
 use crate::installation::{own_process, several_etcds};
 use crate::quorum::Quorum;
@@ -192,6 +192,14 @@ fn is_locked(spec: &MemberSpec, view: &View) -> bool {
     view.data_dir(&spec.host).is_some_and(|dir| dir.is_locked)
 }
 
+/// Whether the member may be another user's etcd, whose data directory can't be seen. A plain
+/// process of the connection's user is never hidden from that user.
+fn may_be_hidden(spec: &MemberSpec, facts: &HostFacts) -> bool {
+    let is_own_process = spec.manager == ServiceManager::Process
+        && (spec.user.is_empty() || spec.user == facts.user);
+    !is_own_process && facts.etcd_processes.iter().any(|p| p.data_dir.is_none())
+}
+
 /// How the host shows that the member isn't running, if it does.
 fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> {
     // A unit may run etcd under another name, or in a container with a network of its own.
@@ -199,7 +207,7 @@ fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> 
     let may_run = service.is_running() && service.pid != 0
         || own_process(spec, facts, view).is_some()
         || several_etcds(spec, facts, view).is_some()
-        || facts.etcd_processes.iter().any(|p| p.data_dir.is_none())
+        || may_be_hidden(spec, facts)
         || is_locked(spec, view);
     if may_run {
         return None;

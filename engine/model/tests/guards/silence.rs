@@ -3,6 +3,7 @@
 use runbook_model::cluster::{Member, MemberProbe, SilentCause};
 use runbook_model::facts::{Listener, StartEnd, UnitStart};
 use runbook_model::guard::Guard;
+use runbook_model::host::ServiceManager;
 use runbook_model::view::View;
 
 use crate::support::*;
@@ -97,6 +98,27 @@ fn an_etcd_may_run_where_its_process_is_not_seen() {
             change(view, n);
         });
         assert_eq!(view.has_quorum(), None);
+    }
+}
+
+#[test]
+fn the_etcd_of_another_user_is_not_our_own_plain_process() {
+    for (manager, user, on_port, quorum) in [
+        (ServiceManager::Process, "", None, Some(false)),
+        (ServiceManager::Process, "", listener(""), None),
+        (ServiceManager::Process, "other", None, None),
+        (ServiceManager::Systemd, "", None, None),
+    ] {
+        let view = silent(SilentCause::Refused, |view, n| {
+            let mut hidden = facts(view, n).etcd_processes[0].clone();
+            (hidden.data_dir, hidden.settings, hidden.launcher) = Default::default();
+            stop(view, n);
+            facts(view, n).etcd_processes = vec![hidden];
+            facts(view, n).ports.insert(2380, on_port.clone());
+            let spec = view.specs.get_mut(&host(n)).unwrap();
+            (spec.manager, spec.user) = (manager, user.to_owned());
+        });
+        assert_eq!(view.has_quorum(), quorum, "{manager:?} {user}");
     }
 }
 
