@@ -67,7 +67,7 @@ pub use host_files::{diff as file_diff, source_file, unified_diff};
 pub use local_paths::{local_paths, move_paths, snapshot_paths};
 pub use plan_cluster::{Observer, PlannedCluster, PlanningError, plan_cluster};
 pub use plan_file::{PlanFile, PlanFileError, is_plan_file, read_plan_file, write_plan_file};
-pub use prepare::{PreparedRequest, prepare};
+pub use prepare::{PreparedRequest, override_names, prepare};
 pub use rehearse::{
     RehearseError, rehearsal_cluster, rehearse, restores_data, without_restore_records,
 };
@@ -77,4 +77,4 @@ pub use saved_arguments::{SavedArguments, saved_arguments};
 pub use secrets::{SecretError, supply_secrets};
 pub use select::keep_earlier_choices;
 pub use verbs::certificate_requests;
-pub use walk::{may_start_anew, moves_peers, restores_keys};
+pub use walk::{guards as guards_of, may_start_anew, moves_peers, restores_keys};

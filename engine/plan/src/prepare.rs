@@ -226,8 +226,9 @@ fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> Prepa
     prepared
 }
 
-fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
-    let mut known: BTreeSet<String> = walk::guards(request.checked)
+/// The names that `--override` takes with this runbook.
+pub fn override_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
+    let mut known: BTreeSet<String> = walk::guards(runbook)
         .iter()
         .filter_map(|g| g.override_name.as_ref().map(|n| n.value.clone()))
         .chain([
@@ -235,18 +236,23 @@ fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
             WITHOUT_HASH_OVERRIDE.to_owned(),
         ])
         .collect();
-    if crate::rehearse::restores_data(request.checked) {
+    if crate::rehearse::restores_data(runbook) {
         known.extend(guards::RESTORE_OVERRIDES.map(str::to_owned));
     }
-    if walk::restores_keys(request.checked) {
+    if walk::restores_keys(runbook) {
         known.insert(guards::OTHER_CLUSTER.to_owned());
     }
-    if walk::saved_snapshots(request.checked).next().is_some() {
+    if walk::saved_snapshots(runbook).next().is_some() {
         known.insert(guards::SEVERAL_CLUSTERS_OVERRIDE.to_owned());
     }
-    if data_needs::may_lose_data(request.checked) {
+    if data_needs::may_lose_data(runbook) {
         known.insert(DISCARD_DATA.to_owned());
     }
+    known
+}
+
+fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
+    let known = override_names(request.checked);
     for name in request.overrides.keys() {
         if !known.contains(name) {
             problems.push(

@@ -46,7 +46,7 @@ pub(crate) fn runs_program(guard: &GuardUse) -> bool {
 }
 
 /// Every guard, except for those that each host decides for itself.
-pub(crate) fn guards(runbook: &CheckedRunbook) -> Vec<&GuardUse> {
+pub fn guards(runbook: &CheckedRunbook) -> Vec<&GuardUse> {
     let mut out = preconditions(runbook);
     for step in all_steps(runbook) {
         out.extend(step.requires.iter().filter(|guard| runs_program(guard)));
