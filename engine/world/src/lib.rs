@@ -27,6 +27,6 @@ mod transport;
 pub use real::{BrokenLock, LockTarget, RealWorld};
 pub use settings::{ConnectionLogger, WorldSettings};
 pub use transport::{
-    ASKPASS_VARIABLE, BadConnection, ConnectionEvent, KnownLogins, SilentHosts, preferred_cipher,
-    prepare_socket_dir, relay_question,
+    ASKPASS_VARIABLE, BadConnection, ConnectionEvent, KnownLogins, MAX_SOCKET_DIR_BYTES,
+    SilentHosts, preferred_cipher, prepare_socket_dir, relay_question,
 };

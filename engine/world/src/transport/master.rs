@@ -75,6 +75,10 @@ impl MasterFiles {
     }
 }
 
+/// A socket's path is limited to 108 bytes on Linux and 104 on macOS. Its name takes 17, and ssh
+/// adds 17 more while it creates the socket.
+pub const MAX_SOCKET_DIR_BYTES: usize = 64;
+
 /// Creates the directory for control sockets with mode 0700. Fails if others can access it, or if
 /// its path is too long for a socket.
 pub fn prepare_socket_dir(dir: &Path) -> Result<(), BadConnection> {
@@ -94,10 +98,10 @@ pub fn prepare_socket_dir(dir: &Path) -> Result<(), BadConnection> {
             found.mode() & 0o777
         )));
     }
-    // While creating a socket, ssh adds a suffix of 17 bytes to its path, and a socket path is
-    // limited to 108 bytes.
-    if dir.as_os_str().len() > 64 {
-        return Err(error("its path is longer than 64 bytes".to_owned()));
+    if dir.as_os_str().len() > MAX_SOCKET_DIR_BYTES {
+        return Err(error(format!(
+            "its path is longer than {MAX_SOCKET_DIR_BYTES} bytes"
+        )));
     }
     Ok(())
 }
