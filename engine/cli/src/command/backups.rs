@@ -70,6 +70,8 @@ pub struct ClusterArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum BackupsCommand {
+    /// List the backups; the same as `runbook backups`
+    List(ListArgs),
     /// Write the snapshot of a backup to a file
     Get(GetArgs),
     /// Verify backups; exits with 0 if they are valid, 10 if not
@@ -78,6 +80,28 @@ pub enum BackupsCommand {
     Prune(PruneArgs),
     /// Stop reporting signed backups that are missing
     Forget(ForgetArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ListArgs {
+    #[command(flatten)]
+    pub cluster: ClusterArgs,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
+    /// Output format
+    #[arg(long, value_enum, default_value_t = Format::Table)]
+    pub format: Format,
+}
+
+impl From<ListArgs> for BackupsArgs {
+    fn from(args: ListArgs) -> Self {
+        Self {
+            command: None,
+            cluster: args.cluster,
+            fleet: args.fleet,
+            format: args.format,
+        }
+    }
 }
 
 #[derive(Args, Clone, Debug)]
@@ -140,6 +164,7 @@ pub fn run(args: &BackupsArgs, environment: &Environment) -> CommandResult {
     }
     match &args.command {
         None => list(args, environment),
+        Some(BackupsCommand::List(args)) => run(&args.clone().into(), environment),
         Some(BackupsCommand::Get(args)) => get(args),
         Some(BackupsCommand::Verify(args)) => verify(args, environment),
         Some(BackupsCommand::Prune(args)) => prune(args),
