@@ -82,6 +82,7 @@ fn optional_with_clean(runbook: Arg) -> Arg {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum RehearseFormat {
     /// The plan, a live view on a terminal, then a table of times
+    #[value(alias = "table")]
     Human,
     /// One line per finished step, then a table of times
     Quiet,

@@ -1,4 +1,4 @@
-//! The options that name a fleet. `--help` has room for only one; `topics.rs` describes all.
+//! The options that name a fleet.
 
 use std::collections::BTreeSet;
 
@@ -16,18 +16,18 @@ pub struct FleetArgs {
     #[arg(long, value_name = "PATTERN")]
     pub fleet: Vec<String>,
     /// Each matching group of the inventory is a cluster
-    #[arg(long, value_name = "PATTERN", hide = true)]
+    #[arg(long, value_name = "PATTERN", hide_short_help = true)]
     pub fleet_groups: Vec<String>,
     /// Only the clusters of the fleet whose names match
     #[arg(
         id = "cluster_patterns",
         long = "cluster",
         value_name = "PATTERN",
-        hide = true
+        hide_short_help = true
     )]
     pub clusters: Vec<String>,
     /// Maximum number of clusters to work on at once
-    #[arg(long, value_name = "N", hide = true, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", hide_short_help = true, value_parser = clap::value_parser!(u16).range(1..))]
     pub parallel: Option<u16>,
 }
 
@@ -69,7 +69,12 @@ impl FleetArgs {
 #[derive(Args, Clone, Debug, Default)]
 pub struct SkipArgs {
     /// Leave these clusters out of a rollout; requires --reason
-    #[arg(long, value_name = "NAMES", hide = true, requires = "reason")]
+    #[arg(
+        long,
+        value_name = "NAMES",
+        hide_short_help = true,
+        requires = "reason"
+    )]
     pub skip: Vec<String>,
 }
 

@@ -33,7 +33,7 @@ pub struct GetArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum ValueFormat {
     /// YAML for Kubernetes' objects, and escaped text for other values
-    #[value(alias = "yaml")]
+    #[value(alias = "yaml", alias = "table")]
     Human,
     /// The value with its revisions
     Json,

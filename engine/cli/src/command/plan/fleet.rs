@@ -32,14 +32,17 @@ use crate::{runbooks, runner};
 
 const DEFAULT_PARALLEL: usize = 10;
 
-/// How a fleet's plan is rolled out. `topics.rs` describes these options.
+/// How a fleet's plan is rolled out.
 #[derive(Args, Clone, Debug, Default)]
 pub struct WaveArgs {
-    #[arg(long, value_name = "SIZES", hide = true)]
+    /// Sizes of the waves, as numbers or percentages; the last is repeated [default: 1,10%,rest]
+    #[arg(long, value_name = "SIZES", hide_short_help = true)]
     pub waves: Option<Waves>,
-    #[arg(long, value_name = "DURATION", hide = true, value_parser = seconds)]
+    /// How long the clusters of a wave must stay healthy before the next wave [default: 0s]
+    #[arg(long, value_name = "DURATION", hide_short_help = true, value_parser = seconds)]
     pub bake: Option<u64>,
-    #[arg(long, value_name = "PROGRAM", hide = true)]
+    /// Shell command that must succeed for each cluster once its wave has baked
+    #[arg(long, value_name = "PROGRAM", hide_short_help = true)]
     pub bake_check: Option<String>,
     #[command(flatten)]
     pub skip: SkipArgs,

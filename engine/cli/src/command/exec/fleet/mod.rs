@@ -29,16 +29,16 @@ pub struct ExecFleetArgs {
     #[command(flatten)]
     pub clusters: FleetArgs,
     /// Start the backups of a fleet at different times within this duration
-    #[arg(long, value_name = "DURATION", hide = true, value_parser = seconds)]
+    #[arg(long, value_name = "DURATION", hide_short_help = true, value_parser = seconds)]
     pub spread: Option<u64>,
     /// Only run this wave of a fleet's plan
-    #[arg(long, value_name = "N", hide = true, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", hide_short_help = true, value_parser = clap::value_parser!(u16).range(1..))]
     pub wave: Option<u16>,
     /// The --cluster patterns of all workers; refuses a plan with a cluster that none of them runs
     #[arg(long, value_name = "PATTERNS", hide = true)]
     pub workers: Vec<String>,
     /// Exit with 11 instead of waiting while a wave bakes
-    #[arg(long, hide = true)]
+    #[arg(long, hide_short_help = true)]
     pub no_wait: bool,
     #[command(flatten)]
     pub skip: SkipArgs,
