@@ -1,18 +1,59 @@
-//! Files without a name.
+//! Files that don't outlive the process.
 
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 
 use crate::error::BackupError;
 
-/// A file for the content of a snapshot. It has no name, so it's gone when the process ends, in
-/// whatever way.
+/// A file for the content of a snapshot. It's gone when the process ends, in whatever way.
 #[derive(Debug)]
 pub struct TemporaryFile {
     file: File,
     dir: PathBuf,
+    /// None where /proc can open a file that has no name.
+    name: Option<WatchedName>,
+}
+
+const OPEN_FILES: &str = "/proc/self/fd";
+
+/// A file's name, and a shell that removes it if this process is killed. The `/dev/fd` of macOS
+/// can't replace a name, because everyone who opens a file there shares one position in it.
+#[derive(Debug)]
+struct WatchedName {
+    path: PathBuf,
+    watcher: Child,
+}
+
+impl WatchedName {
+    fn create(dir: &Path) -> io::Result<(File, Self)> {
+        let file = tempfile::NamedTempFile::with_prefix_in("runbook-", dir)?;
+        // `read` returns when the kernel closes our end of the pipe.
+        let watcher = Command::new("/bin/sh")
+            .args([
+                "-c",
+                "trap '' HUP INT TERM; read -r line; command -p rm -f \"$0\"",
+            ])
+            .arg(file.path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()?;
+        let (file, path) = file.keep()?;
+        Ok((file, Self { path, watcher }))
+    }
+}
+
+impl Drop for WatchedName {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_file(&self.path);
+        let _ = self.watcher.kill();
+        let _ = self.watcher.wait();
+    }
 }
 
 pub(crate) fn temporary_dir() -> PathBuf {
@@ -39,9 +80,16 @@ impl TemporaryFile {
     /// # Errors
     /// If the directory can't be written.
     pub fn create() -> Result<Self, BackupError> {
-        let dir = temporary_dir();
-        match tempfile::tempfile_in(&dir) {
-            Ok(file) => Ok(Self { file, dir }),
+        Self::create_in(temporary_dir(), !Path::new(OPEN_FILES).is_dir())
+    }
+
+    fn create_in(dir: PathBuf, needs_name: bool) -> Result<Self, BackupError> {
+        let created = match needs_name {
+            true => WatchedName::create(&dir).map(|(file, name)| (file, Some(name))),
+            false => tempfile::tempfile_in(&dir).map(|file| (file, None)),
+        };
+        match created {
+            Ok((file, name)) => Ok(Self { file, dir, name }),
             Err(source) => Err(BackupError::Temporary { dir, source }),
         }
     }
@@ -73,7 +121,10 @@ impl TemporaryFile {
 
     /// Where this process can open it, as often as it needs to.
     pub fn path(&self) -> PathBuf {
-        format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
+        match &self.name {
+            Some(name) => name.path.clone(),
+            None => format!("{OPEN_FILES}/{}", self.file.as_raw_fd()).into(),
+        }
     }
 
     pub fn dir(&self) -> &Path {
@@ -86,5 +137,37 @@ impl TemporaryFile {
             dir: self.dir.clone(),
             source,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::os::unix::fs::MetadataExt as _;
+
+    use super::*;
+
+    #[test]
+    fn a_named_file_is_private_and_each_reader_has_its_own_position() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut file = TemporaryFile::create_in(dir.path().into(), true).unwrap();
+        file.file().write_all(b"snapshot").unwrap();
+        for reader in [file.reopen().unwrap(), file.reopen().unwrap()] {
+            assert_eq!(io::read_to_string(reader).unwrap(), "snapshot");
+        }
+        assert_eq!(file.path().metadata().unwrap().mode() & 0o077, 0);
+        drop(file);
+        assert_eq!(dir.path().read_dir().unwrap().count(), 0);
+    }
+
+    #[test]
+    fn a_named_file_is_removed_without_its_destructor() {
+        let dir = tempfile::TempDir::with_prefix("it's a $dir ").unwrap();
+        let (_file, mut name) = WatchedName::create(dir.path()).unwrap();
+        assert!(name.path.exists());
+        // The kernel does this when the process is killed.
+        drop(name.watcher.stdin.take());
+        name.watcher.wait().unwrap();
+        assert!(!name.path.exists());
     }
 }

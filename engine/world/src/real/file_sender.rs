@@ -1,4 +1,4 @@
-//! Sends a file into a pipe without copying it through this process.
+//! Sends a file into a pipe. On Linux, it isn't copied through this process.
 
 use std::fs::File;
 use std::io;
@@ -9,10 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+#[cfg(target_os = "linux")]
 use rustix::pipe::{SpliceFlags, fcntl_setpipe_size, splice};
 
 const CHUNK_SIZE: usize = 256 * 1024;
 /// Requested capacity of the pipe: the maximum for an unprivileged process.
+#[cfg(target_os = "linux")]
 const PIPE_SIZE: usize = 1 << 20;
 /// How often a blocked sender checks whether it was cancelled.
 const POLL_INTERVAL: Timespec = Timespec {
@@ -32,6 +34,7 @@ pub(super) async fn send_file(
     report: impl FnMut(u64) + Send + 'static,
 ) -> io::Result<()> {
     // A larger pipe only saves system calls.
+    #[cfg(target_os = "linux")]
     let _ = fcntl_setpipe_size(&pipe, PIPE_SIZE);
     let cancel = CancelOnDrop::default();
     let cancelled = Arc::clone(&cancel.0);
@@ -98,6 +101,13 @@ impl FileSender {
         Ok(())
     }
 
+    /// Answers as Linux does for a file that it can't splice.
+    #[cfg(not(target_os = "linux"))]
+    fn splice(&self, _at: u64, _len: usize) -> io::Result<usize> {
+        Err(io::ErrorKind::InvalidInput.into())
+    }
+
+    #[cfg(target_os = "linux")]
     fn splice(&self, mut at: u64, len: usize) -> io::Result<usize> {
         let flags = SpliceFlags::NONBLOCK;
         Ok(splice(
