@@ -2,21 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use crate::documents::{COMMANDS, help, options};
 use crate::support::Sandbox;
 
-/// A screen has 24 lines of 80 columns, including the prompt.
 #[test]
-fn overview_fits_a_screen_and_starts_with_examples() {
-    for words in [&["--help"][..], &["-h"]] {
-        let output = Sandbox::new().runbook(words);
+fn overview_starts_with_examples() {
+    for (word, width) in [("--help", 100), ("-h", 80)] {
+        let output = Sandbox::new().runbook(&[word]);
         assert_eq!(output.code, 0);
         let lines: Vec<_> = output.stdout.lines().collect();
-        assert!(lines.len() <= 23, "{} lines", lines.len());
         assert_eq!(lines[0], "Every day:");
         for (line, begins) in lines[1..4].iter().zip(["status", "exec", "exec"]) {
             assert!(line.starts_with(&format!("  runbook {begins} ")), "{line}");
         }
-        let wide = lines.iter().find(|line| line.chars().count() > 80);
+        let wide = lines.iter().find(|line| line.chars().count() > width);
         assert_eq!(wide, None);
     }
 }
@@ -28,9 +27,9 @@ fn without_arguments_shows_the_first_steps() {
     output.assert_stderr(64, &steps);
 }
 
-/// The overview is written by hand, so it's compared with the generated completions.
+/// The groups are written by hand, so they are compared with the generated completions.
 #[test]
-fn overview_lists_every_command() {
+fn overview_lists_every_command_and_shipped_runbook() {
     let sandbox = Sandbox::new();
     let fish = sandbox.runbook(&["completions", "fish"]).stdout;
     let known: BTreeSet<&str> = fish
@@ -38,17 +37,116 @@ fn overview_lists_every_command() {
         .filter(|line| line.contains("__fish_runbook_needs_command\" -f -a \""))
         .filter_map(|line| line.split("-a \"").nth(1)?.split('"').next())
         .collect();
-    let help = sandbox.runbook(&["--help"]).stdout;
-    let table = help
+    assert!(known.len() > 20, "{known:?}");
+    let shipped = sandbox.runbook(&["view"]).stdout;
+    let shipped = shipped
         .lines()
-        .filter(|l| l.starts_with("  ") && !l.starts_with("  runbook"));
-    let named: BTreeSet<&str> = table
-        .flat_map(|line| [line.get(2..13), line.get(40..53)])
-        .flatten()
-        .map(str::trim)
-        .filter(|word| !word.is_empty() && *word != "-V")
-        .collect();
-    assert_eq!(named, known);
+        .filter_map(|line| Some(line.split_once(".etcdrb")?.0));
+    let (short, complete) = (sandbox.runbook(&["-h"]).stdout, help(&sandbox, &[]));
+    for name in shipped.filter(|name| !name.contains('/')).chain(known) {
+        assert_eq!(
+            complete.matches(&format!("\n  {name}  ")).count(),
+            1,
+            "{name}"
+        );
+        assert!(
+            short.split([' ', ',', '\n']).any(|word| word == name),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn only_the_short_help_leaves_options_out() {
+    let sandbox = Sandbox::new();
+    let short = options(&sandbox.runbook(&["plan", "-h"]).stdout);
+    assert!(short.contains("--inventory"));
+    let complete = help(&sandbox, &["plan"]);
+    for (heading, option) in [
+        ("Inventory options:", "--vault-password-file"),
+        ("Connection options:", "--become-user"),
+        ("Fleet options:", "--waves"),
+    ] {
+        assert!(!short.contains(option), "{option}");
+        let (before, _) = complete.split_once(option).unwrap();
+        assert_eq!(
+            before
+                .lines()
+                .rfind(|line| line.starts_with(char::is_uppercase)),
+            Some(heading)
+        );
+    }
+}
+
+#[test]
+fn other_ways_to_ask_get_the_same_answer() {
+    let sandbox = Sandbox::new();
+    let answer = |line: &str| {
+        let output = sandbox.runbook(&line.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.code, 0, "{line}: {}", output.stderr);
+        output.stdout + &output.stderr
+    };
+    for (tried, usual) in [
+        ("help", "--help"),
+        ("help help", "--help"),
+        ("help exec", "exec --help"),
+        ("help keys list", "keys list --help"),
+        ("keys help list", "keys list --help"),
+        ("backups help", "backups --help"),
+        ("help restore", "exec restore --help"),
+        ("exec -h -i local.inv restore", "exec restore --help"),
+        ("help exit-codes", "explain exit-codes"),
+        ("runs list", "runs"),
+        (
+            "backups list -i local.inv --format json",
+            "backups -i local.inv --format json",
+        ),
+        ("backups list --fleet *.inv", "backups --fleet *.inv"),
+    ] {
+        assert_eq!(answer(tried), answer(usual), "{tried}");
+    }
+    sandbox
+        .runbook(&["help", "frobnicate"])
+        .assert_stderr(10, &["`frobnicate`"]);
+}
+
+#[test]
+fn every_format_option_takes_human_and_table() {
+    let sandbox = Sandbox::new();
+    for command in COMMANDS {
+        if options(&help(&sandbox, command)).contains("--format") {
+            for (format, code) in [("human", 0), ("table", 0), ("chair", 64)] {
+                let output = sandbox.runbook(&[command, &["--format", format, "--help"]].concat());
+                assert_eq!(output.code, code, "{command:?} {format}: {}", output.stderr);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_help_of_a_runbook_has_its_parameters_and_overrides() {
+    let sandbox = Sandbox::new();
+    let flat = |words: &[&str]| Vec::from_iter(help(&sandbox, words).split_whitespace()).join(" ");
+    for command in ["exec", "plan", "rehearse", "simulate"] {
+        let text = flat(&[command, "restore"]);
+        for part in [
+            "[backup, default: latest]",
+            "[sha256, optional]",
+            "restore-over-live Overrides `quorum-lost`",
+            "discard-data Overrides `data-kept`",
+        ] {
+            assert!(text.contains(part), "`{part}` is not in: {text}");
+        }
+    }
+    sandbox.write(
+        "own.etcdrb",
+        b"runbook own {\nabout \"Mine.\"\nedition 1\nparam n: int \"how many\"\ntarget web = group(web)\nstep \"Make\" on web {\ndirectory \"/srv/{n}\"\n}\n}\n",
+    );
+    assert!(flat(&["exec", "own.etcdrb"]).contains("n how many [int, required]"));
+    sandbox.write("own.etcdrb", b"runbook own {");
+    let broken = sandbox.runbook(&["exec", "own.etcdrb", "--help"]);
+    broken.assert_stderr(0, &["`runbook check own.etcdrb` says why"]);
+    assert_eq!(broken.stdout, help(&sandbox, &["exec"]));
 }
 
 #[test]

@@ -92,15 +92,19 @@ fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String
 /// A name, and its description.
 type Entry = (String, String);
 
-/// The arguments and options in a help text.
-fn help_entries(help: &str) -> Vec<Entry> {
-    let is_list = |part: &&str| part.starts_with("Arguments:") || part.starts_with("Options:");
-    let lists = help.split("\n\n").filter(is_list);
-    let mut entries: Vec<Entry> = Vec::new();
-    for line in lists.flat_map(|list| list.lines().skip(1)) {
+/// The arguments and options under these headings of a help text.
+fn help_entries(help: &str, is_wanted: impl Fn(&str) -> bool) -> Vec<Entry> {
+    let (mut entries, mut heading) = (Vec::<Entry>::new(), "");
+    for line in help.lines().filter(|line| !line.trim().is_empty()) {
         let text = line.trim();
-        match entries.last_mut() {
-            Some((_, meaning)) if line.len() - text.len() > 6 => meaning.extend([" ", text]),
+        match (line.len() - line.trim_start().len(), entries.last_mut()) {
+            (0, _) => heading = text,
+            _ if !is_wanted(heading) => {}
+            (7.., Some((_, meaning))) => {
+                let starts_line = text.starts_with("- ") || text == "Possible values:";
+                *meaning += if starts_line { "<br>" } else { " " };
+                *meaning += &text.split_whitespace().collect::<Vec<_>>().join(" ");
+            }
             _ => {
                 let (name, meaning) = text.split_once("  ").unwrap_or((text, ""));
                 entries.push((name.to_owned(), meaning.trim().to_owned()));
@@ -109,6 +113,10 @@ fn help_entries(help: &str) -> Vec<Entry> {
     }
     entries.retain(|(name, _)| name != "-h, --help");
     entries
+}
+
+fn is_heading_of_options(line: &str) -> bool {
+    ["Arguments:", "Options:"].contains(&line) || line.ends_with(" options:")
 }
 
 fn options_table(entries: &[Entry]) -> String {
@@ -120,14 +128,13 @@ fn options_table(entries: &[Entry]) -> String {
 }
 
 fn commands(sandbox: &Sandbox) -> String {
-    let mut connection = help_entries(&help(sandbox, &["status"]));
-    let position = |option| {
-        connection
-            .iter()
-            .position(|(name, _)| name.contains(option))
-    };
-    let range = position("--user").unwrap()..=position("--forks").unwrap();
-    let connection: Vec<Entry> = connection.drain(range).collect();
+    let status = help(sandbox, &["status"]);
+    let shared = ["Inventory", "Connection", "Fleet"].map(|group| {
+        let mut entries = help_entries(&status, |heading| heading == format!("{group} options:"));
+        // These differ from command to command.
+        entries.retain(|(name, _)| !name.starts_with("-i,") && !name.starts_with("-l,"));
+        (group, entries)
+    });
     let (mut index, mut sections) = (Vec::new(), String::new());
     for command in COMMANDS {
         let (name, text) = (command.join(" "), help(sandbox, command));
@@ -136,22 +143,25 @@ fn commands(sandbox: &Sandbox) -> String {
         index.push(vec![link, about.to_owned()]);
         let usage = text.lines().find(|l| l.starts_with("Usage:")).unwrap();
         write!(sections, "## {name}\n\n{about}.\n\n    {usage}\n\n").unwrap();
-        let mut entries = help_entries(&text);
-        let connects = connection.iter().all(|entry| entries.contains(entry));
-        entries.retain(|entry| !(connects && connection.contains(entry)));
+        let mut entries = help_entries(&text, is_heading_of_options);
+        let mut links = Vec::new();
+        for (group, options) in &shared {
+            if options.iter().all(|entry| entries.contains(entry)) {
+                entries.retain(|entry| !options.contains(entry));
+                links.push(format!("[{0}](#{0}-options)", group.to_lowercase()));
+            }
+        }
         if !entries.is_empty() {
             sections += &options_table(&entries);
         }
-        if connects {
-            sections += "It also takes the [connection options](#connection-options).\n\n";
+        if !links.is_empty() {
+            write!(sections, "Shared options: {}.\n\n", links.join(", ")).unwrap();
         }
         sections += &examples_and_notes(&text);
     }
-    let index = table(&["command", "does"], index);
-    format!(
-        "{index}## Connection options\n\n{}{sections}",
-        options_table(&connection)
-    )
+    let shared =
+        shared.map(|(group, options)| format!("## {group} options\n\n{}", options_table(&options)));
+    table(&["command", "does"], index) + &shared.concat() + &sections
 }
 
 /// What follows the options in a help text.
@@ -159,7 +169,9 @@ fn examples_and_notes(help: &str) -> String {
     let parts = help.trim_end().split("\n\n");
     let parts = parts
         .skip_while(|part| !part.starts_with("Options:"))
-        .skip(1);
+        .skip_while(|part| {
+            part.starts_with(' ') || part.lines().next().is_some_and(is_heading_of_options)
+        });
     let part = |part: &str| match part.strip_prefix("Examples:\n") {
         Some(lines) => format!("  {}\n\n", lines.replace('\n', "\n  ")),
         None => part.replace('\n', " ") + "\n\n",

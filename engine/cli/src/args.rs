@@ -75,17 +75,27 @@ pub struct VariableArgs {
     /// Parameter or variable; also JSON, or `@FILE` with YAML
     #[arg(short = 'e', long = "extra-vars", value_name = "NAME=VALUE")]
     pub extra: Vec<String>,
-    /// Ask for the vault password; see `explain ansible-options`
-    #[arg(short = 'J', long, alias = "ask-vault-password")]
+    /// Ask for the vault password
+    #[arg(
+        short = 'J',
+        long,
+        alias = "ask-vault-password",
+        hide_short_help = true
+    )]
     pub ask_vault_pass: bool,
     /// File or program with a vault password
-    #[arg(long, alias = "vault-pass-file", value_name = "FILE", hide = true)]
+    #[arg(
+        long,
+        alias = "vault-pass-file",
+        value_name = "FILE",
+        hide_short_help = true
+    )]
     pub vault_password_file: Vec<String>,
     /// Vault password: `LABEL@FILE` or `LABEL@prompt`
-    #[arg(long, value_name = "ID", hide = true)]
+    #[arg(long, value_name = "ID", hide_short_help = true)]
     pub vault_id: Vec<String>,
     /// Directory whose `group_vars` and `host_vars` are read instead of the current one's
-    #[arg(long, value_name = "DIR", hide = true)]
+    #[arg(long, value_name = "DIR", hide_short_help = true)]
     pub playbook_dir: Option<String>,
     /// The working directory of the run or plan that this command continues.
     #[arg(skip)]
@@ -102,10 +112,10 @@ pub struct ConnectionArgs {
     #[arg(short, long, value_name = "USER")]
     pub user: Option<String>,
     /// Private key file
-    #[arg(long, alias = "key-file", value_name = "FILE")]
+    #[arg(long, alias = "key-file", value_name = "FILE", hide_short_help = true)]
     pub private_key: Option<String>,
     /// Ask for the SSH password
-    #[arg(short = 'k', long, hide = true)]
+    #[arg(short = 'k', long, hide_short_help = true)]
     pub ask_pass: bool,
     /// File or program with the SSH password
     #[arg(
@@ -113,26 +123,26 @@ pub struct ConnectionArgs {
         alias = "conn-pass-file",
         value_name = "FILE",
         conflicts_with = "ask_pass",
-        hide = true
+        hide_short_help = true
     )]
     pub connection_password_file: Option<PathBuf>,
     /// Options for ssh, such as `-J bastion`
-    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = ssh_options, hide = true)]
+    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = ssh_options, hide_short_help = true)]
     pub ssh_common_args: Option<String>,
     /// More options for ssh
-    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = ssh_options, hide = true)]
+    #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = ssh_options, hide_short_help = true)]
     pub ssh_extra_args: Option<String>,
     /// `local` works on this machine instead of logging in
-    #[arg(short = 'c', long = "connection", value_name = "TYPE", value_parser = ["ssh", "local"], hide = true)]
+    #[arg(short = 'c', long = "connection", value_name = "TYPE", value_parser = ["ssh", "local"], hide_short_help = true)]
     pub transport: Option<String>,
     /// Connection timeout in seconds
-    #[arg(short = 'T', long, value_name = "SECONDS")]
+    #[arg(short = 'T', long, value_name = "SECONDS", hide_short_help = true)]
     pub timeout: Option<u32>,
     /// Run commands with sudo
     #[arg(short, long)]
     pub r#become: bool,
     /// Ask for the sudo password
-    #[arg(short = 'K', long)]
+    #[arg(short = 'K', long, hide_short_help = true)]
     pub ask_become_pass: bool,
     /// File or program with the sudo password
     #[arg(
@@ -140,20 +150,26 @@ pub struct ConnectionArgs {
         alias = "become-pass-file",
         value_name = "FILE",
         conflicts_with = "ask_become_pass",
-        hide = true
+        hide_short_help = true
     )]
     pub become_password_file: Option<PathBuf>,
     /// User that sudo changes to
-    #[arg(long, value_name = "USER", hide = true)]
+    #[arg(long, value_name = "USER", hide_short_help = true)]
     pub become_user: Option<String>,
     /// Only sudo is supported
-    #[arg(long, value_name = "METHOD", value_parser = ["sudo"], hide = true)]
+    #[arg(long, value_name = "METHOD", value_parser = ["sudo"], hide_short_help = true)]
     pub become_method: Option<String>,
     /// -v results, -vv also commands and durations, -vvv also connections
     #[arg(short, long, action = ArgAction::Count)]
     pub verbose: u8,
     /// Maximum number of hosts to work on at once
-    #[arg(short, long, value_name = "N", default_value_t = 50)]
+    #[arg(
+        short,
+        long,
+        value_name = "N",
+        default_value_t = 50,
+        hide_short_help = true
+    )]
     pub forks: usize,
 }
 
@@ -173,7 +189,7 @@ pub struct RunbookArgs {
     #[command(flatten)]
     pub inventory: InventoryArgs,
     /// Inventory group to use where the runbook says `etcd`
-    #[arg(long, value_name = "GROUP")]
+    #[arg(long, value_name = "GROUP", hide_short_help = true)]
     pub group: Option<String>,
     #[command(flatten)]
     pub connection: ConnectionArgs,
@@ -289,6 +305,7 @@ impl RunArgs {
 pub enum Format {
     /// Human-readable table
     #[default]
+    #[value(alias = "human")]
     Table,
     /// JSON for scripts
     Json,
@@ -297,6 +314,7 @@ pub enum Format {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum PlanFormat {
     /// Text for a terminal
+    #[value(alias = "table")]
     Human,
     /// Markdown for a pull request or ticket
     Markdown,
@@ -309,6 +327,7 @@ pub enum PlanFormat {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ProgressFormat {
     /// The plan, then a live view on a terminal
+    #[value(alias = "table")]
     Human,
     /// One line per finished step, then the result
     Quiet,

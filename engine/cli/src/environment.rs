@@ -10,6 +10,8 @@ use runbook_world::etcd::CredentialFiles;
 use runbook_world::{KnownLogins, SilentHosts};
 use secrecy::SecretString;
 
+use crate::this_machine;
+
 #[derive(Clone, Debug)]
 pub struct Environment {
     pub runbook_path: Vec<PathBuf>,
@@ -65,8 +67,7 @@ impl Environment {
             std::io::stdout().is_terminal(),
             std::io::stderr().is_terminal(),
         );
-        let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let user = user_name();
+        let user = this_machine::user_name();
         let etcd_user = var("ETCDCTL_USER");
         let (etcd_user, etcd_password) = match etcd_user.as_deref().map(|u| u.split_once(':')) {
             Some(Some((name, password))) => (Some(name.to_owned()), Some(password.to_owned())),
@@ -83,7 +84,7 @@ impl Environment {
                 || std::env::temp_dir().join(format!("runbook-{user}")),
                 PathBuf::from,
             ),
-            operator: format!("{user}@{}", host.trim()),
+            operator: format!("{user}@{}", this_machine::host_name()),
             stdout: Style {
                 color: color(out),
                 width,
@@ -109,24 +110,8 @@ impl Environment {
         }
     }
 
-    /// Directory for control sockets. Its path is short: a socket's path is limited to 108 bytes.
+    /// Directory for the sockets of SSH connections.
     pub fn control_dir(&self) -> PathBuf {
-        self.runtime_dir.join("runbook")
+        this_machine::socket_dir(self.runtime_dir.join("runbook"))
     }
-}
-
-/// The login name of this process's user ID, or the number if it has none. USER isn't used, because
-/// it can be set to anything.
-fn user_name() -> String {
-    use std::os::unix::fs::MetadataExt;
-    let uid = std::fs::metadata("/proc/self")
-        .map_or(0, |meta| meta.uid())
-        .to_string();
-    let passwd = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let of_line = |line: &str| {
-        let mut fields = line.split(':');
-        let name = fields.next()?;
-        (fields.nth(1)? == uid).then(|| name.to_owned())
-    };
-    passwd.lines().find_map(of_line).unwrap_or(uid)
 }

@@ -15,6 +15,7 @@
 //!   continue it, with its hosts from `reconnect` and its files from `run_files`.
 //! - `fleet` does a command's work for many clusters at once, and `capture` keeps their output apart.
 //! - `failure` and `exit` are the errors and exit codes that users see.
+//! - `help` arranges the help texts, and `this_machine` knows how Linux and macOS differ.
 //! - `topics` describes variables and exit codes, for `explain` and the manual.
 
 // The standard macros panic if the stream is closed, as after `2>&1 | head`. That would end a run
@@ -42,6 +43,7 @@ mod examination;
 mod exit;
 mod failure;
 mod fleet;
+mod help;
 mod host_facts;
 mod host_runs;
 mod inventories;
@@ -67,13 +69,15 @@ mod secret_variables;
 mod stored_runs;
 mod takeover;
 mod terminal;
+mod this_machine;
 mod ticker;
 mod topics;
 mod version;
 
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::FromArgMatches as _;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use runbook_world::{ASKPASS_VARIABLE, relay_question};
 
 use crate::command::Cli;
@@ -108,25 +112,11 @@ fn main() -> ExitCode {
         eprint!("{FIRST_STEPS}");
         return ExitCode::from(exit::USAGE);
     }
-    let matches =
-        ansible::with_home_paths(<Cli as clap::CommandFactory>::command()).try_get_matches();
-    let cli =
-        match matches.and_then(|found| <Cli as clap::FromArgMatches>::from_arg_matches(&found)) {
-            Ok(cli) => cli,
-            Err(error) => {
-                let tip = suggest_exec(&error).or_else(|| suggest_option(&error));
-                match tip.or_else(|| suggest_quotes(&error)) {
-                    Some(tip) => eprintln!("error: {tip}"),
-                    None => drop(error.print()),
-                }
-                return ExitCode::from(if error.use_stderr() {
-                    exit::USAGE
-                } else {
-                    exit::OK
-                });
-            }
-        };
     let environment = Environment::read();
+    let cli = match parse(&environment) {
+        Ok(cli) => cli,
+        Err(code) => return ExitCode::from(code),
+    };
     ticker::start(environment.stderr_is_terminal);
     match command::run(&cli.command, &environment) {
         Ok(code) => ExitCode::from(code),
@@ -140,6 +130,37 @@ fn main() -> ExitCode {
             ExitCode::from(failure.code)
         }
     }
+}
+
+/// Parses the command line. If there is nothing to run, prints why and returns the exit code.
+fn parse(environment: &Environment) -> Result<Cli, u8> {
+    let commands = help::commands();
+    let mut words = help::resolve(std::env::args_os().collect(), &commands, environment);
+    // These list without a subcommand, but `keys list` and `backups list` suggest that they need one.
+    if matches!(&words[..], [_, command, word, ..] if (command == "runs" || command == "schedule") && word == "list")
+    {
+        words.remove(2);
+    }
+    let matches = commands.try_get_matches_from(&words);
+    matches
+        .and_then(|matches| Cli::from_arg_matches(&matches))
+        .map_err(|error| {
+            if error.kind() == ErrorKind::DisplayHelp
+                && let Some(text) = help::own_text(&words, environment)
+            {
+                return output::print(&text).map_or_else(|failure| failure.code, |()| exit::OK);
+            }
+            let tip = suggest_exec(&error).or_else(|| suggest_option(&error));
+            match tip.or_else(|| suggest_quotes(&error)) {
+                Some(tip) => eprintln!("error: {tip}"),
+                None => drop(error.print()),
+            }
+            if error.use_stderr() {
+                exit::USAGE
+            } else {
+                exit::OK
+            }
+        })
 }
 
 /// ssh has started this process to ask for a password.

@@ -74,6 +74,16 @@ pub fn real_world(
     {
         check_ssh(environment)?;
     }
+    // The programs that run on hosts need /proc and GNU's tools.
+    if let Some((host, _)) = connections
+        .iter()
+        .find(|(_, c)| c.transport == Transport::Local)
+    {
+        crate::this_machine::require_linux(
+            &escape(&format!("the local connection of `{host}`")),
+            "reach a Linux host over SSH, or run this command in a Linux container or VM",
+        )?;
+    }
     let etcd_user = etcd_user(&members, environment)?;
     let passwords = passwords(&connections, inventory, args, environment)?;
     let mut settings = WorldSettings::new(connections, environment.control_dir());

@@ -406,7 +406,7 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
     ),
     (
         "XDG_RUNTIME_DIR",
-        "The sockets of open SSH connections are in `runbook` below it. Default: `runbook-USER` in `TMPDIR` or `/tmp`.",
+        "The sockets of open SSH connections are in `runbook` below it, or in `/tmp/runbook-UID-HASH` if that path is longer than 64 bytes. Default: `runbook-USER` in `TMPDIR` or `/tmp`.",
     ),
     (
         "TMPDIR",

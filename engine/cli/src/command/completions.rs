@@ -1,9 +1,9 @@
 //! `runbook completions`.
 
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use clap_complete::Shell;
 
-use super::{Cli, CommandResult};
+use super::CommandResult;
 use crate::exit;
 use crate::output::print;
 
@@ -15,7 +15,12 @@ pub struct CompletionsArgs {
 
 pub fn run(args: &CompletionsArgs) -> CommandResult {
     let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut Cli::command(), "runbook", &mut script);
+    clap_complete::generate(
+        args.shell,
+        &mut crate::help::commands(),
+        "runbook",
+        &mut script,
+    );
     print(&String::from_utf8_lossy(&script))?;
     Ok(exit::OK)
 }

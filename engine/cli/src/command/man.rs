@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory as _};
+use clap::Args;
 use clap_mangen::Man;
 
-use super::{Cli, CommandResult};
+use super::CommandResult;
 use crate::exit;
 use crate::failure::Failure;
 use crate::output::print;
@@ -22,7 +22,7 @@ pub struct ManArgs {
 
 /// Prints one page, or writes all of them.
 pub fn run(args: &ManArgs) -> CommandResult {
-    let mut all = Cli::command();
+    let mut all = crate::help::commands();
     all.build();
     if let Some(dir) = &args.out {
         std::fs::create_dir_all(dir)

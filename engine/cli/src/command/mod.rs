@@ -40,47 +40,18 @@ use crate::args::RunArgs;
 use crate::environment::Environment;
 use crate::failure::Failure;
 
+pub use exec::ExecFleetArgs;
+pub use plan::WaveArgs;
+
 /// The exit code of a command, or why it failed.
 pub type CommandResult = Result<u8, Failure>;
 
-/// `runbook --help`, for a screen of 24 lines and 80 columns. A test checks that it lists each
-/// visible command once.
-const OVERVIEW: &str = "\
-Every day:
-  runbook status -i prod.inv                                    cluster health
-  runbook exec restore.etcdrb -i prod.inv -C                    show the plan
-  runbook exec restore.etcdrb -i prod.inv                       run it
-
-Usage: runbook COMMAND ...   COMMAND --help: options and examples   -V: version
-  exec       run a runbook or plan       new          create a runbook
-  plan       show or save a plan         check        check for errors
-  rehearse   test and time a restore     test         run a runbook's tests
-  status     show cluster health         simulate     inject simulated faults
-  repair     repair what status finds    fmt          format runbooks
-  resume     resume an interrupted run   explain      explain a word or error
-  rollback   undo an interrupted run     view         print a shipped runbook
-  unlock     release a dead run's lock   inventory    show the inventory
-  runs       list runs                   vars         show a host's variables
-  show       show what a run did         capacity     estimate database size
-  snapshot   inspect snapshot files      completions  print shell completions
-  monitor    set up monitoring           backups      list and verify backups
-  adopt      describe a cluster          csr          request certificates
-  schedule   run commands regularly      lsp          serve an editor
-  keys       look inside backups         man          print man pages
-Exit codes: 0 ok, 2 failed, 3 refused, 4 unreachable, 5 rolled back, 6 unknown,
-7 locked, 8 stale plan, 9 stuck, 10 bad input, 64 usage, 130 interrupted
-";
-
 /// Deploy, restore and maintain etcd clusters with runbooks.
 #[derive(Debug, Parser)]
-#[command(name = "runbook", version = crate::version::SHOWN, about = "Deploy, restore and maintain etcd clusters with runbooks", override_help = OVERVIEW, disable_help_subcommand = true, disable_help_flag = true)]
+#[command(name = "runbook", version = crate::version::SHOWN, about = "Deploy, restore and maintain etcd clusters with runbooks", disable_help_subcommand = true, max_term_width = 100)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
-    // Short help only, so that it fits on a screen: the long form has a paragraph per option.
-    /// Print help
-    #[arg(short, long, action = clap::ArgAction::HelpShort, global = true)]
-    pub help: Option<bool>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -42,6 +42,7 @@ pub struct ShowArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ShowFormat {
     /// One timestamped line per event
+    #[value(alias = "human")]
     Table,
     /// Journal records as JSON
     Json,

@@ -43,6 +43,7 @@ pub struct StatusArgs {
 pub enum StatusFormat {
     /// Human-readable table
     #[default]
+    #[value(alias = "human")]
     Table,
     /// JSON for scripts
     Json,

@@ -10,6 +10,7 @@ use crate::failure::Failure;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ExecFormat {
     /// The plan, then a live view on a terminal
+    #[value(alias = "table")]
     Human,
     /// One line per finished step, then the result
     Quiet,

@@ -48,6 +48,7 @@ Examples:
   runbook exec deploy.etcdrb -i prod.inv
   runbook exec backup.etcdrb -i prod.inv
   runbook exec restore.etcdrb -i prod.inv --dry-run
+  runbook exec restore.etcdrb --help         # its parameters and overrides
   runbook exec change.plan --digest HEX      # a plan that `runbook plan ... -o change.plan` saved
 
 A saved plan includes its inventory and parameters. It can run only once, before it expires, and
@@ -70,19 +71,25 @@ pub struct ExecArgs {
     #[arg(long, conflicts_with = "dry_run")]
     pub step: bool,
     /// Start at this step; all earlier steps must already be done
-    #[arg(long, value_name = "STEP")]
+    #[arg(long, value_name = "STEP", hide_short_help = true)]
     pub start_at_step: Option<String>,
     /// List the hosts of each target and exit
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     pub list_hosts: bool,
     /// Same as `runbook check`
-    #[arg(long, hide = true)]
+    #[arg(long, hide_short_help = true)]
     pub syntax_check: bool,
     /// Digest of the saved plan, as it was approved
     #[arg(long, value_name = "SHA256")]
     pub digest: Option<String>,
     /// Older name of --format for human, quiet, plain and jsonl
-    #[arg(long, value_enum, value_name = "FORMAT", hide_possible_values = true)]
+    #[arg(
+        long,
+        value_enum,
+        value_name = "FORMAT",
+        hide_possible_values = true,
+        hide_short_help = true
+    )]
     pub output: Option<ProgressFormat>,
     /// Same as `--format quiet`
     #[arg(short, long, conflicts_with = "output")]

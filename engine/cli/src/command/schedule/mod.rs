@@ -48,6 +48,10 @@ pub struct ScheduleArgs {
 }
 
 pub fn run(args: &ScheduleArgs, environment: &Environment) -> CommandResult {
+    crate::this_machine::require_linux(
+        "`runbook schedule`",
+        "it writes systemd timers, so run it on a Linux machine that is always on",
+    )?;
     let manager = Manager::new(environment);
     match (&args.remove, &args.on_calendar) {
         (Some(name), _) => remove(name, &manager),

@@ -56,6 +56,7 @@ pub struct SimulateArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum SimulateFormat {
     /// Text for a terminal
+    #[value(alias = "table")]
     Human,
     /// JSON for scripts
     Json,

@@ -49,6 +49,7 @@ pub struct TestArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TestFormat {
     /// Text for a terminal
+    #[value(alias = "table")]
     Human,
     /// JUnit XML for CI
     Junit,

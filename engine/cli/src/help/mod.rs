@@ -1,0 +1,135 @@
+//! What `-h`, `--help` and `runbook help` print.
+//!
+//! `-h` leaves out the options with `hide_short_help`. No option is hidden from `--help`.
+
+mod overview;
+mod runbook;
+
+use std::ffi::OsString;
+
+use clap::{Arg, ArgAction, Args, Command, CommandFactory as _};
+use runbook_report::text::wrap;
+
+use crate::args::{ConnectionArgs, InventoryArgs};
+use crate::command::{Cli, ExecFleetArgs, WaveArgs};
+use crate::environment::Environment;
+use crate::library;
+
+const WIDTH: usize = 100;
+
+/// All commands, with their options under headings.
+pub fn commands() -> Command {
+    fn options_of<T: Args>() -> Command {
+        T::augment_args(Command::new(""))
+    }
+    let headings = [
+        ("Inventory options", options_of::<InventoryArgs>()),
+        ("Connection options", options_of::<ConnectionArgs>()),
+        ("Fleet options", options_of::<ExecFleetArgs>()),
+        ("Fleet options", options_of::<WaveArgs>()),
+    ];
+    with_headings(Cli::command(), &headings)
+}
+
+// clap's `next_help_heading` on a flattened struct would also apply to the options after it.
+fn with_headings(command: Command, headings: &[(&'static str, Command)]) -> Command {
+    let arrange = |option: Arg| {
+        let is_same = |other: &Arg| {
+            other.get_id() == option.get_id() && other.get_long() == option.get_long()
+        };
+        let mut all = headings.iter();
+        let found = all.find(|(_, group)| group.get_arguments().any(is_same));
+        // Without a long text, man pages don't describe an option that `-h` leaves out.
+        let text = option.get_long_help().or(option.get_help()).cloned();
+        let option = match text.filter(|_| option.is_hide_short_help_set()) {
+            Some(text) => option.long_help(text),
+            None => option,
+        };
+        option.help_heading(found.map(|(heading, _)| *heading))
+    };
+    command
+        .mut_args(arrange)
+        .mut_subcommands(|inner| with_headings(inner, headings))
+}
+
+/// Rewrites a command line with the word `help` into the one that answers it.
+pub fn resolve(
+    mut words: Vec<OsString>,
+    commands: &Command,
+    environment: &Environment,
+) -> Vec<OsString> {
+    let word = |at: usize| words.get(at).and_then(|word| word.to_str());
+    // After any other command, `help` may be the name of a file or a host.
+    let is_group = |name| {
+        let found = commands.find_subcommand(name);
+        found.is_some_and(|c| c.has_subcommands() && c.get_positionals().next().is_none())
+    };
+    let is_command = |name: &str| name.starts_with('-') || commands.find_subcommand(name).is_some();
+    match (word(1), word(2)) {
+        (Some("help"), Some("help")) => words.truncate(1),
+        (Some("help"), Some(name)) if !is_command(name) => {
+            if library::find(name, &environment.runbook_path).is_err() {
+                words[1] = "explain".into();
+                return words;
+            }
+            words[1] = "exec".into();
+        }
+        (Some("help"), _) => drop(words.remove(1)),
+        (Some(group), Some("help")) if is_group(group) => drop(words.remove(2)),
+        _ => return words,
+    }
+    words.push("--help".into());
+    words
+}
+
+/// The answer to a command line that asks for help. None if clap's text is the answer.
+pub fn own_text(words: &[OsString], environment: &Environment) -> Option<String> {
+    match words.get(1)?.to_str()? {
+        "-h" => Some(overview::short()),
+        "--help" => Some(overview::complete(&commands())),
+        command => runbook::describe(command, &named_runbook(words)?, environment),
+    }
+}
+
+fn named_runbook(words: &[OsString]) -> Option<String> {
+    let help = Arg::new("help").short('h').long("help").global(true);
+    let lenient = Cli::command()
+        .ignore_errors(true)
+        .disable_help_flag(true)
+        .arg(help.action(ArgAction::Count));
+    let matches = lenient.try_get_matches_from(words).ok()?;
+    let (_, matches) = matches.subcommand()?;
+    matches.try_get_one::<String>("runbook").ok()?.cloned()
+}
+
+/// A heading, and names with their descriptions. Empty if there are no names.
+fn section(heading: &str, rows: &[(String, String)]) -> String {
+    const NARROWEST: usize = 16;
+    let Some(width) = rows.iter().map(|(name, _)| name.len().max(NARROWEST)).max() else {
+        return String::new();
+    };
+    let row = |(name, text): &(String, String)| {
+        let line = format!("  {name:<width$}  {text}");
+        wrap(line.trim_end(), WIDTH, &" ".repeat(width + 4)) + "\n"
+    };
+    format!("{heading}:\n{}\n", rows.iter().map(row).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    /// A hidden option is in no output, so a test from outside couldn't find it.
+    #[test]
+    fn every_option_is_shown_and_described() {
+        let all = super::commands();
+        let mut commands = vec![&all];
+        while let Some(command) = commands.pop() {
+            commands.extend(command.get_subcommands());
+            for option in command.get_arguments() {
+                let name = format!("{command} {}", option.get_id());
+                let is_hidden = option.is_hide_set() || option.is_hide_long_help_set();
+                assert!(!is_hidden, "{name}: use `hide_short_help`");
+                assert!(option.get_help().is_some(), "{name} isn't described");
+            }
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! The help of one runbook: its parameters and overrides.
+
+use runbook_dsl::catalogue::IMPLIED_GUARDS;
+use runbook_dsl::checked::{CheckedFile, CheckedRunbook, GuardUse, Parameter};
+use runbook_plan::{guards_of, is_plan_file, override_names};
+use runbook_report::text::{escape, wrap};
+
+use super::{WIDTH, section};
+use crate::command_line::quoted;
+use crate::environment::Environment;
+use crate::library::find;
+use crate::runbooks::check_source;
+
+/// None if the name isn't that of a valid runbook.
+pub fn describe(command: &str, name: &str, environment: &Environment) -> Option<String> {
+    let source = find(name, &environment.runbook_path).ok();
+    if source
+        .as_ref()
+        .is_some_and(|file| is_plan_file(file.text.as_bytes()))
+    {
+        return None;
+    }
+    let name = escape(&quoted(name));
+    let Some(Ok((checked, _))) = source.as_ref().map(check_source) else {
+        eprintln!("the parameters of {name} can't be shown: `runbook check {name}` says why\n");
+        return None;
+    };
+    let CheckedFile::Runbook(runbook) = checked else {
+        return None;
+    };
+    let parameters = runbook.parameters().iter().map(|p| parameter(p, &runbook));
+    let overrides = override_names(&runbook).into_iter().map(|name| {
+        let guards = overridden_guards(&name, &runbook);
+        (name, guards)
+    });
+    Some(format!(
+        "{}\n\nUsage: runbook {command} {name} [OPTIONS]\n\n{}{}\
+         `runbook {command} --help` lists the options, and `runbook view {name}` prints the steps.\n",
+        wrap(&escape(runbook.about()), WIDTH, ""),
+        section("Parameters (-e NAME=VALUE)", &Vec::from_iter(parameters)),
+        section(
+            "Overrides (--override NAME --reason TEXT)",
+            &Vec::from_iter(overrides)
+        ),
+    ))
+}
+
+fn parameter(parameter: &Parameter, runbook: &CheckedRunbook) -> (String, String) {
+    let ty = parameter.ty.to_string();
+    let written = parameter.default.as_ref().and_then(|value| {
+        runbook
+            .sources()
+            .first()?
+            .text
+            .get(value.span.start..value.span.end)
+    });
+    let default = match written {
+        Some(_) if ty.starts_with("secret") => "has a default".to_owned(),
+        Some(text) => format!("default: {}", text.trim()),
+        None if ty.ends_with('?') => "optional".to_owned(),
+        None => "required".to_owned(),
+    };
+    let text = format!(
+        "{} [{}, {default}]",
+        parameter.doc,
+        ty.trim_end_matches('?')
+    );
+    (parameter.name.value.clone(), escape(text.trim()))
+}
+
+fn overridden_guards(name: &str, runbook: &CheckedRunbook) -> String {
+    let is_meant = |guard: &&GuardUse| guard.override_name.iter().any(|n| n.value == name);
+    let written = guards_of(runbook)
+        .into_iter()
+        .filter(is_meant)
+        .map(|guard| {
+            let entry = guard.name.entry();
+            (entry.name, entry.doc, guard.negated)
+        });
+    let implied = IMPLIED_GUARDS
+        .iter()
+        .filter(|guard| guard.override_name == Some(name));
+    let implied = implied.map(|guard| (guard.name, guard.doc, false));
+    let guards = std::collections::BTreeSet::from_iter(written.chain(implied));
+    let sentences = guards
+        .into_iter()
+        .map(|(guard, doc, is_negated)| match is_negated {
+            true => format!("Overrides `not {guard}`, which holds unless {doc}."),
+            false => format!("Overrides `{guard}`, which holds when {doc}."),
+        });
+    sentences.collect::<Vec<_>>().join(" ")
+}
