@@ -19,11 +19,13 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      # Without micromamba, the lab would build Kubernetes from source.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/as-root
         with:
-          init-shell: none
-      # The lab's hosts and some versions of etcd come from Debian.
-      - run: sudo apt-get update && sudo apt-get install -y debian-archive-keyring
-      # The lab needs root.
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" RUNBOOK_LAB_MIRROR=http://deb.debian.org/debian .ci/run
+          command: .ci/run
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - run: tests/macos

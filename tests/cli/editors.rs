@@ -26,7 +26,10 @@ fn works_in_neovim() {
             "session.lua",
         ])
         .current_dir(sandbox.path())
-        .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
+        .env(
+            "PATH",
+            format!("{}:{}", bin.display(), crate::support::PATH),
+        )
         .env("HOME", sandbox.path())
         .env("TMPDIR", sandbox.path())
         .env("RUNBOOK_INVENTORY", "local.inv")

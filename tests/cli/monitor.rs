@@ -212,7 +212,10 @@ fn timer_in_the_guide_writes_complete_files() {
     let run = |group: &str| {
         let status = crate::environment::isolated("/bin/sh")
             .args(["-c", command])
-            .env("PATH", format!("{}:/usr/bin:/bin", bin.display()))
+            .env(
+                "PATH",
+                format!("{}:{}", bin.display(), crate::support::PATH),
+            )
             .env("HOME", sandbox.path())
             .env("TMPDIR", sandbox.path())
             .env("INVENTORY", sandbox.path().join("local.inv"))

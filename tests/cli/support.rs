@@ -35,7 +35,12 @@ impl CommandOutput {
     }
 }
 
-pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// `./test` links the tools that it found into the last directory, wherever they are installed.
+pub const PATH: &str = concat!(
+    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:",
+    env!("CARGO_TARGET_TMPDIR"),
+    "/tools"
+);
 
 /// A command that runs on a terminal of its own.
 pub struct Terminal {

@@ -31,6 +31,8 @@ MATRIX = "foreign", "kubernetes::static-pods", "kubernetes::api-servers"
 SAVED_TIMES, LOCAL_TIMES = HERE / "times.txt", HERE.parents[1] / "target/lab-times.txt"
 # Only a scenario that hangs takes this long.
 TIMEOUT_SECONDS = 3600
+# What a scenario without a saved time adds to its share.
+USUAL_SECONDS = 150
 
 passed_in_seconds = {}
 
@@ -121,8 +123,23 @@ def pytest_configure():
             raise pytest.UsageError(f"gate.txt names `{name}`, but tests/lab has no such test")
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--share", default="1/1", metavar="N/COUNT", help="split the scenarios into shares of equal time, and run one")
+
+
+def share(items: list[pytest.Item], number: int, count: int) -> list[pytest.Item]:
+    """Only the saved times count, so that every machine splits the scenarios in the same way."""
+    saved = {name: int(seconds) for name, seconds in rows(SAVED_TIMES)}
+    times = {item: saved.get(item.nodeid, USUAL_SECONDS) for item in items}
+    shares: list[list[pytest.Item]] = [[] for _ in range(count)]
+    for item in sorted(items, key=lambda item: (-times[item], item.nodeid)):
+        min(shares, key=lambda taken: sum(times[other] for other in taken)).append(item)
+    return shares[number - 1]
+
+
 @pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
+    items[:] = share(items, *map(int, config.getoption("share").split("/")))
     times = known_times()
     # A scenario without a time may be the longest.
     items.sort(key=lambda item: -times.get(item.nodeid, TIMEOUT_SECONDS))

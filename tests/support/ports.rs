@@ -1,5 +1,6 @@
-use std::fs::{self, File};
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::sync::Mutex;
 
 /// How many ports a test takes at once.
@@ -9,7 +10,7 @@ const BLOCK: u16 = 20;
 /// ports until its process ends. Ephemeral ports are excluded, because any connection could take
 /// them until the test listens.
 pub fn free_port(address: &str) -> u16 {
-    static UNUSED: Mutex<(Vec<File>, Vec<u16>)> = Mutex::new((Vec::new(), Vec::new()));
+    static UNUSED: Mutex<(Vec<UnixListener>, Vec<u16>)> = Mutex::new((Vec::new(), Vec::new()));
     let (locks, unused) = &mut *UNUSED.lock().unwrap();
     loop {
         while let Some(port) = unused.pop() {
@@ -24,15 +25,15 @@ pub fn free_port(address: &str) -> u16 {
 }
 
 /// Starts the search at another block in each process, so that ports aren't reused at once.
-fn lock_block() -> (File, u16) {
-    let directory = std::env::temp_dir().join("runbook-test-ports");
-    fs::create_dir_all(&directory).unwrap();
+///
+/// The lock is an abstract socket, because a file would belong to the first user who ran the tests.
+fn lock_block() -> (UnixListener, u16) {
     let start = std::process::id() % 1000;
     let blocks = (start..1000).chain(0..start);
     for first in blocks.map(|n| 10_000 + u16::try_from(n).unwrap() * BLOCK) {
-        let file = File::create(directory.join(first.to_string())).unwrap();
-        if file.try_lock().is_ok() {
-            return (file, first);
+        let name = SocketAddr::from_abstract_name(format!("runbook-test-ports-{first}")).unwrap();
+        if let Ok(lock) = UnixListener::bind_addr(&name) {
+            return (lock, first);
         }
     }
     panic!("all ports are in use by tests");

@@ -134,7 +134,7 @@ fn main() -> ExitCode {
 
 /// Parses the command line. If there is nothing to run, prints why and returns the exit code.
 fn parse(environment: &Environment) -> Result<Cli, u8> {
-    let commands = help::commands();
+    let commands = ansible::with_home_paths(help::commands());
     let mut words = help::resolve(std::env::args_os().collect(), &commands, environment);
     // These list without a subcommand, but `keys list` and `backups list` suggest that they need one.
     if matches!(&words[..], [_, command, word, ..] if (command == "runs" || command == "schedule") && word == "list")

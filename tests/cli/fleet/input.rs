@@ -150,6 +150,7 @@ fn alerts_name_the_inventory_of_their_cluster() {
         assert!(part.contains(&fleet.inventory(own)) && !part.contains(&fleet.inventory(other)));
     }
     let checked = isolated("promtool")
+        .env("PATH", PATH)
         .args(["check", "rules"])
         .arg(rules)
         .output();

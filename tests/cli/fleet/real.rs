@@ -59,6 +59,7 @@ fn looks_at_a_fleet_and_backs_it_up() {
     fleet.sandbox().write("metrics", metrics.as_bytes());
     let file = fs::File::open(fleet.sandbox().path().join("metrics")).unwrap();
     let checked = isolated("promtool")
+        .env("PATH", crate::support::PATH)
         .args(["check", "metrics"])
         .stdin(file)
         .output()

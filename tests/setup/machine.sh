@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+# What this machine can do. Sourced by the scripts that decide what to run or fetch.
+
+has_program() { type -P "$1" >/dev/null; }
+
+# Whether apt can fetch from Debian's archive. On Ubuntu, it needs to be given a mirror.
+has_debian_archive() {
+  has_program apt-get && has_program dpkg-deb || return
+  [ -n "${RUNBOOK_LAB_MIRROR:-}" ] || grep -qsx 'ID=debian' /etc/os-release
+}
+
+# Prints what tests/lifetimes needs and this machine lacks, or nothing.
+lack_for_lifetimes() {
+  if [ "$(id -u)" != 0 ]; then
+    echo root
+  elif ! unshare --mount --net --pid --fork --mount-proc true 2>/dev/null; then
+    echo "namespaces, which a container only has with --privileged"
+  elif has_program python3 && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
+    echo "Python 3.11 or later"
+  fi
+}
+
+# Prints what the lab needs and this machine lacks, or nothing.
+lack_for_lab() {
+  lack_for_lifetimes | grep . || has_debian_archive || echo "Debian, or Ubuntu with RUNBOOK_LAB_MIRROR"
+}
