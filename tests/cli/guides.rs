@@ -76,7 +76,7 @@ fn follow(guide: &str, sandbox: &Sandbox, mut prepare: impl FnMut(&mut Typed)) {
 }
 
 /// The exit code and the output of a line of shell.
-fn run(sandbox: &Sandbox, line: &str) -> (i32, String) {
+pub fn run(sandbox: &Sandbox, line: &str) -> (i32, String) {
     if line.ends_with("--step") {
         let words: Vec<_> = line.split_whitespace().skip(1).collect();
         let mut terminal = sandbox.on_terminal(&[], &words);

@@ -58,7 +58,7 @@ impl LocalCluster {
         self.sandbox.write(name, text.as_bytes());
     }
 
-    fn name(&self) -> String {
+    pub fn name(&self) -> String {
         format!("scale-{}", self.ports[0].0)
     }
 

@@ -17,6 +17,7 @@ mod editors;
 #[path = "../support/environment.rs"]
 mod environment;
 mod failure_steps;
+mod first_hour;
 mod fleet;
 mod guides;
 mod help;
@@ -58,6 +59,7 @@ mod step;
 mod support;
 mod teams;
 mod test_command;
+mod transcripts;
 mod unreadable;
 mod verbose;
 mod versions;
