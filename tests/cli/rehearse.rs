@@ -61,6 +61,8 @@ impl RehearsalFixture {
 fn prints_times_last_and_removes_everything() {
     let fixture = RehearsalFixture::new();
     fs::create_dir(fixture.sandbox.path().join("state")).unwrap();
+    // Without root, the hosts keep their journals below this directory.
+    fs::create_dir_all(fixture.sandbox.path().join(".local/state")).unwrap();
     let before = fixture.files();
     let output = fixture
         .sandbox

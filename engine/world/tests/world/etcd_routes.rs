@@ -30,6 +30,8 @@ impl Remote {
         let lab = Lab::with_connection(sshd.connection(sshd.port));
         let spec = MemberSpec {
             host: lab.host.clone(),
+            // The member runs as the user of the connection, who may not be root.
+            user: String::new(),
             ..cluster.specs().remove(0)
         };
         Self {
