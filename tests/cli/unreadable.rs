@@ -138,3 +138,20 @@ fn a_tilde_is_the_home_directory_in_each_local_path() {
         run(words).assert_stderr(10, &[&format!("{home}/absent")]);
     }
 }
+
+#[test]
+fn cluster_restores_name_a_manifest_that_they_cannot_use() {
+    let cluster = LocalCluster::new(1, 1);
+    cluster.succeeds(&["exec", "backup", "-i", "1.inv", "-eto=saved.db"]);
+    cluster.sandbox.write("saved.db.json", b"{");
+    cluster.kill(1);
+    let plan = cluster.succeeds(&[
+        "exec",
+        "restore",
+        "-i",
+        "1.inv",
+        "-esnapshot=saved.db",
+        "-yq",
+    ]);
+    plan.assert_stderr(0, &["saved.db.json isn't used"]);
+}

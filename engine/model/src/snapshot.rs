@@ -32,6 +32,9 @@ pub struct SnapshotFacts {
     /// Whether it has any lease.
     #[serde(skip)]
     pub has_leases: bool,
+    /// The manifest next to it can't be read, or is of another file.
+    #[serde(skip)]
+    pub has_unusable_manifest: bool,
     /// Whether the trailing SHA-256 is there.
     pub has_hash: bool,
     /// Lowest etcd minor version that can read it, such as `3.4`, if known.

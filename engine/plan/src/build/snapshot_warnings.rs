@@ -31,6 +31,11 @@ pub(super) fn of_file(path: &str, view: &View, planned_s: i64) -> Vec<String> {
             units::age(planned_s - taken_s)
         ));
     }
+    if found.has_unusable_manifest {
+        out.push(format!(
+            "{path}.json isn't used: it is unreadable, of a newer runbook, or of another file; so the snapshot's age and cluster are unknown"
+        ));
+    }
     if let Some(cut) = &found.cut {
         out.push(format!(
             "the keys are those of revision {}; users, roles and alarms have no history, and are those of the whole snapshot",

@@ -123,6 +123,7 @@ pub(super) fn snapshot_facts(
     let verify = || {
         let mut facts = verified_facts(plain.path(), sha256, user);
         let manifest = Manifest::of(path, keys).filter(|m| m.sha256 == facts.sha256);
+        facts.has_unusable_manifest = manifest.is_none() && Manifest::path(path).exists();
         if let Some(manifest) = manifest {
             facts.taken_s = manifest.taken_at().map(Timestamp::as_second);
             facts.source = Some(source(manifest, settings));
