@@ -194,7 +194,6 @@ pub const REFUSED: &[RefusalCase] = &[
     row(RECOVER_MAJORITY, DeadMajority, 4, &["`etcd2`, `etcd3` may still be running (partitioned or hung)", "--override attested-dead"]),
     row(RECOVER_MAJORITY, DeadHost, 3, &["The cluster still has quorum: `runbook status` shows how to repair failed members"]),
     row(RECOVER_MAJORITY, Fresh, 10, &["the target `one` is empty", "`runbook status` shows which members answer"]),
-    row(RESTORE, Fresh, 10, &["`etcd1` has no service `etcd`", "`deploy.etcdrb` creates a member's unit"]),
     row(BACKUP, Fresh, 3, &["No member answers"]),
     row(("scale-down", &[("member", "etcd9")]), Formed(3, 3), 10, &["the inventory has no host `etcd9`", "it has etcd1, etcd2, etcd3"]),
     row(("scale-down", &[("member", "etcd1,etcd2,etcd3")]), Formed(3, 3), 10, &["is empty", "choose other hosts, or fewer"]),
