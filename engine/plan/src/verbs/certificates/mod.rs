@@ -181,15 +181,7 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let (kept, issued): (Vec<_>, Vec<_>) = planned
         .into_iter()
         .partition(|change| matches!(change.action, CertificateAction::Keep { .. }));
-    let keeps_client = kept.iter().find(|change| {
-        change.certificate == CertificateId::Client
-            && matches!(change.action, CertificateAction::Keep { own: true, .. })
-    });
-    notes.extend(
-        keeps_client
-            .filter(|_| renew_s.is_some())
-            .map(ToString::to_string),
-    );
+    notes.extend(own_client_note(&kept).filter(|_| renew_s.is_some()));
     let change = match issued.iter().map(ToString::to_string).collect::<Vec<_>>() {
         all if all.is_empty() => unchanged("all certificates exist"),
         all => changes(all.join(", ")),
@@ -203,6 +195,15 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         notes,
         ..vec![issuance.action(context, change, &issued, &replaced)].into()
     })
+}
+
+/// A renewal leaves the operator's own client certificate alone.
+fn own_client_note(kept: &[runbook_pki::CertificateChange]) -> Option<String> {
+    let client = kept.iter().find(|change| {
+        change.certificate == CertificateId::Client
+            && matches!(change.action, CertificateAction::Keep { own: true, .. })
+    });
+    client.map(ToString::to_string)
 }
 
 /// Certificates to issue on this machine. The fields are those of [`Action::IssueCertificates`].
