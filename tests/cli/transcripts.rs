@@ -146,5 +146,9 @@ fn cluster_down(recorder: &Recorder) {
         &recorder.output("runbook status -i prod.inv", 3),
     );
     let repair = recorder.output("runbook repair -i prod.inv --yes -q", 0);
-    assert_shown(PAGE, "repair", &excerpt(&repair, ". Save a snapshot", Some("kept:")));
+    assert_shown(
+        PAGE,
+        "repair",
+        &excerpt(&repair, ". Save a snapshot", Some("kept:")),
+    );
 }

@@ -35,7 +35,7 @@ pub struct ExecFleetArgs {
     #[arg(long, value_name = "N", hide_short_help = true, value_parser = clap::value_parser!(u16).range(1..))]
     pub wave: Option<u16>,
     /// The --cluster patterns of all workers; refuses a plan with a cluster that none of them runs
-    #[arg(long, value_name = "PATTERNS", hide = true)]
+    #[arg(long, value_name = "PATTERNS", hide_short_help = true)]
     pub workers: Vec<String>,
     /// Exit with 11 instead of waiting while a wave bakes
     #[arg(long, hide_short_help = true)]
