@@ -5,7 +5,7 @@ use minijinja::machinery::ast::{
     Test, UnaryOp, UnaryOpKind,
 };
 
-use super::statements::Interpreter;
+use super::statements::{Interpreter, RECURSION};
 use super::{
     Arguments, Outcome, Value, filters, invalid, methods, operators, or_undefined, predicates,
     unknown, unsupported,
@@ -16,6 +16,15 @@ impl<'a> Interpreter<'a> {
         match self.budget.nested(|| self.eval_node(expression)) {
             Err(_) if self.outside.is_tracing() && !self.budget.is_used_up() => {
                 Ok(Value::no_item())
+            }
+            Ok(Value::Undefined(_))
+                if self.is_recursing
+                    && !self.outside.is_tracing()
+                    && matches!(expression, Expr::GetAttr(_) | Expr::GetItem(_)) =>
+            {
+                invalid(
+                    "Ansible allows no missing key within `loop(...)`: use `.get(KEY, DEFAULT)`",
+                )
             }
             result => result,
         }
@@ -70,10 +79,16 @@ impl<'a> Interpreter<'a> {
         }
     }
 
+    fn own(&self, name: &str) -> Option<Value> {
+        self.frames
+            .iter()
+            .rev()
+            .find_map(|names| names.borrow().get(name).cloned())
+    }
+
     fn name(&mut self, name: &'a str) -> Outcome {
-        let own = self.frames.iter().rev().find_map(|names| names.get(name));
-        if let Some(value) = own.or(self.variables.get(name)) {
-            return Ok(value.clone());
+        if let Some(value) = self.own(name).or_else(|| self.variables.get(name).cloned()) {
+            return Ok(value);
         }
         let value = match (self.outside.variable(name)?, name) {
             (Some(value), _) => value,
@@ -225,6 +240,12 @@ impl<'a> Interpreter<'a> {
     fn filter(&mut self, filter: &'a Filter<'a>) -> Outcome {
         let value = match (&filter.expr, filter.name) {
             (Some(input), "ternary" | "extract") => self.choosing(|this| this.eval(input))?,
+            // Jinja doesn't escape a text twice.
+            (Some(input @ Expr::Filter(inner)), "e" | "escape")
+                if matches!(inner.name, "e" | "escape" | "safe") && filter.args.is_empty() =>
+            {
+                return self.eval(input);
+            }
             (Some(input), _) => self.eval(input)?,
             (None, _) => self.filtered.clone(),
         };
@@ -241,37 +262,55 @@ impl<'a> Interpreter<'a> {
     fn call(&mut self, call: &'a Call<'a>) -> Outcome {
         let result = match &call.expr {
             Expr::GetAttr(method) => {
-                let owner = self.eval(&method.expr)?;
+                let owner = match (self.eval(&method.expr)?, &method.expr, method.name) {
+                    // Ansible counts correctly in a literal, as it does in a tuple.
+                    (list, Expr::List(_), "count") => Value::Tuple(list.lazy_items()?.into()),
+                    (owner, ..) => owner,
+                };
                 let arguments =
                     self.arguments_after_keys(&call.args, (method.name == "get").into())?;
                 methods::call(&owner, method.name, arguments, self.budget)
             }
+            Expr::Var(function) if self.own(function.id).is_some() => self.call_own(call, None),
             Expr::Var(function) if matches!(function.id, "lookup" | "query" | "q") => {
                 let arguments = self.arguments_after_keys(&call.args, usize::MAX)?;
                 self.outside.lookup(arguments, function.id != "lookup")
             }
             Expr::Var(function) => {
                 let arguments = self.arguments(&call.args)?;
-                self.function(function.id, arguments)
+                Self::function(function.id, arguments)
             }
-            _ => unsupported("calling the result of an expression"),
+            _ => self.call_own(call, None),
         };
         or_undefined(result).and_then(|value| self.budget.measure(&value).map(|()| value))
     }
 
-    fn function(&mut self, name: &str, mut arguments: Arguments) -> Outcome {
-        let definition = self.macros.get(name).copied();
-        if definition.is_none() {
-            arguments.check_defined()?;
-        }
-        let value = match (definition, name) {
-            (Some(definition), _) => self.call_macro(definition, &mut arguments)?,
-            (_, "range") => range(&arguments.rest())?,
-            (_, "dict") => Value::map(methods::given_entries(&mut arguments)?)?,
-            (_, "namespace") => {
-                Value::map(methods::given_entries(&mut arguments)?)?.into_namespace()
-            }
-            (_, "undef") => {
+    /// Calls something that the template has defined. `caller` is the body of a `{% call %}`.
+    pub fn call_own(&mut self, call: &'a Call<'a>, caller: Option<Value>) -> Outcome {
+        let callee = match self.eval(&call.expr)? {
+            state @ Value::Namespace(_) => state.get(&RECURSION.into())?.unwrap_or(state),
+            other => other,
+        };
+        let mut arguments = self.arguments(&call.args)?;
+        arguments
+            .named
+            .extend(caller.map(|body| ("caller".to_owned(), body)));
+        let name = match &call.expr {
+            Expr::Var(function) => function.id,
+            _ => "macro",
+        };
+        // A call takes much more of the stack than an expression, so it counts as two more levels.
+        let budget = self.budget;
+        budget.nested(|| budget.nested(|| self.invoke(&callee, name, arguments)))
+    }
+
+    fn function(name: &str, mut arguments: Arguments) -> Outcome {
+        arguments.check_defined()?;
+        let value = match name {
+            "range" => range(&arguments.rest())?,
+            "dict" => Value::map(methods::given_entries(&mut arguments)?)?,
+            "namespace" => Value::map(methods::given_entries(&mut arguments)?)?.into_namespace(),
+            "undef" => {
                 arguments.optional("hint");
                 Value::no_item()
             }

@@ -84,7 +84,7 @@ pub fn json(value: &Value, sorts_keys: bool) -> Outcome<String> {
     let inner = |item: &Value| json(item, sorts_keys);
     Ok(match value {
         Value::Float(number) => float_text(*number),
-        Value::List(_) | Value::Tuple(_) => {
+        Value::List(_) | Value::Tuple(_) | Value::Range(_) => {
             format!(
                 "[{}]",
                 value
@@ -171,13 +171,14 @@ pub fn percent(text: &str, values: &Value, budget: &Budget) -> Outcome {
         let end = after.trim_start_matches(|c: char| c.is_ascii_digit() || "-+ #.".contains(c));
         let flags = &after[..after.len() - end.len()];
         let value = match (end.chars().next(), &value) {
+            (Some('c'), Value::Int(_) | Value::Text(_)) if flags.is_empty() => value,
             (Some('s'), _) => value.printed()?.into(),
             (Some('d' | 'i' | 'x' | 'X' | 'o'), _) if flags.contains('.') => {
                 return unsupported("a precision for a whole number");
             }
             (Some('d' | 'i'), Value::Float(number)) => Value::Int(*number as i128),
             (Some('d' | 'i' | 'x' | 'X' | 'o'), _) => Value::Int(value.int()?),
-            (Some('f' | 'e' | 'E' | 'g'), _) => Value::Float(value.float()?),
+            (Some('f' | 'F' | 'e' | 'E' | 'g' | 'G'), _) => Value::Float(value.float()?),
             _ => return unsupported("a field of its format"),
         };
         out += &field(
@@ -226,11 +227,22 @@ pub fn braces(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome
         let Some(value) = value.filter(|_| !is_numbered || next == 0) else {
             return invalid("a field of a format has no value");
         };
+        if value.is_mapping() && path[name.len()..].starts_with('.') {
+            return invalid("a format names a key as in `{0[key]}`, not `{0.key}`");
+        }
+        let mut layout = layout.to_owned();
         let value = keys.try_fold(value, |value, key| operators::item(&value, &path_key(key)))?;
         let value = match value {
             _ if layout.is_empty() => value.printed()?.into(),
-            Value::Float(_) if !layout.ends_with(['f', 'e', 'g', '%']) => {
-                return unsupported("a format for a fraction without `f`");
+            Value::Float(number) if !layout.ends_with(['f', 'F', 'e', 'E', 'g', 'G', '%']) => {
+                // Without a type and a precision, a fraction has the digits that `repr` gives it.
+                match float_text(number).split_once('.') {
+                    Some((_, digits)) if !digits.contains('e') && !layout.contains('.') => {
+                        layout += &format!(".{}f", digits.len())
+                    }
+                    _ => return unsupported("this format for a fraction without `f`"),
+                }
+                value
             }
             Value::Text(_) if layout.ends_with([',', '_']) => return value.mismatch("a number"),
             Value::Text(_) | Value::Float(_) => value,

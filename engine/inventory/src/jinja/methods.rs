@@ -3,7 +3,8 @@
 use std::cell::RefCell;
 
 use super::operators::{equal, index_in, position, sorted};
-use super::{Arguments, Budget, Outcome, Value, invalid, mandatory, text_methods, unknown};
+use super::statements::LAST_SEEN;
+use super::{Arguments, Budget, Fault, Outcome, Value, invalid, mandatory, text_methods, unknown};
 
 /// Whether Python's type has an attribute of this name, even one that isn't implemented here.
 pub fn exists(owner: &Value, name: &str) -> bool {
@@ -32,14 +33,7 @@ pub fn call(owner: &Value, name: &str, mut arguments: Arguments, budget: &Budget
         (Value::Text(text), _) => text_methods::call(text, name, &mut arguments, budget)?,
         (_, "index") if owner.is_sequence() => find(owner, &arguments.required("")?)?.into(),
         (_, "count") if owner.is_sequence() => {
-            let (wanted, items) = (arguments.required("")?.settled()?, owner.items()?);
-            let hits = items.iter().map(|item| {
-                budget
-                    .measure(&wanted)
-                    .and_then(|()| equal(item, &wanted))
-                    .map(usize::from)
-            });
-            hits.sum::<Outcome<usize>>()?.into()
+            count(owner, &arguments.required("")?, budget).map_err(mandatory)?
         }
         (Value::List(items), _) => {
             budget.note_change(owner);
@@ -54,9 +48,36 @@ pub fn call(owner: &Value, name: &str, mut arguments: Arguments, budget: &Budget
             let choices = arguments.rest();
             choices[index % choices.len()].clone()
         }
+        (Value::Namespace(_), "changed") => changed(owner, &mut arguments, budget)?,
         _ => return unknown("method", &format!("{name} of {}", owner.kind())),
     };
     arguments.finish(name).map(|()| value)
+}
+
+/// ansible-core 2.19.4 skips the items of a list that nothing has read yet, even in the result of a
+/// filter or a method. So its answer is only certain if no item matches.
+fn count(owner: &Value, wanted: &Value, budget: &Budget) -> Outcome {
+    let (wanted, mut hits) = (wanted.settled()?, 0);
+    for item in owner.items()? {
+        budget.measure(&wanted)?;
+        hits += usize::from(equal(&item, &wanted)?);
+    }
+    match owner {
+Value::List(_) if hits > 0 => Err(Fault::Unsupported("`LIST.count(ITEM)` misses items in Ansible: write `LIST | select('eq', ITEM) | list | length`".to_owned())),
+_ => Ok(hits.into()),
+}
+}
+
+/// `loop.changed(...)`: whether the arguments differ from the arguments of the last call.
+fn changed(state: &Value, arguments: &mut Arguments, budget: &Budget) -> Outcome {
+    let Some(ref list @ Value::List(ref last)) = state.get(&LAST_SEEN.into())? else {
+        return state.mismatch("`loop`");
+    };
+    budget.note_change(list);
+    let now = Value::from_iter(arguments.rest());
+    Ok(position(&last.replace(vec![now.clone()]), &now)?
+        .is_none()
+        .into())
 }
 
 fn find(list: &Value, wanted: &Value) -> Outcome<usize> {
@@ -155,6 +176,7 @@ pub fn given_entries(arguments: &mut Arguments) -> Outcome<Vec<(Value, Value)>> 
     };
     let mut entries = match arguments.optional("") {
         Some(map) if map.is_mapping() => map.entries()?,
+        Some(Value::Blank) => return Value::Blank.mismatch("a mapping"),
         Some(pairs) => pairs.items()?.iter().map(entry).collect::<Outcome<_>>()?,
         None => Vec::new(),
     };

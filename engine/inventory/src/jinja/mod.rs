@@ -9,6 +9,7 @@ mod budget;
 mod expressions;
 mod filters;
 mod formatting;
+mod macros;
 mod methods;
 mod operators;
 mod predicates;

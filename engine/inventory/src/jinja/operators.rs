@@ -8,12 +8,16 @@ use super::{Budget, Outcome, Value, formatting, invalid, methods, unsupported};
 
 pub fn binary(operator: Operator, left: &Value, right: &Value, budget: &Budget) -> Outcome {
     Ok(match (operator, left.defined()?, right.defined()?) {
+        (Operator::Eq | Operator::Ne, ..) if differ_in_shape(left, right)? => {
+            matches!(operator, Operator::Ne).into()
+        }
         (Operator::Eq, ..) => equal(left, right)?.into(),
         (Operator::Ne, ..) => (!equal(left, right)?).into(),
         (Operator::Lt, ..) => order(left, right)?.is_lt().into(),
         (Operator::Lte, ..) => order(left, right)?.is_le().into(),
         (Operator::Gt, ..) => order(left, right)?.is_gt().into(),
         (Operator::Gte, ..) => order(left, right)?.is_ge().into(),
+        (Operator::In, _, Value::List(_)) => is_in_list(left, right)?.into(),
         (Operator::In, ..) => contains(right, left)?.into(),
         (Operator::Concat, ..) | (Operator::Add, Value::Text(_), Value::Text(_)) => {
             (left.printed()? + &right.printed()?).into()
@@ -114,6 +118,36 @@ fn arithmetic(operator: Operator, left: &Value, right: &Value) -> Outcome {
         Operator::Pow => x.powf(y),
         _ => x / y,
     })
+}
+
+/// Whether two values differ whatever their items are, so that an undefined item does no harm.
+fn differ_in_shape(left: &Value, right: &Value) -> Outcome<bool> {
+    Ok(match (left, right) {
+        _ if left.is_number() && right.is_number() => false,
+        _ if left.kind() != right.kind() => true,
+        (Value::Names(a), Value::Names(b)) => {
+            matches!((a.get("inventory_hostname")?, b.get("inventory_hostname")?), (Some(Value::Text(a)), Some(Value::Text(b))) if a != b)
+        }
+        (Value::List(_) | Value::Map(_) | Value::Names(_), _) => {
+            left.length()? != right.length()?
+        }
+        _ => false,
+    })
+}
+
+/// The operator `in` stops at the first match, so later items may be undefined.
+fn is_in_list(wanted: &Value, list: &Value) -> Outcome<bool> {
+    let wanted = wanted.settled().map_err(super::mandatory)?;
+    let items = list.lazy_items()?.into_iter().map(Value::forced);
+    for item in items.collect::<Outcome<Vec<_>>>()? {
+        if settled_equal(
+            &item.defined()?.settled().map_err(super::mandatory)?,
+            &wanted,
+        )? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 pub fn equal(left: &Value, right: &Value) -> Outcome<bool> {
@@ -275,7 +309,7 @@ pub fn steps(start: i128, stop: i128, step: i128) -> impl Iterator<Item = i128> 
 pub fn slice(value: &Value, [start, stop, step]: &[Value; 3]) -> Outcome {
     match value {
         Value::Undefined(_) => return Ok(value.clone()),
-        _ if value.is_mapping() => return value.mismatch("a list"),
+        Value::Map(_) | Value::Names(_) | Value::Blank => return value.mismatch("a list"),
         _ => {}
     }
     let given = |bound: &Value| {

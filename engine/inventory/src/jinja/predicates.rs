@@ -11,7 +11,8 @@ use super::{
 pub fn apply(name: &str, value: &Value, mut arguments: Arguments, budget: &Budget) -> Outcome {
     let name = short_name(name);
     let holds = match (name, value) {
-        (_, Value::Blank) => value.mismatch("a value"),
+        ("defined", Value::Blank) => Ok(false),
+        ("undefined" | "iterable" | "sequence", Value::Blank) => Ok(true),
         ("defined", _) => Ok(value.defined().is_ok()),
         ("undefined", _) => Ok(value.defined().is_err()),
         _ => holds(name, value, &mut arguments, budget),
@@ -39,7 +40,13 @@ fn holds(name: &str, value: &Value, arguments: &mut Arguments, budget: &Budget) 
         .chain([value])
         .try_for_each(|value| budget.measure(value))?;
     if let Some(operator) = comparison(name) {
-        return binary(operator, value, &arguments.required("")?, budget)?.is_true();
+        let other = arguments.required("")?;
+        // Unlike the operators, these tests stumble over any undefined item.
+        return match operator {
+            Operator::Eq => equal(value, &other),
+            Operator::Ne => Ok(!equal(value, &other)?),
+            _ => binary(operator, value, &other, budget)?.is_true(),
+        };
     }
     let predicate: Predicate = match name {
         "none" => |v, _, _| Ok(matches!(v, Value::None)),
@@ -63,13 +70,16 @@ fn holds(name: &str, value: &Value, arguments: &mut Arguments, budget: &Budget) 
         "divisibleby" => |v, a, b| leaves(v, &a.required("num")?, 0, b),
         "in" => |v, a, _| contains(&a.required("seq")?, v),
         "contains" => |v, a, _| contains(v, &a.required("value")?),
-        "match" => |v, a, b| regexes::is_match(&v.printed()?, true, a, b),
-        "search" | "regex" => |v, a, b| regexes::is_match(&v.printed()?, false, a, b),
+        "match" => |v, a, b| regexes::is_match(&v.printed()?, "match", a, b),
+        "search" => |v, a, b| regexes::is_match(&v.printed()?, "search", a, b),
+        "regex" => |v, a, b| {
+            let method = a.keyword("match_type").unwrap_or_else(|| "search".into());
+            regexes::is_match(&v.printed()?, method.text()?, a, b)
+        },
         "sameas" => |v, a, _| match a.required("other")? {
-            other @ (Value::None | Value::Bool(_)) => {
-                Ok(v.kind() == other.kind() && equal(v, &other)?)
-            }
-            _ => unsupported("`sameas` with anything but true, false and none"),
+            other if v.kind() != other.kind() || !equal(v, &other)? => Ok(false),
+            Value::None | Value::Bool(_) | Value::Omit => Ok(true),
+            _ => unsupported("`sameas` with equal values other than true, false and none"),
         },
         "version" | "version_compare" => version,
         _ => return unknown("test", name),

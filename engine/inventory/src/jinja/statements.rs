@@ -1,22 +1,35 @@
 //! Runs a template's statements, and joins what they print.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
+use std::rc::Rc;
 
-use minijinja::machinery::ast::{Expr, ForLoop, IfCond, Macro, Stmt};
+use minijinja::machinery::ast::{Expr, ForLoop, IfCond, Stmt};
 use minijinja::machinery::parse;
 use minijinja::syntax::SyntaxConfig;
 
+use super::macros::{Body, Closure};
 use super::source::keep_backslashes;
-use super::{Arguments, Budget, Fault, Outcome, Surroundings, Value, invalid, unsupported};
+use super::{Budget, Fault, Outcome, Surroundings, Value, invalid, unsupported};
+
+/// Fields of `loop` that no attribute can name: what `loop(...)` calls, and the last arguments of
+/// `loop.changed(...)`.
+pub const RECURSION: &str = "()";
+pub const LAST_SEEN: &str = "changed()";
+
+pub type Frame<'a> = Rc<RefCell<HashMap<&'a str, Value>>>;
 
 pub struct Interpreter<'a> {
+    pub source: &'a str,
     pub outside: &'a dyn Surroundings,
     pub budget: &'a Budget,
     /// The template's own names, the innermost block last.
-    pub frames: Vec<HashMap<&'a str, Value>>,
+    pub frames: Vec<Frame<'a>>,
     /// The variables that were read. A template sees its own changes to them.
     pub variables: HashMap<&'a str, Value>,
-    pub macros: HashMap<&'a str, &'a Macro<'a>>,
+    pub closures: Vec<Closure<'a>>,
+    /// Whether the innermost call is `loop(...)`.
+    pub is_recursing: bool,
     /// What a `{% filter %}` block has printed.
     pub filtered: Value,
 }
@@ -31,11 +44,13 @@ pub fn render(text: &str, outside: &dyn Surroundings) -> Outcome {
     let tree = syntax.and_then(|syntax| parse(&source, "", syntax));
     let tree = tree.or_else(|error| invalid(error.detail().unwrap_or("its syntax is wrong")))?;
     let mut interpreter = Interpreter {
+        source: &source,
         outside,
         budget,
         frames: Vec::new(),
         variables: HashMap::new(),
-        macros: HashMap::new(),
+        closures: Vec::new(),
+        is_recursing: false,
         filtered: Value::None,
     };
     let value = interpreter.capture(std::slice::from_ref(&tree))?;
@@ -50,17 +65,27 @@ pub fn render(text: &str, outside: &dyn Surroundings) -> Outcome {
 }
 
 impl<'a> Interpreter<'a> {
-    fn in_frame<T>(&mut self, work: impl FnOnce(&mut Self) -> Outcome<T>) -> Outcome<T> {
-        self.frames.push(HashMap::new());
+    pub fn in_frame<T>(&mut self, work: impl FnOnce(&mut Self) -> Outcome<T>) -> Outcome<T> {
+        self.frames.push(Frame::default());
         let result = work(self);
         self.frames.pop();
         result
     }
 
     /// What a block prints. A single value keeps its type.
-    fn capture(&mut self, block: &'a [Stmt<'a>]) -> Outcome {
+    pub fn capture(&mut self, block: &'a [Stmt<'a>]) -> Outcome {
         let mut out = Vec::new();
         self.in_frame(|this| this.run_all(block, &mut out))?;
+        self.joined(out)
+    }
+
+    pub fn capture_loop(&mut self, each: &'a ForLoop<'a>, all: &Value, depth: usize) -> Outcome {
+        let mut out = Vec::new();
+        self.run_loop(each, all, depth, &mut out)?;
+        self.joined(out)
+    }
+
+    fn joined(&self, mut out: Vec<Value>) -> Outcome {
         out.retain(|value| !matches!(value, Value::None));
         if out.len() <= 1 {
             return Ok(out.pop().unwrap_or(Value::None));
@@ -93,7 +118,10 @@ impl<'a> Interpreter<'a> {
             }
             Stmt::EmitExpr(tag) => out.push(self.eval(&tag.expr)?),
             Stmt::IfCond(branches) => self.run_if(branches, out)?,
-            Stmt::ForLoop(each) => self.run_loop(each, out)?,
+            Stmt::ForLoop(each) => match self.eval(&each.iter)? {
+                all if each.recursive => out.push(self.capture_loop(each, &all, 0)?),
+                all => self.run_loop(each, &all, 0, out)?,
+            },
             Stmt::Set(set) => {
                 let value = self.eval(&set.expr)?;
                 self.assign(&set.target, value)?;
@@ -114,8 +142,27 @@ impl<'a> Interpreter<'a> {
                     this.run_all(&with.body, out)
                 })?;
             }
-            Stmt::Macro(definition) if self.frames.len() == 1 => {
-                self.macros.insert(definition.name, definition);
+            _ => self.run_rare(statement, out)?,
+        }
+        Ok(())
+    }
+
+    /// Apart from `run`, whose stack frame each level of nesting pays for.
+    fn run_rare(&mut self, statement: &'a Stmt<'a>, out: &mut Vec<Value>) -> Outcome<()> {
+        match statement {
+            Stmt::Macro(definition) => {
+                let value = self.define(Body::Macro(definition))?;
+                self.set(definition.name, value);
+            }
+            Stmt::CallBlock(block) => {
+                let caller = self.define(Body::Macro(&block.macro_decl))?;
+                out.push(self.call_own(&block.call, Some(caller))?);
+            }
+            Stmt::Block(block) if self.frames.len() == 1 && !block.required => {
+                self.in_frame(|this| this.run_all(&block.body, out))?
+            }
+            Stmt::AutoEscape(block) if !self.eval(&block.enabled)?.is_true()? => {
+                self.in_frame(|this| this.run_all(&block.body, out))?
             }
             _ => return unsupported("one of its statements"),
         }
@@ -138,8 +185,23 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    fn run_loop(&mut self, each: &'a ForLoop<'a>, out: &mut Vec<Value>) -> Outcome<()> {
-        let all = self.eval(&each.iter)?;
+    fn run_loop(
+        &mut self,
+        each: &'a ForLoop<'a>,
+        all: &Value,
+        depth: usize,
+        out: &mut Vec<Value>,
+    ) -> Outcome<()> {
+        let recursion = match each.recursive {
+            true => self.define(Body::Loop(each, depth + 1))?,
+            false => Value::None,
+        };
+        let shared = [
+            ("depth", (depth + 1).into()),
+            ("depth0", depth.into()),
+            (RECURSION, recursion),
+            (LAST_SEEN, Value::List(Rc::default())),
+        ];
         let mut items = Vec::new();
         for item in all.lazy_items()? {
             self.budget.spend(1)?;
@@ -156,9 +218,9 @@ impl<'a> Interpreter<'a> {
         let size = || all.is_sequence().then(|| all.length()).transpose();
         let size_before = size()?;
         for (index, item) in items.iter().enumerate() {
-            self.budget.spend(LOOP_FIELDS)?;
+            self.budget.spend(LOOP_FIELDS + shared.len())?;
             self.in_frame(|this| {
-                this.set("loop", loop_state(&items, index));
+                this.set("loop", loop_state(&items, index, &shared));
                 this.assign(&each.target, item.clone())?;
                 this.run_all(&each.body, out)
             })?;
@@ -170,9 +232,9 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    fn set(&mut self, name: &'a str, value: Value) {
-        if let Some(frame) = self.frames.last_mut() {
-            frame.insert(name, value);
+    pub fn set(&self, name: &'a str, value: Value) {
+        if let Some(frame) = self.frames.last() {
+            frame.borrow_mut().insert(name, value);
         }
     }
 
@@ -201,36 +263,11 @@ impl<'a> Interpreter<'a> {
         let mut pairs = targets.iter().zip(items);
         pairs.try_for_each(|(target, item)| self.assign(target, item.forced()?))
     }
-
-    pub fn call_macro(&mut self, definition: &'a Macro<'a>, arguments: &mut Arguments) -> Outcome {
-        // A macro sees the names of the template, but not those of the blocks around its call.
-        let of_caller = self.frames.split_off(1);
-        let required = definition.args.len() - definition.defaults.len();
-        let result = self.in_frame(|this| {
-            for (index, parameter) in definition.args.iter().enumerate() {
-                let Expr::Var(parameter) = parameter else {
-                    continue;
-                };
-                let value = match (
-                    arguments.optional(parameter.id),
-                    index.checked_sub(required),
-                ) {
-                    (Some(value), _) => value,
-                    (None, Some(at)) => this.eval(&definition.defaults[at])?,
-                    (None, None) => Value::undefined(parameter.id),
-                };
-                this.set(parameter.id, value);
-            }
-            this.capture(&definition.body)
-        });
-        self.frames.extend(of_caller);
-        result
-    }
 }
 
-const LOOP_FIELDS: usize = 11;
+const LOOP_FIELDS: usize = 9;
 
-fn loop_state(items: &[Value], index: usize) -> Value {
+fn loop_state(items: &[Value], index: usize, shared: &[(&str, Value)]) -> Value {
     let item = |at: usize| items.get(at).cloned().unwrap_or_else(Value::no_item);
     let left = items.len() - index;
     let fields: [_; LOOP_FIELDS] = [
@@ -241,10 +278,8 @@ fn loop_state(items: &[Value], index: usize) -> Value {
         ("first", (index == 0).into()),
         ("last", (left == 1).into()),
         ("length", items.len().into()),
-        ("depth", Value::Int(1)),
-        ("depth0", Value::Int(0)),
         ("previtem", item(index.wrapping_sub(1))),
         ("nextitem", item(index + 1)),
     ];
-    Value::record(fields).into_namespace()
+    Value::record(fields.into_iter().chain(shared.iter().cloned())).into_namespace()
 }

@@ -26,8 +26,10 @@ pub enum Value {
     /// `loop`, or the result of `namespace()`.
     Namespace(Rc<RefCell<Entries>>),
     Names(Rc<dyn Names>),
+    /// An index into the closures of a template. The pointer tells which template.
+    Macro(Rc<usize>),
     Omit,
-    /// The result of `a if false`, without `else`. It can only be part of a text.
+    /// The result of `a if false`, without `else`. It's empty, but can't be a variable's value.
     Blank,
     Undefined(Rc<Missing>),
     /// An item of a list or a mapping that is only evaluated when it's used.
@@ -206,6 +208,7 @@ impl Value {
             Self::Range(_) => "a range",
             Self::Map(_) | Self::Names(_) => "a mapping",
             Self::Namespace(_) => "a namespace",
+            Self::Macro(_) => "a macro",
             Self::Omit => "`omit`",
             Self::Blank => "an `if` without `else`",
             Self::Undefined(_) | Self::Lazy(_) => "an undefined value",
@@ -248,7 +251,7 @@ impl Value {
     pub fn is_true(&self) -> Outcome<bool> {
         Ok(match self {
             Self::None | Self::Blank => false,
-            Self::Omit | Self::Namespace(_) => true,
+            Self::Omit | Self::Namespace(_) | Self::Macro(_) => true,
             Self::Text(text) => !text.is_empty(),
             _ if self.is_number() => self.float()? != 0.0,
             _ => self.length()? > 0,
@@ -310,6 +313,7 @@ impl Value {
             Self::Tuple(items) | Self::Range(items) => items.to_vec(),
             Self::Map(entries) => entries.borrow().values().map(|e| e.0.clone()).collect(),
             Self::Names(names) => names.names()?.into_iter().map(Self::from).collect(),
+            Self::Blank => Vec::new(),
             other => return other.mismatch("a list"),
         })
     }

@@ -43,6 +43,7 @@ impl Surroundings for Template<'_> {
             self.budget().measure(&value)?;
             options.finish("lookup").and_then(|()| match value {
                 Value::Range(_) => value.mismatch("a list"),
+                Value::Blank => value.mismatch("a value"),
                 _ => Ok(value.copied()),
             })
         });

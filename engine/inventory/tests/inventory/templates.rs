@@ -77,6 +77,20 @@ fn a_template_gives_the_value_of_ansible_or_an_error() {
 }
 
 #[test]
+fn count_of_a_list_names_an_alternative_that_works() {
+    let value = |expression: &str| {
+        let host = json!({"LIST": [1, 2, 1], "ITEM": 1, "x": format!("{{{{ {expression} }}}}")});
+        let text = json!({"all": {"hosts": {"h": host}}}).to_string();
+        read("hosts.yml", text.as_bytes())
+            .unwrap()
+            .value(&HostName::new("h"), "x")
+    };
+    let message = value("LIST.count(ITEM)").unwrap_err().to_string();
+    let advice = message.rsplit('`').nth(1).unwrap();
+    assert_eq!(value(advice).unwrap().unwrap().value, 2, "{message}");
+}
+
+#[test]
 fn every_way_to_grow_meets_the_budget() {
     let repeated = |start: &str, step: &str| {
         format!(
@@ -97,6 +111,8 @@ fn every_way_to_grow_meets_the_budget() {
         "{{ '%999999999999d' % 1 }}",
         "{{ 'a'.zfill(10 ** 12) }}",
         "{% set a = [] %}{{ a.append(a) }}{{ a }}",
+        "{% for a in [1] recursive %}{{ loop([a]) }}{% endfor %}",
+        "{% macro f() %}{% call f() %}{% endcall %}{{ caller() }}{% endmacro %}{{ f() }}",
         "{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}",
         "{% for a in range(99999) %}{% for b in range(99999) if false %}{% endfor %}{% endfor %}",
     ];

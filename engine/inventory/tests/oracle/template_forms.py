@@ -2,8 +2,6 @@
 
 `@K` stands for an expression of a kind: Text, Number, List, Mapping, Boolean, list of Records, Undefined, Separator,
 small Integer, Pattern, Key, or Any. `@=` is the kind that was asked for.
-
-`count` isn't called on a variable's list: ansible-core 2.19.4 misses the items that it hasn't evaluated yet.
 """
 
 
@@ -52,7 +50,7 @@ LEAVES = {
     "M": each("login ; login ; other ; numbered ; {} ; {'z': 1, 'a': none} ; partly"),
     "B": each("true ; False ; enabled ; nothing"),
     "R": each("users ; users ; [login, other] ; (login | dict2items)"),
-    "U": each("typo ; typo.a.b ; login.typo ; names[9] ; broken ; partly.port ; hostvars.typo ; failing ; none ; omit"),
+    "U": each("typo ; typo.a.b ; login.typo ; names[9] ; broken ; partly.port ; hostvars.typo ; failing ; none ; omit ; ('a' if false)"),
     "S": each("',' ; '.' ; ' ' ; '/' ; 'a' ; '' ; 'ops' ; '1'"),
     "K": each("'user' ; 'user' ; 'port' ; 'zone' ; 'more.b' ; 'key' ; 1 ; '1'"),
     "P": each(r"""'^(.*)$' ; '(.*)' ; '\d+' ; '(\w)(\d)?' ; '^' ; '$' ; '[a-z]*' ; '\.' ; '(?i)^(O|v)' ; '\s+$' ; '[^/]+$' ; '(' ; '(.*?)' ; '\b'"""),
@@ -75,7 +73,8 @@ FORMS = {
         lookup('file', 'absent', errors='ignore') ; hostvars[groups.etcd[@I]].ip ; @L | min ; @L | max ; @R | max(attribute=@K)"""),
     "N": each("""@N + @N ; @N - @N ; @N * @N ; @N / @N ; @N // @N ; @N % @N ; (@N | abs) ** @I ; -@N ; @A | int ; @T | int(@I) ; @T | int(base=16)
         @A | float ; @T | float(@N) ; @N | abs ; @N | round ; @N | round(@I) ; @N | round(@I, 'ceil') ; @N | round(method='floor') ; @A | length
-        @L | sum ; @R | sum(attribute=@K) ; @L.index(@S) ; @L.index(@I) ; @T.split('.').count(@S) ; @T.count(@S) ; @T.find(@S) ; @T.rfind(@S) ; @T.index(@S)"""),
+        @L | sum ; @R | sum(attribute=@K) ; @L.index(@S) ; @L.index(@I) ; @T.count(@S) ; @T.find(@S) ; @T.rfind(@S) ; @T.index(@S)
+        @L.count(@S) ; @L.count(@I) ; [@A, @I].count(@I) ; @T.split('.').count(@S)"""),
     "B": each("""@A == @A ; @A != @A ; @N < @N ; @T >= @T ; @L <= @L ; @A > @A ; @N < @N <= @N ; @A in @L ; @S in @T ; @K not in @M ; not @A
         @A | bool ; @T | bool ; @A is defined ; @U is not defined ; @U is defined and @A ; @A is none ; @A is string ; @A is number ; @A is mapping
         @A is sequence ; @A is iterable ; @A is boolean ; @A is integer ; @A is float ; @A is true ; @A is truthy ; @N is odd ; @N is divisibleby(@I)
@@ -105,7 +104,8 @@ WHOLE = ["{{ @A }}\n", " {{ @A }}", "{% if @B %}\n  {{ @A }}\n{% endif %}\n", "{
     {% set a = [] %}{% for x in @L %}{{ a.append(x) }}{% endfor %}{{ a }} ; {% set a = @M %}{% set _ = a.update(@M) %}{{ a }}
     {% set a = @L %}{{ a.pop() }}{{ a.insert(@I, @A) }}{{ a.extend(@L) }}{{ a }} ; {% set a = @L %}{{ a.sort() }}{{ a.reverse() }}{{ a }}
     {% macro f(a, b=@A) %}{{ a }}:{{ b }}{% endmacro %}{{ f(@A) }} ; {% with a = @A %}{{ a }}{% endwith %} ; {% raw %}{{ '\a' }}{% endraw %}{{ @T }}
-    {% set a, b = @L %}{{ b }} ; {% set a = @M %}{{ a.setdefault(@K, []) }}{{ a.pop(@K, 0) }}{{ a }}""")]
+    {% set a, b = @L %}{{ b }} ; {% set a = @M %}{{ a.setdefault(@K, []) }}{{ a.pop(@K, 0) }}{{ a }}
+    {% for x in [1] recursive %}{{ loop([0]) if x else login[@K] | default(1) }}{% endfor %}""")]
 
 # For these, an error isn't enough.
 EVERYDAY = [f"{{{{ {form} }}}}" for form in each(r"""
@@ -115,3 +115,35 @@ EVERYDAY = [f"{{{{ {form} }}}}" for form in each(r"""
     groups.etcd | map('extract', hostvars, ['ip']) | product([':2379']) | map('join') | join(',') ; {'a': {'b': '\'}}'}} ; login['items']
     groups.etcd | map('extract', hostvars) | selectattr('zone', 'defined') | map(attribute='inventory_hostname') | list ; words | e
     hostvars.values() | map(attribute='ip') | list ; users | groupby('port') | map(attribute='grouper') ; 8 * 1024 ** 3 ; 1e16 ~ ''""")]
+
+# Rarer forms that inventories written for earlier releases may use.
+EVERYDAY += [f"{{{{ {form} }}}}" for form in each(r"""
+    ('a' if false) | d('b', true) ; ('a' if false) is defined ; ('a' if false) is undefined ; ('a' if false) | string ; ('a' if false) | trim
+    ('a' if false) | upper ; ('a' if false) | length ; ('a' if false) | list ; ['a' if false, 'b'] | select | list
+    ['a' if false, 'b'] | select('defined') | join(',') ; ['a' if false, 'b'] | reject('undefined') | list ; ('a' if false) | bool
+    ('a' if false) is none ; ('a' if false) is string ; ('a' if false) | join ; ('a' if false) | replace('a', 'b') ; 'a' in (names if false)
+    ('a' if false) is iterable ; '<' | e | e ; '<' | safe | e ; 1 is sameas(2) ; names is sameas(ports) ; none is sameas(1)
+    1234 | round(-2) ; 1234.5 | round(-2) ; 1250 | round(-2) ; 2.5 | round(16) ; 'z' | int(base=36) ; '12' | int(0, 3)
+    login | attr('typo') | default(1) ; users | groupby('port') | map('attr', 'grouper') | list ; 1 in gappy ; gappy == [] ; gappy != none
+    partly == {} ; partly != '' ; 'a' in users | map(attribute='zone') ; hostvars['e1.example'] == hostvars['e2.example']
+    hostvars['e1.example'] != none ; hostvars['e1.example'] != {} ; '%c' | format(65) ; '%c' | format('a') ; '%F' | format(1.5)
+    '%G' | format(1.5) ; '{:5}'.format(2.5) ; '{:>8}'.format(3.0) ; '{:,}'.format(1234.5) ; '{:E}'.format(2.5) ; '{:F}'.format(2.5)
+    '{:G}'.format(2.5) ; '{:08}'.format(-2.5) ; '{:5}'.format(1234567.125) ; path | regex_replace('(a|b)*', '')
+    path | regex_replace('^(http://|https://)?', 'x') ; (block ~ line) | regex_replace('\s+$', '') ; (block ~ line) | regex_search('^a.*$')
+    (block ~ line) is search('x$') ; (block ~ line) | regex_search('(?im)^A.*$') ; (block ~ line) | regex_replace('\n$', '')
+    path is regex('v', match_type='search') ; path is regex('/', match_type='match') ; path is regex('.*', match_type='fullmatch')
+    path | regex_replace('v', 'w', mandatory_count=1) ; users | unique(case_sensitive=true) | length ; range(3) | to_json ; ports.count(7)
+    [1, 1].count(1) ; ports | select('eq', 1) | list | length
+""")]
+EVERYDAY += each(r"""
+    {% macro f() %}<{{ caller() }}>{% endmacro %}{% call f() %}a{{ port }}{% endcall %}
+    {% macro f(l) %}{% for x in l %}{{ caller(x) }},{% endfor %}{% endmacro %}{% for y in [1, 2] %}{% call(a, b=3) f(names) %}{{ a }}{{ b }}{{ y }}{{ x | d }}{% endcall %}{% endfor %}
+    {% for x in [1, 1, 2] %}{{ loop.changed(x) }}{{ loop.cycle('a', 'b') }}{{ loop.previtem | d('') }}{% endfor %}
+    {% for x in ports %}{% macro f() %}{{ x }},{% endmacro %}{{ f() }}{% endfor %}
+    {% macro f(a) %}{% macro g() %}{{ a }}!{% endmacro %}{{ g() }}{% endmacro %}{{ f(1) }}
+    {% macro f() %}a{% endmacro %}{% set g = f %}{{ g() }}{{ f is defined }}{{ [f][0]() }}
+    {% macro q(a) %}"{{ a }}"{% endmacro %}{{ q(1) }} ; {% block a %}x{{ port }}{% endblock %}
+    {% autoescape false %}a{{ '<' }}{% endautoescape %} ; {% for x in (names if false) %}a{% endfor %}b
+    {% for x in [1, [2, [3]], []] recursive %}{% if x is sequence %}({{ loop(x) }}){% else %}{{ x }}@{{ loop.depth }}{{ loop.depth0 }}{% endif %}{% else %}-{% endfor %}
+    {% for x in [{'c': [{}]}] recursive %}-{{ loop.depth }}{{ loop(x.get('c', [])) }}{% endfor %}
+""")

@@ -300,7 +300,10 @@ impl Seen {
 }
 
 fn unique(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let has_options = call.arguments.all().next().is_some();
+    let has_options = call
+        .arguments
+        .all()
+        .any(|option| !matches!(option, Value::Bool(true)));
     let keyed = keyed(value, call)?;
     // If any key has no hash, Ansible compares the items exactly.
     let unhashed = keyed.iter().find_map(|(key, _)| key.hash_key().err());

@@ -3,15 +3,20 @@
 use super::lists::{flatten, sort_key};
 use super::{Call, Filter};
 use crate::jinja::budget::check_depth;
-use crate::jinja::operators::{equal, item, sorted};
+use crate::jinja::operators::{attribute, equal, item, sorted};
 use crate::jinja::{Outcome, Value, invalid, unsupported};
 
 pub fn named(name: &str) -> Option<Filter> {
     Some(match name {
         "items" => |v, _| Ok(v.entries()?.into_iter().map(Value::pair).collect()),
-        "attr" => |v, c| match v {
-            Value::Namespace(_) => item(v, &c.arguments.required("name")?),
-            _ => v.mismatch("a namespace"),
+        "attr" => |v, c| {
+            let name = c.arguments.required("name")?;
+            match v {
+                Value::Namespace(_) | Value::Tuple(_) => attribute(v, name.text()?),
+                // A key isn't an attribute.
+                Value::Map(_) => attribute(&Value::record([]), name.text()?),
+                _ => v.mismatch("a namespace"),
+            }
         },
         "dictsort" => dictsort,
         "dict2items" => dict2items,

@@ -18,6 +18,11 @@ struct Call<'a> {
 
 type Filter = fn(&Value, &mut Call<'_>) -> Outcome;
 
+/// The filters that take the result of an `if` without `else` as empty.
+const TAKE_BLANK: &str = "b64encode bool capitalize count d default e escape first flatten join last length \
+    list lower map quote regex_findall regex_replace regex_search reject rejectattr replace safe \
+    select selectattr sort string sum ternary title trim unique upper";
+
 pub fn apply(
     name: &str,
     value: &Value,
@@ -30,7 +35,7 @@ pub fn apply(
         budget,
         outside,
     };
-    if matches!(value, Value::Blank) {
+    if matches!(value, Value::Blank) && !TAKE_BLANK.split(' ').any(|known| known == name) {
         return value.mismatch("a value");
     }
     let result = match name {

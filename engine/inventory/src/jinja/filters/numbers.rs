@@ -55,9 +55,9 @@ fn int(value: &Value, call: &mut Call<'_>) -> Outcome {
     let (base, prefix) = match call.arguments.or("base", 10_usize).int()? {
         2 => (2, "0b"),
         8 => (8, "0o"),
-        10 => (10, ""),
         16 => (16, "0x"),
-        _ => return unsupported("a base other than 2, 8, 10 and 16"),
+        base @ 3..=36 => (base as u32, ""),
+        _ => return unsupported("a base below 2 or above 36"),
     };
     let exact = match value {
         Value::Text(text) => {
@@ -78,14 +78,25 @@ fn int(value: &Value, call: &mut Call<'_>) -> Outcome {
 }
 
 fn round(value: &Value, call: &mut Call<'_>) -> Outcome {
-    let Ok(places @ ..=15) = u8::try_from(call.arguments.or("precision", 0_usize).int()?) else {
-        return unsupported("rounding to fewer than 0 or more than 15 places");
+    let Ok(places @ -15..=22) = i8::try_from(call.arguments.or("precision", 0_usize).int()?) else {
+        return unsupported("rounding to fewer than -15 or more than 22 places");
     };
-    let (number, scale) = (value.float()?, 10_u64.pow(places.into()) as f64);
+    let (number, scale) = (value.float()?, 10_f64.powf(places.into()));
     match (call.arguments.or("method", "common").text()?, value) {
+        ("common", _) if places < 0 => {
+            if number.abs() >= 1e15 {
+                return unsupported("rounding a number of this size");
+            }
+            let unit = 10_f64.powf((-places).into());
+            let rounded = (number / unit).round_ties_even() * unit;
+            match value {
+                Value::Float(_) => fraction(rounded),
+                _ => truncated(rounded),
+            }
+        }
         // Printing rounds the exact value, and halves to even, as Python does.
         ("common", Value::Float(_)) => fraction(
-            format!("{number:.*}", places.into())
+            format!("{number:.*}", places.unsigned_abs().into())
                 .parse()
                 .unwrap_or(f64::NAN),
         ),
