@@ -255,6 +255,10 @@ pub fn is_secret_name(name: &str) -> bool {
         "private_key_content",
     ];
     let is_about_secret = ["_file", "_path", "_dir", "ask_pass", "ask_vault_pass"];
+    // This one is a switch.
+    if name == "backup_secrets" {
+        return false;
+    }
     let is_secret = words.iter().any(|w| name.contains(w))
         || ["_pass", "_private_key"]
             .iter()
