@@ -375,7 +375,7 @@ const TEMPLATE_WORDS: &[Entry] = &[
     ),
     (
         "statements",
-        "`if`, `for`, `set`, `with`, `filter`, `macro` and `raw`.",
+        "`if`, `for`, `set`, `with`, `filter`, `macro`, `call` and `raw`.",
     ),
     (
         "host facts",

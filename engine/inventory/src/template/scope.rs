@@ -9,13 +9,10 @@ use crate::facts;
 use crate::jinja::{Names, Outcome, Value, unsupported};
 
 /// Ansible always has these, so `default` must not replace them.
-const ONLY_IN_ANSIBLE: [&str; 7] = [
+const ONLY_IN_ANSIBLE: [&str; 4] = [
     "ansible_forks",
     "ansible_inventory_sources",
     "ansible_playbook_python",
-    "ansible_run_tags",
-    "ansible_skip_tags",
-    "ansible_verbosity",
     "ansible_version",
 ];
 
@@ -48,6 +45,10 @@ impl HostScope {
                 .map_or(Value::None, path),
             // A dry run shows the plan of the real one.
             "ansible_check_mode" | "ansible_diff_mode" => false.into(),
+            // As in `ansible-playbook` without options: `-v` must not change a plan either.
+            "ansible_verbosity" => Value::from(&serde_json::json!(0)),
+            "ansible_run_tags" => Value::from(&serde_json::json!(["all"])),
+            "ansible_skip_tags" => Value::from(&serde_json::json!([])),
             "group_names" => {
                 let mut groups: Vec<&str> = inventory.groups_of(host).skip(1).collect();
                 groups.sort_unstable();

@@ -91,6 +91,15 @@ fn count_of_a_list_names_an_alternative_that_works() {
 }
 
 #[test]
+fn options_of_ansible_have_their_defaults() {
+    let x = "{{ [ansible_verbosity | default(9), ansible_run_tags, ansible_skip_tags] }}";
+    let text = json!({"all": {"hosts": {"h": {"x": x}}}}).to_string();
+    let inventory = read("hosts.yml", text.as_bytes()).unwrap();
+    let found = inventory.value(&HostName::new("h"), "x").unwrap().unwrap();
+    assert_eq!(found.value, json!([0, ["all"], []]));
+}
+
+#[test]
 fn every_way_to_grow_meets_the_budget() {
     let repeated = |start: &str, step: &str| {
         format!(
