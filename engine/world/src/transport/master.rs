@@ -239,14 +239,14 @@ fn explain(
 }
 
 /// A random delay of up to 0.1 s at first and 1.6 s later, so that connections that were dropped
-/// together don't come back together.
+/// together don't come back together. It is at least half of that, or all retries could end at once.
 fn backoff(attempt: u32) -> Duration {
     let limit_ms = 100_u64 << attempt.min(4);
     let random = crate::frame::nonce()
         .ok()
         .and_then(|n| u64::from_str_radix(&n[..8], 16).ok())
         .unwrap_or(0);
-    Duration::from_millis(20 + random % limit_ms)
+    Duration::from_millis(limit_ms - random % (limit_ms / 2))
 }
 
 /// Asks the master to exit. It accepts no new sessions, and exits after the last one.
