@@ -32,7 +32,7 @@ pub fn remember(inventory: &Inventory, arguments: &Arguments) {
     }
 }
 
-/// Finds those of a command that will run later. That command reports the errors of its inventory.
+/// Finds the secret variables of a command that will run later. That command reports the errors of its inventory.
 pub fn find(command: &ArgMatches, runbook: Option<&CheckedRunbook>) {
     let Ok(variables) = VariableArgs::from_arg_matches(command) else {
         return;

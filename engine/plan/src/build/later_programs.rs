@@ -9,7 +9,7 @@ use super::PlanBuilder;
 use crate::guards::evaluate_planned;
 
 impl PlanBuilder<'_> {
-    /// Moves such guards to the first step that restores, if they will hold by then.
+    /// Moves the guards that need a missing program to the first step that restores, if they will hold by then.
     pub(super) fn defer_program_guards(&mut self, requires: &mut Vec<PlannedGuard>) {
         let has = |step: &PlanStep, fits: fn(&Action) -> bool| {
             let mut actions = step.work.iter().flat_map(|work| &work.actions);

@@ -60,9 +60,9 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
         }
     }
     let advice = match (choice.as_deref(), age_s) {
-        (None, _) => "; `leases \"expire\"` after the `upload` removes those of locks",
+        (None, _) => "; `leases \"expire\"` after the `upload` removes the leases of locks",
         (Some("expire"), None) => {
-            "; the snapshot has no manifest, so it is unknown which have run out since"
+            "; the snapshot has no manifest, so it is unknown which leases have run out since"
         }
         _ => "",
     };

@@ -34,7 +34,7 @@ pub(in crate::verbs) fn trusts_none(view: &View, spec: &MemberSpec, cas: &[Strin
             .is_some_and(|pem| are_disjoint(&fingerprints(pem), cas))
 }
 
-/// In a restore, the members that get no new certificates have to trust the CA of those that do.
+/// In a restore, the members that keep their certificates have to trust the CA of the new certificates.
 pub(super) fn check_others_trust_ca(
     context: &VerbContext<'_>,
     spec: &MemberSpec,

@@ -264,7 +264,7 @@ impl Issuance<'_> {
                 .filter(|id| exists(&id.pair(&layout).cert))
                 .cloned(),
         );
-        let change = changes("those that the backup lacks, or has for other addresses");
+        let change = changes("certificates that the backup lacks, or has for other addresses");
         Ok(self.action(context, change, &all, &undone))
     }
 
