@@ -27,14 +27,14 @@ impl Format {
     /// A plan, also in a journal or a plan file. [`plan_version`] says which version it gets.
     pub const PLAN: Self = Self {
         subject: "its plan's format",
-        newest: 3,
+        newest: 4,
     };
     /// The document around a saved plan.
     pub const SAVED_PLAN: Self = Self::of_file(2);
     /// A plan for several clusters, which contains a saved plan for each.
     pub const FLEET_PLAN: Self = Self::of_file(1);
     /// [`journal_version`] says which version a journal gets.
-    pub const JOURNAL: Self = Self::of_file(3);
+    pub const JOURNAL: Self = Self::of_file(4);
     /// A backup's manifest, and the record of pruned backups. Only a manifest with CAs or secrets
     /// needs version 2.
     pub const MANIFEST: Self = Self::of_file(2);
@@ -143,9 +143,19 @@ fn is_empty(value: &Json) -> bool {
     }
 }
 
+/// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
+const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[];
+
+/// Each entry says whether a plan's run may write a record or a field that journals of version 3
+/// lack.
+const NEW_IN_JOURNAL_4: &[fn(&Plan) -> bool] = &[];
+
 /// The oldest version that can express a plan. So a colleague with an earlier release can still
 /// resume a run that uses nothing new.
 pub fn plan_version(plan: &Plan) -> u32 {
+    if NEW_IN_PLAN_4.iter().any(|is_used| is_used(plan)) {
+        return 4;
+    }
     let needs_3 = !plan.losses.is_empty()
         || !plan.forecast.is_empty()
         || plan
@@ -183,7 +193,9 @@ pub fn journal_version(first: &Event) -> u32 {
             || plan.actions().any(|a| a.action.is_kept_trial())
             || plan.steps().any(|step| step.role.is_cleanup())
     };
+    let has_records_of_4 = |plan: &Plan| NEW_IN_JOURNAL_4.iter().any(|is_used| is_used(plan));
     match first {
+        Event::RunStarted { plan, .. } if has_records_of_4(plan) => 4,
         Event::RunStarted { plan, .. } if has_records_of_3(plan) => 3,
         _ => 2,
     }

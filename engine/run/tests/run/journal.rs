@@ -271,10 +271,10 @@ fn events_keep_their_stored_names() {
 #[test]
 fn refuses_what_a_newer_release_wrote() {
     for (record, reason) in [
-        (r#""format":4,"event":7"#, "its format is 4"),
+        (r#""format":5,"event":7"#, "its format is 5"),
         (
-            r#""event":{"plan":{"version":4}}"#,
-            "its plan's format is 4",
+            r#""event":{"plan":{"version":5}}"#,
+            "its plan's format is 5",
         ),
         (r#""event":{"event":"later"}"#, "doesn't know `later`"),
         (
