@@ -1,5 +1,5 @@
 //! Commands in an Ansible repository. `engine/inventory` compares the values themselves with
-//! Ansible's, and `tests/lab/ansible` logs in to real hosts.
+//! Ansible's, and `tests/lab/scenarios/ansible` logs in to real hosts.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

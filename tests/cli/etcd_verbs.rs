@@ -1,4 +1,4 @@
-//! Settings, users, deleted keys, downloads and other clusters. `tests/lab/tasks` has real hosts.
+//! Settings, users, deleted keys, downloads and other clusters. `tests/lab/scenarios/tasks` has real hosts.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

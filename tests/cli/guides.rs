@@ -13,10 +13,10 @@ use crate::versions::fill;
 
 /// The guides that are followed on real hosts, and by which program.
 const IN_THE_LAB: [(&str, &str); 4] = [
-    ("containers", "tests/lab/engines"),
-    ("getting-started", "tests/lab/tutorial"),
-    ("statefulsets", "tests/lab/statefulsets"),
-    ("tutorial", "tests/lab/tutorial"),
+    ("containers", "tests/lab/scenarios/engines"),
+    ("getting-started", "tests/lab/scenarios/tutorial"),
+    ("statefulsets", "tests/lab/scenarios/statefulsets"),
+    ("tutorial", "tests/lab/scenarios/tutorial"),
 ];
 const STEP_QUESTION: &str = "(c)ontinue without asking: ";
 
@@ -224,7 +224,7 @@ fn deploy_and_adopt() {
 #[test]
 fn back_up_rehearse_and_restore() {
     let cluster = deployed("backup_keep=all 24h, daily 14d\n");
-    // `tests/lab/tutorial` creates real timers.
+    // `tests/lab/scenarios/tutorial` creates real timers.
     follow("backup", &cluster.sandbox, |typed| {
         typed.replace("--on-calendar", "-C --on-calendar");
     });

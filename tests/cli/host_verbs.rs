@@ -1,5 +1,5 @@
 //! `package`, `reboot`, `file`, `line` and `sysctl`. These tests only plan and simulate, because their
-//! host is this machine. `tests/lab/authoring` has the real runs.
+//! host is this machine. `tests/lab/scenarios/authoring` has the real runs.
 
 use std::os::unix::fs::PermissionsExt;
 

@@ -1,5 +1,5 @@
 //! `runbook keys` on a snapshot of a real API server, taken after the namespace `shop` was deleted.
-//! `tests/lab/objects` wrote it, and compares these results with a running cluster.
+//! `tests/lab/scenarios/objects` wrote it, and compares these results with a running cluster.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -1,4 +1,4 @@
-//! What needs no Kubernetes of `ansible_connection=kubectl`. The rest is in `tests/lab/statefulsets`.
+//! What needs no Kubernetes of `ansible_connection=kubectl`. The rest is in `tests/lab/scenarios/statefulsets`.
 
 use std::fs::{self, File, Permissions};
 use std::io::Read as _;

@@ -1,4 +1,4 @@
-//! `restore-keys.etcdrb`, and restores of an earlier revision, on a real member. `tests/lab/keys`
+//! `restore-keys.etcdrb`, and restores of an earlier revision, on a real member. `tests/lab/scenarios/keys`
 //! has the large cases, with clients and killed runs.
 
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! `status` on members whose data is sound. `tests/lab/symptoms` has the faults that need real hosts.
+//! `status` on members whose data is sound. `tests/lab/scenarios/symptoms` has the faults that need real hosts.
 
 use std::process::Command;
 

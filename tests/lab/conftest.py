@@ -1,6 +1,6 @@
 """Lets pytest run the lab's scenarios: one queue, the longest first. See README.md.
 
-Every program here that imports `scenario` is asked for its scenarios with `--list`. Each one runs in a process of its own,
+Every program in scenarios/ that imports `scenario` is asked for its scenarios with `--list`. Each one runs in a process of its own,
 exactly as it does by hand.
 """
 
@@ -113,7 +113,7 @@ class Scenario(pytest.Item):
                 process.send_signal(signal.SIGINT)
                 pytest.fail(f"{self.nodeid} didn't end within {TIMEOUT_SECONDS} s", pytrace=False)
         if code:
-            command = [*(f"{name}={value}" for name, value in self.variables.items()), f"tests/lab/{self.path.name}", *self.words]
+            command = [*(f"{name}={value}" for name, value in self.variables.items()), f"tests/lab/scenarios/{self.path.name}", *self.words]
             pytest.fail(f"`{' '.join(command)}` exited with {code}", pytrace=False)
 
     def reportinfo(self):
@@ -122,8 +122,8 @@ class Scenario(pytest.Item):
 
 def pytest_configure():
     for (name,) in rows(HERE / "gate.txt"):
-        if not is_test(HERE / name.partition("::")[0]):
-            raise pytest.UsageError(f"gate.txt names `{name}`, but tests/lab has no such test")
+        if not is_test(HERE / "scenarios" / name.partition("::")[0]):
+            raise pytest.UsageError(f"gate.txt names `{name}`, but tests/lab/scenarios has no such test")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

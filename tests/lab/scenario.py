@@ -182,7 +182,7 @@ class Writer:
         pki = lab.dir / "pki/etcd"
         ends = [f"198.18.0.{10 + int(h[4:])}:2379" for h in hosts]
         words = [str(pki / f) for f in ("ca.crt", "client.crt", "client.key")] + ends
-        self.process = subprocess.Popen([*lab.in_network, sys.executable, HERE / "writer.py", *words], env=lab.env,
+        self.process = subprocess.Popen([*lab.in_network, sys.executable, HERE / "support/writer.py", *words], env=lab.env,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def __enter__(self):
