@@ -17,6 +17,9 @@ jobs:
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/rust
+        with:
+          cache: "false"
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-deny@0.19.0,cargo-machete@0.9.1

@@ -1,4 +1,4 @@
-# Builds the files of a release for a tag such as v0.2.0, and attaches them to a draft. Both commands also work by hand.
+# Builds the files of a release for a tag such as v0.3.0, and attaches them to a draft. Both commands also work by hand.
 name: release
 
 on:
@@ -6,13 +6,23 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
+  contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
   release:
+    needs: test
     runs-on: ubuntu-24.04
+    permissions:
+      contents: write
     steps:
       - uses: actions/checkout@v4
+      # A release contains nothing that another run has built.
+      - uses: ./.github/actions/rust
+        with:
+          cache: "false"
       - run: tests/release --reproduce
       - run: gh release create "$GITHUB_REF_NAME" --draft --notes-file CHANGELOG.md target/release-files/*
         env:

@@ -9,6 +9,7 @@ inputs:
 runs:
   using: composite
   steps:
+    - uses: ./.github/actions/rust
     # Without micromamba, the lab would build Kubernetes from source.
     - uses: mamba-org/setup-micromamba@v2
       with:
@@ -22,3 +23,6 @@ runs:
       shell: bash
       env:
         COMMAND: ${{ inputs.command }}
+    # The runner's own user saves the cache.
+    - run: sudo chown -R "$(id -u):$(id -g)" target "$HOME/.cargo"
+      shell: bash
