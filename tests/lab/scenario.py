@@ -156,8 +156,24 @@ class Lab:
         except names.LabError:
             return ["false"]
 
+    def is_up(self, host):
+        return machine.is_running(names.Lab(self.name).host(host))
+
+    def run_on(self, host, command):
+        """Runs a command as root. Raises if the host is off or can't be entered, because no output would look like "nothing found"."""
+        # nsenter exits with 1 if it fails, as grep does without a match. Only the first line tells them apart.
+        r = subprocess.run([*self.in_host(host), "sh", "-c", f"echo entered\n{command}"], capture_output=True, text=True)
+        first, _, r.stdout = r.stdout.partition("\n")
+        if first != "entered":
+            raise RuntimeError(f"`{command}` didn't run on {host}: {r.stderr or 'the host is off'}")
+        return r
+
     def on(self, host, command):
-        return subprocess.run([*self.in_host(host), "sh", "-c", command], capture_output=True, text=True).stdout
+        """The output of a command, even if it fails. To check that something is absent, use `exit_code`."""
+        return self.run_on(host, command).stdout
+
+    def exit_code(self, host, command):
+        return self.run_on(host, command).returncode
 
     def use(self, inventory, members):
         """Switches to another inventory with these members."""

@@ -22,7 +22,7 @@ def remove_stranger(lab, finding):
 
 def drop_wrong_data(lab, _):
     """Whoever owns the keys knows their values."""
-    for host in lab.hosts:
+    for host in filter(lab.is_up, lab.hosts):
         if lab.on(host, f"grep -ls WRONG {DATA}/member/snap/db"):
             Cluster(lab).stop(host)
             lab.on(host, f"mv {DATA}/member /root/wrong")
