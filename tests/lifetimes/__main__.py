@@ -12,7 +12,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import replace
 from pathlib import Path
 
-from .draw import draw
+from .draw import FIRST_APPLICATION, draw
 from .launch import Outcome, launch
 from .reduce import reduce
 from .script import VERSIONS, Script
@@ -55,7 +55,7 @@ def check_machine(binary: Path) -> None:
 def lives(options: argparse.Namespace) -> Iterator[tuple[str, Script]]:
     yield from ((path.stem, Script.parse(path.read_text())) for path in options.files)
     yield from ((f"seed-{seed}", draw(seed)) for seed in options.seeds)
-    end, seed = time.monotonic() + 60 * options.minutes, random.randrange(10**9)
+    end, seed = time.monotonic() + 60 * options.minutes, FIRST_APPLICATION + random.randrange(10**9)
     while time.monotonic() < end:
         seed += 1
         yield f"seed-{seed}", draw(seed)

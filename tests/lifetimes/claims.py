@@ -6,13 +6,14 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from . import leases
-from .clients import Clients
-from .cluster import unpack
+from .clients import Clients, cluster_ids
+from .cluster import manifest, unpack
 from .command import Command
+from .endpoint import USERS
 from .member import Member
 from .salvage import Salvage, image_of, mentioned
 from .state import State
-from .system import process_file, wait_until
+from .system import PATIENCE, process_file, wait_until
 from .transcript import Violation
 
 HEALTHY = re.compile(r"^([1-9]) of \1 members healthy|^cluster now: \S+ ([1-9])/\2 healthy")
@@ -35,6 +36,7 @@ class Claims:
             raise Violation(3, f"{command.name} says healthy, but no write works", health[-1])
         if command.code == 0 and not {"-C", "--dry-run"} & set(command.words):
             self.check_purpose([member for member in members if not member.is_gone])
+            self.check_watcher()
 
     def require(self, holds: object, otherwise: str) -> None:
         if not holds:
@@ -91,10 +93,39 @@ class Claims:
         changed = self.command.name == "restore-keys" or self.before.disks.keys() != self.after.disks.keys()
         if used and used[1] in self.before.backups and changed and self.after.view:
             image = image_of(self.before.backups[used[1]])
-            self.require(not self.salvage.gives("the restored backup", image, mentioned(image) - self.after.served), "keys of the backup are missing")
-            if self.command.name != "restore-keys":
-                wanted = leases.long_lived(unpack(self.before.backups[used[1]]))
-                self.require(reports(next(iter(self.after.view)), lambda it: leases.held(it) == wanted), "a lock is back, or a long lease isn't")
+            missing = mentioned(image) - self.after.served
+            if self.command.name == "restore-keys":
+                missing = {key for key in missing if not key.startswith(USERS)}
+            else:
+                self.check_leases(used[1])
+            self.require(not self.salvage.gives("the restored backup", image, missing), "keys of the backup are missing")
+
+    def check_leases(self, name: str) -> None:
+        before, snapshot, member = self.before, unpack(self.before.backups[name]), next(iter(self.after.view))
+        # No one ever deletes these keys.
+        lasting, locks = leases.mentioned(snapshot, leases.YEAR_SECONDS), leases.mentioned(snapshot, leases.LOCK_SECONDS)
+        self.require(reports(member, lambda it: lasting <= leases.held(it)), "a long lease is gone")
+        # The plan decides about leases, and this state is from after the plan.
+        if self.command.judged:
+            return
+        is_same_cluster = {f"{number:x}" for number in cluster_ids(before.view)} == {manifest(name).get("cluster_id")}
+        is_continued = is_same_cluster and not self.clients.cluster.tampered and not self.clients.cluster.restores_by_hand
+        if before.leased is not None and is_continued:
+            alive = locks & before.leased
+            self.require(reports(member, lambda it: alive <= leases.held(it)), "a lock that is still held is free")
+        else:
+            files = (file.data for disk in before.disks.values() for file in disk.image.values())
+            alive = leases.mentioned(b"".join(files), leases.LOCK_SECONDS)
+        self.require(reports(member, lambda it: leases.held(it) <= lasting | alive), "a lock is back")
+
+    def check_watcher(self) -> None:
+        before, after = self.before, self.after
+        if not before.view or not after.view or cluster_ids(after.view) <= cluster_ids(before.view) or before.disks.keys() <= after.disks.keys():
+            return
+        seen, member = max(contents.revision for contents in before.view.values()), next(iter(after.view))
+        # etcd 3.4.23 can't bump revisions, and the plan warns of that.
+        if (member.programs / "etcdutl").exists():
+            self.require(member.endpoint.wakes_watcher(seen, PATIENCE), "a watcher gets neither events nor an error")
 
 
 def reports(member: Member, fact: Callable[[Member], bool]) -> bool:

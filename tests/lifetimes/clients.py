@@ -32,8 +32,11 @@ class Clients:
             threading.Thread(target=self.keep_writing, args=[member], daemon=True).start()
 
     def keep_writing(self, member: Member) -> None:
+        setup = self.cluster.setup
+        # Few of the writes of applications create a key that stays.
+        pause = len(self.cluster.members) / setup.writes_per_second * (30 if setup.applications else 1)
         while True:
-            time.sleep(len(self.cluster.members) / self.cluster.setup.writes_per_second)
+            time.sleep(pause)
             self.write(member)
 
     def confirmed(self) -> set[str]:
@@ -70,10 +73,9 @@ class Clients:
             self.voters = min((len(member.endpoint.voters(1)) for member in view), default=self.voters)
         return view
 
-    @staticmethod
-    def read(member: Member) -> Contents | None:
+    def read(self, member: Member) -> Contents | None:
         try:
-            return member.endpoint.read(timeout=1)
+            return member.endpoint.read_all(timeout=2) if self.cluster.setup.applications else member.endpoint.read(timeout=1)
         except OSError:
             return None
 
@@ -88,7 +90,7 @@ def cluster_ids(view: View) -> set[int]:
 
 def describe(view: View) -> str:
     parts = [
-        f"{member.name} {len(contents.keys)} keys (revision {max(contents.keys.values(), default=1)}, cluster {contents.cluster_id:x})"
+        f"{member.name} {len(contents.keys)} keys (revision {contents.revision}, cluster {contents.cluster_id:x})"
         for member, contents in view.items()
     ]
     return "serving: " + (", ".join(parts) or "none")

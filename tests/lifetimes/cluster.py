@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import tempfile
+from functools import cache
 from pathlib import Path
 
 from .endpoint import PASSWORD
@@ -19,6 +20,9 @@ UNREACHABLE = " ansible_connection=ssh ansible_host=127.0.0.1 ansible_port=1"
 STORE = HOME / "backups" / NAME
 PKI = HOME / "pki" / NAME
 ARCHIVES = HOME / "archives"
+IDENTITY = HOME / "backup.key"
+# The number of the second cluster's member.
+NEIGHBOR = 9
 
 
 class Cluster:
@@ -34,6 +38,7 @@ class Cluster:
         # The members whose files a fault has ever changed.
         self.tampered: set[Member] = set()
         self.has_users = False
+        self.restores_by_hand = 0
 
     def running(self) -> list[Member]:
         return [member for member in self.members if member.is_running()]
@@ -45,11 +50,9 @@ class Cluster:
         self.write_inventory()
 
     def write_inventory(self) -> None:
-        hosts = [
-            f"{member.name} etcd_client_port={member.port} etcd_peer_port={member.port + 1} etcd_data_dir={member.data} "
-            f"etcd_pki_dir={member.home}/pki etcd_config={member.config} etcd_bin_dir={member.programs}{UNREACHABLE * member.is_gone}"
-            for member in self.members
-        ]
+        INVENTORY.write_text(self.inventory([member.inventory_line() + UNREACHABLE * member.is_gone for member in self.members]))
+
+    def inventory(self, hosts: list[str]) -> str:
         settings = {"HEARTBEAT_INTERVAL": 50, "ELECTION_TIMEOUT": 500, "BCRYPT_COST": 4, "SNAPSHOT_COUNT": self.setup.snapshot_count}
         variables = [
             "ansible_connection=local",
@@ -69,7 +72,15 @@ class Cluster:
             (HOME / "password").touch(mode=0o600)
             (HOME / "password").write_text(PASSWORD)
             variables += ["etcd_username=root", f"etcd_password_file={HOME}/password"]
-        INVENTORY.write_text("\n".join(["[etcd]", *hosts, "[etcd:vars]", *variables, ""]))
+        if self.setup.encrypted:
+            variables += [f"backup_recipients={recipient()}", f"backup_identity={IDENTITY}"]
+        return "\n".join(["[etcd]", *hosts, "[etcd:vars]", *variables, ""])
+
+
+@cache
+def recipient() -> str:
+    subprocess.run(["age-keygen", "-o", IDENTITY], capture_output=True, check=True)
+    return subprocess.check_output(["age-keygen", "-y", IDENTITY], text=True).strip()
 
 
 def offer_archive(version: str) -> None:
@@ -81,13 +92,21 @@ def offer_archive(version: str) -> None:
             sums.write(Path(f"{archive}.sha256").read_text())
 
 
-def backups() -> dict[str, bytes]:
-    """The compressed snapshots in the store by name, oldest first."""
-    paths = sorted(STORE.glob("[0-9]*/snapshot.db.zst"))
-    return {path.parent.name: path.read_bytes() for path in paths if path.with_name("manifest.json").exists()}
+def manifest(name: str) -> dict[str, object]:
+    path = STORE / name / "manifest.json"
+    return json.loads(path.read_text()) if path.exists() else {}
 
 
+def backups(of_neighbor: bool = False) -> dict[str, bytes]:
+    """The snapshots of one of the two clusters as the store has them, by name, oldest first."""
+    members = {path: manifest(path.parent.name).get("member") for path in sorted(STORE.glob("[0-9]*/snapshot.db.zst*"))}
+    return {path.parent.name: path.read_bytes() for path, member in members.items() if member and (member == f"etcd{NEIGHBOR}") == of_neighbor}
+
+
+@cache
 def unpack(backup: bytes) -> bytes:
     """The snapshot in a backup, or nothing if it is damaged."""
+    if backup.startswith(b"age-"):
+        backup = subprocess.run(["age", "-d", "-i", IDENTITY], input=backup, capture_output=True, check=False).stdout
     result = subprocess.run(["zstd", "-dc"], input=backup, capture_output=True, check=False)
     return b"" if result.returncode else result.stdout

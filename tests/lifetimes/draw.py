@@ -6,12 +6,15 @@ Each life also favors some kinds of events and neglects the others (swarm testin
 
 import random
 from collections.abc import Callable
+from dataclasses import replace
 
 from .leases import LOCK_SECONDS, YEAR_SECONDS
 from .script import OPERATORS, VERSIONS, Script, Setup
 
 # Lower seeds have no disasters, so that the ones in `./test` keep their events.
 FIRST_DISASTER = 1_000_000
+# In lower seeds, clients only put unique keys.
+FIRST_APPLICATION = 2_000_000_000
 # Runbooks that ask a question on a terminal.
 ASKING = "exec restore ", "exec recover-majority", "exec replace", "exec scale-down", "repair"
 CHORES = (
@@ -39,7 +42,11 @@ def draw(seed: int) -> Script:
         snapshot_count=dice.choice((20, 20, 10_000)),
         writes_per_second=dice.choice((1, 4, 10)),
     )
-    generator = (Disasters if seed >= FIRST_DISASTER and dice.random() < 0.5 else Generator)(dice, setup)
+    kind = Disasters if seed >= FIRST_DISASTER and dice.random() < 0.5 else Generator
+    if seed >= FIRST_APPLICATION and dice.random() < 0.85:
+        setup = replace(setup, applications=True, compaction_seconds=dice.choice((0, 3, 3, 3)), encrypted=dice.random() < 0.4)
+        kind = dice.choice((kind, Production, Production))
+    generator = kind(dice, setup)
     return Script(setup, tuple(generator.event() for _ in range(int(dice.triangular(10, 31, 10)))))
 
 
@@ -291,6 +298,65 @@ class Disasters(Generator):
     def command(self, line: str, heals: bool = False) -> str:
         attests = line.startswith(("exec restore ", "repair")) and self.percent() < 70
         return super().command(line + " --override attested-dead" * attests, heals)
+
+
+class Production(Generator):
+    """Also has users, a lock, restores by hand that keep the cluster's id, and a second cluster in the store."""
+
+    def __init__(self, dice: random.Random, setup: Setup) -> None:
+        self.has_neighbor = False
+        super().__init__(dice, setup)
+
+    def themes(self) -> list[list[Callable[[], str]]]:
+        return [
+            [self.backup, self.neighbor, self.prune, self.lose, self.repair],
+            [self.backup, self.start_empty, self.churn, self.prune],
+            [self.bootstrap, self.churn, self.halt, self.repair],
+            [self.backup, self.start_empty, self.restore],
+            [self.backup, self.change_users, self.pass_lock, self.restore],
+            [self.backup, self.restore_by_hand, self.restore],
+            [self.backup, self.restore_by_hand, self.change_users, self.churn, self.lose, self.repair],
+            list(self.weights()),
+        ]
+
+    def weights(self) -> dict[Callable[[], str], float]:
+        usual, serves = super().weights(), 2 * len(self.down) < len(self.members)
+        return usual | {
+            self.churn: 4 * serves,
+            self.change_users: 4 * serves,
+            self.pass_lock: serves,
+            self.start_empty: 3 * bool(self.backups),
+            self.neighbor: 8 * bool(self.backups),
+            self.restore: max(usual[self.restore], 3 * (self.backups > 0 and not self.waiting)),
+            self.restore_by_hand: 2 * usual[self.restore_by_hand],
+        }
+
+    def churn(self) -> str:
+        self.backup_is_current = False
+        return f"churn {self.dice.choice((50, 300))}"
+
+    def change_users(self) -> str:
+        return self.one_of({"add-user": 3, "require-logins": 1})
+
+    def pass_lock(self) -> str:
+        return "pass-lock"
+
+    def start_empty(self) -> str:
+        self.heal()
+        self.backup_is_current = False
+        return f"bootstrap together {listed(set(self.members))}"
+
+    def restore_by_hand(self) -> str:
+        return super().restore_by_hand() + self.one_of({"": 1, " same-token": 2, " bump": 1, " same-token bump": 2})
+
+    def prune(self) -> str:
+        self.backups = 1
+        return f"{self.dice.choice(OPERATORS)} prune-twice"
+
+    def neighbor(self) -> str:
+        lines = {"exec backup": 3, "backups prune": 2} if self.has_neighbor else {"exec restore": 2, "exec deploy": 1}
+        self.has_neighbor = True
+        return f"neighbor {self.one_of(lines)}"
 
 
 def listed(members: set[int]) -> str:

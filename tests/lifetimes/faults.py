@@ -28,7 +28,6 @@ class Faults:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.images: dict[Member, list[Image]] = {member: [] for member in cluster.members}
-        self.restores = 0
 
     def copy_disks(self) -> None:
         for member, images in self.images.items():
@@ -93,15 +92,15 @@ class Faults:
         if not any(other.config.exists() for other in self.cluster.members):
             socket.sethostname(f"machine-{len(self.images[member])}")
 
-    def restore_by_hand(self, percent: int) -> bool:
+    def restore_by_hand(self, percent: int, ways: list[str]) -> bool:
         """Follows etcd's manual, with a backup or an earlier copy of a database. Returns whether that could be restored."""
         members, database = self.cluster.members, Path(PARTS["db"])
         copies = [image[database] for image in self.images[members[0]][:2] if database in image]
         snapshots = [file.data.ljust(file.size, b"\0") for file in copies] + [unpack(backup) for backup in backups().values()]
         snapshot = pick(snapshots, percent)
         (HOME / "by-hand.db").write_bytes(snapshot)
-        self.restores += 1
-        if not snapshot or not all(self.restore_beside(member) for member in members):
+        self.cluster.restores_by_hand += 1
+        if not snapshot or not all(self.restore_beside(member, ways) for member in members):
             note("this snapshot can't be restored")
             return False
         for member in members:
@@ -112,17 +111,23 @@ class Faults:
             member.start()
         return True
 
-    def restore_beside(self, member: Member) -> bool:
+    def restore_beside(self, member: Member, ways: list[str]) -> bool:
         remove(member.home / "by-hand")
         own = member.programs / "etcdutl"
         options = {
             "name": member.name,
             "data-dir": member.home / "by-hand",
             "initial-cluster": initial_cluster(self.cluster.members),
-            "initial-cluster-token": f"by-hand-{self.restores}",
+            "initial-cluster-token": f"by-hand-{self.cluster.restores_by_hand}",
             "initial-advertise-peer-urls": member.peer_url,
             "skip-hash-check": "true",
         }
+        if "same-token" in ways:
+            settings = (other.settings() for other in self.cluster.members)
+            options["initial-cluster-token"] = next(filter(None, (it.get("ETCD_INITIAL_CLUSTER_TOKEN") for it in settings)), "etcd-cluster")
+        # etcd 3.4.23 has neither etcdutl nor these options.
+        if "bump" in ways and own.exists():
+            options |= {"bump-revision": "1000000000", "mark-compacted": "true"}
         command = [str(own if own.exists() else etcdutl(self.cluster.setup.etcd)), "snapshot", "restore", str(HOME / "by-hand.db")]
         command += [f"--{name}={value}" for name, value in options.items()]
         return subprocess.run(command, capture_output=True, check=False).returncode == 0
@@ -134,7 +139,7 @@ def initial_cluster(members: list[Member]) -> str:
 
 def damage_backup(percent: int) -> None:
     if names := list(backups()):
-        damage(STORE / pick(names, percent) / "snapshot.db.zst", "cut", percent)
+        damage(next((STORE / pick(names, percent)).glob("snapshot.db.zst*")), "cut", percent)
 
 
 def damage(path: Path, how: str, percent: int) -> None:

@@ -14,6 +14,9 @@ END_STREAM, ACKNOWLEDGED, END_HEADERS = 1, 1, 4
 INITIAL_WINDOW_SIZE = b"\0\4"
 WINDOW = (1 << 30).to_bytes(4)
 
+# A list is a repeated field, and bytes are a nested message.
+Value = str | int | bytes | list[bytes]
+
 
 class Refused(OSError):
     """The server answered with an error."""
@@ -33,6 +36,11 @@ class Message:
             else:
                 self.numbers[tag >> 3] = value
 
+    @property
+    def revision(self) -> int:
+        """The revision in the header of an answer."""
+        return self.messages(1)[0].numbers[3]
+
     def text(self, field: int) -> str:
         return b"".join(self.strings[field]).decode(errors="replace")
 
@@ -50,26 +58,37 @@ def varint(rest: Iterator[int]) -> int:
 
 
 def with_length(text: str) -> bytes:
-    assert len(text) < 127, "protobuf and HPACK encode longer lengths differently"
+    assert len(text) < 127, "HPACK encodes longer lengths differently"
     return bytes([len(text)]) + text.encode()
 
 
-def field(number: int, value: str | int) -> bytes:
-    if isinstance(value, str):
-        return bytes([number << 3 | 2]) + with_length(value)
+def to_varint(value: int) -> bytes:
     *lower, highest = (value >> shift & 127 for shift in range(0, max(1, value.bit_length()), 7))
-    return bytes([number << 3, *(bits | 128 for bits in lower), highest])
+    return bytes([*(bits | 128 for bits in lower), highest])
+
+
+def field(number: int, value: Value) -> bytes:
+    if isinstance(value, list):
+        return b"".join(field(number, item) for item in value)
+    if isinstance(value, int):
+        return bytes([number << 3]) + to_varint(value)
+    data = value.encode() if isinstance(value, str) else value
+    return bytes([number << 3 | 2]) + to_varint(len(data)) + data
+
+
+def encode(fields: tuple[Value, ...]) -> bytes:
+    return b"".join(field(number, value) for number, value in enumerate(fields, 1))
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
     return len(payload).to_bytes(3) + bytes([kind, flags]) + stream.to_bytes(4) + payload
 
 
-def call(connection: socket.socket, path: str, fields: tuple[str | int, ...], metadata: dict[str, str]) -> Message:
-    """Sends a request whose first fields have these values."""
+def call(connection: socket.socket, path: str, fields: tuple[Value, ...], metadata: dict[str, str]) -> Iterator[Message]:
+    """Sends a request whose first fields have these values, and returns the answers."""
     headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "127.0.0.1"}
     headers |= {"content-type": "application/grpc", "te": "trailers"} | metadata
-    body = b"".join(field(number, value) for number, value in enumerate(fields, 1))
+    body = encode(fields)
     connection.sendall(
         PREFACE
         + frame(SETTINGS, 0, 0, INITIAL_WINDOW_SIZE + WINDOW)
@@ -80,7 +99,7 @@ def call(connection: socket.socket, path: str, fields: tuple[str | int, ...], me
     return receive(connection)
 
 
-def receive(connection: socket.socket) -> Message:
+def receive(connection: socket.socket) -> Iterator[Message]:
     """A call that fails has no message, so its status needn't be decoded."""
     data = b""
     with connection.makefile("rb") as reader:
@@ -88,8 +107,9 @@ def receive(connection: socket.socket) -> Message:
             kind, flags, payload = head[3], head[4], reader.read(int.from_bytes(head[:3]))
             if kind == DATA:
                 data += payload
-                if len(data) == 5 + int.from_bytes(data[1:5]):
-                    return Message(data[5:])
+                while len(data) >= (end := 5 + int.from_bytes(data[1:5])):
+                    yield Message(data[5:end])
+                    data = data[end:]
             elif kind == SETTINGS and not flags & ACKNOWLEDGED:
                 connection.sendall(frame(SETTINGS, ACKNOWLEDGED, 0, b""))
             elif kind in (RESET, GO_AWAY) or (kind == HEADERS and flags & END_STREAM):

@@ -1,6 +1,7 @@
 """Keys with leases. A key's name says how many seconds its lease has."""
 
 import re
+from collections.abc import Iterable
 from contextlib import suppress
 
 from .clients import Clients
@@ -13,14 +14,26 @@ LOCK_SECONDS, YEAR_SECONDS = 600, 31_536_000
 def take(clients: Clients, seconds: int) -> None:
     for member in clients.look():
         with suppress(OSError):
-            lease = member.endpoint.call("Lease/LeaseGrant", (seconds,), 3).numbers[2]
-            member.endpoint.call("KV/Put", (f"{PREFIX}{seconds}/{next(clients.numbers):06}", "held", lease), 3)
+            grant(clients, member, seconds)
+
+
+def grant(clients: Clients, member: Member, seconds: int) -> int:
+    lease = member.endpoint.call("Lease/LeaseGrant", (seconds,), 3).numbers[2]
+    member.endpoint.call("KV/Put", (f"{PREFIX}{seconds}/{next(clients.numbers):06}", "held", lease), 3)
+    return lease
 
 
 def held(member: Member) -> set[str]:
     return {pair.text(1) for pair in member.endpoint.call("KV/Range", (PREFIX, PREFIX_END), 3).messages(2)}
 
 
-def long_lived(snapshot: bytes) -> set[str]:
-    """The keys that a restore of this snapshot has to bring back. No one ever deletes them."""
-    return {key.decode() for key in re.findall(rf"{PREFIX}{YEAR_SECONDS}/\d{{6}}".encode(), snapshot)}
+def served(members: Iterable[Member]) -> set[str] | None:
+    """The keys that the first of these members to answer has."""
+    for member in members:
+        with suppress(OSError):
+            return held(member)
+    return None
+
+
+def mentioned(data: bytes, seconds: int) -> set[str]:
+    return {key.decode() for key in re.findall(rf"{PREFIX}{seconds}/\d{{6}}".encode(), data)}

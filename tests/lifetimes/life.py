@@ -6,10 +6,12 @@ import sys
 import traceback
 
 from . import leases, system
+from .applications import Applications
 from .clients import Clients, describe, served
 from .cluster import Cluster, offer_archive
 from .faults import Faults, damage_backup
 from .judge import Judge
+from .neighbor import Neighbor
 from .operators import Operators
 from .recovery import SILENCE, Recovery
 from .script import OPERATORS, Script
@@ -21,6 +23,7 @@ class Life:
         self.script = script
         self.cluster = Cluster(script)
         self.clients = Clients(self.cluster)
+        self.applications = Applications(self.clients)
         self.faults = Faults(self.cluster)
         self.judge = Judge(self.clients)
         self.operators = Operators(self.judge)
@@ -56,11 +59,15 @@ class Life:
             self.cluster.has_users = True
             self.cluster.write_inventory()
         self.clients.start()
+        if self.script.setup.applications:
+            self.applications.start()
 
     def between_events(self) -> None:
         self.faults.copy_disks()
         # However fast the events follow each other, each state of the cluster gets writes of its own.
         self.write(3)
+        if self.script.setup.applications:
+            self.applications.churn(12)
 
     def write(self, count: int) -> None:
         view = self.clients.look()
@@ -77,14 +84,24 @@ class Life:
                 self.operators.act(operator, " ".join(words))
             case ["write", count]:
                 self.write(int(count))
+            case ["churn", count]:
+                self.applications.churn(int(count))
+            case ["add-user"]:
+                self.applications.add_user()
+            case ["require-logins"]:
+                self.applications.require_logins()
+            case ["pass-lock"]:
+                self.applications.pass_lock()
+            case ["neighbor", *words]:
+                Neighbor(self.cluster).run(" ".join(words))
             case ["lease", seconds]:
                 leases.take(self.clients, int(seconds))
             case ["move-checkout"]:
                 self.cluster.move_checkout()
             case ["damage-backup", percent]:
                 damage_backup(int(percent))
-            case ["restore-by-hand", percent]:
-                if self.faults.restore_by_hand(int(percent)):
+            case ["restore-by-hand", percent, *ways]:
+                if self.faults.restore_by_hand(int(percent), ways):
                     self.judge.losses.written_off |= self.clients.confirmed()
             case [*words, members]:
                 self.faults.apply(words, members)

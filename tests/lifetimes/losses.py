@@ -6,6 +6,7 @@ from .clients import Clients
 from .command import Command
 from .consent import Consent
 from .files import Image, read_image
+from .named import check_named
 from .salvage import Salvage, image_of, mentioned, summary
 from .state import Disk, State, data_directories
 from .transcript import Violation, note
@@ -13,7 +14,7 @@ from .transcript import Violation, note
 FIGURE = re.compile(r"(\d[\d,]*) (?:revisions?|writes?) (?:is|are|would be) lost|are lost \((\d[\d,]*)\)")
 # A plan that has counted keys doesn't show revisions.
 LOSES = re.compile(r"Plan: .*? Does restores .*? Loses ((?:\d|nothing so far).*?) Undo ")
-KEYS = re.compile(r"(\d[\d,]*) (?:new key|change|leased key)")
+KEYS = re.compile(r"(\d[\d,]*) (?:new key|change|leased key|user)")
 DONE, ROLLED_BACK = 0, 5
 
 
@@ -29,6 +30,9 @@ class Losses:
     def check(self, command: Command, consent: Consent, before: State, after: State) -> None:
         self.written_off -= before.served
         missing = after.confirmed - after.served - self.written_off
+        check_named(command, missing, self.salvage, before, after)
+        if removed := before.other_backups - after.other_backups:
+            raise Violation(1, f"{command.name} removed backups of another cluster", ", ".join(sorted(removed)))
         given_up = self.given_up(command, before, after)
         if before.disks.keys() != after.disks.keys() or before.backups.keys() - after.backups.keys() or before.served - after.served or given_up:
             accepted = consent.accepted(missing)
@@ -103,6 +107,6 @@ def check_figure(command: Command, before: State, after: State) -> None:
         raise Violation(1, f"{command.name} understated its loss", f"it said {max(counts)}, but {keys} keys are lost")
     if figures and after.view:
         lost = before.agreed - after.served
-        revisions = min((len({contents.keys[key] for key in lost}) for contents in before.view.values()), default=0)
+        revisions = min((len({contents.keys[key] for key in lost} - {0}) for contents in before.view.values()), default=0)
         if revisions > max(figures):
             raise Violation(1, f"{command.name} understated its loss", f"it said {max(figures)}, but {revisions} revisions are lost")

@@ -26,6 +26,12 @@ class Member:
         # Its host is off.
         self.is_gone = False
 
+    def inventory_line(self) -> str:
+        return (
+            f"{self.name} etcd_client_port={self.port} etcd_peer_port={self.port + 1} etcd_data_dir={self.data} "
+            f"etcd_pki_dir={self.home}/pki etcd_config={self.config} etcd_bin_dir={self.programs}"
+        )
+
     def pids(self) -> list[int]:
         return processes(f"ETCD_DATA_DIR={self.data}", etcd=True)
 
@@ -46,12 +52,15 @@ class Member:
     def crashes(self) -> int:
         return sum(map(self.log().count, CRASHES))
 
+    def settings(self) -> dict[str, str]:
+        text = self.config.read_text() if self.config.exists() else ""
+        return dict(word.split("=", 1) for word in shlex.split(text, comments=True))
+
     def start(self, **changes: str) -> None:
         if self.pids() or self.is_gone or not self.config.exists():
             return
-        settings = dict(word.split("=", 1) for word in shlex.split(self.config.read_text(), comments=True))
         script = '"$0" >>etcd.log 2>&1 & echo "$! $(cut -d" " -f22 /proc/$!/stat)" >etcd.pid'
-        subprocess.run(["sh", "-c", script, self.programs / "etcd"], cwd=self.home, env=settings | changes, start_new_session=True, check=True)
+        subprocess.run(["sh", "-c", script, self.programs / "etcd"], cwd=self.home, env=self.settings() | changes, start_new_session=True, check=True)
         pid = int((self.home / "etcd.pid").read_text().split()[0])
         wait_until(lambda: self.listens() or not process_file(pid, "stat"))
 

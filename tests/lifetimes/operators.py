@@ -51,6 +51,8 @@ class Operators:
             note("there is nothing that this event could refer to")
             return
         match words:
+            case ["prune-twice"]:
+                self.prune_twice(operator)
             case ["run", *line]:
                 self.run(operator, " ".join(line))
             case ["ask", *line]:
@@ -62,6 +64,13 @@ class Operators:
                 self.answer(operator, answer)
             case _:
                 raise ValueError(f"unknown event: {event}")
+
+    def prune_twice(self, operator: str) -> None:
+        self.run(operator, "backups prune")
+        kept = backups().keys()
+        self.run(operator, "backups prune")
+        if removed := kept - backups().keys():
+            raise Violation(1, "a second prune removed more", ", ".join(sorted(removed)))
 
     def fill_in(self, placeholder: re.Match[str]) -> str:
         choices = {"backup": list(backups()), "run": runs("*"), "printed": self.printed, "unfinished": self.unfinished[-1:]}

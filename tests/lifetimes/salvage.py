@@ -104,7 +104,7 @@ def serve(top: Path, version: str) -> Keys:
 
         def answered_or_ended() -> bool:
             with suppress(OSError):
-                keys.update(endpoint.read(timeout=2).keys)
+                keys.update(endpoint.read_all(timeout=2).keys)
                 return True
             return etcd.poll() is not None
 

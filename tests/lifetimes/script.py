@@ -1,6 +1,6 @@
 """A cluster and the events of its life, as values and as text."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 
 VERSIONS = "3.4.23", "3.5.36", "3.6.17", "3.7.4"
 OPERATORS = "ann", "bob"
@@ -14,9 +14,13 @@ class Setup:
     password: bool
     snapshot_count: int  # Raft entries between two of a member's `.snap` files.
     writes_per_second: int
+    applications: bool = False
+    compaction_seconds: int = 0
+    encrypted: bool = False
 
     def __str__(self) -> str:
-        return " ".join(f"{name}={str(value).lower()}" for name, value in vars(self).items())
+        defaults = {field.name: field.default for field in fields(self)}
+        return " ".join(f"{name}={str(value).lower()}" for name, value in vars(self).items() if value != defaults[name])
 
     @staticmethod
     def parse(line: str) -> "Setup":
@@ -28,6 +32,9 @@ class Setup:
             password=values["password"] == "true",
             snapshot_count=int(values["snapshot_count"]),
             writes_per_second=int(values["writes_per_second"]),
+            applications=values.get("applications") == "true",
+            compaction_seconds=int(values.get("compaction_seconds", 0)),
+            encrypted=values.get("encrypted") == "true",
         )
 
 

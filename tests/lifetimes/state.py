@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from . import leases
 from .clients import Clients, View, served
 from .cluster import backups
 from .files import Image
@@ -23,6 +24,10 @@ class State:
     # The members' data, by the inode of its directory. That identifies it after a run has moved it.
     disks: dict[int, Disk]
     backups: dict[str, bytes]
+    # The backups of the second cluster.
+    other_backups: set[str]
+    # The keys with leases, if a member serves.
+    leased: set[str] | None
     paused: set[Member]
     pids: dict[Member, list[int]]
     crashes: dict[Member, int]
@@ -51,6 +56,8 @@ def observe(clients: Clients) -> State:
         view=view,
         disks={inode: Disk(member, member.image(path)) for inode, path in directories.items() for member in members if path == member.data},
         backups=backups(),
+        other_backups=set(backups(of_neighbor=True)),
+        leased=leases.served(view),
         paused={member for member in members if member.is_paused()},
         pids={member: member.pids() for member in members},
         crashes={member: member.crashes() for member in members},
