@@ -21,20 +21,20 @@ fn run(cluster: &LocalCluster, line: &str) -> CommandOutput {
 
 /// Returns all that the command has printed, on one line.
 #[track_caller]
-fn ends_with(code: i32, cluster: &LocalCluster, line: &str) -> String {
+pub fn ends_with(code: i32, cluster: &LocalCluster, line: &str) -> String {
     let output = run(cluster, line);
     let text = output.stdout + &output.stderr;
     assert_eq!(output.code, code, "{line}: {text}");
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn deployed(count: usize, variables: &str) -> LocalCluster {
+pub fn deployed(count: usize, variables: &str) -> LocalCluster {
     let cluster = LocalCluster::prepare(count, variables);
     ends_with(0, &cluster, "exec deploy --yes");
     cluster
 }
 
-fn put(cluster: &LocalCluster, prefix: &str, count: usize) {
+pub fn put(cluster: &LocalCluster, prefix: &str, count: usize) {
     for n in 0..count {
         // A member that has just started needs time for its election.
         let (dial, command) = ("--dial-timeout=60s", "--command-timeout=60s");
@@ -42,12 +42,12 @@ fn put(cluster: &LocalCluster, prefix: &str, count: usize) {
     }
 }
 
-fn count(cluster: &LocalCluster, prefix: &str) -> usize {
+pub fn count(cluster: &LocalCluster, prefix: &str) -> usize {
     let keys = cluster.etcdctl(&["get", prefix, "--prefix", "--keys-only"]);
     keys.split_whitespace().count()
 }
 
-fn file(cluster: &LocalCluster, n: usize, name: &str) -> PathBuf {
+pub fn file(cluster: &LocalCluster, n: usize, name: &str) -> PathBuf {
     cluster
         .sandbox
         .path()
@@ -55,7 +55,7 @@ fn file(cluster: &LocalCluster, n: usize, name: &str) -> PathBuf {
 }
 
 /// The cluster keeps its id.
-fn start_empty(cluster: &LocalCluster, members: &[usize]) {
+pub fn start_empty(cluster: &LocalCluster, members: &[usize]) {
     members.iter().for_each(|n| cluster.kill(*n));
     for n in members {
         fs::remove_dir_all(file(cluster, *n, "")).unwrap();

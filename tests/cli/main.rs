@@ -18,6 +18,7 @@ mod editors;
 #[path = "../support/environment.rs"]
 mod environment;
 mod etcd_verbs;
+mod evidence;
 mod failure_steps;
 mod first_hour;
 mod fleet;

@@ -87,11 +87,13 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
     assert_says(&report["undo"], "not possible");
 
     put("/late/1");
+    // This writes the key to the databases, where it is counted.
+    cluster.etcdctl(&["defrag", "--cluster"]);
     (1..=3).for_each(|n| cluster.kill(n));
     let emergency = impact(&cluster, "plan restore -i 3.inv -e again=true");
     assert_says(&emergency["down"], "already");
-    assert_says(&emergency["loses"], "unknown: no member answers");
-    assert_eq!(emergency["lost_keys"], Value::Null);
+    assert_says(&emergency["loses"], "1 new key (/late/ 1)");
+    assert_eq!(emergency["lost_keys"], 1);
 }
 
 #[runbook_test::needs(server)]

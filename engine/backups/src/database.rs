@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use runbook_model::data::StoredUsers;
 use runbook_model::keys::KeyName;
 use runbook_model::leases::Leases;
 use runbook_model::stored::{Found, PROBE_PREFIX, Presence, Search, StoredDatabase, Write};
@@ -25,10 +26,29 @@ pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadErr
         applied_index: tail.consistent_index,
         term: tail.term,
         member_ids: tail.member_ids,
+        voters: Some(tail.voters).filter(|count| *count > 0),
+        users: read_users(history)?,
         compact_revision: compact_revision(history),
         last_writes: is_known.then(|| tail.writes.into_iter().map(write).collect()),
         ..StoredDatabase::default()
     })
+}
+
+/// None if damage may hide some of them.
+fn read_users(history: &KeyHistory) -> Result<Option<StoredUsers>, ReadError> {
+    let found = history.accounts()?;
+    let named = |all: BTreeMap<_, _>| {
+        all.into_iter()
+            .map(|(name, sum)| (KeyName(name), Some(sum)))
+            .collect()
+    };
+    Ok(history.damage().is_none().then(|| StoredUsers {
+        is_enabled: found.is_enabled,
+        revision: Some(found.revision),
+        users: named(found.users),
+        passwords: named(found.passwords),
+        roles: named(found.roles),
+    }))
 }
 
 /// None if the file can't be read, or is damaged.

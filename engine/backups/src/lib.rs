@@ -32,6 +32,7 @@ mod hashing_copy;
 mod hashing_writer;
 mod http;
 mod keep_rules;
+mod key_evidence;
 mod keys;
 mod listing;
 mod manifest;
@@ -60,6 +61,7 @@ pub use database::{describe_database, describe_file, leases_in_file, search_file
 pub use error::BackupError;
 pub use http::answered_requests;
 pub use keep_rules::{InvalidKeepRules, KeepRules};
+pub use key_evidence::compare_histories;
 pub use keys::BackupKeys;
 pub use listing::Listing;
 pub use manifest::{Manifest, StoredFile};

@@ -532,6 +532,9 @@ pub struct DataDirOrigin {
     pub cluster_id: String,
     /// Revision right after the restore.
     pub revision: i64,
+    /// The copies that the restore gave up. Earlier releases didn't record them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub given_up: Option<crate::data::GivenUp>,
 }
 
 impl DataDirOrigin {

@@ -1,11 +1,13 @@
-//! Observations that tell a reviewer what a run will cost. No decision depends on them, so they never
+//! Observations that tell a reviewer what a run will cost. No run depends on them, so they never
 //! make a saved plan stale.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::UserLoss;
 use crate::host::HostName;
 use crate::keys::KeyName;
 
@@ -20,6 +22,14 @@ pub struct Forecast {
     pub backup: Option<RestoredBackup>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeyCount>,
+    /// The same count for backups, and for members with another history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_copies: Vec<CountedCopy>,
+    #[serde(default, skip_serializing_if = "UserLoss::is_empty")]
+    pub users: UserLoss,
+    /// Set if clients need no login after the run, although they may have needed one before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_access: Option<OpenAccess>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rehearsal: Option<RehearsedOutage>,
 }
@@ -27,6 +37,36 @@ pub struct Forecast {
 impl Forecast {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CountedCopy {
+    /// Such as `the backup ID`.
+    pub name: String,
+    pub keys: KeyCount,
+}
+
+/// What shows that a cluster required logins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum OpenAccess {
+    /// A copy that is given up has authentication on.
+    WasEnabled,
+    /// No member's data shows it, but the inventory has a user.
+    InventoryLogsIn,
+}
+
+impl fmt::Display for OpenAccess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::WasEnabled => "turns authentication off",
+            Self::InventoryLogsIn => {
+                "leaves authentication off, although the inventory sets `etcd_username`"
+            }
+        })
     }
 }
 

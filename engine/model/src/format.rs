@@ -144,7 +144,7 @@ fn is_empty(value: &Json) -> bool {
 }
 
 /// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
-const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[];
+const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[records_consent];
 
 /// Each entry says whether a plan's run may write a record or a field that journals of version 3
 /// lack.
@@ -199,6 +199,12 @@ pub fn journal_version(first: &Event) -> u32 {
         Event::RunStarted { plan, .. } if has_records_of_3(plan) => 3,
         _ => 2,
     }
+}
+
+fn records_consent(plan: &Plan) -> bool {
+    plan.actions().any(|planned| {
+        matches!(&planned.action, Action::RestoreDataDir { origin, .. } if origin.given_up.is_some())
+    })
 }
 
 const fn is_guard_of_2(guard: &Guard) -> bool {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::Alarm;
+use crate::data::StoredUsers;
 use crate::keys::KeyName;
 
 /// runbook's own test writes have keys that start with this. They are no one's data.
@@ -32,6 +33,8 @@ impl DiskReading {
 pub enum DiskQuery {
     /// A few pages of the database, and the end of the log.
     Header,
+    /// The same pages, without the log.
+    DatabaseHeader,
     /// The database, which is copied to this machine and verified, and the log.
     Whole,
     /// Only the part of the log that has the entries between these indexes.
@@ -68,6 +71,10 @@ pub struct StoredDatabase {
     pub size: u64,
     /// Including former members.
     pub member_ids: Vec<u64>,
+    /// How many voters its cluster had, if it lists any.
+    pub voters: Option<usize>,
+    /// None if they weren't read.
+    pub users: Option<StoredUsers>,
     pub alarms: Vec<Alarm>,
     /// -1 if there is none.
     pub compact_revision: i64,
@@ -82,6 +89,10 @@ impl StoredDatabase {
         Self {
             revision: 1,
             last_writes: Some(Vec::new()),
+            users: Some(StoredUsers {
+                revision: Some(0),
+                ..StoredUsers::default()
+            }),
             ..Self::default()
         }
     }
@@ -90,7 +101,17 @@ impl StoredDatabase {
         self.last_writes.as_deref().unwrap_or_default()
     }
 
-    /// Whether it is known to have nothing that a client wrote.
+    /// The revision of the last write of a client. Test writes may follow it.
+    pub fn last_revision(&self) -> i64 {
+        let last = self.writes().last().and_then(|write| write.revision);
+        last.unwrap_or(self.revision)
+    }
+
+    pub fn has_users(&self) -> bool {
+        self.users.as_ref().is_some_and(|users| !users.is_empty())
+    }
+
+    /// Whether it is known to have no key that a client wrote.
     pub fn is_blank(&self) -> bool {
         self.revision <= 1 || self.last_writes.as_ref().is_some_and(Vec::is_empty)
     }
@@ -199,6 +220,23 @@ impl LoggedWrite {
 impl StoredLog {
     pub fn writes_after(&self, index: u64) -> &[LoggedWrite] {
         &self.writes[self.writes.partition_point(|write| write.index <= index)..]
+    }
+
+    /// The last write that the database has applied, if this log continues that database.
+    pub(crate) fn last_applied(&self, database: &StoredDatabase) -> Option<LoggedWrite> {
+        let applied = self.writes.len() - self.writes_after(database.applied_index).len();
+        self.writes[..applied]
+            .last()
+            .copied()
+            .filter(|_| self.continues(database))
+    }
+
+    /// Whether the log has the database's last put where the database ends, and nowhere else.
+    pub(crate) fn leads_through(&self, database: &StoredDatabase) -> bool {
+        let last = database.writes().last().and_then(|write| write.digest);
+        let puts = self.puts.iter().filter(|(_, digest)| Some(*digest) == last);
+        let entry = self.last_applied(database);
+        entry.is_some_and(|entry| puts.map(|(index, _)| *index).eq([entry.index]))
     }
 
     /// None if the log doesn't cover the entry's index.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::auth::{AuthFacts, Logins};
 use crate::cluster::{ClusterView, MemberQuery};
+use crate::data::ComparedCopies;
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
@@ -39,6 +40,12 @@ pub struct Needs {
     /// Also read the disks of members that work as part of the cluster.
     #[serde(skip)]
     pub disks_of_replicas: bool,
+    /// Databases up to this size are compared key by key, if nothing cheaper decides.
+    #[serde(skip)]
+    pub compared_bytes: u64,
+    /// Also read the users of a cluster that works.
+    #[serde(skip)]
+    pub users: bool,
     /// Also read the leases in the snapshots.
     #[serde(skip)]
     pub leases: bool,
@@ -84,6 +91,8 @@ impl Needs {
         self.auth = self.auth.take().or(other.auth);
         self.disks = self.disks.max(other.disks);
         self.leases |= other.leases;
+        self.compared_bytes = self.compared_bytes.max(other.compared_bytes);
+        self.users |= other.users;
         self.disks_of_replicas |= other.disks_of_replicas;
         if self.backups.is_empty() {
             self.backups = other.backups;
@@ -122,6 +131,12 @@ pub struct View {
     /// Which writes of other copies each member has, as its API answers.
     #[serde(skip)]
     pub served: BTreeMap<HostName, Found>,
+    /// The copies that were compared key by key.
+    #[serde(skip)]
+    pub compared: ComparedCopies,
+    /// The end of one replica's database, if the cluster's users were needed.
+    #[serde(skip)]
+    pub replica_database: Option<StoredDatabase>,
     /// The databases in [`View::snapshots`], if they were compared with the members' data.
     #[serde(skip)]
     pub snapshot_data: BTreeMap<String, StoredDatabase>,

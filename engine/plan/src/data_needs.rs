@@ -18,6 +18,11 @@ pub(crate) fn of(request: &Request<'_>) -> Needs {
     needs.leases = uses(runbook, Verb::Restore);
     if may_lose_data(runbook) {
         needs.disks = DiskReading::Headers;
+        needs.compared_bytes = if uses(runbook, Verb::Archive) {
+            u64::MAX
+        } else {
+            DiskReading::QUICK_BYTES
+        };
     }
     if !uses(runbook, Verb::Restore) {
         // The hashes show whether a member that leaves has the same data as the others.
@@ -25,6 +30,9 @@ pub(crate) fn of(request: &Request<'_>) -> Needs {
     } else if uses(runbook, Verb::SaveSnapshot) {
         needs.disks_of_replicas = true;
         needs.backups = request.files.backups_to_compare();
+    } else {
+        needs.users = true;
+        needs.backups = request.files.backups_to_name();
     }
     needs
 }

@@ -59,6 +59,11 @@ pub trait Files {
         Vec::new()
     }
 
+    /// The same backups by their manifests alone, for a restore of a snapshot that is already chosen.
+    fn backups_to_name(&self) -> Vec<KnownBackup> {
+        Vec::new()
+    }
+
     /// The newest backup in the store according to its manifest, or why the store can't be read.
     fn latest_backup(&self) -> Result<Option<KnownBackup>, String> {
         Ok(None)

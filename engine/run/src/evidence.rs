@@ -37,6 +37,11 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
     };
     let needs = Needs {
         disks,
+        compared_bytes: if is_deep {
+            u64::MAX
+        } else {
+            DiskReading::QUICK_BYTES
+        },
         backups: view.backups.clone(),
         ..Needs::default()
     };

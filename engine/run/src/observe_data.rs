@@ -1,14 +1,16 @@
-//! Reads the copies of a cluster's data, and looks for the last writes of each in the others.
+//! Reads the copies of a cluster's data, and gathers the evidence for comparing them: the cheap
+//! kinds first.
 
 use std::sync::Arc;
 
 use runbook_model::cluster::{MemberProbe, MemberQuery};
-use runbook_model::host::HostName;
+use runbook_model::data::{CopyId, StoredUsers};
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::stored::{DiskQuery, DiskReading, Search, StoredDatabase};
 use runbook_model::view::{Needs, View};
 use tokio::task::JoinSet;
 
-use crate::world::{Observe, SearchPlace};
+use crate::world::{DatabasePair, Observe, SearchPlace};
 
 /// Asks nothing of a healthy cluster, unless there is a snapshot to compare it with.
 pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, needs: &Needs) {
@@ -27,6 +29,9 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
     }
     ask_leader_again(world, view).await;
     read_disks(world, view.disks_to_read(needs), view).await;
+    if needs.users || view.held_copies().any(|copy| copy.database.has_users()) {
+        view.replica_database = Box::pin(read_replica(&**world, view)).await;
+    }
     read_files(world, view, needs.disks).await;
     let mut tasks = JoinSet::new();
     for (place, search) in searches(view) {
@@ -44,6 +49,66 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
         }
     }
     read_disks(world, view.logs_to_read(), view).await;
+    Box::pin(compare_all_keys(&**world, view, needs)).await;
+}
+
+async fn compare_all_keys(world: &impl Observe, view: &mut View, needs: &Needs) {
+    let most_bytes = match needs.disks {
+        // No run moves the data of a pod.
+        _ if view.has_pods() => 0,
+        DiskReading::All => u64::MAX,
+        DiskReading::None | DiskReading::Headers | DiskReading::Quick => needs.compared_bytes,
+    };
+    let open = view.unproven_pairs(most_bytes).into_iter();
+    let pairs = open.filter_map(|(ids, revision)| {
+        let later = SearchPlace::from_id(&ids.0, view)?;
+        let earlier = SearchPlace::from_id(&ids.1, view)?;
+        Some((
+            ids,
+            DatabasePair {
+                later,
+                earlier,
+                revision,
+            },
+        ))
+    });
+    let (ids, pairs): (Vec<_>, Vec<_>) = pairs.unzip();
+    view.compared
+        .extend(ids.into_iter().zip(world.compare_databases(&pairs).await));
+}
+
+impl SearchPlace {
+    pub fn from_id(id: &CopyId, view: &View) -> Option<Self> {
+        Some(match id {
+            CopyId::Cluster => Self::Member(view.specs.get(view.best_replica()?)?.clone()),
+            CopyId::Member(host) => Self::Member(view.specs.get(host)?.clone()),
+            CopyId::Disk(host) => Self::Disk(disk_of(host, view)),
+            CopyId::File(path) => Self::File(path.clone()),
+        })
+    }
+}
+
+/// The member, with the directory that has its data.
+fn disk_of(host: &HostName, view: &View) -> MemberSpec {
+    let mut spec = view.specs[host].clone();
+    if let Some(dir) = view.stranded_dir(host) {
+        dir.clone_into(&mut spec.data_dir);
+    }
+    spec
+}
+
+/// Only a disk shows passwords. If the file changes too fast to be read, the API gives the names.
+async fn read_replica(world: &impl Observe, view: &View) -> Option<StoredDatabase> {
+    let spec = view.specs.get(view.best_replica()?)?;
+    let stored = world.stored_data(spec, DiskQuery::DatabaseHeader).await;
+    if let Some(Ok(database)) = stored.ok().and_then(|stored| stored.database) {
+        return Some(database);
+    }
+    let auth = world.auth(spec, &Vec::new()).await.ok()?;
+    Some(StoredDatabase {
+        users: Some(StoredUsers::from(&auth.state)),
+        ..StoredDatabase::default()
+    })
 }
 
 /// While clients write, a follower seems ahead of a leader that has answered a moment earlier.
@@ -68,10 +133,7 @@ async fn read_disks<W: Observe>(
 ) {
     let mut tasks = JoinSet::new();
     for (host, query) in queries {
-        let (world, mut spec) = (world.clone(), view.specs[&host].clone());
-        if let Some(dir) = view.stranded_dir(&host) {
-            dir.clone_into(&mut spec.data_dir);
-        }
+        let (world, spec) = (world.clone(), disk_of(&host, view));
         tasks.spawn(async move { (host, world.stored_data(&spec, query).await) });
     }
     view.stored.extend(tasks.join_all().await);
@@ -79,8 +141,12 @@ async fn read_disks<W: Observe>(
 
 async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskReading) {
     let has_data = view.held_copies().any(|copy| !copy.is_blank());
+    let others = view
+        .backups
+        .iter()
+        .filter(|backup| !view.snapshots.contains_key(&backup.path));
     // Nothing is compared with the only copy.
-    if !has_data && view.backups.len() < 2 {
+    if !has_data && others.count() + view.snapshots.len() < 2 && view.replica_database.is_none() {
         return;
     }
     for (path, _) in view
@@ -92,9 +158,9 @@ async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskRe
         view.snapshot_data
             .extend(database.map(|found| (path.clone(), found)));
     }
-    let is_down = view.may_need_rebuild();
+    let may_rebuild = view.may_need_rebuild() || !view.snapshots.is_empty();
     for backup in &mut view.backups {
-        if reading == DiskReading::All || is_down && backup.size <= DiskReading::QUICK_BYTES {
+        if reading == DiskReading::All || may_rebuild && backup.size <= DiskReading::QUICK_BYTES {
             let (database, size) = (world.snapshot_data(&backup.path).await, backup.size);
             backup.database = database.map(|found| StoredDatabase { size, ..found });
         }
@@ -106,6 +172,8 @@ fn searches(view: &mut View) -> Vec<(SearchPlace, Search)> {
     let mut all: Vec<_> = databases(view)
         .map(|(place, found)| (place, found.search_for(&writes)))
         .collect();
+    // The snapshot of a restore is often one of the backups.
+    all.dedup();
     for (place, search) in &mut all {
         if let SearchPlace::Disk(spec) = place {
             search.hashes = view.revisions_to_hash(&spec.host);

@@ -9,6 +9,7 @@ use std::future::Future;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
+use runbook_model::data::KeyEvidence;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
@@ -87,6 +88,15 @@ pub trait Observe: Send + Sync + 'static {
         search: Search,
     ) -> impl Future<Output = Option<Found>> + Send;
 
+    /// Compares all live keys of each pair, or says why it can't. Then it lets go of the databases
+    /// that [`Observe::stored_data`] has fetched.
+    fn compare_databases(
+        &self,
+        pairs: &[DatabasePair],
+    ) -> impl Future<Output = Vec<Result<KeyEvidence, String>>> + Send {
+        async { vec![Err("keys can't be read here".to_owned()); pairs.len()] }
+    }
+
     /// Verifies a snapshot file on the control host.
     fn snapshot(
         &self,
@@ -148,10 +158,19 @@ pub trait Observe: Send + Sync + 'static {
 pub enum SearchPlace {
     /// Through the member's API.
     Member(MemberSpec),
-    /// The whole database that [`Observe::stored_data`] has just fetched. The search lets go of it.
+    /// The whole database that [`Observe::stored_data`] has just fetched.
     Disk(MemberSpec),
     /// A snapshot or a backup.
     File(String),
+}
+
+/// Two copies whose keys are compared.
+#[derive(Clone, Debug)]
+pub struct DatabasePair {
+    pub later: SearchPlace,
+    pub earlier: SearchPlace,
+    /// The earlier copy's last write.
+    pub revision: i64,
 }
 
 /// What a host keeps of a run.

@@ -1,13 +1,15 @@
 //! Members' data as their disks have it, damage to it, and what their logs say about that.
 
+use runbook_model::data::KeyEvidence;
 use runbook_model::facts::{EvidenceQuery, LogFacts};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase, StoredLog};
-use runbook_run::world::SearchPlace;
+use runbook_run::world::{DatabasePair, SearchPlace};
 
 use crate::cluster::MemberData;
 use crate::maintenance::nospace_alarm;
 use crate::model::Model;
+use crate::store::Store;
 
 /// A member with damaged data doesn't start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,12 +63,24 @@ impl Model {
         }
     }
 
-    pub(crate) fn search(&self, place: &SearchPlace, search: &Search) -> Option<Found> {
-        let store = match place {
+    fn store_at(&self, place: &SearchPlace) -> Option<&Store> {
+        Some(match place {
             SearchPlace::Member(spec) => &self.running_member(&spec.host)?.store,
             SearchPlace::Disk(spec) => &self.member_on_disk(&spec.host, &spec.data_dir)?.store,
             SearchPlace::File(path) => self.control.get(path)?.snapshot.as_ref()?,
-        };
+        })
+    }
+
+    pub(crate) fn compare(&self, pair: &DatabasePair) -> Option<KeyEvidence> {
+        let earlier = self.store_at(&pair.earlier)?;
+        Some(
+            self.store_at(&pair.later)?
+                .evidence_of(earlier, pair.revision),
+        )
+    }
+
+    pub(crate) fn search(&self, place: &SearchPlace, search: &Search) -> Option<Found> {
+        let store = self.store_at(place)?;
         let writes = search
             .writes
             .iter()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use runbook_model::data::{KeyEvidence, KeyState};
 use runbook_model::key_restore::StoredKey;
 use runbook_model::keys::KeyName;
 use runbook_model::stored::{self, PROBE_PREFIX, Presence, StoredDatabase};
@@ -160,6 +161,27 @@ impl Store {
         let key = self.stored_at(&String::from_utf8_lossy(&write.key.0), revision);
         let key = key.map(|key| (key.mod_revision, put_digest(&write.key.0, &key.value)));
         write.presence(key, revision >= self.compacted)
+    }
+
+    /// What its keys show of an earlier copy, whose last write is at `revision`.
+    pub(crate) fn evidence_of(&self, earlier: &Self, revision: i64) -> KeyEvidence {
+        let revision = revision.max(earlier.compacted);
+        let read_at = revision.max(self.compacted);
+        let state = |key: StoredKey| KeyState {
+            create_revision: key.create_revision,
+            mod_revision: key.mod_revision,
+            version: key.version as u32,
+            digest: put_digest(&[], &key.value),
+        };
+        let mut evidence = KeyEvidence::new(revision, read_at);
+        let keys = &self.known_keys() | &earlier.known_keys();
+        for key in keys.iter().filter(|key| !key.starts_with(PROBE_PREFIX)) {
+            evidence.add(
+                earlier.stored_at(key, revision).map(state),
+                self.stored_at(key, read_at).map(state),
+            );
+        }
+        evidence
     }
 
     /// Every key in its history.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::auth::{AuthFacts, Logins, ROOT};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
+use runbook_model::data::KeyEvidence;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
@@ -15,7 +16,7 @@ use runbook_model::program_values::ProgramReport;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{
-    JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World,
+    DatabasePair, JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World,
 };
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, sleep};
@@ -437,6 +438,12 @@ impl Observe for SimWorld {
 
     async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {
         self.with(|model| model.search(place, &search))
+    }
+
+    async fn compare_databases(&self, pairs: &[DatabasePair]) -> Vec<Result<KeyEvidence, String>> {
+        let compare =
+            |pair| self.with(|model| model.compare(pair).ok_or("a copy is gone".to_owned()));
+        pairs.iter().map(compare).collect()
     }
 
     async fn snapshot(&self, path: &str, _sha256: Option<&str>) -> SnapshotFacts {

@@ -1,6 +1,7 @@
 //! Measures how fast a snapshot is verified, compared to SHA-256 alone.
 //!
 //! `rate make FILE MEGABYTES VALUE_BYTES` creates a file, `rate FILE` measures.
+//! `rate compare EARLIER LATER` measures how fast the keys of two such files are compared.
 #![allow(
     dead_code,
     clippy::unwrap_used,
@@ -11,7 +12,7 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Instant;
 
-use runbook_snapshot::{Allow, InspectOptions, inspect, verify};
+use runbook_snapshot::{Allow, InspectOptions, KeyHistory, KeysAt, inspect, pair_keys, verify};
 use sha2::{Digest, Sha256};
 
 #[path = "../tests/snapshot/writer.rs"]
@@ -25,8 +26,11 @@ fn main() {
             megabytes.parse().unwrap(),
             value.parse().unwrap(),
         ),
+        ["compare", earlier, later] => compare([earlier, later].map(Path::new)),
         [file] => measure(Path::new(file)),
-        _ => eprintln!("usage: rate make FILE MEGABYTES VALUE_BYTES | rate FILE"),
+        _ => eprintln!(
+            "usage: rate make FILE MEGABYTES VALUE_BYTES | rate compare EARLIER LATER | rate FILE"
+        ),
     }
 }
 
@@ -93,6 +97,39 @@ fn measure(file: &Path) {
         sum / verify * 100.0
     );
     println!("{:<34} {added:9.1} MB", "peak memory added by verify");
+}
+
+/// Fails if a target is missed.
+fn compare(files: [&Path; 2]) {
+    let run_verify = || {
+        for file in files {
+            verify(file, None, Allow::default()).unwrap();
+        }
+    };
+    let run_compare = || {
+        let histories = files.map(|file| KeyHistory::open(file).unwrap());
+        // Both files have one key for each revision from the second to this one.
+        let revision = histories[0].revision() - 1;
+        let sides = histories
+            .each_ref()
+            .map(|history| KeysAt { history, revision });
+        let mut shared = 0;
+        pair_keys(sides, b"runbook/", |[a, b]| shared += i64::from(a == b)).unwrap();
+        assert_eq!(shared, revision - 1);
+    };
+    let (mut verifying, mut comparing) = (f64::INFINITY, f64::INFINITY);
+    for _ in 0..3 {
+        verifying = verifying.min(timed(&run_verify).wall_clock);
+        comparing = comparing.min(timed(&run_compare).wall_clock);
+    }
+    let (factor, megabytes) = (comparing / verifying, peak_memory() * 1024 / 1_000_000);
+    println!(
+        "verify both {verifying:.2} s, compare {comparing:.2} s: {factor:.2} times, in {megabytes} MB"
+    );
+    assert!(
+        factor <= 3.0 && megabytes <= 128,
+        "the target is 3 times, in 128 MB"
+    );
 }
 
 fn timed(run: &dyn Fn()) -> Durations {

@@ -6,6 +6,7 @@
 //! - [`hash_kv()`] computes the hash that a member with the same content reports.
 //! - [`census()`] shows which keys take up the space.
 //! - [`KeyHistory`] reads the keys and their values, at any revision that the file still has.
+//! - [`pair_keys()`] pairs the live keys of two databases.
 //! - [`cut()`] writes the snapshot of an earlier revision.
 //! - [`VerifiedSnapshot::defragment`] writes it without its free pages.
 //! - [`WalReader`] reads the write-ahead log that belongs to a member's database.
@@ -21,6 +22,7 @@
 //! Sources: etcd's `etcdutl/snapshot`, `server/storage/schema` and `server/storage/mvcc`; bbolt's
 //! `internal/common` and `tx_check.go`.
 
+mod accounts;
 mod bolt_writer;
 mod census;
 mod compaction;
@@ -38,6 +40,7 @@ mod history;
 pub mod ids;
 mod image;
 mod inspect;
+mod key_pairs;
 mod key_scan;
 mod key_value;
 mod layout;
@@ -69,6 +72,7 @@ mod fixtures;
 #[path = "../tests/snapshot/writer.rs"]
 mod writer;
 
+pub use accounts::Accounts;
 pub use census::{Census, CensusError, PrefixUsage, SpaceUsage, census, census_source};
 pub use compatibility::{Compatibility, MinorVersion, ServerCompatibility};
 pub use content::BucketStatistics;
@@ -80,6 +84,7 @@ pub use hash_kv::{HashKvError, SnapshotHashKv, hash_kv, hash_kv_source};
 pub use history::{HistoryError, KeyEvent, KeyHistory, KeyVersion};
 pub use image::declared_size;
 pub use inspect::{InspectOptions, ReadError, inspect, inspect_source};
+pub use key_pairs::{KeysAt, LiveKey, pair_keys};
 pub use key_scan::{KeyScan, KeySummary};
 pub use layout::{MetaFault, PageKind};
 pub use leases::Lease;

@@ -15,6 +15,7 @@ use crate::tree::{EntryPosition, TreeVisitor};
 /// So many puts are enough to tell two histories apart.
 const PUTS: usize = 8;
 const MOST_PAGES: usize = 32;
+const MEMBER_BYTES: u64 = 64 << 10;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tail {
@@ -22,6 +23,8 @@ pub struct Tail {
     pub term: Option<u64>,
     /// Including former members.
     pub member_ids: Vec<u64>,
+    /// Current members that aren't learners.
+    pub voters: usize,
     /// The last puts and the last deletions, the oldest first.
     pub writes: Vec<TailWrite>,
     /// Whether all pages with keys were read.
@@ -119,6 +122,11 @@ impl TreeVisitor for TailReader<'_> {
             Ok(bytes.and_then(|bytes| Some(u64::from_be_bytes(*bytes.first_chunk()?))))
         };
         let (tail, ignored) = (&mut self.tail, self.ignored);
+        if self.bucket == b"members" {
+            let text = value.read_all(MEMBER_BYTES)?.unwrap_or_default();
+            let member = serde_json::from_slice::<serde_json::Value>(&text);
+            tail.voters += usize::from(member.is_ok_and(|member| member["isLearner"] != true));
+        }
         match (self.bucket.as_slice(), key) {
             (b"key", _) => {
                 let visit = |event: KeyEvent<'_>| {

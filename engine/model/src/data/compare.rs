@@ -1,10 +1,12 @@
 //! The comparison of two copies.
 //!
-//! Cluster ids, revisions, terms and indexes all repeat after a restore or a loss of data. So the
-//! last writes of one copy are looked up in the other, and the numbers decide only what that leaves
-//! open.
+//! Cluster ids, revisions, terms and indexes all repeat after a restore or a loss of data, so they
+//! can only show that copies differ. "Contains" needs evidence: the same hash, the same last put, the
+//! same request in both logs, or else a comparison of all live keys.
 
-use super::DataCopy;
+use std::cmp::Ordering;
+
+use super::{DataCopy, KeyEvidence, Source, UserLoss};
 use crate::stored::{LoggedWrite, Presence, Write};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,15 +16,23 @@ pub enum Comparison {
     Lacks(String),
     /// The copies have parted ways. The text says how that shows.
     OtherHistory(String),
+    /// The kept copy is far enough, but nothing shows that it has the same history. The text says why.
+    Unproven(String),
     Unknown(String),
 }
 
 /// What is lost if `given_up` goes and `kept` stays.
 pub fn compare(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
-    match compare_databases(kept, given_up) {
-        Comparison::Contains => compare_logs(kept, given_up),
-        other => other,
+    let mut result = Comparison::Contains;
+    for part in [compare_databases, compare_users, compare_logs] {
+        match part(kept, given_up) {
+            Comparison::Contains => {}
+            // Another part may still show a loss.
+            unproven @ Comparison::Unproven(_) => result = unproven,
+            loss => return loss,
+        }
     }
+    result
 }
 
 fn compare_databases(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
@@ -34,19 +44,22 @@ fn compare_databases(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison
         return Comparison::OtherHistory(how);
     }
     let last = theirs.writes().last();
-    let revision = last.and_then(|w| w.revision).unwrap_or(theirs.revision);
+    let revision = theirs.last_revision();
     // A member that works may have got there since it reported its revision.
     let has_reached = revision <= own.revision
         || last.is_some_and(|w| presence(kept, w).is_some_and(|found| found != Presence::Missing));
     if !has_reached {
         return compare_with_later(kept, given_up, revision);
     }
-    let has_last_put = last_live_put(theirs.writes()).and_then(|put| presence(kept, put));
-    if has_last_put == Some(Presence::Present) {
+    // A compaction leaves no trace of the deletions after the last put.
+    if theirs.compact_revision > own.revision && kept.is_related(given_up) && !kept.is_working {
+        return compare_with_later(kept, given_up, theirs.compact_revision);
+    }
+    if has_cheap_proof(kept, given_up) {
         return Comparison::Contains;
     }
     match (kept.is_related(given_up), &theirs.last_writes) {
-        (true, _) => Comparison::Contains,
+        (true, _) => compare_keys(kept, given_up),
         (false, Some(_)) => other_cluster(given_up),
         (false, None) => Comparison::Unknown(
             "they are of different clusters, and their keys weren't compared".to_owned(),
@@ -54,10 +67,152 @@ fn compare_databases(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison
     }
 }
 
+/// Whether a few reads show that `kept` has passed through the database of `given_up`.
+fn has_cheap_proof(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> bool {
+    let has_last_put = |copy, of: &DataCopy<'_>| {
+        let put = last_live_put(of.database.writes());
+        put.and_then(|put| presence(copy, put)) == Some(Presence::Present)
+    };
+    // Raft vouches for the members that follow one leader, so they share an id.
+    kept.id.is_some() && kept.id == given_up.id
+        || hashes(kept, given_up).is_some_and(|(_, own, theirs)| own == theirs)
+        || has_last_put(kept, given_up)
+        || kept.database.revision == given_up.database.revision && has_last_put(given_up, kept)
+        || has_last_request(kept, given_up) == Some(true)
+}
+
+/// Whether the kept log has the last request that `given_up` has applied. None if the logs don't
+/// show that.
+fn has_last_request(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Option<bool> {
+    let last = given_up.log?.last_applied(&given_up.database)?;
+    let log = kept
+        .log
+        .filter(|log| kept.is_working || log.continues(&kept.database))?;
+    log.has(last).filter(|_| kept.is_related(given_up))
+}
+
+/// `kept` has passed the revision of `given_up`, and has the same ids.
+fn compare_keys(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
+    let evidence = kept.evidence_of(given_up);
+    if let Some(Ok(keys)) = evidence {
+        // A member that has only taken test writes.
+        if keys.keys == 0 && given_up.database.last_writes.is_none() {
+            return Comparison::Contains;
+        }
+        if let Some(how) = key_difference(keys, kept, given_up) {
+            return Comparison::OtherHistory(how);
+        }
+        if keys.shared == keys.keys {
+            return Comparison::Contains;
+        }
+    }
+    if has_last_request(kept, given_up) == Some(false) {
+        return Comparison::OtherHistory("their logs have different writes".to_owned());
+    }
+    // After such a restore, the keys that it lost look like keys that clients have deleted.
+    if has_skipped_revisions(kept, given_up) && evidence.is_some_and(Result::is_ok) {
+        return Comparison::OtherHistory(format!(
+            "a restore has bumped the revision of {}",
+            kept.source
+        ));
+    }
+    let is_in_log = || {
+        kept.log
+            .is_some_and(|log| log.leads_through(&given_up.database))
+    };
+    let why = match evidence {
+        Some(Ok(keys)) if keys.shared > 0 => return Comparison::Contains,
+        Some(_) if is_in_log() => return Comparison::Contains,
+        Some(Ok(_)) => "they have no unchanged key in common".to_owned(),
+        Some(Err(why)) => format!("their keys couldn't be compared: {why}"),
+        None => [given_up, kept]
+            .into_iter()
+            .find_map(why_unread)
+            .unwrap_or("their keys weren't compared".to_owned()),
+    };
+    Comparison::Unproven(why)
+}
+
+fn why_unread(copy: &DataCopy<'_>) -> Option<String> {
+    copy.id.is_none().then(|| match copy.source {
+        Source::Backup(_) => {
+            "only the backup's manifest was read; an encrypted backup needs `backup_identity`"
+                .to_owned()
+        }
+        other => format!("the database of {other} can't be read"),
+    })
+}
+
+fn key_difference(
+    keys: &KeyEvidence,
+    kept: &DataCopy<'_>,
+    given_up: &DataCopy<'_>,
+) -> Option<String> {
+    let is_damage = keys.shared > 0 && keys.other_values <= tolerated_values(kept, given_up) as u64;
+    let count = keys.contradictions + if is_damage { 0 } else { keys.other_values };
+    let revision = given_up.database.last_revision();
+    match count {
+        0 => None,
+        1 => Some(format!("1 key differed at revision {revision}")),
+        _ => Some(format!("{count} keys differed at revision {revision}")),
+    }
+}
+
+/// In a cluster that works, a single wrong value is damage to one member's disk.
+fn tolerated_values(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> usize {
+    usize::from(copy.is_working && copy.is_related(other))
+}
+
+/// Each entry of a log adds at most one revision.
+fn has_skipped_revisions(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> bool {
+    let (own, theirs) = (&kept.database, &given_up.database);
+    // The index in a replayed database is that of another log, with another member.
+    let is_own_index = own
+        .member_ids
+        .iter()
+        .any(|id| theirs.member_ids.contains(id));
+    is_own_index && own.revision > theirs.revision.saturating_add_unsigned(own.applied_index)
+}
+
+fn compare_users(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
+    let (Some(own), Some(theirs)) = (&kept.database.users, &given_up.database.users) else {
+        return Comparison::Contains;
+    };
+    let mut loss = UserLoss::default();
+    loss.add(own, theirs);
+    let is_in_log = || {
+        let has_end = kept
+            .log
+            .is_some_and(|log| log.continues(&given_up.database));
+        has_last_request(kept, given_up).unwrap_or(has_end && !kept.pending_writes.is_empty())
+    };
+    if loss.is_empty() && own.is_enabled == theirs.is_enabled || given_up.is_blank() || is_in_log()
+    {
+        return Comparison::Contains;
+    }
+    let has_all_names = loss.users.is_empty() && loss.roles.is_empty();
+    match own
+        .position()
+        .zip(theirs.position())
+        .map(|(own, theirs)| own.cmp(&theirs))
+    {
+        Some(Ordering::Less) => {
+            Comparison::Lacks("the last changes to users and authentication".to_owned())
+        }
+        Some(Ordering::Equal) => {
+            Comparison::OtherHistory("they have different users or roles".to_owned())
+        }
+        // The keys show that it is the same history.
+        Some(Ordering::Greater) if !given_up.database.is_blank() => Comparison::Contains,
+        _ if has_all_names => Comparison::Contains,
+        _ => Comparison::Unproven("they have different users or roles".to_owned()),
+    }
+}
+
 /// The database of `given_up` has a write at `revision`, which the kept database hasn't reached.
 fn compare_with_later(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, revision: i64) -> Comparison {
     let (own, theirs) = (&kept.database, &given_up.database);
-    let receipt = given_up.restored.map(|(receipt, _)| receipt);
+    let receipt = given_up.receipt();
     // The revisions that a restore has skipped were never written, so they can't be counted.
     if !kept.is_related(given_up) || receipt.is_some_and(|r| r.revision > own.revision) {
         return match kept.is_blank() {
@@ -68,8 +223,7 @@ fn compare_with_later(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, revision: i6
     if let Some(how) = fork(given_up, kept) {
         return Comparison::OtherHistory(how);
     }
-    // Each entry adds at most one revision.
-    let may_reach = revision <= own.revision.saturating_add_unsigned(kept.pending);
+    let may_reach = revision <= kept.highest_revision();
     if let Some(log) = kept.log.filter(|_| may_reach) {
         let Some(last) = theirs.writes().last() else {
             return Comparison::Unknown("a log can't be compared with a revision".to_owned());
@@ -91,8 +245,8 @@ fn compare_with_later(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, revision: i6
 }
 
 fn other_cluster(given_up: &DataCopy<'_>) -> Comparison {
-    Comparison::OtherHistory(match given_up.restored {
-        Some((receipt, _)) => format!(
+    Comparison::OtherHistory(match given_up.receipt() {
+        Some(receipt) => format!(
             "run {} restored {} at revision {}",
             receipt.run, given_up.source, receipt.revision
         ),
@@ -121,21 +275,6 @@ fn last_live_put(writes: &[Write]) -> Option<&Write> {
         .rfind(|w| w.digest.is_some() && !is_replaced(w))
 }
 
-/// Whether `copy` has neither the last put of `other`, nor a later value of that key.
-pub(super) fn lacks_last_key(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> bool {
-    let logged = other
-        .pending_writes
-        .last()
-        .and_then(|last| other.log?.last_puts.get(&last.index));
-    let last = logged.or_else(|| last_live_put(other.database.writes()));
-    last.is_some_and(|put| {
-        !matches!(
-            presence(copy, put),
-            Some(Presence::Present | Presence::Overwritten)
-        )
-    })
-}
-
 /// How it shows that `copy` has passed a write of `other` without having it.
 fn fork(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> Option<String> {
     let writes = other.database.writes().iter();
@@ -145,8 +284,7 @@ fn fork(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> Option<String> {
             .clone()
             .filter(move |w| presence(copy, w) == Some(wanted))
     };
-    // In a cluster that works, a single wrong value is damage to one member's disk.
-    let tolerated = usize::from(copy.is_working && copy.is_related(other));
+    let tolerated = tolerated_values(copy, other);
     let missing = with(Presence::Missing).next();
     let write = missing.or_else(|| with(Presence::OtherValue).nth(tolerated))?;
     Some(format!("they differ at revision {}", write.revision?))
@@ -154,12 +292,17 @@ fn fork(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> Option<String> {
 
 /// Without quorum, etcd itself doesn't notice that databases differ.
 fn hash_difference(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Option<String> {
-    let revision = hash_revision(kept, given_up)?;
-    let hash = |copy: &DataCopy<'_>| copy.database.found.hashes.get(&revision).copied();
-    let (own, theirs) = (hash(kept)?, hash(given_up)?);
+    let (revision, own, theirs) = hashes(kept, given_up)?;
     (own != theirs).then(|| {
         format!("at revision {revision}, their keys have the hashes {theirs:08x} and {own:08x}")
     })
+}
+
+/// A revision, and the hash of each copy there.
+fn hashes(a: &DataCopy<'_>, b: &DataCopy<'_>) -> Option<(i64, u32, u32)> {
+    let revision = hash_revision(a, b)?;
+    let hash = |copy: &DataCopy<'_>| copy.database.found.hashes.get(&revision).copied();
+    Some((revision, hash(a)?, hash(b)?))
 }
 
 /// The last revision that both have, if their hashes can be compared at all.
@@ -170,15 +313,23 @@ pub(super) fn hash_revision(a: &DataCopy<'_>, b: &DataCopy<'_>) -> Option<i64> {
 
 fn compare_logs(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
     let has = |write: &LoggedWrite| has_entry(kept, given_up, *write);
-    let Some(last) = given_up.pending_writes.last().filter(|last| !has(last)) else {
-        return Comparison::Contains;
+    let is_lost = |write: &&LoggedWrite| has(write) == Some(false);
+    let kept_up_to = |write: Option<&LoggedWrite>| match write.map(has) {
+        Some(None) => Comparison::Unproven(format!(
+            "only the log of {} is left to compare",
+            given_up.source
+        )),
+        Some(Some(_)) | None => Comparison::Contains,
+    };
+    let Some(last) = given_up.pending_writes.last().filter(is_lost) else {
+        return kept_up_to(given_up.pending_writes.last());
     };
     let confirmed = given_up.clone().confirmed().pending_writes.last();
     let is_related = kept.is_related(given_up);
     // A leader that was cut off has entries that no client was told of. A later leader drops them.
     let has_later_leader = kept.is_working || kept.term() > Some(last.term);
-    if is_related && has_later_leader && confirmed.is_none_or(has) {
-        return Comparison::Contains;
+    if is_related && has_later_leader && confirmed.filter(is_lost).is_none() {
+        return kept_up_to(confirmed);
     }
     if kept.is_blank() || is_related && kept.index() < last.index {
         return Comparison::Lacks("the last writes in that log".to_owned());
@@ -189,22 +340,29 @@ fn compare_logs(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
     }
 }
 
-fn has_entry(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, write: LoggedWrite) -> bool {
+/// None if only the numbers say so.
+fn has_entry(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, write: LoggedWrite) -> Option<bool> {
     let is_related = kept.is_related(given_up);
     if let Some(has) = kept
         .log
         .filter(|_| is_related)
         .and_then(|log| log.has(write))
     {
-        return has;
+        return Some(has);
     }
     let put = given_up.log.and_then(|log| log.last_puts.get(&write.index));
     match put.and_then(|put| presence(kept, put)) {
-        Some(Presence::Present) => true,
-        Some(Presence::Missing) => false,
+        Some(Presence::Present) => Some(true),
+        Some(Presence::Missing) => Some(false),
         _ => {
             let has_term = kept.term().is_none_or(|term| term >= write.term);
-            is_related && has_term && kept.index() >= write.index
+            let has_passed = is_related && has_term && kept.index() >= write.index;
+            // Terms and indexes decide within one history. The databases show whether it is one.
+            let is_compared = !given_up.database.is_blank()
+                || given_up
+                    .log
+                    .is_some_and(|log| log.continues(&kept.database));
+            (is_compared || !has_passed).then_some(has_passed)
         }
     }
 }

@@ -2,12 +2,11 @@
 
 use std::cmp::Reverse;
 
-use super::{DataCopy, ReplayBase, Source};
+use super::{CopyId, DataCopy, ReplayBase, Restore, Source};
 use crate::agreement::Agreement;
 use crate::cluster::MemberStatus;
 use crate::event::RunEnd;
 use crate::facts::DataDirFacts;
-use crate::guard::listed_member;
 use crate::host::HostName;
 use crate::stored::{Presence, StoredData, StoredDatabase, StoredLog};
 use crate::view::View;
@@ -162,7 +161,13 @@ impl View {
             .filter(|(_, database)| log.continues(database) && !log.repeats(database))
             .max_by_key(|(_, database)| database.applied_index)?;
         let copy = with_log(self.member_copy(host, database.clone()), Some(log));
+        let id = match &base {
+            ReplayBase::Member { host } => Some(CopyId::Disk(host.clone())),
+            ReplayBase::Backup { path } => Some(CopyId::File(path.clone())),
+            ReplayBase::Nothing => None,
+        };
         Some(DataCopy {
+            id,
             base: Some(base),
             ..copy
         })
@@ -188,6 +193,12 @@ impl View {
             alarms: status.alarms.clone(),
             ..on_disk.cloned().unwrap_or_default()
         };
+        if database.users.is_none() && self.is_replica(host) {
+            database.users = self
+                .replica_database
+                .as_ref()
+                .and_then(|found| found.users.clone());
+        }
         if let Some(found) = self.served.get(host) {
             for (write, presence) in &found.writes {
                 let known = database.found.writes.entry(write.clone());
@@ -200,7 +211,15 @@ impl View {
     fn member_copy<'a>(&'a self, host: &'a HostName, database: StoredDatabase) -> DataCopy<'a> {
         let (status, stored) = (self.cluster.status(host), self.stored_data(host));
         let log = stored.and_then(|stored| stored.log.as_ref());
+        let id = match status {
+            Some(_) if self.is_replica(host) => Some(CopyId::Cluster),
+            Some(_) => Some(CopyId::Member(host.clone())),
+            None => stored
+                .and_then(StoredData::sound_database)
+                .map(|_| CopyId::Disk(host.clone())),
+        };
         self.with_receipt(DataCopy {
+            id,
             source: Source::Member(host),
             cluster_id: status
                 .map(|s| s.cluster_id)
@@ -209,7 +228,6 @@ impl View {
             member_id: status.map(|s| s.member_id).or(log.map(|log| log.member_id)),
             database,
             is_serving: status.is_some(),
-            is_unlisted: self.cluster.membership().is_some() && listed_member(host, self).is_none(),
             is_working: status.is_some_and(|status| status.leader != 0),
             time_s: stored
                 .and_then(|s| s.changed_s)
@@ -221,7 +239,9 @@ impl View {
     fn with_receipt<'a>(&'a self, mut copy: DataCopy<'a>) -> DataCopy<'a> {
         let dirs = self.specs.keys().filter_map(|host| self.data_dir(host));
         let mut receipts = dirs.filter_map(|dir| Some((dir.origin.as_ref()?, dir.restored_s)));
-        copy.restored = receipts.find(|(r, _)| r.is_of(copy.cluster_id, copy.database.revision));
+        let own = receipts.find(|(r, _)| r.is_of(copy.cluster_id, copy.database.revision));
+        copy.restored = own.map(|(receipt, at_s)| Restore::new(receipt, at_s, self));
+        copy.compared = Some(&self.compared);
         copy
     }
 
@@ -231,7 +251,7 @@ impl View {
     }
 
     /// None if the file wasn't read, or is invalid.
-    pub(super) fn snapshot_copy(&self, path: &str) -> Option<DataCopy<'_>> {
+    pub fn snapshot_copy(&self, path: &str) -> Option<DataCopy<'_>> {
         let facts = self.snapshots.get(path).filter(|f| f.refused.is_empty())?;
         let by_facts = || StoredDatabase {
             revision: facts.current_revision(),
@@ -242,6 +262,7 @@ impl View {
         Some(
             self.with_receipt(DataCopy {
                 source: Source::Snapshot,
+                id: Some(CopyId::File(path.to_owned())),
                 cluster_id: id
                     .and_then(|id| u64::from_str_radix(id, 16).ok())
                     .unwrap_or(0),

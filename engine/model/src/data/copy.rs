@@ -4,16 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::compare::lacks_last_key;
-use super::{Comparison, compare};
+use super::{ComparedCopies, Comparison, CopyId, KeyEvidence, Restore, compare};
 use crate::facts::DataDirOrigin;
 use crate::host::HostName;
 use crate::snapshot::KnownBackup;
 use crate::stored::{LoggedWrite, StoredDatabase, StoredLog};
 use crate::units::time;
-
-/// A backup's time is the control host's, and a receipt's time is that of the member's host.
-const CLOCK_SLACK_S: i64 = 2;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Source<'a> {
@@ -65,6 +61,10 @@ impl fmt::Display for ReplayBase {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DataCopy<'a> {
     pub source: Source<'a>,
+    /// None if its database can't be read as a whole.
+    pub id: Option<CopyId>,
+    /// The comparisons of all keys that were made.
+    pub compared: Option<&'a ComparedCopies>,
     /// Zero if it is unknown.
     pub cluster_id: u64,
     pub member_id: Option<u64>,
@@ -80,12 +80,10 @@ pub struct DataCopy<'a> {
     pub is_serving: bool,
     /// The member also has a leader, so clients can write.
     pub is_working: bool,
-    /// The cluster doesn't list its host as a member.
-    pub is_unlisted: bool,
     /// When it was saved or last changed, in seconds since the epoch. A backup's name has its time.
     pub time_s: Option<i64>,
-    /// The restore that created its cluster, and when that was.
-    pub restored: Option<(&'a DataDirOrigin, Option<i64>)>,
+    /// The restore that created its cluster.
+    pub restored: Option<Restore<'a>>,
 }
 
 impl<'a> DataCopy<'a> {
@@ -96,6 +94,10 @@ impl<'a> DataCopy<'a> {
         };
         Self {
             source: Source::Backup(backup),
+            id: backup
+                .database
+                .as_ref()
+                .map(|_| CopyId::File(backup.path.clone())),
             cluster_id: backup.cluster_id,
             database: backup.database.clone().unwrap_or_else(by_manifest),
             ..Self::default()
@@ -107,6 +109,20 @@ impl<'a> DataCopy<'a> {
             Source::Member(host) => Some(host),
             _ => None,
         }
+    }
+
+    pub fn receipt(&self) -> Option<&'a DataDirOrigin> {
+        self.restored.as_ref().map(|restore| restore.receipt)
+    }
+
+    /// What its keys show of an earlier copy, if they were compared.
+    pub(super) fn evidence_of(&self, earlier: &Self) -> Option<&'a Result<KeyEvidence, String>> {
+        self.compared?.get(&(self.id.clone()?, earlier.id.clone()?))
+    }
+
+    /// The revision that its log may lead to: each entry adds at most one.
+    pub const fn highest_revision(&self) -> i64 {
+        self.database.revision.saturating_add_unsigned(self.pending)
     }
 
     /// The Raft index of its last entry.
@@ -121,7 +137,7 @@ impl<'a> DataCopy<'a> {
     }
 
     pub fn is_blank(&self) -> bool {
-        self.database.is_blank() && self.pending_writes.is_empty()
+        self.database.is_blank() && !self.database.has_users() && self.pending_writes.is_empty()
     }
 
     /// Whether both may be of one history. Ids can only show that they aren't.
@@ -154,35 +170,37 @@ impl<'a> DataCopy<'a> {
         self
     }
 
-    /// Whether `other` is left over from before the restore that created this copy's cluster. The
-    /// operator gave up its writes with that restore.
+    /// Whether the operator gave `other` up with the restore that created this copy's cluster.
     pub fn supersedes(&self, other: &Self) -> bool {
         if other.is_working || self.is_related(other) {
             return false;
         }
-        let last_write = other.log.and_then(|log| log.writes.last());
-        match (self.source, other.source, self.restored) {
-            (Source::Backup(own), Source::Backup(theirs), _) => {
+        match (self.source, other.source) {
+            (Source::Backup(own), Source::Backup(theirs)) => {
                 own.was_restored && own.position > theirs.position
             }
-            (_, Source::Backup(backup), Some((_, at_s))) => {
-                at_s.is_none_or(|at_s| backup.taken_s <= Some(at_s + CLOCK_SLACK_S))
-            }
-            // A cluster of one isn't the minority that a restore has left behind.
-            _ if other.database.member_ids.len() == 1 => false,
-            // The restore included this host, but never saw this data, so no one has given it up.
-            _ if !other.is_unlisted && lacks_last_key(self, other) => false,
-            (_, _, Some((_, at_s))) => match last_write.zip(at_s) {
-                Some((write, at_s)) => write.was_started_by(at_s + 1),
-                None => other.database.revision <= self.database.revision,
-            },
-            (_, _, None) => false,
+            _ => self
+                .restored
+                .as_ref()
+                .is_some_and(|restore| restore.gave_up(other)),
         }
     }
 
     /// Whether `other` can go without a question if this copy stays.
     pub fn replaces(&self, other: &Self) -> bool {
-        self.supersedes(other) || compare(self, other) == Comparison::Contains
+        !self.needs_consent(other, &compare(self, other))
+    }
+
+    pub(super) fn needs_consent(&self, other: &Self, comparison: &Comparison) -> bool {
+        let is_unread_backup = matches!(other.source, Source::Backup(_)) && other.id.is_none();
+        match comparison {
+            Comparison::Contains => false,
+            // A working cluster has to be able to replace a member that has been dead for long.
+            Comparison::Unproven(_) if self.source == Source::Cluster => false,
+            // The backup stays in its store.
+            Comparison::Unproven(_) if is_unread_backup => false,
+            _ => !self.supersedes(other),
+        }
     }
 
     /// As in "it is at ...".

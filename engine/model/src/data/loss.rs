@@ -1,8 +1,10 @@
 //! What a stake loses, and whether that is still what the operator has accepted.
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 
-use super::{Comparison, DataCopy, Kept, Source, Stake, compare};
+use super::{Comparison, CopyId, DataCopy, Kept, Source, Stake, compare};
 use crate::cluster::MemberProbe;
 use crate::facts::sha256;
 use crate::host::HostName;
@@ -41,8 +43,8 @@ impl Gap {
                 given_up.source,
                 given_up.dated_position()
             ),
+            needs_consent: kept.needs_consent(given_up, &comparison),
             comparison,
-            needs_consent: !kept.supersedes(given_up),
         })
     }
 
@@ -57,7 +59,10 @@ impl Gap {
     }
 
     pub const fn is_unknown(&self) -> bool {
-        matches!(self.comparison, Comparison::Unknown(_))
+        matches!(
+            self.comparison,
+            Comparison::Unknown(_) | Comparison::Unproven(_)
+        )
     }
 
     pub const fn is_other_history(&self) -> bool {
@@ -87,6 +92,9 @@ impl Gap {
             Comparison::OtherHistory(how) => {
                 format!("{positions}, and {how}: the writes that only {name} has {are} lost")
             }
+            Comparison::Unproven(why) => {
+                format!("{positions}, but it is unknown whether they have the same history: {why}")
+            }
             Comparison::Unknown(why) => format!("{positions}: {why}"),
         }
     }
@@ -115,9 +123,29 @@ pub struct Mark {
 
 impl Mark {
     pub fn of(host: &HostName, view: &View) -> Self {
-        let Some(copy) = view.held_data(host) else {
-            return Self::default();
-        };
+        view.held_data(host)
+            .as_ref()
+            .map(Self::from_copy)
+            .unwrap_or_default()
+    }
+
+    /// Whether the copy ends with this write.
+    pub(super) fn is_end_of(&self, copy: &DataCopy<'_>) -> bool {
+        let own = Self::from_copy(copy);
+        let follows_log = copy.log.is_some_and(|log| log.continues(&copy.database));
+        match (&self.log, &own.log) {
+            (Some(then), Some(now)) => {
+                then == now && (follows_log || self.database == own.database)
+            }
+            _ => {
+                own.database.is_some()
+                    && self.database == own.database
+                    && copy.pending_writes.is_empty()
+            }
+        }
+    }
+
+    pub(super) fn from_copy(copy: &DataCopy<'_>) -> Self {
         let keys = copy.database.writes().iter().flat_map(|write| &write.key.0);
         let keys = sha256(&keys.copied().collect::<Vec<_>>());
         let database = format!("revision {} ({keys:.8})", copy.database.revision);
@@ -171,21 +199,84 @@ impl Stake {
         let kept = match &self.kept {
             Kept::Elected => return self.gaps_of_election(view),
             Kept::Others => return self.gaps_in_others(view),
+            Kept::Nothing | Kept::Snapshot { .. } | Kept::Survivor { .. } => self.replacement(view),
+        };
+        let mut gaps = view.gaps(kept.as_slice(), &self.hosts);
+        if let Some(kept) = kept {
+            let backups = self.other_backups(&kept, view);
+            gaps.extend(
+                backups
+                    .iter()
+                    .filter_map(|backup| Gap::between(&kept, backup)),
+            );
+        }
+        gaps
+    }
+
+    /// The copy that replaces the cluster's data. None if no copy does, or if it can't be read.
+    pub fn replacement<'a>(&'a self, view: &'a View) -> Option<DataCopy<'a>> {
+        match &self.kept {
+            Kept::Elected | Kept::Others => None,
             Kept::Nothing => Some(nothing()),
-            Kept::Snapshot { path } => path.as_ref().and_then(|path| view.snapshot_copy(path)),
+            Kept::Snapshot { path } => view.snapshot_copy(path.as_ref()?),
             Kept::Survivor { path, .. } if view.snapshots.contains_key(path) => {
                 view.snapshot_copy(path)
             }
             Kept::Survivor { host, .. } => view.usable_data(host),
-        };
-        let mut gaps = view.gaps(kept.as_slice(), &self.hosts);
-        if let Some(kept) = kept.filter(|_| !self.is_chosen()) {
-            let backups = view
-                .backup_copies()
-                .filter(|backup| !kept.supersedes(backup));
-            gaps.extend(backups.filter_map(|backup| Gap::between(&kept, &backup)));
         }
-        gaps
+    }
+
+    /// The members whose data goes unread, each with the reason.
+    pub fn unread_disks(&self, view: &View) -> impl Iterator<Item = (&HostName, String)> {
+        self.hosts
+            .iter()
+            .filter_map(|host| Some((host, unread(host, view)?)))
+    }
+
+    /// The backups that are neither restored now nor given up already.
+    fn other_backups<'a>(&self, kept: &DataCopy<'a>, view: &'a View) -> Vec<DataCopy<'a>> {
+        let is_source = |copy: &DataCopy<'_>| matches!(copy.source, Source::Backup(backup) if Some(&*backup.path) == self.snapshot());
+        view.backup_copies()
+            .filter(|backup| !is_source(backup) && !kept.supersedes(backup))
+            .collect()
+    }
+
+    /// The copies that a loss is counted against: the newest one of each history that the replacement
+    /// may not contain. Members come first. A cluster that works is counted whatever its revision.
+    pub fn counted_copies<'a>(&'a self, view: &'a View) -> Vec<DataCopy<'a>> {
+        let Some(kept) = self.replacement(view) else {
+            return Vec::new();
+        };
+        let mut members: Vec<_> = self
+            .hosts
+            .iter()
+            .filter_map(|host| view.held_data(host))
+            .collect();
+        members.sort_by_key(|copy| {
+            let is_cluster = copy.id == Some(CopyId::Cluster);
+            Reverse((
+                is_cluster,
+                copy.id.is_some(),
+                copy.database.revision,
+                copy.is_serving,
+            ))
+        });
+        let contains = |a: &DataCopy<'_>, b: &DataCopy<'_>| compare(a, b) == Comparison::Contains;
+        let mut newest: Vec<DataCopy<'a>> = Vec::new();
+        for copy in members.into_iter().chain(self.other_backups(&kept, view)) {
+            let is_open = copy.is_working && self.is_chosen() || !contains(&kept, &copy);
+            if is_open
+                && !newest
+                    .iter()
+                    .any(|known| contains(known, &copy) || known.supersedes(&copy))
+            {
+                newest.retain(|known| {
+                    known.is_working || copy.id.is_none() || !contains(&copy, known)
+                });
+                newest.push(copy);
+            }
+        }
+        newest
     }
 
     fn gaps_in_others(&self, view: &View) -> Vec<Gap> {
@@ -263,7 +354,7 @@ impl View {
             .filter_map(|host| self.usable_data(host));
         let source = Source::Cluster;
         let mut copies: Vec<_> = copies.map(|copy| DataCopy { source, ..copy }).collect();
-        copies.sort_by_key(|copy| std::cmp::Reverse(copy.database.revision));
+        copies.sort_by_key(|copy| Reverse(copy.database.revision));
         copies
     }
 
@@ -292,17 +383,20 @@ impl View {
     }
 }
 
-/// The gap in the first of the kept copies, unless any of them contains `given_up`. A copy that
-/// couldn't be searched only has numbers to show, so it doesn't outweigh one that was searched.
+/// The gap in the first of the kept copies, unless any of them contains `given_up`. A member that
+/// couldn't be searched doesn't outweigh one that shows another history.
 fn gap_in_all(kept: &[DataCopy<'_>], given_up: &DataCopy<'_>) -> Option<Gap> {
-    let was_searched =
-        |copy: &DataCopy<'_>| !copy.is_working || !copy.database.found.writes.is_empty();
-    let has_searched = kept.iter().any(was_searched);
-    let witnesses = kept
+    let gaps: Option<Vec<_>> = kept
         .iter()
-        .filter(|copy| was_searched(copy) || !has_searched);
-    let gaps: Option<Vec<_>> = witnesses.map(|kept| Gap::between(kept, given_up)).collect();
-    gaps?.into_iter().next()
+        .map(|kept| Gap::between(kept, given_up))
+        .collect();
+    gaps?.into_iter().reduce(|first, other| {
+        if first.is_unknown() && other.is_other_history() {
+            other
+        } else {
+            first
+        }
+    })
 }
 
 fn nothing() -> DataCopy<'static> {

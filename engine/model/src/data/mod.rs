@@ -4,18 +4,25 @@
 //! - [`compare()`] says what one copy lacks of another.
 //! - A [`Stake`] follows from a plan's actions: which copies go, and which one stays.
 //! - A [`Loss`] is what the operator has accepted with a plan. The executor allows no more.
+//! - [`GivenUp`] is what a restore records of that, for later runs.
 
 mod compare;
+mod consent;
 mod copies;
 mod copy;
+mod evidence;
 mod loss;
 mod reading;
 mod stake;
+mod users;
 
 pub use compare::{Comparison, compare};
+pub use consent::{GivenUp, NamedBackup, NamedMember, Restore};
 pub use copy::{DataCopy, ReplayBase, Source};
+pub use evidence::{ComparedCopies, CopyId, KeyEvidence, KeyState};
 pub use loss::{Gap, Loss, Mark};
 pub use stake::{DataEffect, Kept, Stake};
+pub use users::{Checksums, StoredUsers, UserLoss};
 
 /// The override that accepts a loss which the operator didn't ask for.
 pub const DISCARD_DATA: &str = "discard-data";

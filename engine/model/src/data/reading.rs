@@ -1,9 +1,9 @@
 //! What has to be read before copies can be compared.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::DataCopy;
 use super::compare::hash_revision;
+use super::{Comparison, CopyId, DataCopy, compare};
 use crate::host::HostName;
 use crate::stored::{DiskQuery, DiskReading, Presence, Search, StoredData, StoredDatabase, Write};
 use crate::view::{Needs, View};
@@ -80,8 +80,54 @@ impl View {
         self.stored.keys().filter(is_uncompared).collect()
     }
 
-    /// Which entries to read from the logs of replicas: those that other members have only in their
-    /// logs, unless the replicas' keys already show them.
+    /// The replica that has got furthest. It stands for the cluster.
+    pub fn best_replica(&self) -> Option<&HostName> {
+        let replicas = self
+            .cluster
+            .serving()
+            .filter(|(host, _)| self.is_replica(host));
+        let best = replicas.max_by_key(|(host, status)| {
+            let is_follower = status.leader != status.member_id;
+            (
+                !status.is_learner,
+                self.facts(host).is_some(),
+                status.revision,
+                is_follower,
+            )
+        });
+        best.map(|(host, _)| host)
+    }
+
+    /// The databases to compare key by key, because nothing cheaper shows whether the first one
+    /// contains the second one. Each pair has the second one's last revision.
+    pub fn unproven_pairs(&self, most_bytes: u64) -> BTreeMap<(CopyId, CopyId), i64> {
+        let fits = |copy: &DataCopy<'_>| most_bytes > 0 && copy.database.size <= most_bytes;
+        let earlier: Vec<_> = self
+            .held_copies()
+            .chain(self.backup_copies())
+            .filter(fits)
+            .collect();
+        let members = self.specs.keys().filter_map(|host| self.usable_data(host));
+        let files = self
+            .snapshot_data
+            .keys()
+            .filter_map(|path| self.snapshot_copy(path));
+        let mut pairs = BTreeMap::new();
+        for later in members
+            .chain(self.backup_copies())
+            .chain(files)
+            .filter(fits)
+        {
+            for other in earlier.iter().filter(|other| is_unproven(&later, other)) {
+                let ids = later.id.clone().zip(other.id.clone());
+                pairs.extend(ids.map(|ids| (ids, other.database.last_revision())));
+            }
+        }
+        pairs
+    }
+
+    /// Which entries to read from the logs of replicas: the last writes of other members, unless the
+    /// replicas' keys already show them.
     pub fn logs_to_read(&self) -> Vec<(HostName, DiskQuery)> {
         let confirmed: Vec<_> = self.held_copies().map(DataCopy::confirmed).collect();
         let query = |host: &HostName| {
@@ -93,7 +139,9 @@ impl View {
                 let found = put.and_then(|put| own.database.found.writes.get(put));
                 (found != Some(&Presence::Present)).then_some(index)
             });
-            let open: BTreeSet<_> = open.collect();
+            let unproven = confirmed.iter().filter(|other| is_unproven(&own, other));
+            let applied = unproven.filter_map(|other| other.log?.last_applied(&other.database));
+            let open: BTreeSet<_> = open.chain(applied.map(|write| write.index)).collect();
             Some(DiskQuery::Entries(*open.first()?, *open.last()?))
         };
         let unread = self
@@ -105,6 +153,10 @@ impl View {
             .filter_map(|host| Some((host.clone(), query(host)?)))
             .collect()
     }
+}
+
+fn is_unproven(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> bool {
+    matches!(compare(kept, given_up), Comparison::Unproven(_))
 }
 
 impl StoredDatabase {

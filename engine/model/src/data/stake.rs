@@ -161,6 +161,11 @@ impl Stake {
                 .collect(),
             members: specs.clone(),
             disks: DiskReading::Headers,
+            compared_bytes: match self.kept {
+                Kept::Nothing => 0,
+                Kept::Elected => DiskReading::QUICK_BYTES,
+                Kept::Others | Kept::Snapshot { .. } | Kept::Survivor { .. } => u64::MAX,
+            },
             disks_of_replicas: is_total || matches!(self.kept, Kept::Survivor { .. }),
             ..Needs::default()
         };

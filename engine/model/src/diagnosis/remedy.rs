@@ -50,6 +50,11 @@ const REPLACE_FILES: Override = (
     "certificates that someone else has installed are replaced, and kept as copies",
 );
 
+const OPEN_ACCESS: Override = (
+    DISCARD.0,
+    "authentication is off afterwards, and any writes that only other copies have are lost",
+);
+
 const BRIEF_OUTAGE: Override = (
     "brief-outage",
     "reads fail too while a member is defragmented",
@@ -88,7 +93,10 @@ impl Remedy {
             Kept::Survivor { .. } => plan.quorum_before.holds(),
             _ => loses && stake.is_chosen(),
         });
-        if discards && !needed.contains(&DISCARD) {
+        if plan.forecast.open_access.is_some() {
+            needed.retain(|known| *known != DISCARD);
+            needed.push(OPEN_ACCESS);
+        } else if discards && !needed.contains(&DISCARD) {
             needed.push(DISCARD);
         }
         needed.dedup();

@@ -7,7 +7,7 @@ use runbook_model::stored::{LoggedWrite, Presence, StoredData, StoredDatabase, S
 use crate::support::*;
 
 /// Each letter is a put of that key, from revision 2 and entry 1 on.
-fn database(keys: &str) -> StoredDatabase {
+pub fn database(keys: &str) -> StoredDatabase {
     let write = |(revision, key): (i64, u8)| Write {
         revision: Some(revision),
         key: KeyName(vec![key]),
@@ -21,7 +21,7 @@ fn database(keys: &str) -> StoredDatabase {
     }
 }
 
-fn log(keys: &str, last_term: u64, commit_index: u64) -> StoredLog {
+pub fn log(keys: &str, last_term: u64, commit_index: u64) -> StoredLog {
     let entries = || (1..).zip(keys.bytes());
     let write = |(index, key): (u64, u8)| LoggedWrite {
         index,
@@ -38,11 +38,12 @@ fn log(keys: &str, last_term: u64, commit_index: u64) -> StoredLog {
     }
 }
 
-fn kind(comparison: &Comparison) -> &'static str {
+pub fn kind(comparison: &Comparison) -> &'static str {
     match comparison {
         Comparison::Contains => "contains",
         Comparison::Lacks(_) => "lacks",
         Comparison::OtherHistory(_) => "other history",
+        Comparison::Unproven(_) => "unproven",
         Comparison::Unknown(_) => "unknown",
     }
 }

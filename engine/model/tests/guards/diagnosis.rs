@@ -1,6 +1,7 @@
 //! Findings and remedies where little is known, or where the obvious remedy would do harm.
 
 use runbook_model::cluster::Alarm;
+use runbook_model::data::KeyEvidence;
 use runbook_model::diagnosis::{Cause, diagnose, evidence_requests, remedies, warnings};
 use runbook_model::facts::Launcher;
 use runbook_model::guard::Guard;
@@ -56,6 +57,13 @@ fn backup_at(revision: i64) -> KnownBackup {
         revision,
         is_latest: true,
         ..KnownBackup::default()
+    }
+}
+
+/// Every comparison of keys that is needed finds no difference.
+fn compare_keys(view: &mut View) {
+    for pair in view.unproven_pairs(u64::MAX).into_keys() {
+        view.compared.insert(pair, Ok(KeyEvidence::default()));
     }
 }
 
@@ -139,11 +147,18 @@ fn the_newest_of_disks_and_backup_is_chosen() {
         wipe(view, 3);
     });
     view.backups = vec![backup_at(30)];
+    assert!(candidates(&view).is_empty(), "revisions prove nothing");
+    compare_keys(&mut view);
     assert_eq!(
         candidates(&view),
         ["recover-majority.etcdrb survivor=etcd2"]
     );
     view.backups = vec![backup_at(31)];
+    view.backups[0].database = Some(StoredDatabase {
+        revision: 31,
+        ..StoredDatabase::default()
+    });
+    compare_keys(&mut view);
     assert_eq!(candidates(&view), ["restore.etcdrb"]);
 }
 
@@ -202,6 +217,7 @@ fn a_person_decides_between_disks_that_contradict_each_other() {
             database.compact_revision = compacted;
             database.found.hashes.insert(7, hash);
         }
+        compare_keys(&mut view);
         let findings = diagnose(&view);
         assert_eq!(causes(&view).contains(&Cause::DataDiffers), differs);
         let found = remedies(&view, &findings);

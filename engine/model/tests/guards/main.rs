@@ -7,6 +7,7 @@ mod certificates;
 mod copies;
 mod data;
 mod diagnosis;
+mod evidence;
 mod hosts;
 mod installation;
 mod membership;

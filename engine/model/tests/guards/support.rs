@@ -116,6 +116,7 @@ pub fn running(i: usize) -> HostFacts {
                     token: "t".into(),
                     cluster_id: format!("{CLUSTER:x}"),
                     revision: 9,
+                    given_up: None,
                 }),
                 ..DataDirFacts::default()
             },

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
+use std::sync::mpsc::sync_channel;
 use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use runbook_backups::{BackupError, BackupKeys, Backups, Listing, Wanted, is_url};
@@ -11,6 +13,8 @@ use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
 use runbook_plan::{BackupProblem, FileDigest, Files};
 use runbook_text::limited;
+
+const LISTING_LIMIT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 struct FoundBackup {
@@ -201,6 +205,23 @@ impl Files for LocalFiles {
                 .into_compared(&self.backup_keys(), |_| true))
         };
         // `skipped_backups` reports a store that can't be read.
+        self.compared.get_or_init(read).clone().unwrap_or_default()
+    }
+
+    fn backups_to_name(&self) -> Vec<KnownBackup> {
+        let read = || {
+            let Some(backups) = self.backups.clone() else {
+                return Ok(Vec::new());
+            };
+            let (sender, receiver) = sync_channel(1);
+            // The restore of a file must not wait for a bucket that is down.
+            std::thread::spawn(move || drop(sender.send(backups.list_recent())));
+            let listing = receiver
+                .recv_timeout(LISTING_LIMIT)
+                .map_err(|_| format!("it gave no answer within {} s", LISTING_LIMIT.as_secs()))?;
+            let listing = listing.map_err(|error| error.to_string())?;
+            Ok(listing.into_compared(&self.backup_keys(), |_| false))
+        };
         self.compared.get_or_init(read).clone().unwrap_or_default()
     }
 

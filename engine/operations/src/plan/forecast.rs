@@ -21,7 +21,7 @@ pub(crate) async fn add_figures(
         .actions()
         .any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }))
     {
-        plan.forecast.keys = world.count_lost_keys(plan, view).await;
+        world.count_losses(plan, view).await;
         plan.forecast.rehearsal = last_rehearsal(plan, context);
     }
 }

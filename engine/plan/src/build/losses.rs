@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::data::{DISCARD_DATA, Gap, Kept, Loss, Mark, Stake};
+use runbook_model::action::Action;
+use runbook_model::data::{DISCARD_DATA, DataCopy, Gap, GivenUp, Kept, Loss, Mark, Stake};
+use runbook_model::forecast::OpenAccess;
 use runbook_model::guard::{Guard, verdict_on_gaps};
 use runbook_model::host::HostName;
-use runbook_model::plan::{Place, Plan, PlannedGuard};
+use runbook_model::plan::{Place, Plan, PlanItem, PlannedGuard};
 use runbook_model::view::View;
 
 use crate::guards::implied_guard;
@@ -25,6 +27,10 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
         view,
         overrides.contains_key(DISCARD_DATA),
     );
+    if stake.snapshot().is_some() {
+        record_consent(plan, &GivenUp::from_stake(&stake, view));
+        announce_open_access(plan, &stake, view);
+    }
     if !open.is_empty() {
         let guard = implied_guard(Guard::DataKept { stake }, view, Place::default(), overrides);
         let verdict = verdict_on_gaps(&open);
@@ -32,10 +38,53 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
     }
 }
 
+fn record_consent(plan: &mut Plan, given_up: &GivenUp) {
+    for item in &mut plan.items {
+        let PlanItem::Step(step) = item else { continue };
+        for planned in step.work.iter_mut().flat_map(|work| &mut work.actions) {
+            if let Action::RestoreDataDir { origin, .. } = &mut planned.action {
+                origin.given_up = Some(given_up.clone());
+            }
+        }
+    }
+}
+
+fn announce_open_access(plan: &mut Plan, stake: &Stake, view: &View) {
+    plan.forecast.open_access = open_access(stake, view);
+    for item in &mut plan.items {
+        if let (PlanItem::Confirm { prompt }, Some(access)) = (item, plan.forecast.open_access) {
+            *prompt += &format!(" This {access}.");
+        }
+    }
+}
+
+fn open_access(stake: &Stake, view: &View) -> Option<OpenAccess> {
+    let is_enabled = |copy: &DataCopy<'_>| Some(copy.database.users.as_ref()?.is_enabled);
+    let stays_enabled = match view.snapshots.get(stake.snapshot()?) {
+        Some(facts) => facts.auth_enabled || !facts.refused.is_empty(),
+        None => is_enabled(&stake.replacement(view)?)?,
+    };
+    if stays_enabled {
+        return None;
+    }
+    if stake
+        .counted_copies(view)
+        .iter()
+        .any(|copy| is_enabled(copy) == Some(true))
+    {
+        return Some(OpenAccess::WasEnabled);
+    }
+    let is_known = view
+        .held_copies()
+        .any(|copy| !copy.is_blank() && is_enabled(&copy).is_some());
+    let logs_in = view.specs.values().any(|spec| spec.username.is_some());
+    (logs_in && !is_known).then_some(OpenAccess::InventoryLogsIn)
+}
+
 /// Whether the run's question or one of its own guards decides about this gap.
 fn has_other_consent(gap: &Gap, stake: &Stake, plan: &Plan, view: &View) -> bool {
     let Some(host) = &gap.host else {
-        return false;
+        return stake.is_chosen();
     };
     let is_behind = |planned: &PlannedGuard| {
         matches!(planned.guard, Guard::FurthestAhead { .. }) && !planned.verdict.holds()

@@ -180,6 +180,10 @@ pub(super) fn prefixed(prefix: &str, value: &impl serde::Serialize) -> Propertie
 }
 
 fn flatten_into(path: &str, value: &Json, out: &mut Properties) {
+    // This record of a restore changes with each write. `diff_losses` compares what was accepted.
+    if path == "origin given_up" {
+        return;
+    }
     let text = match value {
         Json::Object(fields) => {
             for (name, field) in fields {

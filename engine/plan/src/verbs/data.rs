@@ -10,6 +10,7 @@ use runbook_model::units;
 use runbook_model::view::SnapshotFacts;
 use runbook_snapshot::ids;
 
+use super::bump::Revisions;
 use super::member::configure::new_cluster_token;
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
@@ -180,7 +181,8 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let from = from.as_ref();
     let requested_bump = call.int("bump").filter(|bump| *bump > 0);
     let bump = requested_bump.filter(|_| tool.restore_bump);
-    let bump = bump.map(|bump| bump.saturating_add(skipped_earlier(context, from)));
+    let revisions = Revisions::new(context.observed, &spec.host, from);
+    let bump = bump.map(|bump| revisions.bump(bump));
     let run = call.run;
     let token = new_cluster_token(run.cluster, run.id);
     let initial_cluster = initial_cluster(context, spec)?;
@@ -194,6 +196,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         token: token.clone(),
         cluster_id: format!("{cluster_id:x}"),
         revision,
+        given_up: None,
     };
     let mut work = Work::from(vec![ActionDraft {
         summary: format!("restore {} with {}", spec.data_dir, tool.path),
@@ -235,6 +238,8 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
              until they list again; restart them, or install etcdutl 3.5.10 or later (3.4.27 or later for 3.4)",
             tool.path, tool.version
         ));
+    } else if bump.is_none() {
+        work.notes.extend(revisions.fall());
     }
     Ok(work)
 }
@@ -266,17 +271,6 @@ fn initial_cluster(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<S
     Ok(member::initial_cluster(
         call.run.members.iter().filter(|m| hosts.contains(&m.host)),
     ))
-}
-
-/// How far an earlier restore has put the cluster ahead of the snapshot. A bump has to count from
-/// there: otherwise revisions would go back, and watchers would get no events.
-fn skipped_earlier(context: &VerbContext<'_>, from: Option<&SnapshotFacts>) -> i64 {
-    let receipts = context.observed.restore_receipts();
-    let restored_at = receipts.iter().map(|receipt| receipt.revision).max();
-    let ahead = restored_at
-        .zip(from)
-        .map(|(at, found)| at.saturating_sub(found.revision));
-    ahead.unwrap_or(0).max(0)
 }
 
 fn restore_change(facts: &HostFacts, spec: &MemberSpec, revision: i64, cluster_id: u64) -> Change {

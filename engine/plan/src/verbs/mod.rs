@@ -3,6 +3,7 @@
 
 pub(crate) mod api_setting;
 pub(crate) mod auth;
+mod bump;
 mod certificates;
 mod cluster;
 mod data;

@@ -64,6 +64,7 @@ fn a_second_restore_skips_past_the_revisions_of_the_first() {
             token: "t".to_owned(),
             cluster_id: "c1".to_owned(),
             revision: 1_000_000_900,
+            given_up: None,
         });
     });
     assert_eq!(

@@ -185,6 +185,7 @@ const HOST_CHANGES: [ViewChange; 14] = [
             token: "t".to_owned(),
             cluster_id: "cafe".to_owned(),
             revision: 7,
+            given_up: None,
         });
     }),
     ("a tool's version", |v| {

@@ -32,8 +32,11 @@ pub(super) fn describe(work: &Work<'_>) -> String {
         Some(_) => is_authors_program(one.planned) || one.planned.action.is_reboot(),
         None => !is_temporary(plan, &one.planned.action),
     };
+    let access = restore(work)
+        .and(plan.forecast.open_access)
+        .map(|access| access.to_string());
     let others = clauses(plan, work.actions.iter().filter(is_named));
-    match Vec::from_iter(main.into_iter().chain(others)).join("; ") {
+    match Vec::from_iter(main.into_iter().chain(access).chain(others)).join("; ") {
         text if !text.is_empty() => text,
         _ if plan.converged.is_some() => NOTHING.to_owned(),
         _ if work.actions.is_empty() => "changes nothing".to_owned(),

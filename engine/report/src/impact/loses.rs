@@ -1,10 +1,12 @@
 //! The data that a run gives up.
 
+use std::collections::BTreeSet;
+
 use runbook_model::action::Action;
 use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
-use runbook_model::data::{Kept, Stake};
-use runbook_model::forecast::{KeyCount, KeyLoss};
+use runbook_model::data::{Kept, Stake, UserLoss};
+use runbook_model::forecast::{CountedCopy, KeyCount, KeyLoss};
 use runbook_model::key_restore::KeyWrite;
 use runbook_model::plan::Plan;
 
@@ -97,15 +99,37 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
     let lacking = plan.losses.iter().filter(|loss| loss.lacks.is_some());
     let lacking = host_list(&Vec::from_iter(lacking.map(|loss| &loss.host)));
     let uncounted = |text: String| (Statement::new(Tone::Bad, text), None);
+    let others = plan.forecast.other_copies.iter().filter_map(of_other_copy);
+    let more: Vec<_> = of_users(&plan.forecast.users)
+        .into_iter()
+        .chain(others)
+        .collect();
+    let counted = match &plan.forecast.keys {
+        Some(KeyCount::Counted(loss)) => Some(loss),
+        Some(KeyCount::Unknown { .. }) | None => None,
+    };
     let mut parts = match stake.kept {
         _ if gives_up.is_none() => return Vec::new(),
         Kept::Nothing => vec![uncounted(format!("all keys of {}", plan.cluster))],
-        Kept::Snapshot { .. } => vec![of_restore(plan, !lacking.is_empty())],
+        Kept::Snapshot { .. } => of_restore(plan, !lacking.is_empty(), &more)
+            .into_iter()
+            .collect(),
+        Kept::Survivor { .. } if counted.is_some() => {
+            let later = plan
+                .quorum_before
+                .holds()
+                .then_some("any write after the snapshot");
+            counted
+                .and_then(|loss| beside(&more, loss, later))
+                .into_iter()
+                .collect()
+        }
         _ if !lacking.is_empty() => {
             vec![uncounted(format!(
-                "an unknown number of keys: any writes that are only on {lacking}"
+                "any writes that are only on {lacking} (not counted)"
             ))]
         }
+        Kept::Survivor { .. } if !plan.quorum_before.holds() && !more.is_empty() => Vec::new(),
         Kept::Survivor { ref host, .. } if !plan.quorum_before.holds() => {
             let text = format!(
                 "nothing that a readable copy has; unknown whether {host} got the last writes"
@@ -117,6 +141,7 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
         }
         Kept::Others | Kept::Elected => Vec::new(),
     };
+    parts.extend(more);
     let absent = Vec::from_iter(
         plan.members
             .keys()
@@ -131,15 +156,16 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
     parts
 }
 
-fn of_restore(plan: &Plan, has_gap: bool) -> Part {
+/// None if `more` says all that is lost.
+fn of_restore(plan: &Plan, has_gap: bool, more: &[Part]) -> Option<Part> {
     let later = plan
         .quorum_before
         .holds()
         .then_some("any write after this plan");
     let unknown =
-        |why: &str| format!("all writes since the backup; how many keys is unknown: {why}");
+        |why: &str| format!("all writes since the backup; the keys were not counted: {why}");
     let text = match (&plan.forecast.keys, &plan.forecast.backup) {
-        (Some(KeyCount::Counted(loss)), _) => return of_keys(loss, later),
+        (Some(KeyCount::Counted(loss)), _) => return beside(more, loss, later),
         (
             Some(KeyCount::Unknown {
                 why,
@@ -150,16 +176,87 @@ fn of_restore(plan: &Plan, has_gap: bool) -> Part {
             format!("{}; the cluster has {} now", unknown(why), grouped(*total))
         }
         (Some(KeyCount::Unknown { why, .. }), _) => unknown(why),
-        (None, Some(_)) if !has_gap && later.is_some() => {
-            return of_keys(&KeyLoss::default(), later);
-        }
-        (None, Some(_)) if !has_gap => {
+        (None, _) if !plan.forecast.other_copies.is_empty() && !more.is_empty() => return None,
+        (None, Some(_)) if !has_gap && later.is_none() => {
             let text = "nothing that is still on the members' disks; any other write since the backup is already gone";
-            return (Statement::new(Tone::Warn, text), None);
+            return Some((Statement::new(Tone::Warn, text), None));
         }
-        (None, _) => unknown("they weren't counted"),
+        (None, _) => "all writes since the backup; the keys were not counted".to_owned(),
     };
-    (Statement::new(Tone::Bad, text), None)
+    Some((Statement::new(Tone::Bad, text), None))
+}
+
+const fn is_nothing(loss: &KeyLoss) -> bool {
+    loss.new + loss.changed + loss.leased == 0 && loss.incomplete.is_none()
+}
+
+/// Like [`of_keys`], but it doesn't say "nothing" if `more` is lost.
+fn beside(more: &[Part], loss: &KeyLoss, later: Option<&str>) -> Option<Part> {
+    if more.is_empty() || !is_nothing(loss) {
+        return Some(of_keys(loss, later));
+    }
+    let texts: Vec<_> = later
+        .map(str::to_owned)
+        .into_iter()
+        .chain(returning_keys(loss))
+        .collect();
+    (!texts.is_empty()).then(|| (Statement::new(Tone::Warn, texts.join("; ")), Some(0)))
+}
+
+fn returning_keys(loss: &KeyLoss) -> Option<String> {
+    match loss.deleted {
+        0 => None,
+        1 => Some("1 deleted key comes back".to_owned()),
+        count => Some(format!("{} deleted keys come back", grouped(count))),
+    }
+}
+
+/// Copies may have the same keys, so their counts can't be added up.
+fn of_other_copy(CountedCopy { name, keys }: &CountedCopy) -> Option<Part> {
+    let text = match keys {
+        KeyCount::Counted(loss) if is_nothing(loss) => returning_keys(loss)?,
+        KeyCount::Counted(loss) => of_keys(loss, None).0.text,
+        KeyCount::Unknown { why, .. } => format!("not counted ({why})"),
+    };
+    Some((
+        Statement::new(Tone::Bad, format!("compared with {name}: {text}")),
+        None,
+    ))
+}
+
+fn of_users(loss: &UserLoss) -> Vec<Part> {
+    const MOST_NAMES: usize = 3;
+    let named = |names: &BTreeSet<String>, noun: &str| {
+        let mut shown: Vec<_> = names.iter().take(MOST_NAMES).map(String::as_str).collect();
+        shown.extend((names.len() > MOST_NAMES).then_some("..."));
+        (!names.is_empty()).then(|| {
+            format!(
+                "{} ({})",
+                counted(names.len() as u64, noun),
+                shown.join(", ")
+            )
+        })
+    };
+    let verb = if loss.deleted_users.len() == 1 {
+        "comes"
+    } else {
+        "come"
+    };
+    let texts = [
+        named(&loss.users, "user"),
+        named(&loss.roles, "role"),
+        named(&loss.changed_users, "user")
+            .map(|users| format!("any newer password or role of {users}")),
+        named(&loss.changed_roles, "role").map(|roles| format!("any newer permission of {roles}")),
+        named(&loss.deleted_users, "deleted user").map(|users| format!("{users} {verb} back")),
+    ];
+    let unread = loss
+        .unread
+        .iter()
+        .map(|copy| format!("the users of {copy} were not counted"));
+    let all = texts.into_iter().flatten().chain(unread);
+    all.map(|text| (Statement::new(Tone::Bad, text), Some(0)))
+        .collect()
 }
 
 /// `later` names the writes that are lost although they couldn't be counted yet.
@@ -192,11 +289,7 @@ fn of_keys(loss: &KeyLoss, later: Option<&str>) -> Part {
         (_, Some(why)) => (Tone::Bad, format!("at least {lost} ({why})")),
         (_, None) => (Tone::Bad, lost),
     };
-    match loss.deleted {
-        0 => {}
-        1 => text += "; 1 deleted key comes back",
-        count => text += &format!("; {} deleted keys come back", grouped(count)),
-    }
+    text.extend(returning_keys(loss).map(|keys| format!("; {keys}")));
     (
         Statement::new(tone, text),
         loss.incomplete.is_none().then_some(total),

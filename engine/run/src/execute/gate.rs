@@ -12,6 +12,7 @@ use runbook_model::event::Event;
 use runbook_model::guard::{Verdict, verdict_on_gaps};
 use runbook_model::host::HostName;
 use runbook_model::plan::{PlanStep, PlannedGuard};
+use runbook_model::stored::DiskReading;
 use runbook_model::view::View;
 
 use super::guards::{evaluate_planned, refusal_reason};
@@ -214,6 +215,13 @@ impl<W: World> Executor<W> {
         snapshot: Option<&str>,
     ) -> Result<Option<Arc<View>>, RunError> {
         let mut needs = stake.needs(&self.plan.members);
+        if stake.snapshot() != snapshot {
+            // This look only asks whether the members are as the plan saw them.
+            needs.compared_bytes = 0;
+        } else if stake.kept == Kept::Others && self.plan.quorum_before.holds() {
+            // The plan has compared large databases, and a working cluster only moves on.
+            needs.compared_bytes = DiskReading::QUICK_BYTES;
+        }
         needs
             .snapshots
             .extend(snapshot.map(|path| (path.to_owned(), None)));

@@ -125,15 +125,10 @@ impl<W: World> Executor<W> {
     /// Whether the host has only what this run has restored there. The snapshot still has that.
     fn is_as_restored(&self, host: &HostName, view: &View) -> bool {
         view.held_data(host).is_some_and(|copy| {
-            let last = copy
-                .database
-                .writes()
-                .last()
-                .and_then(|write| write.revision);
-            let last = last.unwrap_or(copy.database.revision);
+            let last = copy.database.last_revision();
             let is_own = copy
-                .restored
-                .is_some_and(|(r, _)| r.run == self.plan.run && last <= r.revision);
+                .receipt()
+                .is_some_and(|r| r.run == self.plan.run && last <= r.revision);
             let has_never_run = copy
                 .log
                 .is_some_and(|log| log.last_term == 1 && log.writes.is_empty());

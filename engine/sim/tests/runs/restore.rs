@@ -173,6 +173,7 @@ fn restore_data_dir(spec: &MemberSpec, initial: &str, sha256: &str) -> Action {
             cluster_id: format!("{:x}", ids::cluster_id(&token, initial).unwrap()),
             token,
             revision: 1_002,
+            given_up: None,
         },
     }
 }

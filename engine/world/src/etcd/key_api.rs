@@ -11,6 +11,7 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::StoredKey;
 use runbook_model::keys::KeyName;
 use runbook_run::{FailedCall, GuardedWrite, KeyApi};
+use runbook_snapshot::put_digest;
 use tokio::sync::Mutex;
 
 use super::cluster_api::{InventoryMembers, failed_call};
@@ -131,17 +132,20 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
         Ok((answer.count().unsigned_abs(), revision))
     }
 
-    /// All keys as of a revision, each with the revision of its last write. No value is sent.
+    /// All keys as of a revision, each with the revision of its last write. Values are only sent
+    /// `with_values`, and only their digests are kept.
     pub(crate) async fn mod_revisions(
         &self,
         host: &HostName,
         revision: i64,
         page_size: i64,
-    ) -> Result<BTreeMap<Vec<u8>, i64>, FailedCall> {
-        let options = GetOptions::new()
-            .with_from_key()
-            .with_keys_only()
-            .with_serializable();
+        with_values: bool,
+    ) -> Result<BTreeMap<Vec<u8>, (i64, Option<u32>)>, FailedCall> {
+        let mut options = GetOptions::new().with_from_key().with_serializable();
+        if !with_values {
+            options = options.with_keys_only();
+        }
+        let digest = |found: &KeyValue| with_values.then(|| put_digest(found.key(), found.value()));
         let options = options.with_revision(revision).with_limit(page_size);
         let (mut all, mut first) = (BTreeMap::new(), vec![0]);
         loop {
@@ -153,7 +157,7 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
             all.extend(
                 page.kvs()
                     .iter()
-                    .map(|found| (found.key().to_vec(), found.mod_revision())),
+                    .map(|found| (found.key().to_vec(), (found.mod_revision(), digest(found)))),
             );
             match page.kvs().last() {
                 Some(last) if page.more() => first = [last.key(), b"\0"].concat(),

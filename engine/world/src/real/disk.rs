@@ -27,14 +27,15 @@ impl RealWorld {
     ) -> Result<(StoredData, Option<TemporaryFile>), String> {
         let mut transfer = self.transfer();
         let (part, from) = match query {
-            DiskQuery::Whole => (DatabasePart::Whole, 0),
-            DiskQuery::Header => (DatabasePart::Block(BLOCK_BYTES, 0), LAST_ENTRY),
+            DiskQuery::Whole => (DatabasePart::Whole, Some(0)),
+            DiskQuery::Header => (DatabasePart::Block(BLOCK_BYTES, 0), Some(LAST_ENTRY)),
+            DiskQuery::DatabaseHeader => (DatabasePart::Block(BLOCK_BYTES, 0), None),
             DiskQuery::Entries(first, last) => {
                 transfer.last_entry = Some(last);
-                (DatabasePart::None, first)
+                (DatabasePart::None, Some(first))
             }
         };
-        let mut sent = self.fetch(spec, part, Some(from), transfer).await?;
+        let mut sent = self.fetch(spec, part, from, transfer).await?;
         let mut stored = match (&sent.database, sent.block) {
             (Some(file), _) => {
                 let path = file.path();

@@ -1,21 +1,24 @@
-//! Counts the keys that a restore loses. It asks for no value, and gives up after a few seconds.
+//! Counts the keys and users that a restore loses. It gives up after a few seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fs::File;
 use std::io;
-use std::path::Path;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use runbook_model::data::{Gap, Kept, Stake};
-use runbook_model::forecast::{KeyCount, KeyLoss, RestoredBackup, largest_prefixes};
+use futures_util::future::join_all;
+use runbook_model::data::{Comparison, CopyId, DataCopy, Source, Stake, UserLoss};
+use runbook_model::forecast::{CountedCopy, KeyCount, KeyLoss, largest_prefixes};
+use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
-use runbook_model::stored::PROBE_PREFIX;
+use runbook_model::stored::{DiskReading, PROBE_PREFIX};
 use runbook_model::view::View;
-use runbook_snapshot::{KeyHistory, ReadAt};
+use runbook_run::world::SearchPlace;
+use runbook_snapshot::{KeyHistory, ReadAt, put_digest};
+use tokio::task::spawn_blocking;
 use tokio::time::timeout_at;
 
+use super::disk_files::text;
 use super::world::RealWorld;
 use crate::etcd::MemberKeys;
 
@@ -24,95 +27,233 @@ const LIMIT: Duration = Duration::from_secs(3);
 const EMERGENCY_LIMIT: Duration = Duration::from_secs(1);
 /// etcd may load the values of a page although it doesn't send them. This limits their bytes.
 const PAGE_BYTES: u64 = 16 << 20;
+/// Up to this size, the time goes into round trips, so a shorter limit or leaving out the values would
+/// save little.
+const SMALL_BYTES: u64 = 16 << 20;
+
+/// Live keys, each with the revision of its last put, and with that put's digest if it was read.
+type Listing = BTreeMap<Vec<u8>, (i64, Option<u32>)>;
+
+/// The count for one copy that is given up.
+struct Count<'a> {
+    world: &'a RealWorld,
+    plan: &'a Plan,
+    view: &'a View,
+    kept: &'a DataCopy<'a>,
+    copy: &'a DataCopy<'a>,
+    began: Instant,
+    /// How many keys the copy has, once that is known.
+    total: Option<u64>,
+}
 
 impl RealWorld {
-    /// None if the plan restores no snapshot, or if the snapshot has every write.
-    pub async fn count_lost_keys(&self, plan: &Plan, view: &View) -> Option<KeyCount> {
-        let backup = plan.forecast.backup.clone()?;
-        let stake = Stake::of(plan).filter(|stake| matches!(stake.kept, Kept::Snapshot { .. }))?;
-        let gaps = stake.gaps(view);
-        if gaps.is_empty() && backup.without_leases_s.is_none() {
-            return None;
-        }
-        let voters = view
-            .cluster
-            .serving()
-            .filter(|(_, status)| !status.is_learner);
-        let best = voters.max_by_key(|(host, status)| {
-            (
-                view.is_in_step(host),
-                status.revision,
-                status.leader != status.member_id,
-            )
-        });
-        let Some((host, status)) = best else {
-            let why = "no member answers".to_owned();
-            return (!gaps.is_empty()).then_some(KeyCount::Unknown { why, total: None });
+    /// Adds to the plan's forecast what each copy has that the restored data lacks.
+    pub async fn count_losses(&self, plan: &mut Plan, view: &View) {
+        let Some(stake) = Stake::of(plan) else { return };
+        let Some(kept) = stake.replacement(view) else {
+            return;
         };
-        let has_quorum = plan.quorum_before.holds();
-        let limit = if has_quorum { LIMIT } else { EMERGENCY_LIMIT };
-        let (deadline, mut total) = (Instant::now() + limit, None);
-        let count = async {
-            let api = MemberKeys::new(&self.members, &view.specs);
-            let failed = |error| format!("`{host}` doesn't list its keys: {error}");
-            let (keys, revision) = api.count(host, has_quorum).await.map_err(failed)?;
-            total = Some(keys);
-            let page = keys.saturating_mul(PAGE_BYTES) / status.db_size.unsigned_abs().max(1);
-            let live = api.mod_revisions(host, revision, page.clamp(16, 20_000).cast_signed());
-            self.compare_with_backup(live.await.map_err(failed)?, backup, deadline)
-                .await
-        };
-        let why = match timeout_at(deadline.into(), Box::pin(count)).await {
-            Ok(Ok(loss)) => {
-                let has_own_writes = |gap: &Gap| {
-                    gap.host.as_ref().is_some_and(|other| {
-                        let copies = view.held_data(host).zip(view.held_data(other));
-                        other != host
-                            && !view.is_replica(other)
-                            && copies.is_none_or(|(own, other)| !own.replaces(&other))
-                    })
-                };
-                let incomplete = if gaps.iter().any(has_own_writes) {
-                    Some(format!("only {host} was compared"))
-                } else {
-                    // In another history, the same revision may have written another value.
-                    let is_other = gaps
-                        .iter()
-                        .any(|gap| gap.is_other_history() || gap.is_unknown());
-                    is_other.then(|| "values weren't compared".to_owned())
-                };
-                return Some(KeyCount::Counted(KeyLoss { incomplete, ..loss }));
+        let (copies, began) = (stake.counted_copies(view), Instant::now());
+        let count = |copy| {
+            Count {
+                world: self,
+                plan,
+                view,
+                kept: &kept,
+                copy,
+                began,
+                total: None,
             }
-            Ok(Err(why)) if Instant::now() < deadline => why,
-            _ => format!("comparing the keys takes more than {} s", limit.as_secs()),
+            .run()
         };
-        Some(KeyCount::Unknown { why, total })
-    }
-
-    async fn compare_with_backup(
-        &self,
-        live: BTreeMap<Vec<u8>, i64>,
-        backup: RestoredBackup,
-        deadline: Instant,
-    ) -> Result<KeyLoss, String> {
-        let state = Arc::clone(&self.state);
-        let read = move || {
-            let plain = state
-                .snapshots
-                .open(Path::new(&backup.path), &state.settings.backup_keys)?;
-            let file = File::open(plain.path())?;
-            let history = KeyHistory::of_source(TimedFile { file, deadline })?;
-            compare(live, &history, backup.without_leases_s)
-        };
-        let read = tokio::task::spawn_blocking(read).await;
-        let read = read.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
-        read.map_err(|error| format!("the snapshot's keys can't be read: {error}"))
+        let counts = join_all(copies.iter().map(count)).await;
+        let forecast = &mut plan.forecast;
+        forecast.users = lost_users(&kept, &copies);
+        for (copy, keys) in copies.iter().zip(counts) {
+            if copy.host().is_some() && forecast.keys.is_none() {
+                forecast.keys = Some(keys);
+            } else {
+                let name = copy.source.to_string();
+                forecast.other_copies.push(CountedCopy { name, keys });
+            }
+        }
+        for (host, why) in stake.unread_disks(view) {
+            let (name, keys) = (format!("`{host}`"), KeyCount::Unknown { why, total: None });
+            forecast.other_copies.push(CountedCopy { name, keys });
+        }
     }
 }
 
-/// `live` has the revision of each key's last write.
+fn lost_users(kept: &DataCopy<'_>, copies: &[DataCopy<'_>]) -> UserLoss {
+    let mut loss = UserLoss::default();
+    // The count of keys names the copies that can't be read at all.
+    for copy in copies.iter().filter(|copy| copy.id.is_some()) {
+        match (&kept.database.users, &copy.database.users) {
+            (Some(own), Some(theirs)) => loss.add(own, theirs),
+            _ => loss.unread.extend([copy.source.to_string()]),
+        }
+    }
+    loss
+}
+
+impl Count<'_> {
+    fn is_small(&self) -> bool {
+        self.copy.database.size <= SMALL_BYTES
+    }
+
+    fn limit(&self) -> Duration {
+        if self.plan.quorum_before.holds() || self.is_small() {
+            LIMIT
+        } else {
+            EMERGENCY_LIMIT
+        }
+    }
+
+    fn deadline(&self) -> Instant {
+        self.began + self.limit()
+    }
+
+    async fn run(mut self) -> KeyCount {
+        let deadline = self.deadline();
+        let why = match timeout_at(deadline.into(), Box::pin(self.diff())).await {
+            Ok(Ok(loss)) => return KeyCount::Counted(loss),
+            Ok(Err(why)) if Instant::now() < deadline => why,
+            _ => format!(
+                "comparing the keys takes more than {} s",
+                self.limit().as_secs()
+            ),
+        };
+        KeyCount::Unknown {
+            why,
+            total: self.total,
+        }
+    }
+
+    async fn diff(&mut self) -> Result<KeyLoss, String> {
+        let (kept, copy) = (self.kept, self.copy);
+        let backup = self.plan.forecast.backup.as_ref();
+        let without_leases_s = backup.and_then(|backup| backup.without_leases_s);
+        if !kept.pending_writes.is_empty() {
+            return Err(format!(
+                "the log of {} has to be applied first",
+                kept.source
+            ));
+        }
+        let live = self.list().await?;
+        // In another history, the same revision may have written another value.
+        let lacks_values = live.values().any(|(_, digest)| digest.is_none())
+            && runbook_model::data::compare(copy, kept) != Comparison::Contains;
+        let incomplete = match copy.pending_writes.len() {
+            0 => lacks_values.then(|| "values weren't compared".to_owned()),
+            1 => Some(format!(
+                "1 more write is only in the log of {}",
+                copy.source
+            )),
+            count => Some(format!(
+                "{count} more writes are only in the log of {}",
+                copy.source
+            )),
+        };
+        let loss = self
+            .read(kept, move |saved| compare(live, saved, without_leases_s))
+            .await?;
+        Ok(KeyLoss { incomplete, ..loss })
+    }
+
+    async fn list(&mut self) -> Result<Listing, String> {
+        let host = match &self.copy.id {
+            Some(CopyId::Cluster) => self.view.best_replica(),
+            _ => self.copy.host().filter(|_| self.copy.is_serving),
+        };
+        // Without a leader, a login would wait in vain.
+        let can_log_in =
+            |host: &&HostName| self.copy.is_working || self.view.specs[*host].username.is_none();
+        if let Some(host) = host.filter(can_log_in)
+            && let Some(listing) = self.list_served(host).await
+        {
+            return Ok(listing);
+        }
+        self.read(self.copy, list_stored).await
+    }
+
+    /// None if the member refuses, as it does during a CORRUPT alarm.
+    async fn list_served(&mut self, host: &HostName) -> Option<Listing> {
+        let api = MemberKeys::new(&self.world.members, &self.view.specs);
+        let (keys, revision) = api
+            .count(
+                host,
+                self.plan.quorum_before.holds() && self.copy.is_working,
+            )
+            .await
+            .ok()?;
+        self.total = Some(keys);
+        let page = keys.saturating_mul(PAGE_BYTES) / self.copy.database.size.max(1);
+        let page = page.clamp(16, 20_000).cast_signed();
+        api.mod_revisions(host, revision, page, self.is_small())
+            .await
+            .ok()
+    }
+
+    /// Fetches a copy's database, and reads it until the deadline.
+    async fn read<T: Send + 'static>(
+        &self,
+        copy: &DataCopy<'_>,
+        read: impl FnOnce(&KeyHistory) -> Result<T, Box<dyn Error + Send + Sync>> + Send + 'static,
+    ) -> Result<T, String> {
+        let (name, deadline) = (copy.source, self.deadline());
+        let size = match name {
+            Source::Backup(backup) => backup.size,
+            _ => copy.database.size,
+        };
+        if size > DiskReading::QUICK_BYTES && name != Source::Snapshot {
+            return Err(format!(
+                "fetching {} would take too long",
+                runbook_model::units::bytes(size)
+            ));
+        }
+        let place = match (
+            copy.id
+                .as_ref()
+                .and_then(|id| SearchPlace::from_id(id, self.view)),
+            name,
+        ) {
+            (Some(SearchPlace::Member(spec)), _) if !copy.is_working => SearchPlace::Disk(spec),
+            (Some(place), _) => place,
+            (None, Source::Backup(backup)) => SearchPlace::File(backup.path.clone()),
+            (None, _) => return Err(format!("the database of {name} is damaged or missing")),
+        };
+        let file = self.world.fetch_database(&place).await?;
+        let read = spawn_blocking(move || {
+            let history = KeyHistory::of_source(TimedFile { file, deadline }).map_err(text)?;
+            let result = read(&history).map_err(text)?;
+            history
+                .damage()
+                .map_or(Ok(result), |damage| Err(text(damage)))
+        });
+        let read = read
+            .await
+            .unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+        read.map_err(|error| format!("the keys of {name} can't be read: {error}"))
+    }
+}
+
+fn list_stored(history: &KeyHistory) -> Result<Listing, Box<dyn Error + Send + Sync>> {
+    let mut live = Listing::new();
+    history.for_each(history.revision(), |event| {
+        if event.put.is_some() {
+            live.insert(
+                event.key.to_vec(),
+                (event.revision, Some(put_digest(event.key, event.value))),
+            );
+        } else {
+            live.remove(event.key);
+        }
+    })?;
+    Ok(live)
+}
+
 fn compare(
-    mut live: BTreeMap<Vec<u8>, i64>,
+    mut live: Listing,
     saved: &KeyHistory,
     without_leases_s: Option<u64>,
 ) -> Result<KeyLoss, Box<dyn Error + Send + Sync>> {
@@ -133,13 +274,15 @@ fn compare(
         let Some(put) = summary.live() else { continue };
         match (live.remove(&*summary.key), removed.contains(&put.lease)) {
             (Some(_), true) => loss.leased += 1,
-            (Some(revision), false) => loss.changed += u64::from(revision != put.mod_revision),
+            (Some((revision, digest)), false) => {
+                let is_same = revision == put.mod_revision
+                    && (digest.is_none()
+                        || digest == Some(put_digest(&summary.key, &saved.value(put)?)));
+                loss.changed += u64::from(!is_same);
+            }
             (None, false) => loss.deleted += 1,
             (None, true) => {}
         }
-    }
-    if let Some(damage) = saved.damage() {
-        return Err(damage.to_string().into());
     }
     loss.new = live.len() as u64;
     loss.prefixes = largest_prefixes(live.keys().map(Vec::as_slice));

@@ -17,6 +17,7 @@
 //! | `pod_member` | queries a member in a pod |
 //! | `disk`, `disk_blocks`, `disk_files` | read a member's database and log |
 //! | `lost_keys` | counts the keys that a restore loses |
+//! | `whole_databases` | fetches databases, and compares all of their keys |
 //! | `salvage` | lets etcd apply a log to a database |
 //! | `observe`, `snapshot`, `verified_files` | probes of hosts, members and snapshot files |
 
@@ -51,6 +52,7 @@ mod snapshot;
 mod source_cluster;
 mod upload;
 mod verified_files;
+mod whole_databases;
 mod world;
 
 pub use lock::{BrokenLock, LockTarget};

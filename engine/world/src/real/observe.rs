@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use runbook_backups::{describe_file, leases_in_file, search_file};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
+use runbook_model::data::KeyEvidence;
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
@@ -16,7 +17,7 @@ use runbook_model::program::TIME_LIMIT_S;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_model::vitals::Sample;
-use runbook_run::world::{KeptHistory, KeptRun, Observe, SearchPlace};
+use runbook_run::world::{DatabasePair, KeptHistory, KeptRun, Observe, SearchPlace};
 
 use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
@@ -96,7 +97,7 @@ impl Observe for RealWorld {
                 .databases
                 .lock()
                 .await
-                .insert(spec.host.clone(), file);
+                .insert((spec.host.clone(), spec.data_dir.clone()), Arc::new(file));
         }
         Ok(stored)
     }
@@ -113,7 +114,7 @@ impl Observe for RealWorld {
         match place {
             SearchPlace::Member(spec) => Box::pin(self.members.search(spec, &search.writes)).await,
             SearchPlace::Disk(spec) => {
-                let file = self.state.databases.lock().await.remove(&spec.host)?;
+                let file = self.fetched_database(spec).await?;
                 let found = tokio::task::spawn_blocking(move || search_file(&file.path(), &search));
                 found.await.ok()?
             }
@@ -122,6 +123,10 @@ impl Observe for RealWorld {
                     .await
             }
         }
+    }
+
+    async fn compare_databases(&self, pairs: &[DatabasePair]) -> Vec<Result<KeyEvidence, String>> {
+        Box::pin(self.compare_pairs(pairs)).await
     }
 
     fn client_not_after(&self, spec: &MemberSpec) -> Option<i64> {

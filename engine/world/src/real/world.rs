@@ -52,7 +52,7 @@ pub(super) struct RealWorldState {
     /// The members that last answered nothing because they had no leader.
     pub leaderless: Mutex<BTreeSet<HostName>>,
     /// The sound databases that were read from disks and not searched yet.
-    pub databases: Mutex<BTreeMap<HostName, TemporaryFile>>,
+    pub databases: Mutex<BTreeMap<(HostName, String), Arc<TemporaryFile>>>,
     /// The tools as they were when this command started.
     saved_tools: BTreeMap<HostName, KnownTools>,
 }

@@ -41,6 +41,7 @@ fn origin(run: &str) -> DataDirOrigin {
         token: "t'1".into(),
         cluster_id: "cd".into(),
         revision: 7,
+        given_up: None,
     }
 }
 

@@ -96,6 +96,7 @@ impl MemberCopy {
                     token: TOKEN.into(),
                     cluster_id: String::new(),
                     revision: 0,
+                    given_up: None,
                 },
             },
         ]

@@ -316,6 +316,10 @@ impl Case {
         for host in &self.lost {
             view::make_unreachable(&mut view, host);
         }
+        // All members of a case have the same history.
+        for pair in view.unproven_pairs(needs.compared_bytes).into_keys() {
+            view.compared.insert(pair, Ok(Default::default()));
+        }
         view
     }
 }

@@ -271,6 +271,7 @@ impl SimulatedCluster {
                 token: token.to_owned(),
                 cluster_id: String::new(),
                 revision: 0,
+                given_up: None,
             },
         };
         match self.order(i, restore) {

@@ -1,0 +1,102 @@
+//! Gets the whole database of any copy onto this machine, and compares all keys of two of them.
+
+use std::fs::File;
+use std::sync::Arc;
+
+use runbook_backups::compare_histories;
+use runbook_model::data::KeyEvidence;
+use runbook_model::host::MemberSpec;
+use runbook_run::world::{DatabasePair, SearchPlace};
+use runbook_snapshot::KeyHistory;
+use tokio::task::spawn_blocking;
+
+use super::disk_files::text;
+use super::world::RealWorld;
+use crate::program::DatabasePart;
+
+/// The databases that one comparison after another has needed.
+type Opened = Vec<(SearchPlace, Result<Arc<KeyHistory>, String>)>;
+
+impl RealWorld {
+    /// The file isn't verified. A temporary one lasts until it is closed.
+    pub(super) async fn fetch_database(&self, place: &SearchPlace) -> Result<File, String> {
+        match place {
+            SearchPlace::Member(spec) => match Box::pin(self.temporary_snapshot(spec)).await {
+                Ok(file) => file.reopen().map_err(text),
+                // Without quorum, no one can log in.
+                Err(_) => self.fetch_from_disk(spec).await,
+            },
+            SearchPlace::Disk(spec) => self.fetch_from_disk(spec).await,
+            SearchPlace::File(path) => {
+                let file = self
+                    .with_snapshot(path, |plain| File::open(plain).ok())
+                    .await;
+                file.ok_or_else(|| {
+                    "it can't be read or decrypted; `runbook backups verify` says why".to_owned()
+                })
+            }
+        }
+    }
+
+    async fn fetch_from_disk(&self, spec: &MemberSpec) -> Result<File, String> {
+        if let Some(file) = self.fetched_database(spec).await {
+            return file.reopen().map_err(text);
+        }
+        let sent = self
+            .fetch(spec, DatabasePart::Whole, None, self.transfer())
+            .await?;
+        let file = sent
+            .database
+            .ok_or(format!("`{}` has no database", spec.host))?;
+        file.reopen().map_err(text)
+    }
+
+    /// The database that was fetched when the member's disk was read.
+    pub(super) async fn fetched_database(
+        &self,
+        spec: &MemberSpec,
+    ) -> Option<Arc<runbook_backups::TemporaryFile>> {
+        let place = (spec.host.clone(), spec.data_dir.clone());
+        self.state.databases.lock().await.get(&place).cloned()
+    }
+
+    /// One pair at a time, which limits the memory.
+    pub(super) async fn compare_pairs(
+        &self,
+        pairs: &[DatabasePair],
+    ) -> Vec<Result<KeyEvidence, String>> {
+        let (mut opened, mut results) = (Opened::new(), Vec::new());
+        for pair in pairs {
+            results.push(self.compare_pair(pair, &mut opened).await);
+        }
+        self.state.databases.lock().await.clear();
+        results
+    }
+
+    async fn compare_pair(
+        &self,
+        pair: &DatabasePair,
+        opened: &mut Opened,
+    ) -> Result<KeyEvidence, String> {
+        let earlier = self.open_once(&pair.earlier, opened).await?;
+        let later = self.open_once(&pair.later, opened).await?;
+        let revision = pair.revision;
+        spawn_blocking(move || compare_histories(&later, &earlier, revision))
+            .await
+            .map_err(text)?
+    }
+
+    async fn open_once(
+        &self,
+        place: &SearchPlace,
+        opened: &mut Opened,
+    ) -> Result<Arc<KeyHistory>, String> {
+        if let Some((_, history)) = opened.iter().find(|(known, _)| known == place) {
+            return history.clone();
+        }
+        let file = self.fetch_database(place).await;
+        let history = file.and_then(|file| KeyHistory::of_source(file).map(Arc::new).map_err(text));
+        opened.push((place.clone(), history.clone()));
+        history
+    }
+}

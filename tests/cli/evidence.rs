@@ -1,0 +1,107 @@
+//! Comparisons of real copies whose revisions mislead, and what plans count. etcd itself says which
+//! keys are left.
+
+use std::fs;
+
+use crate::data::{count, deployed, ends_with, file, put, start_empty};
+use crate::local_cluster::LocalCluster;
+
+const OVER_LIVE: &str = "--override restore-over-live --reason test";
+
+/// Overwrites one key, and removes the history. Defragmenting writes everything to the disks.
+fn churn(cluster: &LocalCluster, times: usize) {
+    (0..times).for_each(|_| put(cluster, "heartbeat", 1));
+    let answer = cluster.etcdctl(&["get", "heartbeat0", "-w", "json"]);
+    let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
+    cluster.etcdctl(&[
+        "compact",
+        "--physical",
+        &answer["header"]["revision"].to_string(),
+    ]);
+    cluster.etcdctl(&["defrag"]);
+}
+
+#[track_caller]
+fn assert_has(text: &str, part: &str) {
+    assert!(text.contains(part), "no `{part}` in: {text}");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn keys_show_the_history_after_a_compaction() {
+    for is_emptied in [false, true] {
+        let cluster = deployed(1, "");
+        put(&cluster, "old", 3);
+        churn(&cluster, 2);
+        ends_with(0, &cluster, "exec backup");
+        if is_emptied {
+            start_empty(&cluster, &[1]);
+        }
+        churn(&cluster, 15);
+        cluster.kill(1);
+        fs::remove_dir_all(file(&cluster, 1, "wal")).unwrap();
+        if is_emptied {
+            assert_has(
+                &ends_with(3, &cluster, "repair --yes"),
+                "1 key differed at revision",
+            );
+        } else {
+            ends_with(0, &cluster, "repair --yes");
+            assert_eq!(count(&cluster, "old"), 3);
+        }
+    }
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_plan_counts_the_keys_of_a_cluster_behind_its_backup() {
+    let cluster = deployed(1, "");
+    put(&cluster, "old", 9);
+    ends_with(0, &cluster, "exec backup");
+    start_empty(&cluster, &[1]);
+    put(&cluster, "new", 2);
+    assert_has(
+        &ends_with(0, &cluster, &format!("plan restore {OVER_LIVE}")),
+        "Loses 2 new keys",
+    );
+    cluster.etcdctl(&["defrag"]);
+    cluster.kill(1);
+    assert_has(&ends_with(0, &cluster, "plan restore"), "Loses 2 new keys");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_restore_names_a_newer_backup_and_is_not_asked_about_it_again() {
+    let cluster = deployed(1, "");
+    put(&cluster, "old", 2);
+    ends_with(0, &cluster, "exec backup -e to=old.db");
+    put(&cluster, "new", 4);
+    ends_with(0, &cluster, "exec backup");
+    cluster.kill(1);
+    fs::remove_dir_all(file(&cluster, 1, "")).unwrap();
+    let text = ends_with(0, &cluster, "exec restore -e snapshot=old.db --yes");
+    assert_has(&text, "Loses compared with the backup 20");
+    assert_has(&text, ": 4 new keys");
+    cluster.kill(1);
+    ends_with(0, &cluster, "exec recover-majority --yes");
+    assert_eq!((count(&cluster, "old"), count(&cluster, "new")), (2, 0));
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn users_and_authentication_are_data() {
+    let cluster = deployed(1, "");
+    put(&cluster, "old", 2);
+    cluster.etcdctl(&["user", "add", "root:example"]);
+    cluster.etcdctl(&["user", "grant-role", "root", "root"]);
+    ends_with(0, &cluster, "exec backup");
+    cluster.etcdctl(&["user", "add", "alice:example"]);
+    cluster.etcdctl(&["defrag"]);
+    let text = ends_with(0, &cluster, &format!("plan restore {OVER_LIVE}"));
+    assert_has(&text, "Loses any write after this plan; 1 user (alice)");
+    cluster.etcdctl(&["auth", "enable"]);
+    cluster.kill(1);
+    let text = ends_with(0, &cluster, "plan restore");
+    assert_has(&text, "with 2 keys; turns authentication off");
+    assert_has(&text, "This turns authentication off.");
+}
