@@ -4,6 +4,7 @@
 
 mod advice;
 mod ansible;
+mod archives;
 mod backups;
 mod bad_input;
 mod capacity;

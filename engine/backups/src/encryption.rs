@@ -52,11 +52,11 @@ pub(crate) fn is_encrypted(start: &[u8]) -> bool {
 }
 
 /// Decrypts a file with the private key in `keys`. `path` is for messages.
-pub(crate) fn decrypt(
-    file: impl Read + 'static,
+pub(crate) fn decrypt<'a>(
+    file: impl Read + 'a,
     path: &Path,
     keys: &BackupKeys,
-) -> Result<Box<dyn Read>, BackupError> {
+) -> Result<Box<dyn Read + 'a>, BackupError> {
     let Some(identity) = &keys.identity else {
         return Err(BackupError::Encrypted(path.to_owned()));
     };

@@ -8,6 +8,8 @@ use runbook_model::units::bytes;
 
 use crate::backup::{Doubt, Unusable};
 use crate::protection::Unread;
+use crate::search::SearchError;
+use crate::temporary_file::temporary_dir;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -23,6 +25,12 @@ pub enum BackupError {
         dir: PathBuf,
         source: io::Error,
     },
+    #[error(transparent)]
+    Search(#[from] SearchError),
+    #[error("cannot read `{}`: {source}", path.display())]
+    Source { path: PathBuf, source: io::Error },
+    #[error("`{}` names a file on a host, and there is no inventory to reach it with", .0.display())]
+    OnHost(PathBuf),
     /// A bucket's server refused something, or can't be reached.
     #[error("cannot {doing} `{}`: {why}", url.display())]
     Bucket {
@@ -137,6 +145,20 @@ impl BackupError {
         }
     }
 
+    pub(crate) fn source(path: &Path, source: io::Error) -> Self {
+        let path = path.to_owned();
+        Self::Source { path, source }
+    }
+
+    pub(crate) fn unpack(path: &Path, error: io::Error) -> Self {
+        let (path, dir) = (path.to_owned(), temporary_dir());
+        Self::within(error, |source| Self::Unpack { path, dir, source })
+    }
+
+    pub(crate) fn is_missing_object(&self) -> bool {
+        matches!(self, Self::Bucket { code: Some(code), .. } if code == "NoSuchKey" || code == "BlobNotFound")
+    }
+
     pub(crate) fn unusable(id: &str, why: String) -> Self {
         Self::Unusable(Unusable::new(id, why))
     }
@@ -182,6 +204,13 @@ impl BackupError {
             Self::Bucket { help, .. }
             | Self::NoCredentials { help, .. }
             | Self::InvalidSetting { help, .. } => help,
+            Self::Search(error) => error.help(),
+            Self::Source { .. } => {
+                "check the path and its permissions; on a host, `--become` reads it as root"
+            }
+            Self::OnHost(_) => {
+                "copy it to this machine, or use it with `-i` in `runbook keys` or as `-e snapshot=` of a restore"
+            }
             Self::InvalidUrl(_) => {
                 "write it as `s3://bucket/path`, `gs://bucket/path` or `az://container/path`"
             }

@@ -6,7 +6,7 @@
 //! - [`Wanted`] says which backup a run needs: a new one, the latest, or the last one before a time.
 //! - [`BackupKeys`] encrypt and sign backups, and decide which ones can be read and trusted.
 //! - [`PlainSnapshot`] is a snapshot as etcd reads it, wherever the file is, and whether it's
-//!   encrypted, compressed or neither.
+//!   encrypted, compressed or in an archive.
 //! - [`KeepRules`] decide which backups [`Backups::prune`] removes.
 //!
 //! The manifest is written last: a backup without one doesn't exist. No backup is ever
@@ -23,6 +23,7 @@ mod bucket_settings;
 mod chain;
 mod checkout;
 mod choice;
+mod content;
 mod database;
 mod directory;
 mod download;
@@ -45,6 +46,7 @@ mod plain_snapshot;
 mod protection;
 mod provider;
 mod run_backup;
+mod search;
 mod secrets;
 mod signature;
 mod store;
@@ -73,6 +75,7 @@ pub use plain_snapshot::{PlainSnapshot, verify_hashed, verify_snapshot};
 pub use protection::Unread;
 pub use run_backup::RunBackup;
 pub use runbook_model::backup_name::Wanted;
+pub use search::{Candidate, FileTree, MAX_TREE_FILES, SearchError, TREE_BLOCK_SIZE, TreeFile};
 pub use secrets::{SealedSecrets, SecretFiles};
 pub use store::{Store, is_url};
 pub use temporary_file::{TemporaryFile, free_bytes};

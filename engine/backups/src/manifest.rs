@@ -147,6 +147,8 @@ impl Manifest {
 
     /// The manifest of a file, which may be in a store.
     pub fn of(snapshot: &Path, keys: &BackupKeys) -> Option<Self> {
+        let found = keys.memory.searched(snapshot).and_then(Result::ok);
+        let snapshot = found.as_ref().map_or(snapshot, |found| found.origin());
         let in_store = match RunBackup::parse(snapshot) {
             Some(of_run) => Some(of_run.find(keys).ok()?),
             None => Backup::of_file(snapshot, keys).ok()?,

@@ -2,20 +2,23 @@
 //! backups, and a manifest never changes.
 
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::backup::Backup;
 use crate::download::LastDownload;
 use crate::error::BackupError;
+use crate::plain_snapshot::PlainSnapshot;
+use crate::search::SearchError;
 use crate::store::Store;
 
-/// Each cluster has its own. The default only remembers the last download.
+/// Each cluster has its own. The default only remembers searches and the last download.
 /// Clones share what they remember.
 #[derive(Clone, Debug, Default)]
 pub struct Memory {
     known: Option<Arc<Mutex<Known>>>,
     pub(crate) download: LastDownload,
+    searches: Arc<Mutex<HashMap<PathBuf, Result<PlainSnapshot, SearchError>>>>,
 }
 
 #[derive(Debug, Default)]
@@ -32,6 +35,29 @@ impl Memory {
             known: Some(Arc::default()),
             ..Self::default()
         }
+    }
+
+    /// What was found at this path, if it is a directory, an archive or a path on a host. One command
+    /// always gets the same snapshot, even if another one is added meanwhile.
+    pub fn searched(&self, path: &Path) -> Option<Result<PlainSnapshot, SearchError>> {
+        let searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        searches.get(path).cloned()
+    }
+
+    pub(crate) fn search(
+        &self,
+        path: &Path,
+        search: impl FnOnce() -> Result<PlainSnapshot, BackupError>,
+    ) -> Result<PlainSnapshot, BackupError> {
+        if let Some(known) = self.searched(path) {
+            return Ok(known?);
+        }
+        let found = match search() {
+            Err(BackupError::Search(error)) => Err(error),
+            other => Ok(other?),
+        };
+        let mut searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(searches.entry(path.to_owned()).or_insert(found).clone()?)
     }
 
     fn known(&self, store: &Store) -> Option<MutexGuard<'_, Known>> {

@@ -1,46 +1,8 @@
-//! Compressed files. They are recognized by their content, not by their names.
+//! Compresses backups and uploads.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 
-use flate2::bufread::{DeflateDecoder, MultiGzDecoder};
 use flate2::write::GzEncoder;
-
-const GZIP: &[u8] = &[0x1f, 0x8b];
-const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
-const ZIP: &[u8] = b"PK\x03\x04";
-
-pub(crate) fn is_packed(start: &[u8]) -> bool {
-    [GZIP, ZSTD, ZIP].iter().any(|mark| start.starts_with(mark))
-}
-
-/// Returns the content, whether it's compressed or not.
-pub(crate) fn unpack(mut packed: Box<dyn BufRead>) -> io::Result<Box<dyn Read>> {
-    Ok(match packed.fill_buf()? {
-        start if start.starts_with(GZIP) => Box::new(MultiGzDecoder::new(packed)),
-        start if start.starts_with(ZSTD) => Box::new(zstd::Decoder::with_buffer(packed)?),
-        start if start.starts_with(ZIP) => {
-            skip_zip_header(&mut packed)?;
-            Box::new(DeflateDecoder::new(packed))
-        }
-        _ => packed,
-    })
-}
-
-/// K3s puts a snapshot into a zip file of its own. What follows the file's content isn't needed:
-/// snapshots have their own hash.
-fn skip_zip_header(packed: &mut impl BufRead) -> io::Result<()> {
-    let mut header = [0; 30];
-    packed.read_exact(&mut header)?;
-    let number = |at: usize| u16::from_le_bytes([header[at], header[at + 1]]);
-    if number(8) != 8 {
-        return Err(io::Error::other(
-            "only compressed files in zip files can be read",
-        ));
-    }
-    let names = u64::from(number(26)) + u64::from(number(28));
-    io::copy(&mut packed.take(names), &mut io::sink())?;
-    Ok(())
-}
 
 /// Bytes that one thread compresses at a time.
 const JOB_SIZE: u32 = 2 << 20;

@@ -1,74 +1,145 @@
 //! Snapshot files as etcd reads them.
 
-use std::cell::RefCell;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
 
-use runbook_snapshot::{
-    Allow, StreamDigest, VerifiedSnapshot, VerifyError, declared_size, verify_with_progress,
-};
+use runbook_model::backup_name::HostPath;
+use runbook_snapshot::{Allow, StreamDigest, VerifiedSnapshot, VerifyError, verify_with_progress};
 use runbook_text::activity::Activity;
 use sha2::{Digest as _, Sha256};
 
 use crate::backup::Backup;
+use crate::content::{Content, Kind, read_head};
 use crate::download::open_url;
-use crate::encryption::{decrypt, is_encrypted};
 use crate::error::BackupError;
-use crate::hashing_copy::copy_hashed;
 use crate::keys::BackupKeys;
-use crate::packing::{is_packed, unpack};
 use crate::run_backup::RunBackup;
+use crate::search::{FileTree, LocalTree, Search, SearchError};
 use crate::store::is_url;
-use crate::temporary_file::{TemporaryFile, temporary_dir};
-
-/// Enough for both meta pages, which say how large the database is.
-const HEAD_SIZE: u64 = 256 << 10;
-/// A file may be twice as large as its database and this much more: etcd allocates ahead.
-const SLACK: u64 = 64 << 20;
-const BUFFER_SIZE: usize = 1 << 20;
+use crate::temporary_file::TemporaryFile;
 
 /// A snapshot file of this machine that is neither encrypted nor compressed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct PlainSnapshot {
     path: PathBuf,
+    origin: PathBuf,
     /// If it was downloaded or unpacked.
-    copy: Option<(TemporaryFile, StreamDigest)>,
+    copy: Option<Arc<(TemporaryFile, StreamDigest)>>,
 }
 
 impl PlainSnapshot {
     /// Downloads the file if it's a URL, and decrypts and unpacks it if necessary. The path may also
-    /// be that of a [`RunBackup`]. Backups are compared with their signed manifests, if signatures are
-    /// required.
+    /// be that of a [`RunBackup`], a directory, an archive, or a file in an archive. Backups are
+    /// compared with their signed manifests, if signatures are required.
     ///
     /// # Errors
     /// If the file can't be read, decrypted or unpacked, or there is no space for the copy.
     pub fn open(path: &Path, keys: &BackupKeys) -> Result<Self, BackupError> {
-        let (path, signed) = locate(path, keys)?;
-        // A signed file in the store could be replaced after it was compared.
-        let needs_copy = signed.is_some() || is_url(&path);
-        // What reads the snapshot reports missing files and other things.
-        if !needs_copy && (!path.is_file() || is_plain(&path)?) {
-            return Ok(Self { path, copy: None });
+        if let Some(found) = keys.memory.searched(path) {
+            return Ok(found?);
         }
-        let mut copy = TemporaryFile::create()?;
-        let digest = read_stored(&path, signed.as_ref(), keys, Some(&mut copy))?;
-        Ok(Self {
-            path: copy.path(),
-            copy: Some((copy, digest)),
+        if path.to_str().and_then(HostPath::parse).is_some() && !path.exists() {
+            return Err(BackupError::OnHost(path.to_owned()));
+        }
+        if path.is_dir() || path.ancestors().skip(1).any(Path::is_file) {
+            return Self::find_here(path, keys);
+        }
+        let (path, signed) = locate(path, keys)?;
+        // A signed file in the store could be replaced after it was compared, so it's always copied.
+        if let Some(backup) = &signed {
+            return read_stored(&path, Some(backup), keys, |content| {
+                Self::copy(content, &path)
+            });
+        }
+        if !is_url(&path) {
+            let kind = kind_of_file(&path)?;
+            if kind == Kind::Zip {
+                return Self::find_here(&path, keys);
+            }
+            // What reads the snapshot reports missing files and other things.
+            if !kind.is_packed() {
+                return Ok(Self {
+                    origin: path.clone(),
+                    path,
+                    copy: None,
+                });
+            }
+        }
+        let (file, (stored, size)) = open_holder(&path, keys)?;
+        let content = Content::decode(stored, file, keys)?;
+        if file == path && !content.kind.is_packed() {
+            return Self::copy(content, file);
+        }
+        keys.memory.search(&path, || {
+            Search::new(&path, keys).in_archive(file, size, content)
         })
     }
 
-    /// The SHA-256 of what [`Self::open`] would give, in hex. It needs no space.
+    /// Finds the snapshot among another machine's files. Afterwards, [`Self::open`] knows the path.
+    ///
+    /// # Errors
+    /// If the path can't be read, or doesn't lead to exactly one snapshot.
+    pub fn find(
+        path: &Path,
+        tree: &Arc<dyn FileTree>,
+        keys: &BackupKeys,
+    ) -> Result<Self, BackupError> {
+        keys.memory
+            .search(path, || Search::new(path, keys).in_tree(tree))
+    }
+
+    fn find_here(path: &Path, keys: &BackupKeys) -> Result<Self, BackupError> {
+        keys.memory.search(path, || {
+            let found = Search::new(path, keys).in_tree(&(Arc::new(LocalTree) as _))?;
+            // Naming a backup's directory must not skip the check of its signature.
+            if found.origin.is_file() && locate(&found.origin, keys)?.1.is_some() {
+                return Self::open(&found.origin, keys);
+            }
+            Ok(found)
+        })
+    }
+
+    pub(crate) fn copy(content: Content<'_>, origin: &Path) -> Result<Self, BackupError> {
+        let mut file = TemporaryFile::create()?;
+        let digest = content.copy_into(Some(&mut file), origin)?;
+        Ok(Self {
+            path: file.path(),
+            origin: origin.to_owned(),
+            copy: Some(Arc::new((file, digest))),
+        })
+    }
+
+    /// The SHA-256 of a backup's snapshot, in hex. It needs no space.
     ///
     /// # Errors
     /// If the file can't be read, decrypted or unpacked.
     pub fn sha256_of(path: &Path, keys: &BackupKeys) -> Result<String, BackupError> {
         let (path, signed) = locate(path, keys)?;
-        Ok(hex::encode(
-            read_stored(&path, signed.as_ref(), keys, None)?.sha256(),
-        ))
+        let digest = read_stored(&path, signed.as_ref(), keys, |content| {
+            content.copy_into(None, &path)
+        })?;
+        Ok(hex::encode(digest.sha256()))
+    }
+
+    /// Completes "it is ...", if the file is known to be something other than a snapshot.
+    pub fn other_format(&self) -> Option<&'static str> {
+        kind_of_file(&self.path).ok()?.other_format()
+    }
+
+    /// # Errors
+    /// If it has an [other format](Self::other_format).
+    pub fn check_format(&self) -> Result<(), BackupError> {
+        let path = self.origin.clone();
+        self.other_format().map_or(Ok(()), |what| {
+            Err(SearchError::OtherFormat { path, what }.into())
+        })
+    }
+
+    /// The whole path of the file that was read, also within a directory or an archive.
+    pub fn origin(&self) -> &Path {
+        &self.origin
     }
 
     /// # Errors
@@ -82,7 +153,7 @@ impl PlainSnapshot {
             &self.path,
             expected,
             allow,
-            self.copy.as_ref().map(|(_, digest)| digest),
+            self.copy.as_deref().map(|(_, digest)| digest),
         )
     }
 
@@ -147,101 +218,76 @@ fn locate(path: &Path, keys: &BackupKeys) -> Result<(PathBuf, Option<Backup>), B
     Ok((path, signed))
 }
 
-fn read_stored(
+fn read_stored<T>(
     path: &Path,
     signed: Option<&Backup>,
     keys: &BackupKeys,
-    copy: Option<&mut TemporaryFile>,
-) -> Result<StreamDigest, BackupError> {
-    let (stored, size) = open_stored(path, keys)?;
-    let stored = Activity::start("unpacking the snapshot", size).watch(stored);
+    read: impl FnOnce(Content<'_>) -> Result<T, BackupError>,
+) -> Result<T, BackupError> {
+    let (stored, _) = open_stored(path, keys)?;
     let Some(backup) = signed else {
-        return unpack_into(copy, stored, path, keys);
+        return read(Content::decode(stored, path, keys)?);
     };
-    let mut stored = Hashed(Rc::new(RefCell::new((Box::new(stored), Sha256::new()))));
-    let digest = unpack_into(copy, stored.clone(), path, keys);
+    let mut stored = Hashed(stored, Sha256::new());
+    let result = Content::decode(&mut stored, path, keys).and_then(read);
     // A change to the file is the better explanation for whatever else went wrong.
     io::copy(&mut stored, &mut io::sink())
         .map_err(|error| BackupError::within(error, |e| BackupError::file("read", path, e)))?;
-    backup.compare(&hex::encode(stored.0.borrow().1.clone().finalize()))?;
-    digest
+    backup.compare(&hex::encode(stored.1.finalize()))?;
+    result
 }
 
-fn is_plain(path: &Path) -> Result<bool, BackupError> {
-    let mut start = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(256).read_to_end(&mut start));
-    read.map_err(|error| BackupError::file("read", path, error))?;
-    Ok(!is_encrypted(&start) && !is_packed(&start))
-}
-
-/// The content of a file or a URL, and its size.
-fn open_stored(path: &Path, keys: &BackupKeys) -> Result<(Box<dyn Read>, u64), BackupError> {
-    if is_url(path) {
-        return open_url(path, &keys.memory.download);
+fn kind_of_file(path: &Path) -> Result<Kind, BackupError> {
+    if !path.is_file() {
+        return Ok(Kind::Unknown);
     }
-    let opened = File::open(path).and_then(|file| Ok((file.metadata()?.len(), file)));
-    let (size, file) = opened.map_err(|error| BackupError::file("read", path, error))?;
-    Ok((Box::new(file), size))
+    let head = File::open(path).and_then(read_head);
+    Ok(Kind::from_head(
+        &head.map_err(|error| BackupError::file("read", path, error))?,
+    ))
 }
 
-/// Looks at the start first: a small file can unpack to any size.
-fn unpack_into(
-    copy: Option<&mut TemporaryFile>,
-    mut stored: impl Read + 'static,
-    path: &Path,
-    keys: &BackupKeys,
-) -> Result<StreamDigest, BackupError> {
-    let failed = |error| {
-        BackupError::within(error, |source| BackupError::Unpack {
-            path: path.to_owned(),
-            dir: temporary_dir(),
-            source,
-        })
+/// The bytes of a file or an object, and their number.
+type Stored = (Box<dyn Read>, u64);
+
+fn open_stored(path: &Path, keys: &BackupKeys) -> Result<Stored, BackupError> {
+    let (stream, size): Stored = if is_url(path) {
+        open_url(path, &keys.memory.download)?
+    } else {
+        let opened = File::open(path).and_then(|file| Ok((file.metadata()?.len(), file)));
+        let (size, file) = opened.map_err(|error| BackupError::file("read", path, error))?;
+        (Box::new(file), size)
     };
-    let start = head(&mut stored).map_err(failed)?;
-    let is_encrypted = is_encrypted(&start);
-    let stored = BufReader::with_capacity(BUFFER_SIZE, io::Cursor::new(start).chain(stored));
-    let packed: Box<dyn BufRead> = match is_encrypted {
-        true => Box::new(BufReader::new(decrypt(stored, path, keys)?)),
-        false => Box::new(stored),
-    };
-    let mut content = unpack(packed).map_err(failed)?;
-    let start = head(&mut content).map_err(failed)?;
-    let declared = declared_size(&start).unwrap_or(0);
-    let limit = declared.saturating_mul(2).saturating_add(SLACK);
-    let content = start.as_slice().chain(content).take(limit);
-    let copied = match copy {
-        Some(copy) => {
-            copy.check_room(declared)?;
-            copy_hashed(content, copy.file())
+    Ok((
+        Box::new(Activity::start("unpacking the snapshot", size).watch(stream)),
+        size,
+    ))
+}
+
+/// Opens the path itself, or else the archive in a bucket that it continues into.
+fn open_holder<'a>(path: &'a Path, keys: &BackupKeys) -> Result<(&'a Path, Stored), BackupError> {
+    match open_stored(path, keys) {
+        Err(error) if error.is_missing_object() => {
+            // The first two components are the scheme and the bucket.
+            let mut objects = path
+                .ancestors()
+                .skip(1)
+                .filter(|url| url.components().count() > 2);
+            objects
+                .find_map(|url| Some((url, open_stored(url, keys).ok()?)))
+                .ok_or(error)
         }
-        None => copy_hashed(content, io::sink()),
-    };
-    let (size, digest) = copied.map_err(failed)?;
-    match size < limit {
-        true => Ok(digest),
-        false => Err(BackupError::TooLarge {
-            path: path.to_owned(),
-            limit,
-        }),
+        opened => Ok((path, opened?)),
     }
 }
 
-fn head(stream: &mut impl Read) -> io::Result<Vec<u8>> {
-    let mut start = Vec::new();
-    stream.take(HEAD_SIZE).read_to_end(&mut start)?;
-    Ok(start)
-}
-
-/// Hashes what is read. Clones read from the same stream.
-#[derive(Clone)]
-struct Hashed(Rc<RefCell<(Box<dyn Read>, Sha256)>>);
+/// Hashes what is read.
+struct Hashed(Box<dyn Read>, Sha256);
 
 impl Read for Hashed {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let (stream, hash) = &mut *self.0.borrow_mut();
-        let count = stream.read(buffer)?;
-        hash.update(&buffer[..count]);
+        let count = self.0.read(buffer)?;
+        self.1.update(&buffer[..count]);
         Ok(count)
     }
 }

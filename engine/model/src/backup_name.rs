@@ -151,6 +151,30 @@ impl fmt::Display for EarlierRevision<'_> {
     }
 }
 
+/// A file or directory on a host, as scp names it: `etcd1:/backup/x.db`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HostPath<'a> {
+    /// A name or an address.
+    pub host: &'a str,
+    /// An absolute path.
+    pub path: &'a str,
+}
+
+impl<'a> HostPath<'a> {
+    /// None for URLs and local paths.
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let (start, path) = text.split_at(text.find('/')?);
+        let host = start.strip_suffix(':')?;
+        (!host.is_empty() && !path.starts_with("//")).then_some(Self { host, path })
+    }
+}
+
+impl fmt::Display for HostPath<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.path)
+    }
+}
+
 /// The protocols of buckets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BucketScheme {

@@ -7,7 +7,7 @@ use std::path::Path;
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::Parameter;
 use runbook_inventory::Problem;
-use runbook_model::backup_name::{EarlierRevision, Wanted, is_url};
+use runbook_model::backup_name::{EarlierRevision, HostPath, Wanted, is_url};
 use runbook_model::host::HostName;
 use runbook_model::keys::LIVE;
 use runbook_model::plan;
@@ -240,6 +240,12 @@ fn find_file(
             if word == LIVE && crate::walk::restores_keys(request.checked) =>
         {
             Value::Text(word)
+        }
+        (Type::Backup, Value::Text(path))
+            if HostPath::parse(&path)
+                .is_some_and(|at| !request.files.exists(&format!("{}:", at.host))) =>
+        {
+            Value::Text(path)
         }
         (Type::Path | Type::Backup, Value::Text(path)) => {
             if *ty == Type::Backup

@@ -243,11 +243,7 @@ fn recognizes_compressed_files_by_content() {
     gzip.write_all(CONTENT).unwrap();
     let gzip = gzip.finish().unwrap();
     let zstd = zstd::encode_all(CONTENT, 1).unwrap();
-    // As k3s writes them.
-    let script = "import sys, zipfile; zipfile.ZipFile(sys.stdout.buffer, 'w', 8).writestr('etcd-snapshot', sys.argv[1])";
-    let text = std::str::from_utf8(CONTENT).unwrap();
-    let zip = Command::new("python3").args(["-c", script, text]).output();
-    for file in [CONTENT, &gzip, &zstd, &zip.unwrap().stdout] {
+    for file in [CONTENT, &gzip, &zstd] {
         fs::write(&path, file).unwrap();
         assert_eq!(read(&path), CONTENT);
     }

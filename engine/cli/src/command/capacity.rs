@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use runbook_backups::{BackupKeys, PlainSnapshot};
 use runbook_capacity::{
     Estimate, HardwareClass, KindEstimate, ObjectKind, SizeRange, Workload, WorkloadError,
     estimate, hardware_for,
@@ -88,7 +89,9 @@ pub fn run(args: &CapacityArgs) -> CommandResult {
 /// The objects, from the command line or a snapshot.
 fn workload(args: &CapacityArgs, retention_s: f64) -> Result<Workload, Failure> {
     if let Some(file) = &args.snapshot {
-        let counted = census(file)?;
+        let plain = PlainSnapshot::open(file, &BackupKeys::default())?;
+        plain.check_format()?;
+        let counted = census(plain.path())?;
         return Ok(Workload::from_census(&counted, retention_s));
     }
     let counts = [

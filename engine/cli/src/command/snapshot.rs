@@ -27,7 +27,7 @@ pub enum SnapshotCommand {
 
 #[derive(Args, Clone, Debug)]
 pub struct SnapshotArgs {
-    /// Snapshot file or URL, which may be compressed or encrypted
+    /// Snapshot file or URL, or a directory or archive with one
     pub file: PathBuf,
     /// File with the private key for an encrypted snapshot
     #[arg(long, value_name = "FILE")]
@@ -68,7 +68,7 @@ fn run_inspect(args: &SnapshotArgs, context: &Context) -> CommandResult {
         .map_err(|error| Failure::input(&error, error.help().to_owned()))?;
     match args.format {
         Format::Json => print_json(&to_json(&report))?,
-        Format::Table => print(&human(args, &report))?,
+        Format::Table => print(&human(&plain, &report))?,
     }
     Ok(exit::OK)
 }
@@ -88,12 +88,18 @@ fn run_verify(args: &SnapshotArgs, context: &Context) -> CommandResult {
     let allow = Allow {
         missing_hash: args.allow_missing_hash,
     };
-    let plain = args.open(context)?;
+    let plain = match (args.open(context), args.format) {
+        (Err(BackupError::Search(error)), Format::Json) => {
+            print_json(&json!({ "verdict": "unreadable", "reason": error.to_string() }))?;
+            return Ok(exit::BAD_INPUT);
+        }
+        (opened, _) => opened?,
+    };
     match runbook_backups::verify_snapshot(plain.path(), expected.as_ref(), allow) {
         Ok(verified) => {
             match args.format {
                 Format::Json => print_json(&to_json(verified.report()))?,
-                Format::Table => print(&human(args, verified.report()))?,
+                Format::Table => print(&human(&plain, verified.report()))?,
             }
             Ok(exit::OK)
         }
@@ -105,15 +111,18 @@ fn run_verify(args: &SnapshotArgs, context: &Context) -> CommandResult {
                 (Format::Json, None) => {
                     print_json(&json!({ "verdict": "unreadable", "reason": refused.to_string() }))?
                 }
-                (Format::Table, _) => return Err(refusal(args, &refused)),
+                (Format::Table, _) => {
+                    plain.check_format()?;
+                    return Err(refusal(args, &plain, &refused));
+                }
             }
             Ok(exit::BAD_INPUT)
         }
     }
 }
 
-fn refusal(args: &SnapshotArgs, refused: &VerifyError) -> Failure {
-    let file = args.file.display();
+fn refusal(args: &SnapshotArgs, plain: &PlainSnapshot, refused: &VerifyError) -> Failure {
+    let file = plain.origin().display();
     let text = match refused.reasons() {
         // The error of a file that can't be read names the file.
         [] => refused.to_string(),
@@ -142,7 +151,7 @@ fn refused_json(report: &SnapshotReport, reasons: &[LocatedDamage]) -> serde_jso
     value
 }
 
-fn human(args: &SnapshotArgs, report: &SnapshotReport) -> String {
+fn human(plain: &PlainSnapshot, report: &SnapshotReport) -> String {
     let style = stdout_style();
     let verdict = match &report.verdict {
         SnapshotVerdict::Valid => style.good("valid"),
@@ -150,7 +159,13 @@ fn human(args: &SnapshotArgs, report: &SnapshotReport) -> String {
         SnapshotVerdict::NoTrailingHash { .. } => style.warn("no trailing hash"),
         SnapshotVerdict::Invalid { .. } => style.bad("INVALID"),
     };
-    let mut out = format!("{}: {verdict}\n", args.file.display());
+    let mut out = format!(
+        "{}: {verdict}\n",
+        escape(&plain.origin().display().to_string())
+    );
+    if let Some(what) = plain.other_format() {
+        out += &format!("  it is {what}\n");
+    }
     for reason in report.verdict.reasons() {
         out += &format!("  {}\n", escape(&reason.to_string()));
     }

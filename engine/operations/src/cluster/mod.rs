@@ -2,6 +2,7 @@
 
 pub(crate) mod discovery;
 pub(crate) mod host_facts;
+pub mod host_snapshots;
 pub mod observe;
 pub(crate) mod open;
 pub(crate) mod passwords;

@@ -4,7 +4,7 @@ use miette::{Diagnostic, MietteDiagnostic, Report};
 use runbook_backups::BackupError;
 use runbook_model::format::Newer;
 use runbook_monitor::MonitorError;
-use runbook_report::text::escape;
+use runbook_report::text::{escape, escape_lines};
 use runbook_run::JournalError;
 use runbook_snapshot::{CensusError, ReadError};
 
@@ -97,6 +97,8 @@ impl From<std::io::Error> for Failure {
 
 impl From<BackupError> for Failure {
     fn from(error: BackupError) -> Self {
+        let is_list = matches!(error, BackupError::Search(_));
+        let escape = if is_list { escape_lines } else { escape };
         Self::input(escape(&error.to_string()), error.help().to_owned())
     }
 }

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use runbook_backups::is_url;
+use runbook_backups::{BackupError, is_url};
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{CheckedRunbook, Parameter};
 use runbook_inventory::{Arguments, Inventory, Overrides};
-use runbook_model::backup_name::key_restore_name;
+use runbook_model::backup_name::{EarlierRevision, HostPath, key_restore_name};
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::{SnapshotFacts, View};
@@ -18,6 +18,7 @@ use runbook_plan::{
     PlanError, PlanErrorKind, PlanningError, PreparedRequest, Request, WITHOUT_HASH_OVERRIDE,
     prepare,
 };
+use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 use runbook_world::RealWorld;
 
@@ -195,16 +196,28 @@ pub async fn check_snapshots(
     inputs: &Inputs,
     prepared: &PreparedRequest<'_>,
     world: &Arc<RealWorld>,
+    context: &Context,
 ) -> Result<(), Failure> {
     for (path, sha256) in &prepared.needs().snapshots {
         let facts = world.snapshot(path, sha256.as_deref()).await;
+        let given = Path::new(EarlierRevision::split(path).0);
+        let found = world
+            .backup_keys()
+            .memory
+            .searched(given)
+            .transpose()
+            .map_err(BackupError::from)?;
+        if let Some(found) = &found {
+            announce_found(given, found.origin(), context);
+        }
         let is_url = is_url(Path::new(path));
-        let is_cut = runbook_model::backup_name::EarlierRevision::parse(path).is_some();
+        let is_cut = EarlierRevision::parse(path).is_some();
         // It couldn't be downloaded, decrypted or cut, so it may well be valid.
         if (is_url || is_cut || path.ends_with(".age")) && facts.sha256.is_empty() {
             return Err(Failure::input(facts.refused.join("; "), None));
         }
-        if !facts.refused.is_empty() && !is_url && !Path::new(path).exists() {
+        let exists = found.is_some() || given.exists() || given.ancestors().any(Path::is_file);
+        if !facts.refused.is_empty() && !is_url && !exists {
             return Err(Failure::input(
                 format!("there is no snapshot `{path}`"),
                 "relative paths start at the current directory; no host was contacted".to_owned(),
@@ -218,15 +231,30 @@ pub async fn check_snapshots(
     Ok(())
 }
 
+fn announce_found(given: &Path, found: &Path, context: &Context) {
+    let name = escape(&found.display().to_string());
+    if found.ends_with("snap/db") {
+        context.warn_once(&format!("only the database `{name}` is used: writes that are only in its write-ahead log aren't restored"));
+    } else if found != given {
+        context.inform(format!("using the snapshot {name}"));
+    }
+}
+
 /// Why an existing snapshot can't be used.
 pub fn snapshot_failure(path: &str, facts: &SnapshotFacts, may_lack_hash: bool) -> Option<Failure> {
+    let is_on_host = HostPath::parse(path).is_some();
+    let harmless = if is_on_host {
+        "nothing was changed"
+    } else {
+        "no host was contacted"
+    };
     if facts.refused.is_empty() && !facts.has_hash && !may_lack_hash {
         return Some(Failure::input(
             format!(
                 "`{path}` isn't a valid snapshot: its trailing SHA-256 is missing, so it's a copied database file or it's truncated"
             ),
             format!(
-                "no host was contacted; take a new snapshot with `backup.etcdrb`, or, if this is your only copy, add `--override {WITHOUT_HASH_OVERRIDE} --reason TEXT`"
+                "{harmless}; take a new snapshot with `backup.etcdrb`, or, if this is your only copy, add `--override {WITHOUT_HASH_OVERRIDE} --reason TEXT`"
             ),
         ));
     }
@@ -236,7 +264,11 @@ pub fn snapshot_failure(path: &str, facts: &SnapshotFacts, may_lack_hash: bool) 
                 "`{path}` isn't a valid snapshot: {}",
                 facts.refused.join("; ")
             ),
-            format!("`runbook snapshot verify {path}` shows all problems; no host was contacted"),
+            if is_on_host {
+                format!("name another snapshot; {harmless}")
+            } else {
+                format!("`runbook snapshot verify {path}` shows all problems; {harmless}")
+            },
         )
     })
 }

@@ -21,6 +21,7 @@ use super::observation::{complete_request, members, observe_request};
 use super::other_clusters::Copies;
 use super::planning::{DRY_RUN, Inputs, check_snapshots};
 use crate::cluster::discovery::Discovery;
+use crate::cluster::host_snapshots;
 use crate::cluster::open::{Cluster, Target};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::ansible::directory_in_use;
@@ -157,8 +158,8 @@ impl<'a> RealHosts<'a> {
         self.access.ok_or_else(unobserved)
     }
 
-    /// Prepares the connections. Nothing is contacted yet.
-    pub fn connect(&self, prepared: &PreparedRequest<'_>) -> Result<HostAccess, Failure> {
+    /// Prepares the connections. Only hosts that hold a snapshot of the run are contacted.
+    pub async fn connect(&self, prepared: &PreparedRequest<'_>) -> Result<HostAccess, Failure> {
         let inventory = &self.inputs.inventory;
         let hosts: Vec<_> = prepared.hosts().cloned().collect();
         inventories::warn_about_hosts(inventory, &hosts, self.options, self.context);
@@ -170,6 +171,11 @@ impl<'a> RealHosts<'a> {
         };
         let cluster = Cluster::open(target, self.options, self.context)?;
         cluster.world.hide(prepared.secrets());
+        let (needs, keys) = (prepared.needs(), cluster.world.backup_keys());
+        let of_keys = needs.keys.iter().flat_map(|query| &query.snapshot);
+        for path in needs.snapshots.keys().chain(of_keys) {
+            host_snapshots::fetch(path, keys, inventory, self.options, self.context).await?;
+        }
         Ok(HostAccess {
             cluster,
             group: prepared.group().to_owned(),
@@ -217,8 +223,8 @@ impl Observer for RealHosts<'_> {
         let access = match self.access.take() {
             Some(access) => access,
             None => {
-                let access = self.connect(prepared)?;
-                check_snapshots(self.inputs, prepared, &access.cluster.world).await?;
+                let access = self.connect(prepared).await?;
+                check_snapshots(self.inputs, prepared, &access.cluster.world, self.context).await?;
                 access
             }
         };

@@ -34,7 +34,7 @@ impl Observer for SavedHosts<'_> {
     type Error = Failure;
 
     async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Failure> {
-        let access = self.real.connect(prepared)?;
+        let access = self.real.connect(prepared).await?;
         let drift = self.check.local_drift(self.inputs, prepared, &access).await;
         self.check.refuse(drift)?;
         let mut view = self.real.observe_with(access, prepared).await;

@@ -24,6 +24,7 @@ use crate::plan::saved_login::{apply_saved_login, apply_saved_variables, check_g
 pub struct Reconnection {
     pub world: Arc<RealWorld>,
     pub inventory: Inventory,
+    pub connection: ConnectionOptions,
     /// The parameters that `-e` has set.
     pub arguments: BTreeMap<String, Json>,
     /// The names of that inventory.
@@ -108,6 +109,7 @@ pub fn reconnect(
     Ok(Reconnection {
         world,
         inventory: inventory_now,
+        connection,
         arguments: extra.parameters,
         sources: inventory.sources(context),
         group,

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use runbook_model::action::Action;
-use runbook_model::backup_name::{PendingBackup, is_url};
+use runbook_model::backup_name::{HostPath, PendingBackup, is_url};
 use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::units;
@@ -52,6 +52,10 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             format!("as a new backup in {}", of_run.store.display()),
             format!("absent -> {size}, compressed{with}"),
         ),
+        None if HostPath::parse(&dest).is_some() => {
+            let why = format!("`{dest}` is on a host, but snapshots are saved on this machine");
+            return Err(PlanErrorKind::Expression { why }.into());
+        }
         None if is_url(Path::new(&dest)) => {
             return Err(PlanErrorKind::Expression {
                 why: format!("`{dest}` is an object: `to=new` saves a backup in `backup_store`"),

@@ -55,6 +55,45 @@ pub fn send_upload(context: &ProgramContext<'_>, path: &str) -> Result<String, B
     program(context, &["send_upload".to_owned(), normalize_path(path)?])
 }
 
+/// Lists the files below a directory, or the file that a path names or continues into.
+///
+/// # Errors
+/// If the path can't be passed to a shell.
+pub fn list_files(
+    context: &ProgramContext<'_>,
+    path: &str,
+    limit: usize,
+) -> Result<String, BadValue> {
+    program(
+        context,
+        &[
+            "list_files".to_owned(),
+            normalize_path(path)?,
+            limit.to_string(),
+        ],
+    )
+}
+
+/// Sends one block of `size` bytes.
+///
+/// # Errors
+/// If the path can't be passed to a shell.
+pub fn send_block(
+    context: &ProgramContext<'_>,
+    path: &str,
+    size: u64,
+    number: u64,
+) -> Result<String, BadValue> {
+    program(
+        context,
+        &[
+            "send_block".to_owned(),
+            normalize_path(path)?,
+            format!("{size}:{number}"),
+        ],
+    )
+}
+
 /// The arguments of [`replay`].
 #[derive(Debug)]
 pub struct Replay<'a> {

@@ -32,7 +32,7 @@ mod rehearse;
 pub(crate) use answers::parse_lock;
 pub use answers::{KnownTools, ProbeAnswers, is_leaderless};
 pub use container::{ContainerQuery, locate_container};
-pub use disk::{DatabasePart, Replay, replay, send_data, send_upload};
+pub use disk::{DatabasePart, Replay, list_files, replay, send_block, send_data, send_upload};
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
 pub use order::{

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use runbook_backups::TemporaryFile;
+use runbook_backups::{MAX_TREE_FILES, TemporaryFile};
 use runbook_model::diagnosis::last_words;
 use runbook_model::host::HostName;
 use runbook_model::stored::PROBE_PREFIX;
@@ -44,6 +44,8 @@ pub(super) struct Sent {
     pub changed_s: Option<i64>,
     pub database: Option<TemporaryFile>,
     pub block: Option<Vec<u8>>,
+    /// Listed files: the size of each, and its time and path.
+    pub files: Vec<(u64, String)>,
     pub wal: Option<Wal>,
 }
 
@@ -117,6 +119,9 @@ impl Files<'_> {
                 "error" => return Err(escape_line(rest.as_bytes())),
                 "stat" => (sent.size, sent.changed_s) = (left, name.parse().ok()),
                 "database" => sent.database = Some(self.save(left).await?),
+                "file" if sent.files.len() <= MAX_TREE_FILES => {
+                    sent.files.push((left, name.to_owned()))
+                }
                 "block" => sent.block = Some(self.collect(left).await?),
                 "log" | "last-log" => {
                     has_log = true;
@@ -154,6 +159,7 @@ impl Files<'_> {
 
     async fn save(&mut self, mut left: u64) -> Result<TemporaryFile, String> {
         let copy = TemporaryFile::create().map_err(text)?;
+        copy.check_room(left).map_err(text)?;
         let failed = |error| copy.failed(error).to_string();
         let mut file = tokio::fs::File::from_std(copy.reopen().map_err(failed)?);
         while left > 0 {

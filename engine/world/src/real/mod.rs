@@ -18,6 +18,7 @@
 //! | `disk`, `disk_blocks`, `disk_files` | read a member's database and log |
 //! | `lost_keys` | counts the keys that a restore loses |
 //! | `whole_databases` | fetches databases, and compares all of their keys |
+//! | `host_tree` | searches a host's files for a snapshot |
 //! | `salvage` | lets etcd apply a log to a database |
 //! | `observe`, `snapshot`, `verified_files` | probes of hosts, members and snapshot files |
 
@@ -33,6 +34,7 @@ mod download;
 mod file_sender;
 mod forward;
 mod here;
+mod host_tree;
 mod keys;
 mod lock;
 mod lost_keys;

@@ -131,7 +131,13 @@ impl UnpackedSnapshots {
         if let Some(earlier) = path.to_str().and_then(EarlierRevision::parse) {
             return Ok(self.cut(earlier, keys)?.file.path());
         }
-        let is_planned = |size| path.metadata().is_ok_and(|found| found.len() == size);
+        let is_planned = |size| {
+            path.metadata()
+                .is_ok_and(|found| found.is_file() && found.len() == size)
+        };
+        if let Some(Ok(found)) = keys.memory.searched(path) {
+            return Ok(found.path().to_owned());
+        }
         if RunBackup::parse(path).is_none() && size.is_none_or(is_planned) {
             return Ok(path.to_owned());
         }
@@ -272,7 +278,9 @@ fn verified_facts(
         Ok(verified) => facts(verified.report(), Vec::new(), user),
         Err(refused) => {
             let mut why: Vec<String> = refused.reasons().iter().map(ToString::to_string).collect();
-            if why.is_empty() {
+            if let Some(what) = plain.other_format() {
+                why = vec![format!("it is {what}")];
+            } else if why.is_empty() {
                 why.push(refused.to_string());
             }
             match refused.report() {

@@ -9,7 +9,9 @@ use runbook_backups::{BackupKeys, Backups, PlainSnapshot, Unusable, Wanted};
 use runbook_inventory::parse_yaml;
 use runbook_keys::Keyspace;
 use runbook_kubernetes::{Decoder, EncryptionConfig};
+use runbook_model::backup_name::HostPath;
 use runbook_model::keys::LIVE;
+use runbook_operations::cluster::host_snapshots::fetch_for_cluster;
 use runbook_operations::cluster::snapshots::snapshot_of_cluster;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::backups::of_cluster;
@@ -101,8 +103,17 @@ impl SourceArgs {
                     true => BackupKeys::default(),
                     false => self.backups(context)?.keys().clone(),
                 };
+                let cluster = self.cluster.request();
+                if HostPath::parse(from).is_some()
+                    && !Path::new(from).exists()
+                    && !cluster.inventory.sources(context).is_empty()
+                {
+                    fetch_for_cluster(from, &keys, &cluster, context)?;
+                }
                 let plain = PlainSnapshot::open(Path::new(from), &keys)?;
-                return Ok((format!("`{}`", escape(from)), plain));
+                plain.check_format()?;
+                let name = escape(&plain.origin().display().to_string());
+                return Ok((format!("`{name}`"), plain));
             }
         };
         let backups = self.backups(context)?;

@@ -127,7 +127,8 @@ pub(super) fn control_files(
         snapshots: Vec::new(),
     };
     for (path, sha256) in &prepared.needs().snapshots {
-        if !Path::new(EarlierRevision::split(path).0).exists() {
+        let given = Path::new(EarlierRevision::split(path).0);
+        if !given.exists() && !given.ancestors().any(Path::is_file) {
             files.simulate(path, "a snapshot of the simulated cluster");
             control.snapshots.push(path.clone());
             continue;

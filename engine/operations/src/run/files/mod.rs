@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use runbook_backups::{Backups, RunBackup, TemporaryFile};
 use runbook_model::action::Action;
-use runbook_model::backup_name::EarlierRevision;
+use runbook_model::backup_name::{EarlierRevision, HostPath};
 use runbook_model::facts::sha256;
 use runbook_model::host::Install;
 use runbook_model::plan::Plan;
@@ -25,6 +25,7 @@ use runbook_run::world::Observe as _;
 
 use self::uses::FileUse;
 use super::reconnect::Reconnection;
+use crate::cluster::host_snapshots;
 use crate::context::{Context, Failure, exit};
 use crate::inputs::backups;
 use crate::inputs::local_files::{LocalFiles, tails};
@@ -86,6 +87,27 @@ impl RunFiles<'_> {
         fetched: &mut FetchedFiles,
     ) -> Result<String, Failure> {
         let is_read = usage.is_needed && !usage.is_saved_later;
+        let is_on_host = is_read && HostPath::parse(path).is_some();
+        if is_on_host && (!self.is_adopted || usage.sha256.is_some()) {
+            let Reconnection {
+                world,
+                inventory,
+                connection,
+                ..
+            } = self.hosts;
+            // If that host or its file is gone, the run's uploads may still be there.
+            let found = host_snapshots::fetch(
+                path,
+                world.backup_keys(),
+                inventory,
+                connection,
+                self.context,
+            )
+            .await;
+            if found.is_ok() && self.has_content(path, usage).await {
+                return Ok(path.to_owned());
+            }
+        }
         let is_as_planned = async || match usage.is_snapshot {
             true => self.has_content(path, usage).await,
             false => Path::new(path).exists(),
@@ -237,7 +259,8 @@ impl RunFiles<'_> {
         originals.iter().map(cut).collect()
     }
 
-    /// Files whose paths end like this one, in the places that belong to the current checkout.
+    /// Files, directories and archived files whose paths end like this one,
+    /// in the places that belong to the current checkout.
     fn files_named_like(&self, path: &str) -> Vec<PathBuf> {
         let mut roots = vec![PathBuf::from("."), PathBuf::from("..")];
         roots.extend(self.context.environment.runbook_path.clone());
@@ -253,7 +276,7 @@ impl RunFiles<'_> {
         let paths = roots
             .iter()
             .flat_map(|root| ends.iter().map(|end| root.join(end)));
-        let files = paths.filter(|path| path.is_file());
+        let files = paths.filter(|path| path.is_dir() || path.ancestors().any(Path::is_file));
         files
             .filter_map(|path| std::path::absolute(path).ok())
             .collect()

@@ -50,6 +50,37 @@ send_upload() {
   frame end
 }
 
+send_block() {
+  [ -f "$1" ] || refuse "$1 can't be read"
+  send_database "$1" "$2"
+  frame end
+}
+
+# list_files PATH LIMIT: the path may continue into an archive.
+list_files() {
+  top=$1 left=$2
+  until [ -e "${top:-/}" ]; do top=${top%/*}; done
+  if [ -d "${top:=/}" ]; then
+    [ -x "$top" ] || refuse "$top can't be read"
+    [ "$top" = "$1" ] || refuse "there is no such file or directory"
+  fi
+  list_below "$top"
+  frame end
+}
+
+# A directory that can't be read is listed like a file, so that it gets reported.
+list_below() {
+  if [ -d "$1" ] && [ -r "$1" ] && [ -x "$1" ]; then
+    for file in "$1"/* "$1"/.[!.]*; do
+      [ "$left" -ge 0 ] || break
+      if [ -f "$file" ] || { [ -d "$file" ] && [ ! -L "$file" ] && [ "${file##*/}" != lost+found ]; }; then list_below "$file"; fi
+    done
+  else
+    left=$((left - 1))
+    frame file "$(stat -L -c '%s %Y' -- "$1")" "$1"
+  fi
+}
+
 # replay DATA_DIR ETCD TOOL NAME PEER_URL LOG_BYTES DATABASE_BYTES SECONDS: reads a log and a database
 # from standard input, restores the database as a cluster of one, and lets etcd apply the log to it.
 # Sends the result. The member's own files don't change.

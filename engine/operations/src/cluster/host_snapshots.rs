@@ -1,0 +1,76 @@
+//! Fetches snapshots that are named as `HOST:/PATH`. The host need not be part of the run.
+
+use runbook_backups::BackupKeys;
+use runbook_inventory::Inventory;
+use runbook_model::backup_name::{EarlierRevision, HostPath};
+use runbook_model::host::HostName;
+use runbook_report::text::escape;
+
+use super::open::{Cluster, Target};
+use crate::context::{Context, Failure};
+use crate::inputs::inventories;
+use crate::inputs::request::{ClusterRequest, ConnectionOptions};
+
+/// Afterwards, `keys` open the path like a local one. Does nothing for other paths.
+pub(crate) async fn fetch(
+    path: &str,
+    keys: &BackupKeys,
+    inventory: &Inventory,
+    options: &ConnectionOptions,
+    context: &Context,
+) -> Result<(), Failure> {
+    let (path, _) = EarlierRevision::split(path);
+    let Some(on_host) = HostPath::parse(path) else {
+        return Ok(());
+    };
+    let hosts = [find_host(on_host, inventory, options)?];
+    let world = Cluster::open(Target::hosts(inventory, &hosts), options, context)?.world;
+    let [host] = hosts;
+    world.fetch_snapshot(host, on_host, keys.clone()).await?;
+    Ok(())
+}
+
+/// Fetches a host's snapshot for a command that makes no plan.
+pub fn fetch_for_cluster(
+    path: &str,
+    keys: &BackupKeys,
+    cluster: &ClusterRequest,
+    context: &Context,
+) -> Result<(), Failure> {
+    let inventory = inventories::read(&cluster.inventory, context)?;
+    context.block_on(fetch(path, keys, &inventory, &cluster.connection, context))
+}
+
+fn find_host(
+    path: HostPath<'_>,
+    inventory: &Inventory,
+    options: &ConnectionOptions,
+) -> Result<HostName, Failure> {
+    let (name, hosts) = (path.host.trim_matches(['[', ']']), inventory.hosts());
+    if let Some(host) = hosts.iter().find(|host| host.as_str() == name) {
+        return Ok(host.clone());
+    }
+    let overrides = inventories::overrides(options);
+    let has_address = |host: &&HostName| {
+        inventory
+            .connection(host, &overrides)
+            .is_ok_and(|connection| connection.address == name)
+    };
+    let at_address: Vec<_> = hosts.iter().filter(has_address).collect();
+    let (problem, example) = match at_address[..] {
+        [host] => return Ok(host.clone()),
+        [] => (
+            "the inventory has no host with the name or address",
+            hosts.first(),
+        ),
+        [first, ..] => ("several hosts have the address", Some(first)),
+    };
+    let example = example.map_or("HOST", HostName::as_str);
+    Err(Failure::input(
+        escape(&format!("cannot read `{path}`: {problem} `{name}`")),
+        escape(&format!(
+            "name a host of the inventory, as in `{example}:{}`; for a file on this machine, start the path with `./`",
+            path.path
+        )),
+    ))
+}
