@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::local_cluster::{LocalCluster, exec};
+use crate::local_cluster::LocalCluster;
 use crate::support::Sandbox;
 
 /// Has the snapshots `a.db` and `b.db`, and whatever the script makes of them.
@@ -179,6 +179,14 @@ fn restores_a_snapshot_that_is_on_a_host() {
     let read = sandbox.runbook(&["keys", "get", "day", "--from", &tuesday, "-i", "1.inv"]);
     assert!(read.stdout.contains("tuesday"), "{}", read.stderr);
     let variables = format!("snapshot='{tuesday}' prefix=day changed=overwrite");
-    cluster.succeeds(&exec("restore-keys", "1.inv", &["-e", &variables]));
+    cluster.succeeds(&[
+        "exec",
+        "restore-keys",
+        "-i",
+        "1.inv",
+        "--yes",
+        "-e",
+        &variables,
+    ]);
     assert_eq!(cluster.etcdctl(&["get", "day"]), "day\ntuesday\n");
 }

@@ -3,34 +3,30 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Seek as _;
-use std::path::PathBuf;
 
 use jiff::Timestamp;
-use runbook_model::backup_name::Wanted;
 use runbook_text::activity::Activity;
 use serde::Serialize;
 use ssh_key::PrivateKey;
 
-use crate::backup::{Backup, CLAIM, Doubt, MANIFEST, SIGNATURE, name_of};
+use crate::backup::{Backup, CLAIM, MANIFEST, SIGNATURE, name_of};
 use crate::chain::{Chain, ManifestLink};
 use crate::encryption::{encrypt, recipients};
 use crate::error::BackupError;
 use crate::hashing_writer::HashingWriter;
-use crate::keep_rules::KeepRules;
 use crate::keys::BackupKeys;
-use crate::listing::{Listing, Purpose};
+use crate::listing::Purpose;
 use crate::manifest::Manifest;
 use crate::owner::Cluster;
 use crate::packing::pack;
+use crate::prune::Pruned;
 use crate::run_backup::RunBackup;
 use crate::signature::{sign, signing_key};
 use crate::store::Store;
+use crate::timeline::TimelineRecord;
 
 /// Seconds after a backup's own, if others already have its name.
 const NAMES_TO_TRY: u32 = 60;
-
-const UNCLAIMED: &str =
-    "it was taken in another checkout and on other machines, and no backup shows a restore since";
 
 /// The backups of one cluster, in a store that no other cluster uses.
 #[derive(Clone, Debug)]
@@ -38,17 +34,6 @@ pub struct Backups {
     store: Store,
     cluster: Cluster,
     keys: BackupKeys,
-}
-
-/// What [`Backups::prune`] does.
-#[derive(Clone, Debug, Default)]
-pub struct Pruned {
-    pub kept: Vec<Backup>,
-    pub removed: Vec<Backup>,
-    /// The names of backups that no rule keeps, each with what would be lost without it.
-    pub spared: Vec<(String, String)>,
-    /// Files of runs that were killed while they saved a backup.
-    pub leftovers: Vec<PathBuf>,
 }
 
 impl Backups {
@@ -108,7 +93,8 @@ impl Backups {
         })
     }
 
-    /// Stores a verified snapshot. The manifest's `stored`, `sorts_at` and `previous` are filled in.
+    /// Stores a verified snapshot. The manifest's `stored`, `sorts_at`, `previous` and `timeline`
+    /// are filled in.
     ///
     /// # Errors
     /// If it can't be written. Then nothing is listed.
@@ -123,9 +109,22 @@ impl Backups {
         self.check_protection(&listing)?;
         manifest.previous = listing.chain.ends();
         let newest = listing.backups.first().map(|b| b.manifest.position());
+        let before = listing.before(&manifest);
+        let newest = newest.max(before.map(Manifest::position));
         let ahead = newest.filter(|newest| *newest >= manifest.position());
         manifest.sorts_at = ahead.map(|newest| newest.saturating_add(1));
-        let file = name_of(!recipients.is_empty());
+        // A later backup that can't be read now may have continued that timeline in another way.
+        let before =
+            before.filter(|before| listing.unusable.iter().all(|other| other.id < before.id()));
+        let copy = snapshot
+            .try_clone()
+            .map_err(|error| BackupError::file("write", self.store.place(), error))?;
+        let (new, before, is_encrypted) =
+            (manifest.clone(), before.cloned(), !recipients.is_empty());
+        let deciding = std::thread::spawn(move || {
+            TimelineRecord::decide(copy, &new, before.as_ref(), is_encrypted)
+        });
+        let file = name_of(is_encrypted);
         // Another machine may save one of the same revision in the same second.
         let mut names_taken = 0;
         let (id, name, mut stored) = loop {
@@ -154,6 +153,9 @@ impl Backups {
                 Err(error) => return Err(error),
             }
         };
+        manifest.timeline = deciding
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         stored.recipients.clone_from(&self.keys.recipients);
         manifest.stored = Some(stored.clone());
         if let Some(marker) = names.new_marker(&manifest) {
@@ -224,70 +226,7 @@ impl Backups {
         Err(error)
     }
 
-    /// Removes the backups that no rule keeps. The newest undamaged one always stays, and so does
-    /// everything that isn't a complete backup. Changes nothing if `is_dry`.
-    ///
-    /// # Errors
-    /// If the store can't be used, or the clock is wrong.
-    pub fn prune(
-        &self,
-        rules: &KeepRules,
-        now: Timestamp,
-        is_dry: bool,
-    ) -> Result<Pruned, BackupError> {
-        let listing = self.list()?;
-        let Listing {
-            backups,
-            unusable,
-            chain,
-            ..
-        } = listing.clone();
-        if let Some(newer) = unusable.iter().find(|b| b.doubt == Some(Doubt::Newer)) {
-            return Err(BackupError::NewerInStore(newer.clone()));
-        }
-        self.check_signing(&listing)?;
-        let unclaimed = self.cluster.unclaimed(&self.store, &backups)?;
-        if backups.is_empty() {
-            return Ok(Pruned::default());
-        }
-        if let Some(future) = backups.iter().find(|b| b.manifest.taken_at() > Some(now)) {
-            return Err(BackupError::FromFuture {
-                id: future.id.clone(),
-            });
-        }
-        let by_rule = rules.select(&backups);
-        let is_kept = |backup: &Backup| {
-            let time = backup.manifest.taken_at();
-            time.is_none_or(|time| by_rule.contains(&time))
-        };
-        let (mut kept, mut removed): (Vec<_>, Vec<_>) = backups.into_iter().partition(is_kept);
-        if !removed.is_empty() {
-            let newest = self.choose(&Wanted::Latest, now)?.backup;
-            kept.extend(removed.extract_if(.., |backup| backup.id == newest.id));
-        }
-        let mut spared = Vec::new();
-        kept.extend(removed.extract_if(.., |backup| {
-            let loss = (!rules.discards_data).then(|| match unclaimed.contains(&backup.id) {
-                true => Some(UNCLAIMED.to_owned()),
-                false => self.loss_without(backup, &listing),
-            });
-            loss.flatten()
-                .map(|why| spared.push((backup.id.clone(), why)))
-                .is_some()
-        }));
-        let pruned = Pruned {
-            spared,
-            kept,
-            removed,
-            leftovers: self.store.leftovers()?,
-        };
-        if !is_dry {
-            self.remove(&pruned, &chain)?;
-        }
-        Ok(pruned)
-    }
-
-    fn remove(&self, pruned: &Pruned, chain: &Chain) -> Result<(), BackupError> {
+    pub(crate) fn remove(&self, pruned: &Pruned, chain: &Chain) -> Result<(), BackupError> {
         for file in &pruned.leftovers {
             self.store.remove_path(file)?;
         }

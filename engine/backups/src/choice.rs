@@ -69,6 +69,8 @@ impl Backups {
     ) -> Result<Chosen, BackupError> {
         if matches!(wanted, Wanted::Id(_)) {
             listing.backups.append(&mut listing.others);
+        } else {
+            listing.check_decided(self.store())?;
         }
         if matches!(wanted, Wanted::Until(_)) {
             listing.backups.sort_by(|a, b| b.id.cmp(&a.id));

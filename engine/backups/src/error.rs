@@ -130,6 +130,15 @@ pub enum BackupError {
         other: String,
         wanted: String,
     },
+    #[error("`{}` has backups of several clusters, and nothing shows which one this is; their last backups are {}", store.display(), choices.join(" and "))]
+    SeveralClusters {
+        store: PathBuf,
+        choices: Vec<String>,
+    },
+    #[error("there is no timeline `{0}`")]
+    NoTimeline(String),
+    #[error("timeline `{0}` has this cluster's latest backup")]
+    CurrentTimeline(String),
     #[error("backups aren't pruned because of `{}`: {}", .0.id, .0.why)]
     NewerInStore(Unusable),
     #[error("the newest backup, `{id}`, is from the future")]
@@ -280,6 +289,12 @@ impl BackupError {
             }
             Self::OtherCluster { .. } => {
                 "set `backup_store` in the inventory to a place that only this cluster uses; `-e snapshot=FILE` restores any snapshot file"
+            }
+            Self::SeveralClusters { .. } => {
+                "`runbook backups` lists their timelines; to restore one of the backups, add `-e snapshot=NAME`"
+            }
+            Self::NoTimeline(_) | Self::CurrentTimeline(_) => {
+                "name another one from `runbook backups`; nothing was removed"
             }
             Self::FromFuture { .. } => "check the clock of this machine; nothing was removed",
         }

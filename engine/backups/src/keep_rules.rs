@@ -100,9 +100,18 @@ impl KeepRule {
 }
 
 impl KeepRules {
+    /// The longest time that a rule reaches back, in seconds.
+    pub(crate) fn longest_s(&self) -> i64 {
+        let hours = |rule: &KeepRule| match *rule {
+            KeepRule::All { hours } => hours,
+            KeepRule::LastOf { period, count } => period.hours() * count as i64,
+        };
+        self.rules.iter().map(hours).max().unwrap_or(0) * 3_600
+    }
+
     /// The times of the backups to keep. A safety backup lacks the keys that its run restored, so it
     /// never takes the place of another backup.
-    pub(crate) fn select(&self, backups: &[Backup]) -> BTreeSet<Timestamp> {
+    pub(crate) fn select(&self, backups: &[&Backup]) -> BTreeSet<Timestamp> {
         let times = |is_safety| -> BTreeSet<Timestamp> {
             let manifests = backups.iter().map(|backup| &backup.manifest);
             let of_kind = manifests.filter(|m| m.is_safety_backup() == is_safety);

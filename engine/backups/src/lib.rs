@@ -7,7 +7,7 @@
 //! - [`BackupKeys`] encrypt and sign backups, and decide which ones can be read and trusted.
 //! - [`PlainSnapshot`] is a snapshot as etcd reads it, wherever the file is, and whether it's
 //!   encrypted, compressed or in an archive.
-//! - [`KeepRules`] decide which backups [`Backups::prune`] removes.
+//! - [`KeepRules`] and [`Timeline`]s decide which backups [`Backups::prune`] removes.
 //!
 //! The manifest is written last: a backup without one doesn't exist. No backup is ever
 //! overwritten.
@@ -45,6 +45,7 @@ mod passphrase;
 mod plain_snapshot;
 mod protection;
 mod provider;
+mod prune;
 mod run_backup;
 mod search;
 mod secrets;
@@ -52,10 +53,12 @@ mod signature;
 mod store;
 mod succession;
 mod temporary_file;
+mod timeline;
 mod upload;
+mod witnesses;
 
 pub use backup::{Backup, Doubt, Unusable};
-pub use backups::{Backups, Pruned};
+pub use backups::Backups;
 pub use chain::ManifestLink;
 pub use checkout::is_same_inventory;
 pub use choice::Chosen;
@@ -73,9 +76,11 @@ pub use packing::{Codec, packing_threads};
 pub use passphrase::UnlockedKeys;
 pub use plain_snapshot::{PlainSnapshot, verify_hashed, verify_snapshot};
 pub use protection::Unread;
+pub use prune::Pruned;
 pub use run_backup::RunBackup;
 pub use runbook_model::backup_name::Wanted;
 pub use search::{Candidate, FileTree, MAX_TREE_FILES, SearchError, TREE_BLOCK_SIZE, TreeFile};
 pub use secrets::{SealedSecrets, SecretFiles};
 pub use store::{Store, is_url};
 pub use temporary_file::{TemporaryFile, free_bytes};
+pub use timeline::{Timeline, TimelineRecord};

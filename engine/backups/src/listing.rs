@@ -11,7 +11,7 @@ use crate::backups::Backups;
 use crate::chain::Chain;
 use crate::error::BackupError;
 use crate::names::{LEAST_WIDTH, Names};
-use crate::owner::has_several_lines;
+use crate::owner::Ownership;
 use crate::signature::Signers;
 use crate::store::Store;
 
@@ -27,15 +27,35 @@ pub struct Listing {
     pub backups: Vec<Backup>,
     /// With signatures, also the backups that are missing.
     pub unusable: Vec<Unusable>,
-    /// Backups of other clusters with the same name and addresses. They are never pruned, and only
-    /// chosen by name.
+    /// Backups of other clusters with the same name. They are only chosen or removed by name.
     pub others: Vec<Backup>,
     pub(crate) chain: Chain,
+    ownership: Ownership,
     /// Whether some backups may belong to other clusters.
     has_strangers: bool,
 }
 
 impl Listing {
+    /// Whether `prune` thins it.
+    pub fn is_of_these_machines(&self, backup: &Backup) -> bool {
+        self.ownership.of_machines.contains(&backup.id)
+    }
+
+    /// # Errors
+    /// If the store has backups of several clusters, and any of them could be this one.
+    pub fn check_decided(&self, store: &Store) -> Result<(), BackupError> {
+        let describe =
+            |(id, hosts): &(String, Vec<String>)| format!("`{id}` on {}", hosts.join(", "));
+        let choices: Vec<_> = self.ownership.choices.iter().map(describe).collect();
+        if choices.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::SeveralClusters {
+            store: store.place().to_owned(),
+            choices,
+        })
+    }
+
     /// Why the newest backup can't be read, if the store refuses it.
     pub fn refusal(&self) -> Option<&Unusable> {
         let newest = self.backups.first().map(|backup| &backup.id);
@@ -86,7 +106,18 @@ impl Backups {
     /// # Errors
     /// As for [`Self::list`].
     pub fn list_recent(&self) -> Result<Listing, BackupError> {
-        self.recent(&self.names()?, Purpose::Choosing(&Wanted::Latest))
+        let listing = self.recent(&self.names()?, Purpose::Choosing(&Wanted::Latest))?;
+        listing.check_decided(self.store())?;
+        Ok(listing)
+    }
+
+    /// Whether the inventory leaves open which backups are this cluster's, and the hosts may tell.
+    pub fn needs_machines(&self) -> bool {
+        self.keys().memory.machines().is_none()
+            && self
+                .names()
+                .and_then(|names| self.recent(&names, Purpose::Adding))
+                .is_ok_and(|listing| !listing.ownership.is_certain)
     }
 
     pub(crate) fn names(&self) -> Result<Names, BackupError> {
@@ -151,9 +182,26 @@ impl Backups {
         listing
             .backups
             .sort_by_key(|b| Reverse(b.manifest.position()));
-        listing.has_strangers = has_several_lines(&listing.backups);
-        listing.others = cluster.take_others(store, &mut listing.backups)?;
-        cluster.check_store(store, &listing.backups)?;
+        let ownership = cluster.ownership(
+            &listing.backups,
+            &keys.memory.machines().unwrap_or_default(),
+        );
+        let is_near = |backup: &Backup| cluster.may_own(&backup.manifest);
+        listing.has_strangers = ownership.has_several_lines
+            || !ownership.is_certain && !listing.backups.iter().any(is_near);
+        listing.others = listing
+            .backups
+            .extract_if(.., |b| !ownership.restorable.contains(&b.id))
+            .collect();
+        cluster.check_store(
+            store,
+            if ownership.choices.is_empty() {
+                &listing.backups
+            } else {
+                &listing.others
+            },
+        )?;
+        listing.ownership = ownership;
         if signers.is_some() {
             let planted = cluster.take_unrelated(&mut listing.backups);
             listing.has_strangers |= !planted.is_empty();

@@ -16,6 +16,7 @@ use crate::keys::BackupKeys;
 use crate::run_backup::RunBackup;
 use crate::secrets::SealedSecrets;
 use crate::store::is_url;
+use crate::timeline::TimelineRecord;
 
 /// Where a snapshot came from and what it contains, as JSON: `manifest.json` in a store, `FILE.json`
 /// next to any other file.
@@ -85,6 +86,9 @@ pub struct Manifest {
     /// that's only the one before.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previous: Vec<ManifestLink>,
+    /// None outside of a store, and in backups of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<TimelineRecord>,
 }
 
 /// A compressed file, as it must be to be used.
@@ -128,6 +132,7 @@ impl Manifest {
     /// may have changed.
     pub(crate) fn check_format(text: &[u8]) -> Result<(), Newer> {
         let json: serde_json::Value = serde_json::from_slice(text).unwrap_or_default();
+        Format::TIMELINE.check(json["timeline"]["format"].as_u64().unwrap_or(1))?;
         Format::MANIFEST.check(json["format"].as_u64().unwrap_or(1))
     }
 
@@ -171,8 +176,11 @@ impl Manifest {
 
     /// Says whose backup it is, as in "it is ...".
     pub fn as_other_cluster(&self) -> String {
+        let hosts = self.hosts.join(", ");
         match &self.inventory {
-            Some(inventory) => format!("of another cluster, with the inventory `{inventory}`"),
+            Some(inventory) => {
+                format!("of another cluster, with the inventory `{inventory}`, on {hosts}")
+            }
             None => format!("of another cluster, with the id {}", self.cluster_id),
         }
     }

@@ -18,6 +18,7 @@ use crate::store::Store;
 pub struct Memory {
     known: Option<Arc<Mutex<Known>>>,
     pub(crate) download: LastDownload,
+    machines: Arc<Mutex<Option<Vec<String>>>>,
     searches: Arc<Mutex<HashMap<PathBuf, Result<PlainSnapshot, SearchError>>>>,
 }
 
@@ -35,6 +36,19 @@ impl Memory {
             known: Some(Arc::default()),
             ..Self::default()
         }
+    }
+
+    /// Records the digests of the cluster's hosts that have answered.
+    pub fn set_machines(&self, machines: Vec<String>) {
+        *self.machines.lock().unwrap_or_else(PoisonError::into_inner) = Some(machines);
+    }
+
+    /// None until the hosts were asked.
+    pub(crate) fn machines(&self) -> Option<Vec<String>> {
+        self.machines
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// What was found at this path, if it is a directory, an archive or a path on a host. One command

@@ -1,9 +1,10 @@
-//! Which backups in a store are a cluster's own, as far as manifests and the inventory show.
+//! Which backups in a store are a cluster's own.
 //!
-//! No host is asked here. Before a restore, a guard compares the chosen backup with the hosts.
+//! Only machines connect backups with each other. Addresses and the inventory then help to find the
+//! cluster's machines if its hosts weren't asked, or are new.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 
 use crate::backup::{Backup, Unusable};
 use crate::error::BackupError;
@@ -33,41 +34,82 @@ impl Cluster {
         manifest.hosts.iter().any(|host| self.hosts.contains(host))
     }
 
-    /// Removes the backups of other clusters. If none was taken with this inventory, all stay.
-    ///
-    /// A disaster can take the checkout and all machines at once, so a cluster may have several
-    /// lines of backups. They follow each other: lines that overlap in time are of two clusters.
-    pub(crate) fn take_others(
-        &self,
-        store: &Store,
-        backups: &mut Vec<Backup>,
-    ) -> Result<Vec<Backup>, BackupError> {
-        let mut lines = Line::all(backups);
-        lines.retain(|line| line.has(|m| self.has_inventory_of(m)));
-        let find = |fits: fn(&Self, &Manifest) -> bool| {
-            lines.iter().find(|line| line.has(|m| fits(self, m)))
+    /// Whether it was taken at one of these addresses, and with this inventory if it names one.
+    pub(crate) fn may_own(&self, manifest: &Manifest) -> bool {
+        (manifest.hosts.is_empty() || self.has_host_of(manifest))
+            && (manifest.inventory.is_none() || self.has_inventory_of(manifest))
+    }
+
+    /// `machines` are the digests of the hosts that have answered.
+    pub(crate) fn ownership(&self, backups: &[Backup], machines: &[String]) -> Ownership {
+        let lines = Line::all(backups.iter());
+        let is_here = |line: &Line<'_>| shares(&line.machines, machines);
+        let has_address = |line: &Line<'_>| {
+            line.current()
+                .any(|m| self.has_host_of(m) || m.hosts.is_empty())
         };
-        let Some(own) = find(Self::has_path_of)
-            .or(find(Self::has_host_of))
-            .or(lines.first())
-        else {
-            return Ok(Vec::new());
+        let mut fitting: Vec<_> = lines.iter().collect();
+        let is_proven = narrow(&mut fitting, is_here);
+        let is_at_address = narrow(&mut fitting, has_address);
+        let is_obvious = matches!(fitting[..], [only] if self.has_host_of(only.last()) && (only.last().machines.is_empty() || only.has(|m| m.inventory == self.inventory)));
+        // A line that has taken another's place also inherits its inventory.
+        let rivals = fitting.clone();
+        narrow(&mut fitting, |line| {
+            !rivals.iter().any(|later| later.follows(line))
+        });
+        let has = |line: &Line<'_>, fits: fn(&Self, &Manifest) -> bool| {
+            line.with_predecessors(&lines)
+                .iter()
+                .any(|line| line.has(|m| fits(self, m)))
         };
-        let rival = |line: &Line<'_>| lines.iter().find(|other| line.overlaps(other));
-        let is_here = |line: &Line<'_>| line.has(|m| self.has_host_of(m));
-        if let Some(rival) = rival(own).filter(|rival| is_here(rival) || !is_here(own))
-            && !own.has(|m| self.has_path_of(m))
-        {
-            return Err(self.shared_store(store, rival.backups[0]));
+        narrow(&mut fitting, |line| has(line, Self::has_inventory_of));
+        if is_at_address {
+            narrow(&mut fitting, |line| has(line, Self::has_path_of));
         }
-        let mut others = own.unconnected.clone();
-        for line in lines.iter().filter(|line| rival(line).is_none()) {
-            let continues = is_here(line) && line.has(|m| m.was_restored);
-            if line.time().end() < own.time().start() || continues {
-                others.retain(|id| line.unconnected.contains(id));
+        if is_proven {
+            fitting.truncate(1);
+        }
+        let mut found = Ownership {
+            is_certain: lines.is_empty() || is_proven || is_obvious && machines.is_empty(),
+            has_several_lines: lines.len() > 1,
+            ..Ownership::default()
+        };
+        let [own] = fitting[..] else {
+            found.choices = fitting
+                .iter()
+                .map(|line| (line.last().id(), line.last().hosts.clone()))
+                .collect();
+            return found;
+        };
+        if is_proven || machines.is_empty() || own.machines.is_empty() {
+            found.of_machines = self.at_addresses(own);
+        }
+        let family = own.with_predecessors(&lines);
+        found.restorable = family
+            .iter()
+            .flat_map(|line| &line.backups)
+            .map(|b| b.id.clone())
+            .collect();
+        found
+    }
+
+    /// Follows the inventory's addresses back through a line. Clones of a machine have its digest,
+    /// but neither its address nor its timeline.
+    fn at_addresses(&self, line: &Line<'_>) -> BTreeSet<String> {
+        let mut known: BTreeSet<&str> = self.hosts.iter().map(String::as_str).collect();
+        let mut own = BTreeSet::new();
+        for Backup { id, manifest, .. } in &line.backups {
+            let marks = manifest
+                .hosts
+                .iter()
+                .map(String::as_str)
+                .chain(manifest.timeline_id());
+            if manifest.hosts.is_empty() || marks.clone().any(|mark| known.contains(mark)) {
+                known.extend(marks);
+                own.insert(id.clone());
             }
         }
-        Ok(backups.extract_if(.., |b| others.contains(&b.id)).collect())
+        own
     }
 
     /// Refuses a store with backups of another name, or on other hosts. Hosts can be replaced one
@@ -84,29 +126,6 @@ impl Cluster {
         let other = backups.iter().find(other_name);
         let other = other.or_else(|| backups.first().filter(other_hosts));
         other.map_or(Ok(()), |other| Err(self.shared_store(store, other)))
-    }
-
-    /// The backups that `prune` must leave alone: those of earlier lines, until a restore shows that
-    /// this cluster has taken their place. Refuses if it's unknown which ones are this cluster's.
-    pub(crate) fn unclaimed(
-        &self,
-        store: &Store,
-        backups: &[Backup],
-    ) -> Result<BTreeSet<String>, BackupError> {
-        let lines = Line::all(backups);
-        match lines.as_slice() {
-            [newest, other, ..] if !newest.has(|m| self.has_inventory_of(m)) => {
-                Err(self.shared_store(store, other.backups[0]))
-            }
-            [newest, ..]
-                if !newest
-                    .has(|m| self.has_path_of(m) || self.has_host_of(m) || m.hosts.is_empty()) =>
-            {
-                Ok(backups.iter().map(|backup| backup.id.clone()).collect())
-            }
-            [newest, ..] if !newest.has(|m| m.was_restored) => Ok(newest.unconnected.clone()),
-            _ => Ok(BTreeSet::new()),
-        }
     }
 
     /// The same key may sign the backups of several clusters with the same name. Removes each backup
@@ -141,87 +160,139 @@ impl Cluster {
     }
 }
 
-/// Backups that a chain of shared inventory paths or machines connects.
-struct Line<'a> {
+/// How the backups in a store relate to one cluster.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Ownership {
+    /// The backups of its machines, as they were replaced one by one.
+    pub of_machines: BTreeSet<String>,
+    /// Also the backups of the machines that it had before a disaster.
+    pub restorable: BTreeSet<String>,
+    /// If several lines fit equally well: the last backup of each, with its addresses.
+    pub choices: Vec<(String, Vec<String>)>,
+    /// The hosts aren't needed to find its line.
+    pub is_certain: bool,
+    pub has_several_lines: bool,
+}
+
+/// Keeps the lines that fit, unless none does. Returns whether any does.
+fn narrow(lines: &mut Vec<&Line<'_>>, fits: impl Fn(&Line<'_>) -> bool) -> bool {
+    let has_any = lines.iter().any(|line| fits(line));
+    lines.retain(|line| !has_any || fits(line));
+    has_any
+}
+
+pub(crate) fn shares(some: &[String], others: &[String]) -> bool {
+    some.iter().any(|one| others.contains(one))
+}
+
+/// The backups of one set of machines, whose members were replaced one by one.
+#[derive(Default)]
+pub(crate) struct Line<'a> {
     /// The newest first. Never empty.
-    backups: Vec<&'a Backup>,
-    unconnected: BTreeSet<String>,
+    pub backups: Vec<&'a Backup>,
+    /// The last members. A machine that has left may serve another cluster by now.
+    machines: Vec<String>,
 }
 
 impl<'a> Line<'a> {
     /// The line with the newest backup comes first.
-    fn all(backups: &'a [Backup]) -> Vec<Self> {
-        let mut rest = Vec::from_iter(backups.iter().filter(|b| !marks(&b.manifest).is_empty()));
-        let mut lines = Vec::new();
-        while let Some(newest) = rest.first() {
-            let unconnected = unconnected(&newest.manifest, backups);
-            let backups = rest
-                .extract_if(.., |b| !unconnected.contains(&b.id))
-                .collect();
-            lines.push(Self {
-                backups,
-                unconnected,
+    pub(crate) fn all(backups: impl Iterator<Item = &'a Backup>) -> Vec<Self> {
+        let mut backups: Vec<_> = backups.collect();
+        backups.sort_by_cached_key(|backup| backup.manifest.position());
+        let (old, named): (Vec<_>, Vec<_>) = backups
+            .into_iter()
+            .partition(|b| b.manifest.machines.is_empty());
+        let mut lines: Vec<Self> = Vec::new();
+        for backup in named {
+            let new = &backup.manifest;
+            let of_timeline = |line: &Self| {
+                new.timeline.is_some()
+                    && line.backups.last().and_then(|b| b.manifest.timeline_id())
+                        == new.timeline_id()
+            };
+            let found = lines.iter().rposition(of_timeline).or_else(|| {
+                lines
+                    .iter()
+                    .rposition(|line| shares(&line.machines, &new.machines))
             });
+            let mut line = found.map(|at| lines.remove(at)).unwrap_or_default();
+            // A host that didn't answer is still a member.
+            line.machines.retain(|machine| {
+                new.machines.len() < new.hosts.len() && !new.machines.contains(machine)
+            });
+            line.machines.extend(new.machines.iter().cloned());
+            line.backups.push(backup);
+            lines.push(line);
         }
+        // The first release recorded only a cluster id and addresses.
+        for backup in old.into_iter().rev() {
+            let old = &backup.manifest;
+            let by_id = lines
+                .iter()
+                .position(|line| line.has(|m| m.cluster_id == old.cluster_id));
+            let by_address = || {
+                lines.iter().position(|line| {
+                    line.has(|m| old.hosts.is_empty() || shares(&m.hosts, &old.hosts))
+                })
+            };
+            match by_id.or_else(by_address) {
+                Some(at) => lines[at].backups.push(backup),
+                None => lines.push(Self {
+                    backups: vec![backup],
+                    machines: Vec::new(),
+                }),
+            }
+        }
+        for line in &mut lines {
+            line.backups
+                .sort_by_cached_key(|b| Reverse((b.manifest.position(), &b.id)));
+        }
+        lines.sort_by_key(|line| Reverse(line.last().position()));
         lines
+    }
+
+    fn last(&self) -> &'a Manifest {
+        &self.backups[0].manifest
     }
 
     fn has(&self, fits: impl Fn(&Manifest) -> bool) -> bool {
         self.backups.iter().any(|backup| fits(&backup.manifest))
     }
 
-    fn time(&self) -> RangeInclusive<i64> {
-        let position = |at: usize| self.backups[at].manifest.position();
-        position(self.backups.len() - 1)..=position(0)
+    /// The manifests that name no former member.
+    fn current(&self) -> impl Iterator<Item = &Manifest> {
+        let all = self.backups.iter().map(|backup| &backup.manifest);
+        all.filter(|m| {
+            m.machines
+                .iter()
+                .all(|machine| self.machines.contains(machine))
+        })
     }
 
-    fn overlaps(&self, other: &Line<'_>) -> bool {
-        let (own, theirs) = (self.time(), other.time());
-        self.backups[0].id != other.backups[0].id
-            && own.start() <= theirs.end()
-            && theirs.start() <= own.end()
-    }
-}
-
-/// Whether the backups are of more than one line.
-pub(crate) fn has_several_lines(backups: &[Backup]) -> bool {
-    Line::all(backups).len() > 1
-}
-
-/// What the backups of one cluster have in common, from one to the next.
-fn marks(manifest: &Manifest) -> Vec<&String> {
-    manifest
-        .inventory
-        .iter()
-        .chain(&manifest.machines)
-        .collect()
-}
-
-/// The names of the backups that no chain of shared inventories or machines connects with `start`.
-fn unconnected<'a>(start: &'a Manifest, backups: &'a [Backup]) -> BTreeSet<String> {
-    let (old, mut rest): (Vec<_>, Vec<_>) =
-        backups.iter().partition(|b| marks(&b.manifest).is_empty());
-    let mut known: BTreeSet<_> = marks(start).into_iter().collect();
-    let mut own_ids = BTreeSet::new();
-    loop {
-        // Each one is learned from at once, or a long chain would take a round for each link.
-        let is_connected = |backup: &mut &'a Backup| {
-            let own = marks(&backup.manifest);
-            let is_connected = own.iter().any(|mark| known.contains(mark));
-            known.extend(own.into_iter().filter(|_| is_connected));
-            is_connected
-        };
-        let connected: Vec<_> = rest.extract_if(.., is_connected).collect();
-        if connected.is_empty() {
-            break;
+    /// `all` starts with the newest.
+    fn with_predecessors<'l>(&'l self, all: &'l [Self]) -> Vec<&'l Self> {
+        let mut family = vec![self];
+        for line in all {
+            if family.iter().any(|later| later.follows(line)) {
+                family.push(line);
+            }
         }
-        own_ids.extend(connected.iter().map(|b| &b.manifest.cluster_id));
+        family
     }
-    // Manifests of earlier releases have only a cluster id.
-    let other_ids: BTreeSet<_> = rest.iter().map(|b| &b.manifest.cluster_id).collect();
-    let old = old.into_iter().filter(|backup| {
-        let id = &backup.manifest.cluster_id;
-        other_ids.contains(id) && !own_ids.contains(id)
-    });
-    old.chain(rest).map(|backup| backup.id.clone()).collect()
+
+    /// Whether these machines took the place of the earlier ones: they were restored from their backup,
+    /// or reinstalled at their addresses. If the earlier ones went on, it was only a drill.
+    fn follows(&self, earlier: &Line<'_>) -> bool {
+        let (first, last) = (
+            &self.backups[self.backups.len() - 1].manifest,
+            earlier.last(),
+        );
+        let has_same_inventory = || last.is_of_inventory(first.inventory.as_deref());
+        let is_restored = || match &first.timeline {
+            Some(record) => earlier.has(|m| Some(&m.sha256) == record.restored_from.as_ref()),
+            None => first.was_restored && has_same_inventory(),
+        };
+        last.position() < first.position()
+            && (is_restored() || shares(&first.hosts, &last.hosts) && has_same_inventory())
+    }
 }

@@ -97,20 +97,14 @@ impl Listing {
 }
 
 impl Backups {
-    /// What would be lost with a backup, because the backups after it don't continue it.
-    pub(crate) fn loss_without(&self, backup: &Backup, listing: &Listing) -> Option<String> {
-        let latest = listing.backups.first()?;
-        let is_advised = listing
-            .fell_from(&latest.manifest)
-            .is_some_and(|b| b.id == backup.id);
-        let at = listing.backups.iter().position(|b| b.id == backup.id)?;
+    /// Whether the keys show that the next undamaged backup doesn't continue `earlier`. `later` starts
+    /// with the newest. Only backups of earlier releases need this: they have no timeline.
+    pub(crate) fn lacks_content(&self, later: &[&Backup], earlier: &Backup) -> bool {
         let is_useless =
             |b: &Backup| self.is_cheap_to_read(b.manifest.size) && b.is_damaged(self.keys());
-        let next = listing.backups[..at].iter().rfind(|b| !is_useless(b))?;
-        let later = if is_advised { latest } else { next };
-        let pair = [later, backup].map(Backup::known);
-        let [later, earlier] = self.with_content(&pair).unwrap_or(pair);
-        gap(&later, &earlier).map(|gap| gap.risk())
+        let next = later.iter().rfind(|b| !is_useless(b));
+        let read = next.and_then(|next| self.with_content(&[next.known(), earlier.known()]));
+        read.is_some_and(|[later, earlier]| gap(&later, &earlier).is_some())
     }
 
     const fn is_cheap_to_read(&self, size: u64) -> bool {

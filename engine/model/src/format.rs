@@ -38,6 +38,8 @@ impl Format {
     /// A backup's manifest, and the record of pruned backups. Only a manifest with CAs or secrets
     /// needs version 2.
     pub const MANIFEST: Self = Self::of_file(2);
+    /// The timeline in a manifest. A restore doesn't need it, so earlier releases ignore it.
+    pub const TIMELINE: Self = Self::of_file(1);
     /// Locks, receipts and the other files that runs leave on a host.
     pub const HOST_RECORDS: Self = Self {
         subject: "their format",

@@ -14,6 +14,10 @@ mod ports;
 #[path = "../../../../tests/support/s3.rs"]
 mod s3;
 mod signatures;
+mod timelines;
+#[allow(dead_code)]
+#[path = "../../../snapshot/tests/snapshot/writer.rs"]
+mod writer;
 
 use std::fs;
 use std::io::{Read as _, Write as _};

@@ -70,11 +70,12 @@ fn each_cluster_lists_chooses_and_prunes_its_own() {
     // A third inventory doesn't know which ones are its own.
     let rules: KeepRules = "daily 1d".parse().unwrap();
     let refused = open(dir, "moved", "10.0.0.1").prune(&rules, now(), false);
-    assert!(matches!(refused, Err(BackupError::OtherCluster { .. })));
+    assert!(matches!(refused, Err(BackupError::SeveralClusters { .. })));
 
     let laptop = open(dir, "laptop/prod", "10.0.0.1");
     laptop.prune(&rules, now(), false).unwrap();
-    assert_eq!(ids(&laptop), [third]);
+    // The earlier backups are of the machine before it was reinstalled.
+    assert_eq!(ids(&laptop), [third, second, first, old_prod]);
     assert_eq!(ids(&staging), [of_staging, old_staging]);
 }
 
@@ -135,6 +136,7 @@ fn backups_from_before_a_disaster_count_unless_their_cluster_lives_on() {
     assert_eq!(ids(&own), [new.as_str(), &second, &first]);
 
     add(dir, 4, "a1", old);
+    own.keys().memory.set_machines(vec!["m2".to_owned()]);
     assert_eq!(ids(&own), [new]);
     let third = open(
         dir,
@@ -142,7 +144,7 @@ fn backups_from_before_a_disaster_count_unless_their_cluster_lives_on() {
         "10.7.7.7",
     );
     assert!(matches!(
-        third.list(),
-        Err(BackupError::OtherCluster { .. })
+        third.choose(&Wanted::Latest, now()),
+        Err(BackupError::SeveralClusters { .. })
     ));
 }

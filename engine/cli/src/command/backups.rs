@@ -1,6 +1,7 @@
 //! `runbook backups`.
 
 mod fleet;
+mod timelines;
 
 use std::path::{Path, PathBuf};
 
@@ -149,6 +150,9 @@ pub struct PruneArgs {
     /// Show what would be removed, without removing it
     #[arg(short = 'C', long, visible_short_alias = 'n', visible_alias = "check")]
     pub dry_run: bool,
+    /// Remove all backups of this timeline instead; repeatable
+    #[arg(long = "timeline", value_name = "ID", conflicts_with_all = ["fleet", "fleet_groups"])]
+    pub timelines: Vec<String>,
     /// Also remove backups with writes that the later ones lack; requires --reason
     #[arg(long = "override", value_name = "NAME", requires = "reason", value_parser = [DISCARD_DATA])]
     pub overrides: Vec<String>,
@@ -158,8 +162,9 @@ pub struct PruneArgs {
 }
 
 impl PruneArgs {
-    const fn options(&self) -> PruneOptions {
+    fn options(&self) -> PruneOptions<'_> {
         PruneOptions {
+            timelines: &self.timelines,
             is_dry_run: self.dry_run,
             discards_data: !self.overrides.is_empty(),
         }
@@ -198,7 +203,12 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
         print_json(&to_json(&listing, &proven))?;
         return Ok(exit::OK);
     }
-    if listing.backups.is_empty() {
+    if listing.backups.is_empty() && !listing.others.is_empty() {
+        eprintln!(
+            "nothing shows which backups in `{}` are this cluster's",
+            store.display()
+        );
+    } else if listing.backups.is_empty() {
         eprintln!("there is no backup in `{}`", store.display());
     } else {
         print(&table(&listing.backups))?;
@@ -216,11 +226,14 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
         print(&format!("{id} can't be restored: {}\n", escape(why)))?;
     }
     for Backup { id, manifest, .. } in &listing.others {
-        print(&format!(
-            "{id} is {}\n",
-            escape(&manifest.as_other_cluster())
-        ))?;
+        let whose = if listing.backups.is_empty() {
+            format!("from {}", manifest.hosts.join(", "))
+        } else {
+            manifest.as_other_cluster()
+        };
+        print(&format!("{id} is {}\n", escape(&whose)))?;
     }
+    print(&timelines::table(&listing))?;
     Ok(exit::OK)
 }
 
@@ -292,6 +305,7 @@ fn to_json(listing: &Listing, proven: &ProvenRestores) -> serde_json::Value {
     json!({
         "backups": backups.collect::<Vec<_>>(),
         "unusable": unusable.collect::<Vec<_>>(),
+        "timelines": timelines::to_json(listing),
         "of_other_clusters": listing.others.iter().map(|b| &b.id).collect::<Vec<_>>(),
     })
 }
@@ -376,6 +390,12 @@ fn prune(args: &PruneArgs, context: &Context) -> CommandResult {
     for (id, why) in &pruned.spared {
         print(&format!(
             "kept {id}, although no rule keeps it: {why}\n  to remove it, add `--override {DISCARD_DATA} --reason TEXT`\n"
+        ))?;
+    }
+    for (id, hosts) in &pruned.untouched {
+        let (id, hosts) = (escape(id), escape(&hosts.join(", ")));
+        print(&format!(
+            "kept timeline {id}, which is of other machines ({hosts})\n  to remove it, add `--timeline {id}`\n"
         ))?;
     }
     print(&(pruned_total(&pruned, verb) + "\n"))?;

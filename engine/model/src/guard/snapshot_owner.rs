@@ -81,9 +81,7 @@ fn compare_source(
 
 /// None if the manifest names no machine, or no host answers.
 fn shares_machine(source: &SnapshotSource, view: &View) -> Option<bool> {
-    let specs = view.specs.values();
-    let own = specs.filter_map(|spec| Some(machine_fingerprint(view.facts(&spec.host)?, spec)));
-    let own: Vec<_> = own.collect();
+    let own = view.machines();
     (!own.is_empty() && !source.machines.is_empty())
         .then(|| own.iter().any(|machine| source.machines.contains(machine)))
 }
@@ -117,6 +115,14 @@ pub(super) fn one_cluster(view: &View) -> Verdict {
 }
 
 impl View {
+    /// The [`machine_fingerprint`] of each member whose host has answered.
+    pub fn machines(&self) -> Vec<String> {
+        let specs = self.specs.values();
+        specs
+            .filter_map(|spec| Some(machine_fingerprint(self.facts(&spec.host)?, spec)))
+            .collect()
+    }
+
     /// The receipts of the restore that created the cluster; empty if no run restored it. A receipt
     /// stays when its data is lost, so it doesn't count if the members have another cluster id now.
     pub fn restore_receipts(&self) -> Vec<&DataDirOrigin> {

@@ -122,6 +122,7 @@ async fn observe_members(
             inventory
                 .check_set_aside(&view, &overrides(&request.connection), false)
                 .map_err(inventories::failure)?;
+            context.cluster.backups.set_machines(view.machines());
             return Ok((view, world));
         };
         inventory.set_installed_members(installed);

@@ -1,4 +1,4 @@
-//! Lists, verifies and prunes the backups of a cluster. No host is contacted.
+//! Lists, verifies and prunes the backups of a cluster. Only pruning may contact its hosts.
 
 use std::path::PathBuf;
 
@@ -8,6 +8,7 @@ use runbook_backups::{
 };
 use runbook_report::text::escape;
 
+use crate::cluster::machines;
 use crate::context::{Context, Failure, exit};
 use crate::inputs::backups::of_cluster;
 use crate::inputs::rehearsals::{ProvenRestores, proven_restores};
@@ -76,7 +77,9 @@ pub fn verify_backups(
 }
 
 #[derive(Clone, Copy)]
-pub struct PruneOptions {
+pub struct PruneOptions<'a> {
+    /// Removes these timelines, and nothing else.
+    pub timelines: &'a [String],
     pub is_dry_run: bool,
     /// Also removes backups with writes that the later ones lack.
     pub discards_data: bool,
@@ -85,10 +88,14 @@ pub struct PruneOptions {
 /// Removes the backups that `backup_keep` doesn't keep.
 pub fn prune_backups(
     cluster: &ClusterRequest,
-    options: PruneOptions,
+    options: PruneOptions<'_>,
     context: &Context,
 ) -> Result<Pruned, Failure> {
     let (backups, settings) = of_cluster(cluster, context)?;
+    machines::identify(&backups, cluster, context);
+    if !options.timelines.is_empty() {
+        return Ok(backups.remove_timelines(options.timelines, options.is_dry_run)?);
+    }
     if let Some(vault) = settings.unknown.keep {
         let risk = "no backup is removed while the rule is unknown".to_owned();
         return Err(BackupError::UnreadSetting {

@@ -53,6 +53,10 @@ impl LocalFiles {
         }
     }
 
+    pub(crate) const fn backups(&self) -> Option<&Backups> {
+        self.backups.as_ref()
+    }
+
     /// The keys of these backups.
     pub fn backup_keys(&self) -> BackupKeys {
         let backups = self.backups.as_ref();

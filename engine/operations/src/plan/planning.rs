@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use runbook_backups::{BackupError, is_url};
+use runbook_backups::{BackupError, Wanted, is_url};
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{CheckedRunbook, Parameter};
 use runbook_inventory::{Arguments, Inventory, Overrides};
@@ -22,7 +22,7 @@ use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 use runbook_world::RealWorld;
 
-use crate::cluster::host_facts;
+use crate::cluster::{host_facts, machines};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::local_files::LocalFiles;
 use crate::inputs::request::{MEMBER_GROUP, RunbookRequest};
@@ -51,6 +51,13 @@ impl Inputs {
     /// Contacts hosts if the inventory's templates need their facts.
     pub fn read(request: &RunbookRequest, dry: bool, context: &Context) -> Result<Self, Failure> {
         let mut inputs = Self::read_offline(request, dry, context)?;
+        if let Some(backups) = inputs
+            .files
+            .backups()
+            .filter(|_| inputs.may_choose_backup())
+        {
+            machines::identify(backups, &request.cluster(), context);
+        }
         let (connection, inventory) = (&request.connection, &mut inputs.inventory);
         let group = inventory.resolve_group(MEMBER_GROUP).to_owned();
         host_facts::gather_for_members(inventory, &group, connection, context)?;
@@ -60,6 +67,20 @@ impl Inputs {
                 return Ok(inputs);
             }
         }
+    }
+
+    /// Whether the run restores a backup that the command line doesn't name.
+    fn may_choose_backup(&self) -> bool {
+        let is_named = |parameter: &Parameter| {
+            let given = self
+                .arguments
+                .get(&parameter.name.value)
+                .and_then(|value| value.as_str());
+            given.is_some_and(|text| matches!(Wanted::parse(text), Ok(None | Some(Wanted::Id(_)))))
+        };
+        let mut parameters = self.checked.parameters().iter();
+        (runbook_plan::restores_data(&self.checked) || runbook_plan::restores_keys(&self.checked))
+            && parameters.any(|p| *p.ty.item() == Type::Backup && !is_named(p))
     }
 
     /// The hosts whose facts the runbook's parameters still need.

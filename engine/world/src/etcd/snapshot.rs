@@ -8,7 +8,7 @@ use std::time::Duration;
 use etcd_client::{Client, SnapshotStreaming};
 use runbook_backups::{
     Backup, BackupError, BackupKeys, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
-    SealedSecrets, TemporaryFile,
+    SealedSecrets, TemporaryFile, TimelineRecord,
 };
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
@@ -321,6 +321,14 @@ async fn store(
         inventory: source.inventory.clone(),
         machines: source.machines.clone(),
         had_v2_keys: source.has_v2_keys,
+        timeline: backups.as_ref().map(|_| TimelineRecord {
+            restored_from: source
+                .receipts
+                .iter()
+                .find(|receipt| is_own(receipt))
+                .map(|receipt| receipt.snapshot_sha256.clone()),
+            ..TimelineRecord::default()
+        }),
         was_restored: source.receipts.iter().any(is_own),
         member: spec.name.clone(),
         sha256: snapshot.sha256().to_owned(),

@@ -1,0 +1,214 @@
+//! Decides which backups `prune` removes.
+//!
+//! 1. It only thins the backups of this cluster's machines.
+//! 2. The last backup of each timeline stays for the longest period of the rules.
+//! 3. A second `prune` removes nothing more.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use runbook_model::backup_name::Wanted;
+use runbook_model::units::day;
+
+use crate::backup::{Backup, Doubt};
+use crate::backups::Backups;
+use crate::error::BackupError;
+use crate::keep_rules::KeepRules;
+use crate::listing::Listing;
+use crate::timeline::Timeline;
+
+/// What [`Backups::prune`] does.
+#[derive(Clone, Debug, Default)]
+pub struct Pruned {
+    pub kept: Vec<Backup>,
+    pub removed: Vec<Backup>,
+    /// The names of backups that no rule keeps, each with the reason why it stays.
+    pub spared: Vec<(String, String)>,
+    /// The timelines of other machines, each with their addresses.
+    pub untouched: Vec<(String, Vec<String>)>,
+    /// Files of runs that were killed while they saved a backup.
+    pub leftovers: Vec<PathBuf>,
+}
+
+impl Backups {
+    /// Removes the backups that no rule keeps. The newest undamaged one always stays, and so does
+    /// everything that isn't a complete backup. Changes nothing if `is_dry`.
+    ///
+    /// # Errors
+    /// If the store can't be used, or the clock is wrong.
+    pub fn prune(
+        &self,
+        rules: &KeepRules,
+        now: Timestamp,
+        is_dry: bool,
+    ) -> Result<Pruned, BackupError> {
+        let listing = self.list_for_removal()?;
+        listing.check_decided(self.store())?;
+        if listing.backups.is_empty() {
+            return Ok(Pruned::default());
+        }
+        if let Some(future) = listing
+            .backups
+            .iter()
+            .find(|b| b.manifest.taken_at() > Some(now))
+        {
+            return Err(BackupError::FromFuture {
+                id: future.id.clone(),
+            });
+        }
+        let own: Vec<_> = listing
+            .backups
+            .iter()
+            .filter(|b| listing.is_of_these_machines(b))
+            .collect();
+        let times = rules.select(&own);
+        let unwanted = own.iter().filter(|b| {
+            b.manifest
+                .taken_at()
+                .is_some_and(|time| !times.contains(&time))
+        });
+        let mut going: BTreeSet<&str> = unwanted.map(|backup| &*backup.id).collect();
+        if !going.is_empty() {
+            going.remove(&*self.choose(&Wanted::Latest, now)?.backup.id);
+        }
+        let mut spared = BTreeMap::new();
+        if !going.is_empty() && !rules.discards_data {
+            spared = self.ends_of_timelines(&own, &going, rules)?;
+            // `status` advises restoring this one, however old it is.
+            if let Some(highest) = listing.fell_from(&own[0].manifest) {
+                spared.insert(
+                    highest.id.clone(),
+                    "the latest backup has a lower revision, and no restore explains that"
+                        .to_owned(),
+                );
+            }
+            spared.retain(|id, _| going.remove(id.as_str()));
+        }
+        let (removed, kept) = listing
+            .backups
+            .iter()
+            .cloned()
+            .partition(|b| going.contains(&*b.id));
+        let others = listing
+            .timelines()
+            .into_iter()
+            .filter(|t| !listing.is_of_these_machines(t.last()));
+        let pruned = Pruned {
+            kept,
+            removed,
+            spared: spared.into_iter().collect(),
+            untouched: others
+                .map(|t| (t.id(), t.last().manifest.hosts.clone()))
+                .collect(),
+            leftovers: self.store().leftovers()?,
+        };
+        if !is_dry {
+            self.remove(&pruned, &listing.chain)?;
+        }
+        Ok(pruned)
+    }
+
+    /// Removes all backups of these timelines, whoever took them. Changes nothing if `is_dry`.
+    ///
+    /// # Errors
+    /// If one of them doesn't exist, or has the cluster's latest backup.
+    pub fn remove_timelines(&self, ids: &[String], is_dry: bool) -> Result<Pruned, BackupError> {
+        let listing = self.list_for_removal()?;
+        let (named, rest): (Vec<_>, Vec<_>) = listing
+            .timelines()
+            .into_iter()
+            .partition(|t| ids.contains(&t.id()));
+        if let Some(id) = ids.iter().find(|id| named.iter().all(|t| t.id() != **id)) {
+            return Err(BackupError::NoTimeline(id.clone()));
+        }
+        let latest = listing.backups.first().map(|backup| &backup.id);
+        if let Some(current) = named.iter().find(|t| Some(&t.last().id) == latest) {
+            return Err(BackupError::CurrentTimeline(current.id()));
+        }
+        let backups = |timelines: Vec<Timeline<'_>>| {
+            timelines
+                .into_iter()
+                .flat_map(|t| t.backups)
+                .cloned()
+                .collect()
+        };
+        let pruned = Pruned {
+            kept: backups(rest),
+            removed: backups(named),
+            ..Pruned::default()
+        };
+        if !is_dry {
+            self.remove(&pruned, &listing.chain)?;
+        }
+        Ok(pruned)
+    }
+
+    fn list_for_removal(&self) -> Result<Listing, BackupError> {
+        let listing = self.list()?;
+        if let Some(newer) = listing
+            .unusable
+            .iter()
+            .find(|b| b.doubt == Some(Doubt::Newer))
+        {
+            return Err(BackupError::NewerInStore(newer.clone()));
+        }
+        self.check_signing(&listing)?;
+        Ok(listing)
+    }
+
+    /// The backups that stay because a timeline ends with them, each with its reason.
+    fn ends_of_timelines(
+        &self,
+        own: &[&Backup],
+        going: &BTreeSet<&str>,
+        rules: &KeepRules,
+    ) -> Result<BTreeMap<String, String>, BackupError> {
+        let goes = |backup: &&Backup| going.contains(&*backup.id);
+        let timelines = Timeline::split(own, |later, earlier| {
+            (goes(&earlier) || later.last().is_some_and(goes)) && self.lacks_content(later, earlier)
+        });
+        let mut spared = BTreeMap::new();
+        for (next, ended) in timelines.iter().zip(&timelines[1..]) {
+            // Backups are the clock, so nothing expires while none are taken.
+            let until = next
+                .started()
+                .max(ended.last().manifest.position())
+                .saturating_add(rules.longest_s());
+            if until < own[0].manifest.position() {
+                continue;
+            }
+            for (at, backup) in ended.backups.iter().enumerate() {
+                let what = if at == 0 {
+                    "it is the last backup of its timeline"
+                } else {
+                    "the later backups of its timeline are damaged or can't be read"
+                };
+                spared.insert(
+                    backup.id.clone(),
+                    format!("{what}, so it stays until {}", day(until)),
+                );
+                if !ended.backups[at + 1..].iter().any(goes) || self.is_sound(backup)? {
+                    break;
+                }
+            }
+            if next.first().manifest.timeline.is_none() {
+                let why = || {
+                    format!(
+                        "only this backup shows that a timeline ends with {}",
+                        ended.last().id
+                    )
+                };
+                spared.entry(next.first().id.clone()).or_insert_with(why);
+            }
+        }
+        Ok(spared)
+    }
+
+    fn is_sound(&self, backup: &Backup) -> Result<bool, BackupError> {
+        match backup.verify(self.keys()) {
+            Err(BackupError::Unusable(_)) => Ok(false),
+            verified => verified.map(|()| true),
+        }
+    }
+}

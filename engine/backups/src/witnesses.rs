@@ -1,0 +1,214 @@
+//! A few facts about a snapshot that show whether a later one continues it. They are stored in the
+//! manifest, so the earlier snapshot needs neither a download nor its private key.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+
+use runbook_model::stored::PROBE_PREFIX;
+use runbook_snapshot::{KeyEvent, KeyHistory, KeyVersion, ReadError};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+/// This many of the last writes are witnesses, and so are this many of the newest keys.
+const COUNT: usize = 8;
+/// More new keys are tracked, because some of them are deleted again.
+const TRACKED: usize = 1024;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Witnesses {
+    revision: i64,
+    /// The last Raft entry that was applied.
+    index: u64,
+    /// Every key that was written after this revision is among `keys`.
+    complete_after: i64,
+    /// The last write of each key, by the hash of its name.
+    keys: Vec<(u32, Witness)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Witness {
+    modified: i64,
+    /// Zero for a deletion, like `version`.
+    created: i64,
+    version: i64,
+    /// The start of the value's SHA-256, in hex.
+    value: String,
+}
+
+#[derive(Clone, Copy)]
+struct Record {
+    revision: i64,
+    put: Option<KeyVersion>,
+}
+
+impl Witnesses {
+    /// Returns a snapshot's own witnesses, and whether it is shown to continue `earlier`.
+    pub(crate) fn read(
+        history: &KeyHistory,
+        earlier: Option<&Self>,
+        is_encrypted: bool,
+    ) -> Result<(Self, bool), ReadError> {
+        let (mut newest, mut check) = (Newest::default(), earlier.map(Check::new));
+        history.for_each(
+            history.revision(),
+            |KeyEvent {
+                 key, revision, put, ..
+             }| {
+                if !key.starts_with(PROBE_PREFIX.as_bytes()) {
+                    let hash = Sha256::digest(key);
+                    let (key, record) = (
+                        u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]),
+                        Record { revision, put },
+                    );
+                    newest.add(key, record);
+                    check.iter_mut().for_each(|check| check.add(key, record));
+                }
+            },
+        )?;
+        // Manifests aren't encrypted, and a longer hash would confirm a guessed password.
+        let digits = if is_encrypted { 2 } else { 8 };
+        let created = newest.created.into_iter().rev().take(COUNT);
+        let records = created
+            .map(|((_, key), record)| (key, record))
+            .chain(newest.written);
+        let records: BTreeMap<_, _> = records.collect();
+        let keys = records
+            .into_iter()
+            .map(|(key, record)| Ok((key, record.witness(history, digits)?)));
+        let own = Self {
+            revision: history.revision(),
+            index: history.tail(PROBE_PREFIX.as_bytes())?.consistent_index,
+            complete_after: newest.forgotten.max(history.oldest_revision()),
+            keys: keys.collect::<Result<_, ReadError>>()?,
+        };
+        let continues = check.map_or(Ok(false), |check| check.passes(&own, history))?;
+        Ok((own, continues))
+    }
+
+    pub(crate) fn has_keys(&self) -> bool {
+        !self.keys.is_empty()
+    }
+}
+
+impl Record {
+    fn witness(self, history: &KeyHistory, digits: usize) -> Result<Witness, ReadError> {
+        let value = self.put.map(|put| history.value(&put)).transpose()?;
+        let mut value = hex::encode(Sha256::digest(value.unwrap_or_default()));
+        value.truncate(digits);
+        Ok(Witness {
+            modified: self.revision,
+            created: self.put.map_or(0, |put| put.create_revision),
+            version: self.put.map_or(0, |put| put.version),
+            value,
+        })
+    }
+}
+
+/// Finds the last writes, and the newest keys without a lease, which outlast compactions best.
+#[derive(Default)]
+struct Newest {
+    written: VecDeque<(u32, Record)>,
+    /// The revision of the last write that isn't in `written`.
+    forgotten: i64,
+    created: BTreeMap<(i64, u32), Record>,
+    creation_of: HashMap<u32, i64>,
+}
+
+impl Newest {
+    fn add(&mut self, key: u32, record: Record) {
+        self.written.retain(|(other, _)| *other != key);
+        self.written.push_back((key, record));
+        if self.written.len() > COUNT
+            && let Some((_, oldest)) = self.written.pop_front()
+        {
+            self.forgotten = oldest.revision;
+        }
+        if let Some(creation) = self.creation_of.remove(&key) {
+            self.created.remove(&(creation, key));
+        }
+        if let Some(put) = record.put.filter(|put| put.lease == 0) {
+            self.created.insert((put.create_revision, key), record);
+            self.creation_of.insert(key, put.create_revision);
+        }
+        if self.created.len() > TRACKED
+            && let Some(((_, oldest), _)) = self.created.pop_first()
+        {
+            self.creation_of.remove(&oldest);
+        }
+    }
+}
+
+/// What a later snapshot knows about the witnesses of an earlier one.
+struct Check<'a> {
+    earlier: &'a Witnesses,
+    /// Each key's last record up to the earlier revision, or else its first record after it.
+    found: HashMap<u32, Record>,
+    /// It has a write that the earlier snapshot would have named.
+    has_other_write: bool,
+}
+
+impl<'a> Check<'a> {
+    fn new(earlier: &'a Witnesses) -> Self {
+        Self {
+            earlier,
+            found: HashMap::new(),
+            has_other_write: false,
+        }
+    }
+
+    fn add(&mut self, key: u32, record: Record) {
+        let Witnesses {
+            revision,
+            complete_after,
+            keys,
+            ..
+        } = self.earlier;
+        if keys.iter().all(|(known, _)| *known != key) {
+            let is_covered = |at: i64| *complete_after < at && at <= *revision;
+            self.has_other_write |= is_covered(record.revision)
+                || record
+                    .put
+                    .is_some_and(|put| is_covered(put.create_revision));
+        } else if record.revision <= *revision || !self.found.contains_key(&key) {
+            self.found.insert(key, record);
+        }
+    }
+
+    /// Nothing may contradict the earlier snapshot, and at least one of its keys must still be there.
+    fn passes(&self, later: &Witnesses, history: &KeyHistory) -> Result<bool, ReadError> {
+        let (earlier, compacted) = (self.earlier, history.oldest_revision());
+        // Each revision takes a Raft entry. A restore starts the log again, and a bump skips revisions.
+        let revisions = u64::try_from(later.revision.saturating_sub(earlier.revision)).ok();
+        if self.has_other_write
+            || revisions.is_none()
+            || later.index.checked_sub(earlier.index) < revisions
+        {
+            return Ok(false);
+        }
+        let mut is_shown = earlier.keys.is_empty();
+        for (key, witness) in &earlier.keys {
+            let found = self.found.get(key);
+            let put = found.and_then(|record| record.put);
+            let kept_until = if witness.created == 0 {
+                witness.modified.saturating_sub(1)
+            } else {
+                earlier.revision
+            };
+            let agrees = if let Some(record) =
+                found.filter(|record| record.revision <= earlier.revision)
+            {
+                record.witness(history, witness.value.len())? == *witness
+            } else if compacted <= kept_until {
+                false
+            } else if let Some(put) = put.filter(|put| put.create_revision <= earlier.revision) {
+                put.create_revision == witness.created && put.version > witness.version
+            } else {
+                continue;
+            };
+            if !agrees {
+                return Ok(false);
+            }
+            is_shown = true;
+        }
+        Ok(is_shown)
+    }
+}

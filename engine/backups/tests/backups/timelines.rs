@@ -1,0 +1,414 @@
+//! Draws stores with forks, drills and losses, and checks the rules of `prune`. The test knows which
+//! history each backup is of; the store only gets databases and manifests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::Write as _;
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use proptest::prelude::*;
+use runbook_backups::{
+    BackupError, BackupKeys, Backups, Cluster, Manifest, Store, TimelineRecord, Wanted,
+};
+use runbook_model::facts::sha256;
+
+use crate::writer::{Writer, etcd, record, revision};
+
+#[derive(Clone, Debug, Default)]
+struct Data {
+    /// By revision: key, creation, version and value. A deletion has version zero.
+    records: BTreeMap<i64, (u8, i64, i64, i64)>,
+    revision: i64,
+    compacted: i64,
+    index: u64,
+}
+
+impl Data {
+    fn write(&mut self, key: u8, value: Option<i64>) {
+        let last = self.records.values().rfind(|record| record.0 == key);
+        let (at, live) = (self.revision.max(1) + 1, last.filter(|record| record.2 > 0));
+        let new = match (live, value) {
+            (None, None) => return,
+            (Some(_), None) => (key, 0, 0, 0),
+            (None, Some(value)) => (key, at, 1, value),
+            (Some(old), Some(value)) => (key, old.1, old.2 + 1, value),
+        };
+        self.records.insert(at, new);
+        (self.revision, self.index) = (at, self.index + 1);
+    }
+
+    fn compact(&mut self) {
+        let last: BTreeMap<_, _> = self
+            .records
+            .iter()
+            .map(|(at, record)| (record.0, *at))
+            .collect();
+        self.records
+            .retain(|at, record| last[&record.0] == *at && record.2 > 0);
+        self.compacted = self.revision;
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        let entries =
+            self.records
+                .iter()
+                .map(|(&at, &(key, created, version, value))| match version {
+                    0 => (
+                        [revision(at, 0), b"t".to_vec()].concat(),
+                        record(&[key], 0, 0, 0, b""),
+                    ),
+                    _ => (
+                        revision(at, 0),
+                        record(&[key], created, at, version, &value.to_be_bytes()),
+                    ),
+                });
+        let mut buckets = etcd(entries.collect());
+        for (name, value) in buckets.get_mut(&b"meta"[..]).unwrap() {
+            if name == b"consistent_index" {
+                *value = self.index.to_be_bytes().to_vec();
+            } else if name.ends_with(b"CompactRev") {
+                *value = revision(self.compacted.max(1), 0);
+            }
+        }
+        Writer::new(buckets).build().snapshot()
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+struct Site {
+    machines: Vec<String>,
+    data: Data,
+    /// Changes with every loss and restore.
+    history: i64,
+    cluster_id: i64,
+    restored_from: Option<String>,
+}
+
+#[derive(Debug)]
+struct Saved {
+    id: String,
+    file: PathBuf,
+    owner: usize,
+    hour: i64,
+    site: Site,
+    is_damaged: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Event {
+    Put(u8),
+    Delete(u8),
+    Compact,
+    /// After this many hours.
+    Backup(i64),
+    StartEmpty,
+    /// Of any backup in the store, so it may be a drill.
+    Restore(usize),
+    /// Keeps the cluster id.
+    RestoreByHand(usize),
+    ReplaceMember,
+    DamageLastBackup,
+    Prune,
+}
+
+/// Two clusters with the same name and inventory path that share a store.
+struct Stores {
+    dir: tempfile::TempDir,
+    sites: [Site; 2],
+    saved: Vec<Saved>,
+    hour: i64,
+    serial: i64,
+    /// Backups get no timeline, as in earlier releases.
+    is_earlier_release: bool,
+}
+
+const RULES: &str = "all 2h, daily 2d";
+const LONGEST_HOURS: i64 = 48;
+
+impl Stores {
+    fn new() -> Self {
+        let site = |name| {
+            let mut site = Site {
+                machines: (1..=3).map(|n| format!("{name}{n}")).collect(),
+                ..Site::default()
+            };
+            site.data.write(b'z', Some(0));
+            site
+        };
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            sites: ["a", "b"].map(site),
+            saved: Vec::new(),
+            hour: 0,
+            serial: 0,
+            is_earlier_release: false,
+        }
+    }
+
+    fn open_at(&self, hosts: &[String]) -> Backups {
+        let cluster = Cluster {
+            name: "prod".into(),
+            hosts: hosts.to_vec(),
+            inventory: Some("/ops/prod.inv".into()),
+        };
+        Backups::new(Store::new(self.dir.path()), cluster, BackupKeys::default())
+    }
+
+    fn open(&self, owner: usize) -> Backups {
+        self.open_at(&self.sites[owner].machines)
+    }
+
+    fn now(&self) -> Timestamp {
+        Timestamp::from_second((20_000 * 24 + self.hour) * 3_600).unwrap()
+    }
+
+    fn run(&mut self, owner: usize, events: &[Event]) {
+        events.iter().for_each(|event| self.apply(owner, *event));
+    }
+
+    fn apply(&mut self, owner: usize, event: Event) {
+        self.serial += 1;
+        let (site, serial) = (&mut self.sites[owner], self.serial);
+        match event {
+            Event::Put(key) => site.data.write(key, Some(serial)),
+            Event::Delete(key) => site.data.write(key, None),
+            Event::Compact => site.data.compact(),
+            Event::Backup(hours) => self.back_up(owner, hours),
+            Event::StartEmpty => {
+                (site.data, site.history, site.restored_from) = (Data::default(), serial, None);
+                site.data.write(b'z', Some(serial));
+            }
+            Event::Restore(_) | Event::RestoreByHand(_) if self.saved.is_empty() => {}
+            Event::Restore(at) | Event::RestoreByHand(at) => {
+                let source = &self.saved[at % self.saved.len()].site.data;
+                (site.data, site.history, site.restored_from) = (source.clone(), serial, None);
+                site.data.index = 0;
+                // Histories that differ in no key that is left can't be told apart.
+                site.data.write(b'z', Some(serial));
+                if matches!(event, Event::Restore(_)) {
+                    (site.cluster_id, site.restored_from) =
+                        (serial, Some(sha256(&source.snapshot())));
+                }
+            }
+            Event::ReplaceMember => {
+                site.machines.remove(0);
+                site.machines.push(format!("new{serial}"));
+                self.back_up(owner, 1);
+            }
+            Event::DamageLastBackup => {
+                if let Some(last) = self.saved.last_mut() {
+                    fs::write(&last.file, vec![0; fs::read(&last.file).unwrap().len()]).unwrap();
+                    last.is_damaged = true;
+                }
+            }
+            Event::Prune => self.prune(owner),
+        }
+    }
+
+    fn back_up(&mut self, owner: usize, hours: i64) {
+        self.hour += hours;
+        let site = self.sites[owner].clone();
+        let (mut file, snapshot) = (tempfile::tempfile().unwrap(), site.data.snapshot());
+        file.write_all(&snapshot).unwrap();
+        let manifest = Manifest {
+            cluster: "prod".into(),
+            cluster_id: site.cluster_id.to_string(),
+            hosts: site.machines.clone(),
+            machines: site.machines.clone(),
+            inventory: Some("/ops/prod.inv".into()),
+            taken_at: self.now().to_string(),
+            revision: site.data.revision,
+            sha256: sha256(&snapshot),
+            was_restored: site.restored_from.is_some(),
+            timeline: Some(TimelineRecord {
+                restored_from: site.restored_from.clone(),
+                ..TimelineRecord::default()
+            }),
+            ..Manifest::default()
+        };
+        let mut added = self.open(owner).add(&mut file, manifest).unwrap();
+        if self.is_earlier_release {
+            added.manifest.timeline = None;
+            fs::write(
+                added.path.with_file_name("manifest.json"),
+                serde_json::to_vec(&added.manifest).unwrap(),
+            )
+            .unwrap();
+        }
+        self.saved.push(Saved {
+            id: added.id,
+            file: added.path,
+            owner,
+            hour: self.hour,
+            site,
+            is_damaged: false,
+        });
+    }
+
+    /// The numbers of the backups that are still there.
+    fn left(&self) -> Vec<usize> {
+        (0..self.saved.len())
+            .filter(|at| self.saved[*at].file.exists())
+            .collect()
+    }
+
+    fn prune(&self, owner: usize) {
+        let prune = || match self
+            .open(owner)
+            .prune(&RULES.parse().unwrap(), self.now(), false)
+        {
+            Ok(_) | Err(BackupError::AllUnusable { .. } | BackupError::SeveralClusters { .. }) => {
+                self.left()
+            }
+            Err(error) => panic!("{error}"),
+        };
+        let (before, after) = (self.left(), prune());
+        let own = || {
+            after
+                .iter()
+                .map(|at| &self.saved[*at])
+                .filter(|saved| saved.owner == owner)
+        };
+        for gone in before
+            .iter()
+            .filter(|at| !after.contains(at))
+            .map(|at| &self.saved[*at])
+        {
+            assert_eq!(gone.owner, owner, "{} is of other machines", gone.id);
+            let is_continued = own().any(|later| {
+                later.hour > gone.hour
+                    && later.site.history == gone.site.history
+                    && !later.is_damaged
+            });
+            let has_expired = own().any(|later| later.hour > gone.hour + LONGEST_HOURS);
+            assert!(
+                gone.is_damaged || is_continued || has_expired,
+                "{} was the last of its history",
+                gone.id
+            );
+        }
+        assert_eq!(prune(), after, "a second prune removed more");
+    }
+
+    fn latest(&self, backups: &Backups) -> Result<usize, BackupError> {
+        let id = backups.choose(&Wanted::Latest, self.now())?.backup.id;
+        Ok(self.saved.iter().position(|saved| saved.id == id).unwrap())
+    }
+}
+
+use Event::{Backup, Compact, Delete, Prune, Put, ReplaceMember, Restore, StartEmpty};
+
+fn event() -> impl Strategy<Value = Event> {
+    prop_oneof![
+        12 => (b'a'..b'n').prop_map(Put),
+        3 => (b'a'..b'n').prop_map(Delete),
+        3 => Just(Compact),
+        8 => prop::sample::select(&[1, 1, 3, 3, 20][..]).prop_map(Backup),
+        1 => Just(StartEmpty),
+        1 => (0..50_usize).prop_map(Restore),
+        1 => (0..50_usize).prop_map(Event::RestoreByHand),
+        1 => Just(ReplaceMember),
+        1 => Just(Event::DamageLastBackup),
+        2 => Just(Prune),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[runbook_test::needs(time)]
+    #[test]
+    fn prune_keeps_its_three_rules(events in prop::collection::vec((prop::bool::weighted(0.25), event()), 1..100)) {
+        let mut stores = Stores::new();
+        for (is_second, event) in events.into_iter().chain([(true, Prune), (false, Prune)]) {
+            stores.apply(is_second.into(), event);
+        }
+    }
+}
+
+#[test]
+fn one_history_is_thinned_through_compactions_and_new_members() {
+    let mut stores = Stores::new();
+    for key in b'a'..b'f' {
+        stores.run(
+            0,
+            &[
+                Put(key),
+                Put(b'z'),
+                Backup(3),
+                Delete(key),
+                Put(b'z'),
+                Compact,
+                ReplaceMember,
+                Prune,
+            ],
+        );
+    }
+    assert_eq!(stores.left(), [8, 9]);
+}
+
+#[test]
+fn the_last_backup_before_a_loss_stays_for_the_longest_period() {
+    for (is_earlier_release, left) in [(false, &[1, 4][..]), (true, &[1, 2, 4])] {
+        let mut stores = Stores {
+            is_earlier_release,
+            ..Stores::new()
+        };
+        stores.run(0, &[Backup(1), Put(1), Backup(1), StartEmpty, Backup(1)]);
+        stores.run(0, &[Put(2), Put(2), Compact, Backup(1), Backup(3), Prune]);
+        assert_eq!(stores.left(), left);
+        stores.run(0, &[Backup(24), Backup(24), Prune]);
+        assert_eq!(stores.left(), [5, 6]);
+    }
+}
+
+#[test]
+fn new_machines_take_the_only_line_and_a_person_chooses_between_two() {
+    let mut stores = Stores::new();
+    let new = stores.open_at(&["elsewhere".to_owned()]);
+    stores.run(0, &[Backup(1), Backup(3)]);
+    stores.run(1, &[Restore(1), Backup(3), Prune]);
+    assert_eq!(stores.latest(&new).unwrap(), 2);
+    assert_eq!(stores.latest(&stores.open(0)).unwrap(), 1);
+    // The first cluster goes on, so the restore was a drill.
+    stores.run(0, &[Backup(1)]);
+    assert!(matches!(
+        stores.latest(&new),
+        Err(BackupError::SeveralClusters { .. })
+    ));
+    new.choose(&Wanted::Id(stores.saved[3].id.clone()), stores.now())
+        .unwrap();
+    // The hosts outrank any address.
+    let moved = stores.open(1);
+    moved.keys().memory.set_machines(vec!["a2".to_owned()]);
+    assert_eq!(stores.latest(&moved).unwrap(), 3);
+}
+
+#[test]
+fn another_timeline_goes_only_by_its_name() {
+    let mut stores = Stores::new();
+    stores.run(1, &[Backup(1), Backup(3)]);
+    stores.run(0, &[Backup(100), Prune]);
+    let backups = stores.open(0);
+    let ids: Vec<_> = backups
+        .list()
+        .unwrap()
+        .timelines()
+        .iter()
+        .map(|timeline| timeline.id())
+        .collect();
+    assert_eq!(BTreeSet::from_iter(&ids).len(), 2);
+    assert!(matches!(
+        backups.remove_timelines(&ids, false),
+        Err(BackupError::CurrentTimeline(_))
+    ));
+    assert!(matches!(
+        backups.remove_timelines(&["typo".into()], false),
+        Err(BackupError::NoTimeline(_))
+    ));
+    backups.remove_timelines(&ids[1..], true).unwrap();
+    assert_eq!(stores.left(), [0, 1, 2]);
+    backups.remove_timelines(&ids[1..], false).unwrap();
+    assert_eq!(stores.left(), [2]);
+}
