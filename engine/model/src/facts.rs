@@ -517,6 +517,9 @@ pub struct DataDirFacts {
     /// The mount point of a volume that should hold it, but isn't mounted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_mount: Option<String>,
+    /// The relative paths in it where something is mounted, or will be after a boot.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub mounts_below: BTreeSet<String>,
 }
 
 /// Where a data directory came from: written next to it (`<data-dir>.runbook.json`) by the run that

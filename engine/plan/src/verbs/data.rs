@@ -1,5 +1,7 @@
 //! `trial-restore`, `measure-disk`, `archive data-dir`, `restore data-dir`.
 
+use std::path::{Path, PathBuf};
+
 use runbook_model::action::Action;
 use runbook_model::backup_name::EarlierRevision;
 use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, V2Query};
@@ -111,9 +113,40 @@ pub(super) fn measure(context: &VerbContext<'_>) -> PlanResult<Work> {
 pub(super) fn archive(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     check_dirs(spec)?;
+    check_movable(context, spec)?;
     let dirs = spec.data_dirs().into_iter();
     let drafts: Vec<_> = dirs.map(|dir| archive_dir(context, &dir)).collect();
     Ok(drafts.into())
+}
+
+/// A rename takes the mounts below a directory along, and the next boot puts them back.
+pub(super) fn check_movable(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
+    for dir in spec.data_dirs() {
+        let found = context.facts.data_dirs.get(&dir).into_iter();
+        let mut mounts = found
+            .flat_map(|found| &found.mounts_below)
+            .map(|below| Path::new(&dir).join(below));
+        // In a container's volume, only etcd's own files move.
+        let would_move = |mount: &PathBuf| {
+            context.facts.container.is_none()
+                || mount.starts_with(Path::new(&dir).join("member"))
+                || Path::new(spec.log_dir()).starts_with(mount)
+        };
+        if let Some(mount) = mounts.find(would_move) {
+            return refuse(
+                format!(
+                    "{dir} on `{}` can't be moved: {} is a mount point, and the next boot would put its old content back",
+                    spec.host,
+                    mount.display()
+                ),
+                format!(
+                    "stop etcd there, mount that volume outside of {dir} (also in /etc/fstab or its mount unit), copy any of etcd's files from it to {} with `cp -a`, and start etcd again",
+                    mount.display()
+                ),
+            );
+        }
+    }
+    Ok(())
 }
 
 fn archive_dir(context: &VerbContext<'_>, dir: &str) -> ActionDraft {

@@ -132,6 +132,7 @@ fn check(context: &VerbContext<'_>, spec: &MemberSpec, to: &str) -> PlanResult<u
             "give its unit a fixed user first",
         );
     }
+    crate::verbs::data::check_movable(context, spec)?;
     Ok(data.bytes)
 }
 

@@ -131,7 +131,7 @@ impl<'a> ProbeAnswers<'a> {
                 }
             }
             "used" | "data-dir" | "origin" | "aside" | "unreadable-dir" | "locked-dir"
-            | "missing-mount" => self.read_data_dir(frame),
+            | "mounts-within" | "missing-mount" => self.read_data_dir(frame),
             "v2-keys" => self.facts.has_v2_keys = frame.number(0).map(|found| found == 1),
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),

@@ -115,6 +115,14 @@ impl ProbeAnswers<'_> {
             }
             "unreadable-dir" => (facts.is_unreadable, facts.empty) = (true, false),
             "locked-dir" => facts.is_locked = true,
+            "mounts-within" => {
+                for line in frame.text().lines().filter(|line| !line.is_empty()) {
+                    match line.trim_matches('/') {
+                        "" => facts.mount_point = true,
+                        below => drop(facts.mounts_below.insert(escape_line(below.as_bytes()))),
+                    }
+                }
+            }
             "missing-mount" => facts.missing_mount = Some(escape_line(&frame.payload)),
             _ => facts.aside = newest_first(&frame.payload),
         }

@@ -30,7 +30,7 @@ HOMES
 # Whether the data directory can't be renamed, because it's a mount point, a link, or in a container's
 # volume. Its content is then moved within it.
 in_place() {
-  [ "$1" = "$VOLUME" ] || [ "$REAL" != "$1" ] || [ "$(stat -c %m -- "$REAL")" = "$REAL" ]
+  [ "$1" = "$VOLUME" ] || [ "$REAL" != "$1" ] || is_mount_point "$REAL"
 }
 
 # is_etcds PATH: whether an entry of a data directory is etcd's. A volume may also hold the container's
@@ -90,6 +90,15 @@ rename_origin() {
   [ ! -e "$1.runbook.json" ] || must mv -fT -- "$1.runbook.json" "$2.runbook.json"
 }
 
+# A rename takes the mounts below a directory along, and the next boot puts them back.
+no_mount_below() {
+  while IFS=/ read -r _ entry rest; do
+    [ -z "$entry" ] || ! is_etcds "$1/$entry" || fail "\`$1/$entry/$rest\` is a mount point, so the data cannot be moved"
+  done <<MOUNTS
+$(mounts_within "$1")
+MOUNTS
+}
+
 # archive DATA_DIR ASIDE
 archive() {
   protected "$2"
@@ -97,6 +106,7 @@ archive() {
   [ -e "$1" ] || return 0
   [ -d "$1" ] || fail "\`$1\` is not a directory"
   unused "$REAL"
+  no_mount_below "$REAL"
   if in_place "$1"; then
     kept=$REAL/.runbook-aside-${2##*/}
     if is_bare "$REAL" && [ ! -e "$kept.part" ]; then return 0; fi

@@ -5,7 +5,7 @@ measure_disk() {
   place=$(readlink -m -- "$1")
   # A mounted data directory is its own file system. Otherwise the file is created next to it, in
   # the first parent that exists.
-  [ -d "$place" ] && [ "$(stat -c %m -- "$place")" = "$place" ] || place=${place%/*}
+  [ -d "$place" ] && is_mount_point "$place" || place=${place%/*}
   while [ -n "$place" ] && [ ! -d "$place" ]; do place=${place%/*}; done
   place=${place:-/}
   file=

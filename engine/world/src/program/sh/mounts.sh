@@ -1,9 +1,12 @@
-# Finds out whether a data directory is only the empty place where its volume belongs.
+# Finds the volumes above, at and below a data directory.
 
 # missing_mounts INDEX PATH HAS_MEMBER: reports the volumes at or above PATH that fstab or a mount
 # unit names, and that aren't mounted. Where there is data, only those count that a boot would mount.
+# Also reports what is mounted within PATH, or will be after a boot.
 missing_mounts() {
-  m_index=$1 m_path=$2 m_real=
+  m_index=$1 m_path=$2 m_real=$(readlink -m -- "$2")
+  frame mounts-within "$1"
+  mounts_within "$m_real"
   if [ -r /etc/fstab ]; then
     while read -r m_device m_point _ m_options _ || [ -n "$m_device" ]; do
       case $m_device in '#'*) continue ;; esac
@@ -22,7 +25,9 @@ missing_mounts() {
 
 check_mount() {
   case $1 in /?*) ;; *) return ;; esac
-  [ -n "$m_real" ] || m_real=$(readlink -m -- "$m_path")
+  for m_dir in "$m_path" "$m_real"; do
+    case $1 in "$m_dir"/?*) frame mounts-within "$m_index" && printf '%s\n' "${1#"$m_dir"}" ;; esac
+  done
   case $m_path/ in "${1%/}"/*) ;; *) case $m_real/ in "${1%/}"/*) ;; *) return ;; esac ;; esac
   m_wanted=$(readlink -m -- "$1")
   while read -r _ m_mounted _; do

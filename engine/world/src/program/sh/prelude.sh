@@ -9,6 +9,19 @@ umask 022
 # Starts a frame with a tag and arguments, which must be our own words and never data.
 frame() { printf '\n%s %s\n' "$N" "$*"; }
 
+# mounts_within DIR: prints `/` if DIR is a mount point, and `/a/b/` for a mount at DIR/a/b. DIR has no
+# links. Only the kernel's table shows a bind mount from the same file system.
+mounts_within() {
+  mw_dir=$1
+  case $1 in *[\ \\]*) mw_dir=$(printf '%s\n' "$1" | sed 's/\\/\\134/g; s/ /\\040/g') ;; esac
+  grep -aF -- " $mw_dir" /proc/self/mountinfo | while read -r _ _ _ _ mw_point _; do
+    case $mw_point/ in "$mw_dir"/*) printf '%s/\n' "${mw_point#"$mw_dir"}" ;; esac
+  done
+}
+
+# is_mount_point DIR: a Btrfs subvolume counts, because it has its own device.
+is_mount_point() { [ "$(stat -c %m -- "$1")" = "$1" ] || mounts_within "$1" | grep -qx /; }
+
 # Sets BOOKS, the directory for everything that outlives a run, and S, the directory in it for this
 # cluster's locks and receipts on this host.
 state() {
