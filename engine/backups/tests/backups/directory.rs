@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
-use std::process::Command;
 
 use jiff::{Timestamp, ToSpan as _};
 use runbook_backups::{
