@@ -165,7 +165,7 @@ fn restores_a_snapshot_that_is_on_a_host() {
     let plan = |path: &str| {
         let words =
             "plan restore -i 1.inv -o saved.plan --override restore-over-live --reason test -e";
-        let snapshot = format!("snapshot='{path}'");
+        let snapshot = format!("snapshot={path}");
         sandbox.runbook(&words.split(' ').chain([&*snapshot]).collect::<Vec<_>>())
     };
     plan(&on_host("")).assert_stderr(10, &["week/monday", "tuesday", "revision"]);
@@ -178,7 +178,8 @@ fn restores_a_snapshot_that_is_on_a_host() {
     let tuesday = on_host("/tuesday");
     let read = sandbox.runbook(&["keys", "get", "day", "--from", &tuesday, "-i", "1.inv"]);
     assert!(read.stdout.contains("tuesday"), "{}", read.stderr);
-    let variables = format!("snapshot='{tuesday}' prefix=day changed=overwrite");
+    let variables =
+        format!(r#"{{"snapshot": "{tuesday}", "prefix": "day", "changed": "overwrite"}}"#);
     cluster.succeeds(&[
         "exec",
         "restore-keys",
