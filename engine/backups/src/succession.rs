@@ -2,16 +2,17 @@
 
 use runbook_model::data::{DataCopy, Gap};
 use runbook_model::snapshot::KnownBackup;
+use runbook_snapshot::KeyHistory;
 
 use crate::backup::Backup;
 use crate::backups::Backups;
-use crate::database::{describe_file, search_file};
 use crate::error::BackupError;
 use crate::keys::BackupKeys;
 use crate::listing::Listing;
 use crate::manifest::Manifest;
 use crate::plain_snapshot::PlainSnapshot;
 use crate::store::Store;
+use crate::witnesses::Witnesses;
 
 /// `prune` compares larger snapshots by their manifests alone.
 const UNPACKED_BYTES: u64 = 64 << 20;
@@ -97,14 +98,13 @@ impl Listing {
 }
 
 impl Backups {
-    /// Whether the keys show that the next undamaged backup doesn't continue `earlier`. `later` starts
+    /// Whether the keys fail to show that the next undamaged backup continues `earlier`. `later` starts
     /// with the newest. Only backups of earlier releases need this: they have no timeline.
     pub(crate) fn lacks_content(&self, later: &[&Backup], earlier: &Backup) -> bool {
         let is_useless =
             |b: &Backup| self.is_cheap_to_read(b.manifest.size) && b.is_damaged(self.keys());
         let next = later.iter().rfind(|b| !is_useless(b));
-        let read = next.and_then(|next| self.with_content(&[next.known(), earlier.known()]));
-        read.is_some_and(|[later, earlier]| gap(&later, &earlier).is_some())
+        next.and_then(|next| self.continues(next, earlier)) == Some(false)
     }
 
     const fn is_cheap_to_read(&self, size: u64) -> bool {
@@ -113,18 +113,16 @@ impl Backups {
 
     /// An emptied cluster keeps its id, and a small one soon passes its old revision. Only the keys
     /// show that. None if they aren't cheap to read.
-    fn with_content(&self, pair: &[KnownBackup; 2]) -> Option<[KnownBackup; 2]> {
-        if !pair.iter().all(|backup| self.is_cheap_to_read(backup.size)) {
+    fn continues(&self, later: &Backup, earlier: &Backup) -> Option<bool> {
+        if !self.is_cheap_to_read(later.manifest.size.max(earlier.manifest.size)) {
             return None;
         }
-        let [mut later, mut earlier] = pair.clone();
         let keys = self.keys().without_asking();
-        let open = |backup: &KnownBackup| PlainSnapshot::open(backup.path.as_ref(), &keys).ok();
-        let old = describe_file(open(&earlier)?.path())?;
-        let file = open(&later)?;
-        let mut new = describe_file(file.path())?;
-        new.found = search_file(file.path(), &new.search_for(old.writes()))?;
-        (later.database, earlier.database) = (Some(new), Some(old));
-        Some([later, earlier])
+        let read = |backup: &Backup, before: Option<&Witnesses>| {
+            let plain = PlainSnapshot::open(&backup.path, &keys).ok()?;
+            Witnesses::read(&KeyHistory::open(plain.path()).ok()?, before, false).ok()
+        };
+        let (before, _) = read(earlier, None)?;
+        read(later, Some(&before)).map(|(_, continues)| continues)
     }
 }
