@@ -43,7 +43,7 @@ fn put_with_lease(cluster: &LocalCluster, key: &str, seconds: u32) -> String {
 
 #[runbook_test::needs(server)]
 #[test]
-fn leases_end_if_they_are_short_or_have_run_out() {
+fn only_short_leases_end_if_only_the_backup_is_left() {
     let cluster = LocalCluster::prepare(1, "leases=of-the-dhcp-server\n");
     exec(&cluster, "deploy -i 1.inv").assert_stderr(0, &[]);
     let short = put_with_lease(&cluster, "/lock/shop/leader", 600);
@@ -61,6 +61,11 @@ fn leases_end_if_they_are_short_or_have_run_out() {
         "starts: 2 leases with 1 key (/lock/shop/ 1)",
         "again: 2 leases with 2 keys (/year/ 1, others 1)",
     ];
+    let lose_data = || {
+        cluster.kill(1);
+        shell(&cluster, "rm -r e1/data/member");
+    };
+    lose_data();
     restore("").assert_stderr(0, &counts);
     assert_eq!(keys(&cluster), "/hour /plain /year/a");
     let leases = cluster.etcdctl(&["lease", "list"]);
@@ -76,8 +81,9 @@ fn leases_end_if_they_are_short_or_have_run_out() {
         r#"sed -i "s/\"taken_at\": \"[^\"]*/\"taken_at\": \"$(date -ud -2hours +%FT%TZ)/" saved.db.json"#,
     );
     restore("").assert_stderr(0, &["Nothing to do"]);
+    lose_data();
     restore(" -e again=true").assert_stderr(0, &[]);
-    assert_eq!(keys(&cluster), "/plain /year/a");
+    assert_eq!(keys(&cluster), "/hour /plain /year/a");
     restore(" -e again=true -e leases=drop").assert_stderr(0, &[]);
     assert_eq!(keys(&cluster), "/plain");
 
@@ -255,4 +261,41 @@ fn a_directory_names_its_cluster_without_neighbors() {
     // As an earlier release has left it.
     shell(&cluster, "mkdir -p inventory/site1/.runbook/pki/etcd");
     assert_eq!(label(), "etcd");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn leases_stay_if_the_cluster_or_its_disks_still_have_them() {
+    for is_serving in [true, false] {
+        let cluster = LocalCluster::new(1, 1);
+        let [old, new, short, long] = [("/a", 600), ("/b", 600), ("/short", 600), ("/long", 9_000)]
+            .map(|(key, seconds)| put_with_lease(&cluster, key, seconds));
+        cluster.etcdctl(&["put", "/leader", "a", "--lease", &old]);
+        exec(&cluster, "backup -i 1.inv").assert_stderr(0, &[]);
+        cluster.etcdctl(&["lease", "revoke", &short]);
+        run(
+            &cluster,
+            &format!("plan restore -i 1.inv -o saved.plan {OVER_LIVE}"),
+        )
+        .assert_stderr(0, &[]);
+        cluster.etcdctl(&["lease", "revoke", &long]);
+        cluster.etcdctl(&["put", "/leader", "b", "--lease", &new]);
+        if !is_serving {
+            // A snapshot makes etcd write its database.
+            exec(&cluster, "backup -i 1.inv -e to=later.db").assert_stderr(0, &[]);
+            cluster.kill(1);
+        }
+        let restore = if is_serving {
+            "saved.plan"
+        } else {
+            "restore -i 1.inv"
+        };
+        exec(&cluster, restore).assert_stderr(0, &["the cluster still has them"]);
+        assert_eq!(keys(&cluster), "/a /b");
+        assert!(
+            cluster
+                .etcdctl(&["lease", "list"])
+                .contains("found 2 leases")
+        );
+    }
 }

@@ -108,7 +108,7 @@ pub static VERBS: &[VerbEntry] = &[
                 "leases",
                 "leases",
                 TEXT,
-                "for a snapshot: `expire` leaves out the leases of up to ten minutes and those that have run out since, with their keys; `drop` leaves out all; default `keep`",
+                "for a snapshot: `expire` leaves out the leases that have ended (if that is unknown, those of up to ten minutes), with their keys; `drop` leaves out all; default `keep`",
             )),
         ],
         effects: &[VerbEffect::ChangesHost],

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use runbook_model::data::StoredUsers;
 use runbook_model::keys::KeyName;
-use runbook_model::leases::Leases;
+use runbook_model::leases::{Leases, StoredLease};
 use runbook_model::stored::{Found, PROBE_PREFIX, Presence, Search, StoredDatabase, Write};
 use runbook_snapshot::{KeyHistory, ReadError, TailWrite, hash_kv, put_digest};
 
@@ -107,12 +107,11 @@ fn find_writes(history: &KeyHistory, writes: &[Write]) -> Option<BTreeMap<Write,
 }
 
 /// None if the snapshot can't be read.
-pub fn leases_in_file(path: &Path) -> Option<Leases> {
-    let mut all = Leases::new();
-    for lease in KeyHistory::open(path).ok()?.leases().ok()?.into_values() {
-        let count = all.entry(lease.seconds).or_default();
-        count.leases += 1;
-        lease.keys.iter().for_each(|key| count.add_key(key));
-    }
-    Some(all)
+pub fn leases_in_file(file: std::fs::File) -> Option<Leases> {
+    let history = KeyHistory::of_source(file).ok()?;
+    let all = history.leases().ok()?.into_iter().map(|(id, lease)| {
+        let (seconds, keys) = (lease.seconds, lease.keys.into_iter().collect());
+        (id, StoredLease { seconds, keys })
+    });
+    history.damage().is_none().then(|| all.collect())
 }

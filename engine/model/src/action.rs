@@ -14,6 +14,7 @@ use crate::facts::{DataDirOrigin, FileFacts, FileKind, sha256};
 use crate::host::{HostName, ServiceManager};
 use crate::key_restore::KeyRestore;
 use crate::keys::KeyName;
+use crate::leases::LeaseEvidence;
 use crate::package::PackageChange;
 use crate::program_values::LateValues;
 use crate::secret::SecretFile;
@@ -181,6 +182,9 @@ pub enum Action {
         /// seconds, and without their keys. `sha256` and `size` describe the original.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         without_leases_s: Option<u64>,
+        /// Overrules `without_leases_s` for the leases that it names.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        lease_evidence: Option<Box<LeaseEvidence>>,
         /// The file is a snapshot that the run only restores, so the host may get it without its free
         /// pages. `sha256` and `size` describe the original.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -83,7 +83,7 @@ pub struct RestoredBackup {
     pub earlier_revision: Option<i64>,
     /// The keys that a cluster has after a restore.
     pub keys: u64,
-    /// The restore removes the leases of up to this many seconds, with their keys.
+    /// The restore removes the leases of up to this many seconds, unless they are still held.
     pub without_leases_s: Option<u64>,
     /// Bytes.
     pub size: u64,

@@ -146,7 +146,19 @@ fn is_empty(value: &Json) -> bool {
 }
 
 /// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
-const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[records_consent];
+const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[has_lease_evidence, records_consent];
+
+fn has_lease_evidence(plan: &Plan) -> bool {
+    plan.actions().any(|planned| {
+        matches!(
+            planned.action,
+            Action::Upload {
+                lease_evidence: Some(_),
+                ..
+            }
+        )
+    })
+}
 
 /// Each entry says whether a plan's run may write a record or a field that journals of version 3
 /// lack.

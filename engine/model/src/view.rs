@@ -12,7 +12,7 @@ use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
 use crate::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
-use crate::leases::{LeaseCount, Leases};
+use crate::leases::{LeaseEvidence, LeaseRemoval, Leases};
 use crate::peer_tls::RefusedCertificate;
 use crate::program::Program;
 use crate::snapshot::KnownBackup;
@@ -143,9 +143,12 @@ pub struct View {
     /// The leases of those of the [`View::snapshots`] that have any, if they were read.
     #[serde(skip)]
     pub leases: BTreeMap<String, Leases>,
-    /// By snapshot: up to how many seconds its upload has left out leases. Only in predictions.
+    /// By snapshot, if the cluster's last leases are known.
     #[serde(skip)]
-    pub removed_leases: BTreeMap<String, u64>,
+    pub lease_evidence: BTreeMap<String, LeaseEvidence>,
+    /// By snapshot: what its upload has left out. Only in predictions.
+    #[serde(skip)]
+    pub removed_leases: BTreeMap<String, LeaseRemoval>,
     /// Keys in snapshots and in the cluster, or why they couldn't be read.
     #[serde(skip)]
     pub keys: BTreeMap<KeyQuery, Result<Arc<ComparedKeys>, KeysProblem>>,
@@ -186,12 +189,16 @@ pub struct View {
 }
 
 impl View {
-    /// A snapshot as the hosts get it without the leases of up to `limit_s` seconds. Their keys are
+    /// A snapshot as the hosts get it without some of its leases. Their keys are
     /// deleted in one more revision. The SHA-256 stays the original's, which identifies the restore.
-    pub fn uploaded_snapshot(&self, path: &str, limit_s: Option<u64>) -> Option<SnapshotFacts> {
+    pub fn uploaded_snapshot(
+        &self,
+        path: &str,
+        removal: Option<&LeaseRemoval>,
+    ) -> Option<SnapshotFacts> {
         let mut facts = self.snapshots.get(path)?.clone();
-        let removed = self.leases.get(path).zip(limit_s);
-        let keys = removed.map_or(0, |(all, s)| LeaseCount::sum(all.range(..=s)).key_count());
+        let removed = self.leases.get(path).zip(removal);
+        let keys = removed.map_or(0, |(all, removal)| removal.count(all)[0].key_count());
         if keys > 0 {
             facts.revision = facts.current_revision() + 1;
             facts.compacted_end = None;

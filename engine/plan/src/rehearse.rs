@@ -421,12 +421,11 @@ impl RehearsalBuilder<'_> {
             .actions()
             .find_map(|planned| match &planned.action {
                 Action::Upload {
-                    source,
                     sha256: Some(sha256),
-                    without_leases_s,
                     ..
                 } if *sha256 == origin.snapshot_sha256 => {
-                    self.view.uploaded_snapshot(source, *without_leases_s)
+                    let (source, removal) = planned.action.lease_removal()?;
+                    self.view.uploaded_snapshot(source, Some(&removal))
                 }
                 _ => None,
             })

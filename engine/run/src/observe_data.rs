@@ -1,11 +1,13 @@
 //! Reads the copies of a cluster's data, and gathers the evidence for comparing them: the cheap
 //! kinds first.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::data::{CopyId, StoredUsers};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::leases::LeaseEvidence;
 use runbook_model::stored::{DiskQuery, DiskReading, Search, StoredDatabase};
 use runbook_model::view::{Needs, View};
 use tokio::task::JoinSet;
@@ -20,7 +22,7 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
         .iter()
         .filter(|(_, facts)| needs.leases && facts.has_leases)
     {
-        let leases = world.snapshot_leases(path).await;
+        let leases = world.leases(&SearchPlace::File(path.clone())).await;
         view.leases
             .extend(leases.map(|found| (path.clone(), found)));
     }
@@ -50,6 +52,29 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
     }
     read_disks(world, view.logs_to_read(), view).await;
     Box::pin(compare_all_keys(&**world, view, needs)).await;
+    view.lease_evidence = Box::pin(compare_leases(&**world, view))
+        .await
+        .unwrap_or_default();
+}
+
+async fn compare_leases(
+    world: &impl Observe,
+    view: &View,
+) -> Option<BTreeMap<String, LeaseEvidence>> {
+    if view.leases.is_empty() {
+        return None;
+    }
+    let holder = view.lease_holder()?;
+    let now = world
+        .leases(&SearchPlace::from_id(holder.id.as_ref()?, view)?)
+        .await?;
+    let each = view.leases.iter().filter_map(|(path, saved)| {
+        Some((
+            path.clone(),
+            LeaseEvidence::gather(&view.snapshot_copy(path)?, saved, &holder, &now)?,
+        ))
+    });
+    Some(each.collect())
 }
 
 async fn compare_all_keys(world: &impl Observe, view: &mut View, needs: &Needs) {

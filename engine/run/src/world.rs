@@ -75,9 +75,9 @@ pub trait Observe: Send + Sync + 'static {
     /// Where the database in a snapshot or backup ends. None if it can't be read.
     fn snapshot_data(&self, path: &str) -> impl Future<Output = Option<StoredDatabase>> + Send;
 
-    /// The leases in a snapshot or backup. None if they can't be read. Only a world whose snapshots
+    /// The leases in a copy of the data. None if they can't be read. Only a world whose snapshots
     /// have leases is asked.
-    fn snapshot_leases(&self, _path: &str) -> impl Future<Output = Option<Leases>> + Send {
+    fn leases(&self, _place: &SearchPlace) -> impl Future<Output = Option<Leases>> + Send {
         async { None }
     }
 

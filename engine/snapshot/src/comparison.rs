@@ -44,9 +44,11 @@ pub(crate) fn check_copy(
             .leases
             .retain(|id, _| expected.leases.contains_key(id));
     }
-    for (id, lease) in ended.into_iter().flatten() {
-        expected.leases.remove(&id.to_be_bytes()[..]);
-        expected.later.extend(lease.keys.iter().cloned().map(Some));
+    if let Some(ended) = ended {
+        for id in &ended.leases {
+            expected.leases.remove(&id.to_be_bytes()[..]);
+        }
+        expected.later.extend(ended.keys.iter().cloned().map(Some));
     }
     (is_same && expected == found)
         .then_some(())
@@ -147,7 +149,7 @@ impl<F: FnMut(Vec<u8>)> TreeVisitor for Entries<F> {
 mod tests {
     use super::*;
     use crate::bolt_writer::{Pages, Tree};
-    use crate::leases::Lease;
+    use crate::leases::Revocation;
 
     type Content = BTreeMap<(&'static str, Vec<u8>), Vec<u8>>;
 
@@ -189,13 +191,10 @@ mod tests {
         ];
         content.extend(small.map(|key| (key, vec![1])));
         let original = KeyHistory::of_source(database(&content)).unwrap();
-        let ended = BTreeMap::from([(
-            1,
-            Lease {
-                seconds: 5,
-                keys: vec![b"k".to_vec()],
-            },
-        )]);
+        let ended = Revocation {
+            leases: vec![1],
+            keys: vec![b"k".to_vec()],
+        };
         let passes =
             |content: &Content| check_copy(&original, &database(content), 9, Some(&ended)).is_ok();
         content.remove(&lease(1));

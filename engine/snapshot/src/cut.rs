@@ -16,7 +16,7 @@ use crate::fingerprint::{Fingerprint, IdentityHasher, Seed};
 use crate::history::{HistoryError, KeyHistory, MAX_RECORD_SIZE, is_after};
 use crate::key_value::KeyValue;
 use crate::layout::TRAILER_SIZE;
-use crate::leases::Lease;
+use crate::leases::Revocation;
 use crate::parallel::both;
 use crate::source::ByteRange;
 use crate::tree::{EntryPosition, TreeVisitor};
@@ -94,7 +94,7 @@ pub fn cut(path: &Path, revision: i64, allow: Allow, out: &File) -> Result<Cut, 
 }
 
 /// The leases to end, by their ids. None if the snapshot is cut instead.
-pub(crate) type Ended<'a> = Option<&'a BTreeMap<i64, Lease>>;
+pub(crate) type Ended<'a> = Option<&'a Revocation>;
 
 /// Writes a database without its hash. Returns the size, and the number of added leases.
 pub(crate) fn write(
@@ -167,10 +167,10 @@ impl Copier<'_> {
     }
 
     fn end_bucket(&mut self) {
-        let ended = self.ended.into_iter().flatten();
+        let ended = self.ended.into_iter();
         if self.is_in(b"key") {
             let main = (self.revision + 1).to_be_bytes();
-            for (sub, key) in (0_u64..).zip(ended.clone().flat_map(|(_, lease)| &lease.keys)) {
+            for (sub, key) in (0_u64..).zip(ended.clone().flat_map(|ended| &ended.keys)) {
                 let record = [&[0x0a][..], &varint(key.len() as u64), key].concat();
                 self.add(
                     &[&main[..], b"_", &sub.to_be_bytes(), b"t"].concat(),
@@ -180,7 +180,7 @@ impl Copier<'_> {
         }
         if self.is_in(b"lease") {
             let mut leases = std::mem::take(&mut self.leases);
-            for (id, _) in ended {
+            for id in ended.flat_map(|ended| &ended.leases) {
                 leases.remove(&id.to_be_bytes()[..]);
             }
             let known = leases.len();

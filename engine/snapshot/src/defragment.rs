@@ -1,7 +1,6 @@
 //! Writes the copy of a snapshot that hosts restore: without free pages, and perhaps without some
 //! leases.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -9,8 +8,9 @@ use std::path::Path;
 use crate::bolt_writer::append_hash;
 use crate::comparison::check_copy;
 use crate::cut::{CutError, write};
-use crate::history::{HistoryError, KeyHistory};
+use crate::history::KeyHistory;
 use crate::layout::ELEMENT_SIZE;
+use crate::leases::Revocation;
 use crate::parallel::both;
 use crate::report::SnapshotVerdict;
 use crate::verify::{Allow, VerifiedSnapshot, verify_with_progress};
@@ -36,24 +36,19 @@ impl VerifiedSnapshot {
     /// Writes a copy to the empty file `to`, verifies it, and compares it with this snapshot. The same
     /// arguments always give the same bytes.
     ///
-    /// Leases that last up to `without_leases_s` seconds end. Their keys are deleted in one more
-    /// revision, as if etcd had revoked the leases.
+    /// The keys of `ended` are deleted in one more revision, as if etcd had revoked the leases.
     ///
     /// # Errors
     /// If a file can't be read or written, or the copy differs in anything else.
-    pub fn defragment(&self, without_leases_s: Option<u64>, to: &Path) -> Result<Self, CutError> {
+    pub fn defragment(&self, ended: &Revocation, to: &Path) -> Result<Self, CutError> {
         let out = &File::options()
             .read(true)
             .write(true)
             .open(to)
             .map_err(CutError::Write)?;
-        let (history, mut ended) = (KeyHistory::open(self.path())?, BTreeMap::new());
-        if let Some(limit_s) = without_leases_s {
-            ended = history.leases().map_err(HistoryError::Read)?;
-            ended.retain(|_, lease| lease.seconds <= limit_s);
-        }
-        let (size, _) = write(&history, history.revision(), Some(&ended), out)?;
-        if ended.is_empty() {
+        let history = KeyHistory::open(self.path())?;
+        let (size, _) = write(&history, history.revision(), Some(ended), out)?;
+        if *ended == Revocation::default() {
             let note = format!("{NOTE}{}", self.sha256());
             out.write_all_at(note.as_bytes(), NOTE_OFFSET)
                 .map_err(CutError::Write)?;
@@ -69,7 +64,7 @@ impl VerifiedSnapshot {
             )?)
         };
         let (copy, compared) = both(verify, || {
-            check_copy(&history, out, history.revision(), Some(&ended))
+            check_copy(&history, out, history.revision(), Some(ended))
         });
         compared.and(copy)
     }

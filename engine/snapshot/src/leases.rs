@@ -22,6 +22,14 @@ pub struct Lease {
     pub keys: Vec<Vec<u8>>,
 }
 
+/// The leases that a copy of a snapshot lacks, and the keys that it deletes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Revocation {
+    pub leases: Vec<i64>,
+    /// At least all keys of these leases.
+    pub keys: Vec<Vec<u8>>,
+}
+
 impl KeyHistory {
     /// The leases by their ids.
     ///

@@ -87,7 +87,7 @@ pub use inspect::{InspectOptions, ReadError, inspect, inspect_source};
 pub use key_pairs::{KeysAt, LiveKey, pair_keys};
 pub use key_scan::{KeyScan, KeySummary};
 pub use layout::{MetaFault, PageKind};
-pub use leases::Lease;
+pub use leases::{Lease, Revocation};
 pub use records::KeyStatistics;
 pub use report::{Database, SnapshotReport, SnapshotVerdict, to_json};
 pub use small_buckets::{Auth, Downgrade, MAX_LISTED, RaftMeta, StoredAlarm, StoredMember, User};

@@ -134,7 +134,13 @@ impl DriftCheck<'_> {
             });
         }
         self.refuse(detect_drift(before, (&seen, &now)))?;
-        if self.is_moved {
+        let [leases_then, leases_now] = [&saved.plan, &now].map(|plan| {
+            let uploads = plan
+                .actions()
+                .filter_map(|planned| planned.action.lease_removal());
+            uploads.map(|(_, removal)| removal).collect::<Vec<_>>()
+        });
+        if self.is_moved || leases_then != leases_now {
             return Ok(PlannedRun {
                 plan: now,
                 view,

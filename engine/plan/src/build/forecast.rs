@@ -5,6 +5,7 @@ use runbook_model::action::Action;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::RestoredBackup;
 use runbook_model::guard::{Guard, Verdict};
+use runbook_model::leases::LeaseRemoval;
 use runbook_model::plan::{HostWork, Plan, PlanStep, PlannedGuard, Strategy};
 use runbook_model::quorum::quorum;
 use runbook_model::step_quorum::StepQuorum;
@@ -43,13 +44,13 @@ fn restored_backup(plan: &Plan, view: &View, now_s: i64) -> Option<RestoredBacku
         Some(Kept::Snapshot { path }) => path,
         _ => None,
     };
-    let (path, without_leases_s) = plan.actions().find_map(|planned| match &planned.action {
-        Action::Upload {
-            source,
-            without_leases_s,
-            ..
-        } if Some(source) == restored.as_ref() => Some((source, *without_leases_s)),
-        Action::RestoreKeys { restore, .. } if restored.is_none() => Some((&restore.source, None)),
+    let (path, removal) = plan.actions().find_map(|planned| match &planned.action {
+        Action::Upload { source, .. } if Some(source) == restored.as_ref() => {
+            planned.action.lease_removal()
+        }
+        Action::RestoreKeys { restore, .. } if restored.is_none() => {
+            Some((&restore.source, LeaseRemoval::default()))
+        }
         _ => None,
     })?;
     let found = view
@@ -61,8 +62,8 @@ fn restored_backup(plan: &Plan, view: &View, now_s: i64) -> Option<RestoredBacku
         taken_s: found.taken_s,
         age_s: found.taken_s.map(|taken_s| now_s - taken_s),
         earlier_revision: found.cut.as_ref().map(|_| found.current_revision()),
-        keys: view.uploaded_snapshot(path, without_leases_s)?.live_keys,
-        without_leases_s,
+        keys: view.uploaded_snapshot(path, Some(&removal))?.live_keys,
+        without_leases_s: removal.limit_s,
         size: found.size,
     })
 }

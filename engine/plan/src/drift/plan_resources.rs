@@ -186,7 +186,8 @@ fn flatten_into(path: &str, value: &Json, out: &mut Properties) {
     }
     let text = match value {
         Json::Object(fields) => {
-            for (name, field) in fields {
+            // Leases end all the time. A reviewer approves the rule, and the run gets new evidence.
+            for (name, field) in fields.iter().filter(|(name, _)| *name != "lease_evidence") {
                 flatten_into(format!("{path} {name}").trim_start(), field, out);
             }
             return;

@@ -77,16 +77,13 @@ impl Prediction {
             }
             Action::MoveDataDir { to, .. } => self.move_data(host, action, to),
             Action::Reboot { .. } => self.reboot(host, action),
-            Action::Upload {
-                source,
-                dest,
-                sha256,
-                without_leases_s,
-                ..
-            } => {
-                self.view
-                    .removed_leases
-                    .extend(without_leases_s.map(|s| (source.clone(), s)));
+            Action::Upload { dest, sha256, .. } => {
+                self.view.removed_leases.extend(
+                    action
+                        .lease_removal()
+                        .filter(|(_, removal)| !removal.is_empty())
+                        .map(|(source, removal)| (source.clone(), removal)),
+                );
                 self.serve_certificate(host, dest, sha256.is_some());
                 self.apply_to_host(host, action);
             }

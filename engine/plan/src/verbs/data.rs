@@ -209,8 +209,8 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         return Ok(missing_tool(spec));
     };
     let found = source_snapshot(context, &snapshot);
-    let limit_s = |path| context.view.removed_leases.get(path).copied();
-    let from = found.and_then(|(path, _)| context.view.uploaded_snapshot(path, limit_s(path)));
+    let removal = |path| context.view.removed_leases.get(path);
+    let from = found.and_then(|(path, _)| context.view.uploaded_snapshot(path, removal(path)));
     let from = from.as_ref();
     let requested_bump = call.int("bump").filter(|bump| *bump > 0);
     let bump = requested_bump.filter(|_| tool.restore_bump);

@@ -315,6 +315,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
             access: file.access,
             secret: file.secret,
             without_leases_s: None,
+            lease_evidence: None,
             defragment: false,
         },
     });

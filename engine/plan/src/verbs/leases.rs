@@ -3,26 +3,21 @@
 use std::cmp::Reverse;
 
 use runbook_model::action::Action;
-use runbook_model::leases::{LeaseCount, Leases};
+use runbook_model::leases::{LeaseCount, LeaseRemoval, SHORT_S};
 
 use super::{VerbContext, Work, file, refuse};
 use crate::error::{PlanResult, quoted};
 use crate::rehearse::restores_data;
 
-/// Leases of up to this many seconds are locks and heartbeats, whose holders may have changed.
-const SHORT_S: u64 = 600;
 const PREFIXES_SHOWN: usize = 5;
 
 pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
     let (call, mut work) = (&context.call, file::upload(context)?);
     let (source, choice) = (call.required_text("source")?, call.text("leases")?);
     let found = context.view.snapshots.get(&source);
-    let age_s = found
-        .and_then(|found| found.taken_s)
-        .map(|taken_s| (call.run.now - taken_s).max(0));
     let limit_s = match choice.as_deref() {
         None | Some("keep") => None,
-        Some("expire") => Some(age_s.map_or(0, i64::unsigned_abs).max(SHORT_S)),
+        Some("expire") => Some(SHORT_S),
         Some("drop") => Some(u64::MAX),
         Some(other) => {
             return refuse(
@@ -48,41 +43,53 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
         }
         return Ok(work);
     };
-    // Unlike the backup's age, the longest lease that goes is the same when a saved plan is made again.
-    let longest_s = limit_s.and_then(|limit_s| Some(*leases.range(..=limit_s).next_back()?.0));
-    for draft in work.actions.iter_mut().filter(|_| longest_s.is_some()) {
+    let is_expire = choice.as_deref() == Some("expire");
+    let evidence = context
+        .view
+        .lease_evidence
+        .get(&source)
+        .filter(|_| is_expire);
+    let lengths = leases.values().map(|lease| lease.seconds);
+    let removal = LeaseRemoval {
+        limit_s: lengths.filter(|seconds| Some(*seconds) <= limit_s).max(),
+        evidence: evidence.cloned().unwrap_or_default(),
+    };
+    for draft in work.actions.iter_mut().filter(|_| !removal.is_empty()) {
         if let Action::Upload {
-            without_leases_s, ..
+            without_leases_s,
+            lease_evidence,
+            ..
         } = &mut draft.action
         {
-            *without_leases_s = longest_s;
+            *without_leases_s = removal.limit_s;
+            *lease_evidence = evidence.cloned().map(Box::new);
             draft.summary += ", without the leases that end";
         }
     }
-    let advice = match (choice.as_deref(), age_s) {
+    let reason = match (&choice, evidence) {
         (None, _) => "; `leases \"expire\"` after the `upload` removes the leases of locks",
-        (Some("expire"), None) => {
-            "; the snapshot has no manifest, so it is unknown which leases have run out since"
-        }
-        _ => "",
+        (_, Some(_)) => "; the cluster still has them",
+        (_, None) if is_expire => "; it is unknown which of them have ended since the snapshot",
+        (_, None) => "",
     };
-    work.notes.extend(notes(leases, longest_s, advice));
+    let [removed, kept] = removal.count(leases);
+    if removed.leases > 0 || removed.key_count() > 0 {
+        let released = match removal.evidence.released.len() {
+            0 => String::new(),
+            count => format!(", counting {count} that a kept lease no longer holds"),
+        };
+        work.notes.push(format!(
+            "removed before any member starts: {}{released}",
+            describe(&removed)
+        ));
+    }
+    if kept.leases > 0 {
+        work.notes.push(format!(
+            "kept, each with its full time again: {}{reason}",
+            describe(&kept)
+        ));
+    }
     Ok(work)
-}
-
-fn notes(leases: &Leases, longest_s: Option<u64>, advice: &str) -> impl Iterator<Item = String> {
-    let part = |goes| {
-        let count = LeaseCount::sum(
-            leases
-                .iter()
-                .filter(|(s, _)| (Some(**s) <= longest_s) == goes),
-        );
-        (count.leases > 0).then(|| describe(&count))
-    };
-    let removed = part(true).map(|what| format!("removed before any member starts: {what}"));
-    let kept =
-        part(false).map(|what| format!("kept, each with its full time again: {what}{advice}"));
-    removed.into_iter().chain(kept)
 }
 
 /// Such as `2 leases with 3 keys (/service/shop/ 2, /locks/ 1)`.

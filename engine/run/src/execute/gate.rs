@@ -40,6 +40,7 @@ pub(super) struct Gate {
     pub(super) undo: Look,
     /// The members that a look has found running.
     running: BTreeSet<HostName>,
+    has_checked_leases: bool,
 }
 
 impl Look {
@@ -118,6 +119,15 @@ impl<W: World> Executor<W> {
             && let Some(failure) = Box::pin(self.look_at(&stake, step, effects)).await?
         {
             return Ok(Some(failure));
+        }
+        if effects.contains(&DataEffect::Stops) && !self.gate.has_checked_leases {
+            if !self.plan.members.keys().any(|host| self.has_moved(host))
+                && let Some(failure) =
+                    Box::pin(super::held_leases::check(&*self.world, &self.plan)).await
+            {
+                return Ok(Some(failure));
+            }
+            self.gate.has_checked_leases = true;
         }
         self.gate.forward = self.gate.forward.after(effects);
         Ok(None)

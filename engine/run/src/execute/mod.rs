@@ -7,6 +7,7 @@ mod deliver;
 mod fresh_view;
 mod gate;
 mod guards;
+mod held_leases;
 mod last_view;
 mod locks;
 mod orders;

@@ -77,6 +77,7 @@ fn upload_snapshot(specs: &Specs, sha256: &str) -> PlanStep {
             access: access(0o600),
             secret: false,
             without_leases_s: None,
+            lease_evidence: None,
             defragment: false,
         };
         let undo = Action::RemoveUpload {

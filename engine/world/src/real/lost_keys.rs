@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use runbook_model::data::{Comparison, CopyId, DataCopy, Source, Stake, UserLoss};
 use runbook_model::forecast::{CountedCopy, KeyCount, KeyLoss, largest_prefixes};
 use runbook_model::host::HostName;
+use runbook_model::leases::LeaseRemoval;
 use runbook_model::plan::Plan;
 use runbook_model::stored::{DiskReading, PROBE_PREFIX};
 use runbook_model::view::View;
@@ -132,7 +133,10 @@ impl Count<'_> {
     async fn diff(&mut self) -> Result<KeyLoss, String> {
         let (kept, copy) = (self.kept, self.copy);
         let backup = self.plan.forecast.backup.as_ref();
-        let without_leases_s = backup.and_then(|backup| backup.without_leases_s);
+        let removal = self.plan.actions().find_map(|planned| {
+            let (source, removal) = planned.action.lease_removal()?;
+            (*source == backup?.path).then_some(removal)
+        });
         if !kept.pending_writes.is_empty() {
             return Err(format!(
                 "the log of {} has to be applied first",
@@ -155,7 +159,9 @@ impl Count<'_> {
             )),
         };
         let loss = self
-            .read(kept, move |saved| compare(live, saved, without_leases_s))
+            .read(kept, move |saved| {
+                compare(live, saved, &removal.unwrap_or_default())
+            })
             .await?;
         Ok(KeyLoss { incomplete, ..loss })
     }
@@ -255,14 +261,14 @@ fn list_stored(history: &KeyHistory) -> Result<Listing, Box<dyn Error + Send + S
 fn compare(
     mut live: Listing,
     saved: &KeyHistory,
-    without_leases_s: Option<u64>,
+    removal: &LeaseRemoval,
 ) -> Result<KeyLoss, Box<dyn Error + Send + Sync>> {
     let mut removed = BTreeSet::new();
-    if let Some(limit_s) = without_leases_s {
+    if !removal.is_empty() {
         let leases = saved.leases()?.into_iter();
         removed.extend(
             leases
-                .filter(|(_, lease)| lease.seconds <= limit_s)
+                .filter(|(id, lease)| removal.ends(*id, lease.seconds))
                 .map(|(id, _)| id),
         );
     }
@@ -272,7 +278,10 @@ fn compare(
     for summary in saved.keys(saved.revision(), is_of_client) {
         let summary = summary?;
         let Some(put) = summary.live() else { continue };
-        match (live.remove(&*summary.key), removed.contains(&put.lease)) {
+        match (
+            live.remove(&*summary.key),
+            removed.contains(&put.lease) || removal.releases(&summary.key),
+        ) {
             (Some(_), true) => loss.leased += 1,
             (Some((revision, digest)), false) => {
                 let is_same = revision == put.mod_revision

@@ -106,8 +106,11 @@ impl Observe for RealWorld {
         self.with_snapshot(path, describe_file).await
     }
 
-    async fn snapshot_leases(&self, path: &str) -> Option<Leases> {
-        self.with_snapshot(path, leases_in_file).await
+    async fn leases(&self, place: &SearchPlace) -> Option<Leases> {
+        let file = Box::pin(self.fetch_database(place)).await.ok()?;
+        tokio::task::spawn_blocking(|| leases_in_file(file))
+            .await
+            .ok()?
     }
 
     async fn search(&self, place: &SearchPlace, search: Search) -> Option<Found> {

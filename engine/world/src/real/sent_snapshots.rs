@@ -6,13 +6,14 @@ use std::sync::{Mutex, PoisonError};
 
 use runbook_backups::{BackupKeys, TemporaryFile};
 use runbook_model::backup_name::EarlierRevision;
-use runbook_snapshot::VerifiedSnapshot;
+use runbook_model::leases::LeaseRemoval;
+use runbook_snapshot::{CutError, HistoryError, KeyHistory, Revocation, VerifiedSnapshot};
 
 use super::snapshot::{UnpackedSnapshots, with_help};
 
-/// By the original's SHA-256 and the limit for leases. None: the copy couldn't be written.
+/// By the original's SHA-256 and what is left out. None: the copy couldn't be written.
 pub(super) type SentSnapshots =
-    Mutex<BTreeMap<(String, Option<u64>), Option<(TemporaryFile, VerifiedSnapshot)>>>;
+    Mutex<BTreeMap<(String, LeaseRemoval), Option<(TemporaryFile, VerifiedSnapshot)>>>;
 
 impl UnpackedSnapshots {
     /// `sha256` is the planned one of `source`. Blocks while it writes the copy.
@@ -20,25 +21,25 @@ impl UnpackedSnapshots {
         &self,
         source: &str,
         sha256: Option<&str>,
-        without_leases_s: Option<u64>,
+        removal: &LeaseRemoval,
         keys: &BackupKeys,
         warn: impl FnOnce(String),
     ) -> Result<VerifiedSnapshot, String> {
         let original = self.original(source, sha256, keys)?;
         let is_defragmented = self.stands_for(source.as_ref()).is_some();
-        if without_leases_s.is_none() && (is_defragmented || !original.is_fragmented()) {
+        if removal.is_empty() && (is_defragmented || !original.is_fragmented()) {
             return Ok(original);
         }
         let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = (original.sha256().to_owned(), without_leases_s);
+        let key = (original.sha256().to_owned(), removal.clone());
         if !sent.contains_key(&key) {
-            let copy = write_copy(&original, without_leases_s);
+            let copy = write_copy(&original, removal);
             // The copy has a hash of its own, which would hide a change to the original.
             self.original(source, sha256.or(Some(original.sha256())), keys)?;
-            match (&copy, without_leases_s) {
+            match (&copy, removal.is_empty()) {
                 (Ok(_), _) => {}
-                (Err(why), Some(_)) => return Err(format!("`{source}`: {why}")),
-                (Err(why), None) => warn(format!("`{source}` is sent with its free pages: {why}")),
+                (Err(why), false) => return Err(format!("`{source}`: {why}")),
+                (Err(why), true) => warn(format!("`{source}` is sent with its free pages: {why}")),
             }
             sent.insert(key.clone(), copy.ok());
         }
@@ -75,14 +76,36 @@ impl UnpackedSnapshots {
 
 fn write_copy(
     original: &VerifiedSnapshot,
-    without_leases_s: Option<u64>,
+    removal: &LeaseRemoval,
 ) -> Result<(TemporaryFile, VerifiedSnapshot), String> {
     let file = TemporaryFile::create().map_err(|error| with_help(&error))?;
     let database = original.database();
     file.check_room((database.pages - database.free_pages) * database.page_size)
         .map_err(|error| with_help(&error))?;
-    match original.defragment(without_leases_s, &file.path()) {
+    match revocation(original, removal)
+        .and_then(|revoked| original.defragment(&revoked, &file.path()))
+    {
         Ok(copy) => Ok((file, copy)),
         Err(error) => Err(format!("{error}; {}", error.help())),
     }
+}
+
+fn revocation(original: &VerifiedSnapshot, removal: &LeaseRemoval) -> Result<Revocation, CutError> {
+    let mut revoked = Revocation::default();
+    if !removal.is_empty() {
+        for (id, lease) in KeyHistory::open(original.path())?
+            .leases()
+            .map_err(HistoryError::Read)?
+        {
+            let ends = removal.ends(id, lease.seconds);
+            revoked.leases.extend(ends.then_some(id));
+            revoked.keys.extend(
+                lease
+                    .keys
+                    .into_iter()
+                    .filter(|key| ends || removal.releases(key)),
+            );
+        }
+    }
+    Ok(revoked)
 }

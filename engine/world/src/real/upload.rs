@@ -99,7 +99,6 @@ impl OrderExecutor<'_> {
                 source,
                 sha256,
                 size,
-                without_leases_s,
                 defragment,
                 ..
             } = action
@@ -107,8 +106,12 @@ impl OrderExecutor<'_> {
                 continue;
             };
             let (source, sha256, size) = (source.clone(), sha256.clone(), *size);
-            let (state, without_leases_s) = (Arc::clone(&self.world.state), *without_leases_s);
-            let is_restored = *defragment || without_leases_s.is_some();
+            let state = Arc::clone(&self.world.state);
+            let removal = action
+                .lease_removal()
+                .map(|(_, removal)| removal)
+                .unwrap_or_default();
+            let is_restored = *defragment || !removal.is_empty();
             let progress = self.progress.clone();
             let open = move || {
                 let (snapshots, keys) = (&state.snapshots, &state.settings.backup_keys);
@@ -120,7 +123,7 @@ impl OrderExecutor<'_> {
                 }
                 let warn = |text| drop(progress.send(Progress::Warning(text)));
                 let sent = snapshots
-                    .to_restore(&source, sha256.as_deref(), without_leases_s, keys, warn)
+                    .to_restore(&source, sha256.as_deref(), &removal, keys, warn)
                     .map_err(UploadSourceError::Snapshot)?;
                 open_source(
                     index,

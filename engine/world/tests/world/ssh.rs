@@ -340,6 +340,7 @@ async fn resumes_an_interrupted_upload() {
         access: Access::default(),
         secret: false,
         without_leases_s: None,
+        lease_evidence: None,
         defragment: false,
     };
     let before = proxy.bytes_passed();

@@ -203,6 +203,7 @@ async fn uploads_files_once() {
         },
         secret: true,
         without_leases_s: None,
+        lease_evidence: None,
         defragment: false,
     };
     let actions = || {
@@ -272,6 +273,7 @@ async fn removes_an_uploaded_file_and_its_directory() {
         access: Access::default(),
         secret: false,
         without_leases_s: None,
+        lease_evidence: None,
         defragment: false,
     };
     assert_eq!(

@@ -146,6 +146,7 @@ async fn resumes_an_interrupted_upload() {
         access: Access::default(),
         secret: false,
         without_leases_s: None,
+        lease_evidence: None,
         defragment: false,
     };
     let order = order("r1", vec![upload("small"), upload("large")]);

@@ -45,6 +45,7 @@ impl FileLab {
             access: access(mode),
             secret: true,
             without_leases_s: None,
+            lease_evidence: None,
             defragment: false,
         }
     }
