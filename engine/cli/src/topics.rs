@@ -77,6 +77,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
     ),
     ("etcd_data_dir", "Data directory. Default: `/var/lib/etcd`."),
     (
+        "etcd_data_copy",
+        "A copy of the data directory that `recover-majority.etcdrb` reads instead, without changing it. Pass it with `-e`, for one command.",
+    ),
+    (
         "etcd_wal_dir",
         "Directory for the write-ahead log, such as one on a faster disk. etcd must be allowed to write to the directory above. Default: in the data directory.",
     ),

@@ -311,6 +311,9 @@ pub enum Action {
         manifest: String,
         /// Directory for the manifest while the pod is stopped, on the same file system.
         aside: String,
+        /// The file in `aside`, if a person has moved the manifest there, perhaps under another name.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        moved_by_hand: Option<String>,
         /// The state to reach.
         state: ServiceState,
         /// Seconds to wait for it to get there. With 0, a stop only waits until its port is closed.

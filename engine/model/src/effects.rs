@@ -189,7 +189,7 @@ fn add_stopped_pod(host: &mut HostFacts, path: &str, content: &FileContent) -> O
         static_pod: Some(StaticPodFacts {
             manifest: file.path,
             moved_to: Some(dir.to_owned()),
-            copies: Vec::new(),
+            ..StaticPodFacts::default()
         }),
         ..ServiceFacts::default()
     };
@@ -318,6 +318,9 @@ fn move_manifest(host: &mut HostFacts, name: &str, backup_dir: &str, state: Serv
     let before = pod.path();
     let stopped = state == ServiceState::Stopped;
     pod.moved_to = stopped.then(|| backup_dir.to_owned());
+    if !stopped {
+        pod.moved_by_hand.clear();
+    }
     let file = host.files.insert(before, FileFacts::default());
     host.files.insert(pod.path(), file.unwrap_or_default());
     service.enabled = !stopped;

@@ -4,6 +4,7 @@ mod binaries;
 mod host_error;
 mod log;
 mod probe_request;
+mod static_pod;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,6 +24,7 @@ pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS};
 pub use host_error::HostError;
 pub use log::{LogFacts, LogLine, ProcessState, Speaker, StartEnd, UnitStart};
 pub use probe_request::{Endpoint, EvidenceQuery, FileQuery, ProbeRequest, ServiceQuery, V2Query};
+pub use static_pod::{MovedManifest, StaticPodFacts};
 
 /// The state of a host at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -122,6 +124,12 @@ pub struct HostFacts {
     pub package_manager: Option<PackageManager>,
     /// Where the kubelet looks for manifests, if one is running.
     pub static_pod_dir: Option<String>,
+    /// By name: the other pods of the control plane whose manifests a person has moved away.
+    #[serde(skip)]
+    pub moved_pods: BTreeMap<String, StaticPodFacts>,
+    /// A file that shows that another tool has installed etcd here.
+    #[serde(skip)]
+    pub installation_trace: Option<String>,
     /// By name: the value, with single spaces; no entry if the kernel has no such setting.
     pub sysctls: BTreeMap<String, String>,
     /// By requested path: the block devices under its file system, at the bottom of the stack; no
@@ -358,30 +366,6 @@ pub struct ServiceFacts {
     pub static_pod: Option<StaticPodFacts>,
 }
 
-/// The manifest of a static pod. The kubelet runs the pod while the manifest is in its directory.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StaticPodFacts {
-    /// Its path in the kubelet's directory, even if it isn't there now.
-    pub manifest: String,
-    /// The directory to which a run moved it, to stop the pod.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub moved_to: Option<String>,
-    /// Other files in the kubelet's directory that define the same pod.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub copies: Vec<String>,
-}
-
-impl StaticPodFacts {
-    /// Where the manifest is now.
-    pub fn path(&self) -> String {
-        let name = self.manifest.rsplit('/').next().unwrap_or_default();
-        match &self.moved_to {
-            Some(dir) => format!("{dir}/{name}"),
-            None => self.manifest.clone(),
-        }
-    }
-}
-
 impl ServiceFacts {
     /// Whether the service runs or is about to.
     pub fn is_running(&self) -> bool {
@@ -503,6 +487,9 @@ pub struct DataDirFacts {
     pub origin: Option<DataDirOrigin>,
     /// Old data directories that runs moved away, newest first.
     pub aside: Vec<String>,
+    /// Other directories with an etcd database that no process uses. They may be of any cluster.
+    #[serde(skip)]
+    pub nearby: Vec<NearbyDir>,
     /// Whether it is a mount point or in a container's volume (then only its content can be moved).
     pub mount_point: bool,
     /// When the receipt was written, in seconds since the epoch.
@@ -520,6 +507,17 @@ pub struct DataDirFacts {
     /// The relative paths in it where something is mounted, or will be after a boot.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub mounts_below: BTreeSet<String>,
+}
+
+/// A directory that may be a copy of a member's data directory, or of the `member` in it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NearbyDir {
+    pub path: String,
+    pub owner: String,
+    /// Bytes of its database.
+    pub size: u64,
+    /// When its database was last written, in seconds since the epoch.
+    pub modified_s: i64,
 }
 
 /// Where a data directory came from: written next to it (`<data-dir>.runbook.json`) by the run that

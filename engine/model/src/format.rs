@@ -146,7 +146,8 @@ fn is_empty(value: &Json) -> bool {
 }
 
 /// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
-const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[has_lease_evidence, records_consent];
+const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] =
+    &[has_lease_evidence, records_consent, uses_moved_files];
 
 fn has_lease_evidence(plan: &Plan) -> bool {
     plan.actions().any(|planned| {
@@ -163,6 +164,22 @@ fn has_lease_evidence(plan: &Plan) -> bool {
 /// Each entry says whether a plan's run may write a record or a field that journals of version 3
 /// lack.
 const NEW_IN_JOURNAL_4: &[fn(&Plan) -> bool] = &[];
+
+/// Whether a plan names a manifest or a data directory that a person has moved.
+fn uses_moved_files(plan: &Plan) -> bool {
+    plan.members
+        .values()
+        .any(|member| member.data_copy.is_some())
+        || plan.actions().any(|planned| {
+            matches!(
+                planned.action,
+                Action::StaticPod {
+                    moved_by_hand: Some(_),
+                    ..
+                }
+            )
+        })
+}
 
 /// The oldest version that can express a plan. So a colleague with an earlier release can still
 /// resume a run that uses nothing new.

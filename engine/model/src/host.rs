@@ -264,6 +264,9 @@ pub struct MemberSpec {
     /// directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_dir: Option<String>,
+    /// `etcd_data_copy`: the copy of the data directory that a recovery reads instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_copy: Option<String>,
     /// `etcd_pki_dir`, `/etc/etcd/pki`: where the certificates are on the host.
     pub pki_dir: String,
     /// Certificates and keys on the host that have other names, as found there: the path by usual
@@ -415,6 +418,20 @@ impl MemberSpec {
             .chain(wal_dir)
             .cloned()
             .collect()
+    }
+
+    /// The same member with its data in a copy of its directory. A log on another disk is still there.
+    #[must_use]
+    pub fn in_directory(&self, dir: &str) -> Self {
+        let moved = |log: &String| match log.strip_prefix(&format!("{}/", self.data_dir)) {
+            Some(rest) => format!("{dir}/{rest}"),
+            None => log.clone(),
+        };
+        Self {
+            data_dir: dir.to_owned(),
+            wal_dir: self.wal_dir.as_ref().map(moved),
+            ..self.clone()
+        }
     }
 
     /// Where etcd writes its log. That disk decides how fast writes are.

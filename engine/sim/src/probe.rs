@@ -350,7 +350,7 @@ impl SimHost {
         Some(StaticPodFacts {
             manifest: format!("{MANIFESTS}{file}"),
             moved_to: (dir != MANIFESTS).then(|| dir.to_owned()),
-            copies: Vec::new(),
+            ..StaticPodFacts::default()
         })
     }
 

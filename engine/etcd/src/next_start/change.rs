@@ -89,10 +89,11 @@ impl NextStart {
             _ => return,
         };
         let file = SettingsFile::new(path, format, text);
-        let Ok(found) = file.settings() else {
+        let Ok(mut found) = file.settings() else {
             return;
         };
         if let (Format::Manifest, Ok(pod)) = (format, StaticPod::read(&file)) {
+            found = pod.on_host(&found);
             self.image = Some(pod.image);
         }
         let prefix = format!("{path}:");

@@ -131,7 +131,8 @@ impl NextStart {
         Ok(Some(next))
     }
 
-    /// Reads a static pod's manifest. `files` has the text of other files on the host, by path.
+    /// Reads a static pod's manifest, and follows its mounts: the settings have the host's paths.
+    /// `files` has the text of other files on the host, by path.
     ///
     /// # Errors
     /// It isn't the manifest of a pod that runs etcd, or starts it through a shell, for example.
@@ -142,7 +143,7 @@ impl NextStart {
         let pod = StaticPod::read(manifest)?;
         let mut next = Self {
             user: pod.user.clone().unwrap_or_else(|| "root".to_owned()),
-            settings: manifest.settings()?,
+            settings: pod.on_host(&manifest.settings()?),
             files: Vec::new(),
             launch_files: vec![manifest.path.clone()],
             image: Some(pod.image.clone()),

@@ -6,8 +6,8 @@ use super::written::Problem;
 use super::yaml::Node;
 use super::yaml_parser::parse;
 use super::{SettingsError, SettingsFile};
-use crate::Settings;
 use crate::version::Version;
+use crate::{CONFIG_FILE, Settings};
 
 /// The container that runs etcd in a static pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,31 +39,29 @@ impl StaticPod {
         read(&manifest.text).map_err(|problem| manifest.error(problem))
     }
 
-    /// Checks that etcd's files are at the same paths in the pod and on the host.
+    /// Checks that all of etcd's files are on the host.
     ///
     /// # Errors
-    /// The first path that differs.
+    /// The first path that only exists in the pod.
     pub fn check_paths(&self, settings: &Settings) -> Result<(), SettingsError> {
-        let directories = [("data-dir", settings.data_dir("/"))].into_iter();
-        let directories = directories.chain(
-            settings
-                .get("wal-dir")
-                .map(|dir| ("wal-dir", dir.to_owned())),
-        );
-        let files = settings.iter().filter(|(flag, _)| flag.ends_with("-file"));
-        let files = files.map(|(flag, setting)| (flag, setting.value.clone()));
-        for (flag, path) in directories.chain(files) {
-            let reason = match self.host_path(&path) {
-                Some(on_host) if on_host == path => continue,
-                Some(on_host) => format!("{path} is {on_host} on the host"),
-                None => format!("{path} is only in the pod, not on the host"),
-            };
-            return Err(SettingsError {
+        match paths(settings).find(|(_, path)| self.host_path(path).is_none()) {
+            Some((flag, path)) => Err(SettingsError {
                 place: settings.source(flag).unwrap_or(flag).to_owned(),
-                reason,
-            });
+                reason: format!("{path} is only in the pod, not on the host"),
+            }),
+            None => Ok(()),
         }
-        Ok(())
+    }
+
+    /// The same settings, with each path as the host has it.
+    pub fn on_host(&self, settings: &Settings) -> Settings {
+        let mut mapped = settings.clone();
+        for (flag, path) in paths(settings).filter(|(flag, _)| *flag != CONFIG_FILE) {
+            if let Some(on_host) = self.host_path(&path).filter(|on_host| *on_host != path) {
+                mapped.set(flag, &on_host, settings.source(flag).unwrap_or(flag));
+            }
+        }
+        mapped
     }
 
     /// Where a path in the container is on the host; `None` if it is only in the container.
@@ -80,6 +78,15 @@ impl StaticPod {
             .max_by_key(|(length, _)| *length)
             .map(|(_, path)| path)
     }
+}
+
+/// The directories and files that etcd uses, each with its flag.
+fn paths(settings: &Settings) -> impl Iterator<Item = (&str, String)> {
+    let others = settings
+        .iter()
+        .filter(|(flag, _)| *flag == "wal-dir" || flag.ends_with("-file"))
+        .map(|(flag, setting)| (flag, setting.value.clone()));
+    std::iter::once(("data-dir", settings.data_dir("/"))).chain(others)
 }
 
 /// The part of an image's name after the `:`, such as `3.6.6-0`.

@@ -204,8 +204,14 @@ u4=e
 fn reads_a_pods_image_and_finds_its_files_on_the_host() {
     let manifest = file("manifest.yaml");
     let pod = StaticPod::read(&manifest).unwrap();
-    let error = pod.check_paths(&manifest.settings().unwrap()).unwrap_err();
-    assert_eq!(error.reason, "/data/events is /srv/etcd/events on the host");
+    let mut settings = manifest.settings().unwrap();
+    assert_eq!(pod.on_host(&settings).data_dir("/"), "/srv/etcd/events");
+    settings.set("data-dir", "/restored", "");
+    let error = pod.check_paths(&settings).unwrap_err();
+    assert_eq!(
+        error.reason,
+        "/restored is only in the pod, not on the host"
+    );
     assert_eq!(pod.user.as_deref(), Some("1001"));
     for (path, host) in [
         ("/data/events", Some("/srv/etcd/events")),

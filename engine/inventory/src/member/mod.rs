@@ -22,7 +22,7 @@ pub use backup_settings::BackupSettings;
 pub(crate) use near_miss::near_miss;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 40] = [
+pub const VARIABLES: [&str; 41] = [
     "backup_conditional_writes",
     "backup_identity",
     "backup_keep",
@@ -42,6 +42,7 @@ pub const VARIABLES: [&str; 40] = [
     "etcd_cluster",
     "etcd_config",
     "etcd_container",
+    "etcd_data_copy",
     "etcd_data_dir",
     "etcd_extra",
     "etcd_failure_domain",

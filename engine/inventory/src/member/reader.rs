@@ -106,6 +106,7 @@ impl<'a> MemberReader<'a> {
             peer_port,
             data_dir: paths.data_dir,
             wal_dir: paths.wal_dir,
+            data_copy: self.path("etcd_data_copy", PathPurpose::Read),
             pki_dir: paths.pki_dir,
             client_cert: self.path("etcd_client_cert", PathPurpose::Read),
             client_key: self.path("etcd_client_key", PathPurpose::Read),

@@ -58,6 +58,7 @@ fn static_pods_have_the_risks_of_units() {
                     name: unit.to_owned(),
                     manifest: "/etc/kubernetes/manifests/etcd.yaml".to_owned(),
                     aside: "/etc/kubernetes/manifests.runbook-r1".to_owned(),
+                    moved_by_hand: None,
                     state,
                     wait_s: 10,
                 };

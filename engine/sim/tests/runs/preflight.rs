@@ -85,6 +85,7 @@ fn pod_action(state: ServiceState) -> Action {
         name: "kube-apiserver".to_owned(),
         manifest: MANIFEST.to_owned(),
         aside: "/etc/kubernetes/manifests.runbook-r1".to_owned(),
+        moved_by_hand: None,
         state,
         wait_s: 10,
     }

@@ -349,6 +349,7 @@ fn compile_static_pod(action: &Action) -> Result<String, BadValue> {
             name: pod,
             manifest,
             aside,
+            moved_by_hand,
             state,
             wait_s,
         } => {
@@ -358,9 +359,16 @@ fn compile_static_pod(action: &Action) -> Result<String, BadValue> {
                 ServiceState::Restarted => "pod_restarted",
             };
             let (pod, wait) = (check_name("pod", pod)?.to_owned(), wait_s.to_string());
+            let file = moved_by_hand.as_deref().map(normalize_path).transpose()?;
             call(
                 function,
-                [pod, normalize_path(manifest)?, normalize_path(aside)?, wait],
+                [
+                    pod,
+                    normalize_path(manifest)?,
+                    normalize_path(aside)?,
+                    wait,
+                    file.unwrap_or_default(),
+                ],
             )
         }
         // INVARIANT: `compile` calls this with this one only.

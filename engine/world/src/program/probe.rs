@@ -21,6 +21,7 @@ const PROBE: &str = concat!(
     include_str!("sh/probe.sh"),
     include_str!("sh/logs.sh"),
     include_str!("sh/mounts.sh"),
+    include_str!("sh/moved.sh"),
     include_str!("sh/package_lists.sh")
 );
 /// It writes temporary files, so only probes for `refresh` and `unpatched` contain it.

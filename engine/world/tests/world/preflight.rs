@@ -153,6 +153,7 @@ fn pod(lab: &Lab, state: ServiceState, run: &str, wait_s: u64) -> Action {
         name: "rb-pod-test".into(),
         manifest: lab.path("manifests/rb-pod-test.yaml"),
         aside: lab.path(&format!("manifests.runbook-{run}")),
+        moved_by_hand: None,
         state,
         wait_s,
     }

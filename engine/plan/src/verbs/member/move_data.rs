@@ -196,9 +196,9 @@ fn change_settings(context: &VerbContext<'_>, spec: &MemberSpec, to: &str) -> Pl
         SettingsFile::new(manifest, Format::Manifest, text).with_directory(&spec.data_dir, to);
     let checked = || {
         let settings = file.settings()?;
-        StaticPod::read(&file)?
-            .check_paths(&settings)
-            .map(|()| settings.data_dir("/"))
+        let pod = StaticPod::read(&file)?;
+        pod.check_paths(&settings)
+            .map(|()| pod.on_host(&settings).data_dir("/"))
     };
     if checked().map_err(|why| settings_error(context, why.to_string()))? != to {
         return Err(

@@ -43,12 +43,16 @@ pub(super) fn change_state(
         name: name.to_owned(),
         manifest: pod.manifest.clone(),
         aside: backup_dir.clone(),
+        moved_by_hand: pod.moved_by_hand.first().map(|file| file.path.clone()),
         state,
         // The step's time also has to be enough to stop the pod first, and to report a failure.
         wait_s: wait_s(context) * 2 / 3,
     };
     let kept = format!("its manifest kept in {backup_dir}");
-    let back = format!("stopped -> running, its manifest back in {manifests}");
+    let back = match pod.moved_by_hand.first() {
+        Some(file) => format!("stopped -> running, {} back in {manifests}", file.path),
+        None => format!("stopped -> running, its manifest back in {manifests}"),
+    };
     let is_running = pod.moved_to.is_none();
     let (word, change, undo) = match (state, is_running) {
         (ServiceState::Stopped, true) => (
@@ -265,7 +269,7 @@ fn adapt(
     }
     new = new
         .set("name", &spec.name)?
-        .set("data-dir", &spec.data_dir)?;
+        .with_directory(&other.data_dir, &spec.data_dir);
     let pod = StaticPod::read(&new)?;
     pod.check_paths(&new.settings()?)?;
     Ok((new, pod))

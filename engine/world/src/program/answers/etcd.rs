@@ -168,19 +168,6 @@ impl ProbeAnswers<'_> {
         }
     }
 
-    /// Finds the processes of static pods, once all are known.
-    pub(super) fn add_pod_processes(&mut self) {
-        let processes = &self.facts.etcd_processes;
-        let services = self.facts.services.values_mut();
-        for service in services.filter(|service| service.static_pod.is_some()) {
-            let next_start = service.next_start.as_ref();
-            let data_dir = next_start.map(|next| next.settings.data_dir("/"));
-            let is_own = |p: &&EtcdProcess| p.launcher == Launcher::Pod && p.data_dir == data_dir;
-            let process = processes.iter().find(is_own);
-            service.pid = process.map_or(0, |process| process.pid);
-        }
-    }
-
     /// Finds out how units will start etcd, once all files are known.
     pub(super) fn add_next_starts(&mut self) {
         for (unit, shown) in &self.etcd.units {
@@ -229,7 +216,14 @@ fn parse_launcher(group: &str) -> Launcher {
     ];
     let unit = group
         .rsplit('/')
-        .find_map(|part| part.strip_suffix(".service"));
+        .find_map(|part| part.strip_suffix(".service"))
+        // Whatever a person starts in a shell may be in the unit of the login.
+        .filter(|unit| {
+            !matches!(
+                unit.split('@').next(),
+                Some("ssh" | "sshd" | "user" | "getty")
+            )
+        });
     if group.contains("kubepods") {
         Launcher::Pod
     } else if ENGINES.iter().any(|engine| group.contains(engine)) {
@@ -277,6 +271,7 @@ mod tests {
                 Launcher::Container(None),
             ),
             ("/user.slice/user-0.slice/session-3.scope", Launcher::Other),
+            ("/system.slice/ssh.service", Launcher::Other),
             ("/", Launcher::Other),
         ] {
             assert_eq!(parse_launcher(group), launcher, "{group}");

@@ -13,12 +13,12 @@ mod paths;
 mod ports;
 mod programs;
 mod services;
+mod static_pods;
 
 pub use logs::is_leaderless;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_etcd::SettingsFile;
 use runbook_model::facts::{HostFacts, ProbeRequest, ServiceFacts, Tool};
 use runbook_pki::file_not_after;
 
@@ -59,8 +59,8 @@ pub struct ProbeAnswers<'a> {
     /// The tools found by this probe.
     tools: KnownTools,
     etcd: EtcdFrames,
-    /// The manifest of the last static pod.
-    manifest: Option<SettingsFile>,
+    /// The manifests of static pods, in the order in which they arrived.
+    manifests: Vec<static_pods::FoundManifest>,
     /// The host's clock when it answered, in milliseconds since the epoch.
     host_ms: Option<i64>,
     is_complete: bool,
@@ -83,7 +83,7 @@ impl<'a> ProbeAnswers<'a> {
             program_output: Vec::new(),
             tools: KnownTools::new(),
             etcd: EtcdFrames::default(),
-            manifest: None,
+            manifests: Vec::new(),
             host_ms: None,
             is_complete: false,
         }
@@ -131,7 +131,7 @@ impl<'a> ProbeAnswers<'a> {
                 }
             }
             "used" | "data-dir" | "origin" | "aside" | "unreadable-dir" | "locked-dir"
-            | "mounts-within" | "missing-mount" => self.read_data_dir(frame),
+            | "nearby-dir" | "mounts-within" | "missing-mount" => self.read_data_dir(frame),
             "v2-keys" => self.facts.has_v2_keys = frame.number(0).map(|found| found == 1),
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),
@@ -146,6 +146,8 @@ impl<'a> ProbeAnswers<'a> {
             "at-boot" => self.read_enabled(&frame.text()),
             "process" => self.read_process(frame),
             "static-pod" => self.read_static_pod(frame),
+            "moved-manifest" => self.read_moved_manifest(frame),
+            "installation-trace" => self.facts.installation_trace = Some(frame.text()),
             "other-manifest" => self.read_other_manifest(frame),
             "unloaded-files" => self.read_unloaded_files(frame),
             "addresses" => self.facts.addresses = parse_addresses(&frame.text()),
@@ -186,6 +188,7 @@ impl<'a> ProbeAnswers<'a> {
         self.add_mount_points();
         self.add_missing();
         self.add_next_starts();
+        self.add_moved_pods();
         let containers = self.add_container();
         self.add_paths_on_host();
         self.drop_strangers();

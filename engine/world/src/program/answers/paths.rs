@@ -1,6 +1,6 @@
 //! Files and directories, including data directories.
 
-use runbook_model::facts::{DataDirFacts, DirFacts, FileFacts, FileKind};
+use runbook_model::facts::{DataDirFacts, DirFacts, FileFacts, FileKind, NearbyDir};
 use sha2::{Digest, Sha256};
 
 use super::ProbeAnswers;
@@ -114,6 +114,10 @@ impl ProbeAnswers<'_> {
                 facts.restored_s = frame.head.get(2).and_then(|time| time.parse().ok());
             }
             "unreadable-dir" => (facts.is_unreadable, facts.empty) = (true, false),
+            "nearby-dir" => {
+                let new = nearby_dir(frame).filter(|dir| !facts.nearby.contains(dir));
+                facts.nearby.extend(new);
+            }
             "locked-dir" => facts.is_locked = true,
             "mounts-within" => {
                 for line in frame.text().lines().filter(|line| !line.is_empty()) {
@@ -251,6 +255,15 @@ impl ProbeAnswers<'_> {
             }
         }
     }
+}
+
+fn nearby_dir(frame: &Frame) -> Option<NearbyDir> {
+    Some(NearbyDir {
+        path: normalize_path(&frame.text()).ok()?,
+        size: frame.head.get(2)?.parse().ok()?,
+        modified_s: frame.head.get(3)?.parse().ok()?,
+        owner: frame.head.get(4..)?.join(" "),
+    })
 }
 
 /// Parses `%f %u %U %g %G %s %Y %m`.

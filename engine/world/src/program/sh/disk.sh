@@ -15,6 +15,11 @@ send() {
 # send_data SNAP_DIR PART WAL_DIR INDEX: only reads. PART is `whole`, SIZE:NUMBER for a block of the
 # database, or empty. The log is sent from the file with the entry INDEX on, unless that is empty.
 send_data() {
+  # A copy may be the directory `member` itself, under another name.
+  top=${1%/member/snap}
+  if [ ! -e "$top/member" ] && [ -f "$top/snap/db" ]; then
+    if [ -d "$3" ]; then set -- "$top/snap" "$2" "$3" "$4"; else set -- "$top/snap" "$2" "$top/wal" "$4"; fi
+  fi
   for dir in "${1%/*/*}" "${1%/*}" "$1" "$3"; do
     if [ -d "$dir" ] && ! { [ -x "$dir" ] && ls -- "$dir" >/dev/null 2>&1; }; then refuse "$dir can't be read"; fi
   done

@@ -386,16 +386,21 @@ find_manifest() {
   [ -n "$manifest" ]
 }
 
+# Prints the kubelet's directory, the manifest's path, and its mode and owner, on a line each, and then
+# the manifest.
+tell_manifest() {
+  printf '%s\n' "$manifests" "$manifest" "$(stat -c '%a %U %G' -- "$manifest")"
+  head -c 65536 -- "$manifest"
+}
+
 # static_pods NAME...: prints the manifests of static pods with these names. The frame has the index
-# of the name; then come the kubelet's directory, the manifest's path, and its mode and owner, on a
-# line each.
+# of the name.
 static_pods() {
   index=0
   for name; do
     if find_manifest "$name"; then
       frame static-pod "$index"
-      printf '%s\n' "$manifests" "$manifest" "$(stat -c '%a %U %G' -- "$manifest")"
-      head -c 65536 -- "$manifest"
+      tell_manifest
       # The kubelet also reads files such as etcd.yaml.bak.
       for file in "$manifests"/*; do
         [ "$file" != "$manifests/$name.yaml" ] && [ -f "$file" ] && grep -qsF -e "$name" -- "$file" || continue
@@ -404,8 +409,9 @@ static_pods() {
         head -c 65536 -- "$file"
       done
     elif [ -d /etc/kubernetes ]; then
-      tell_denied "$manifests/$name.yaml" unreadable-manifest "$index"
+      tell_denied "$manifests/$name.yaml" unreadable-manifest "$index" || tell_moved_manifests "$name"
     fi
+    [ "$name" != etcd ] || { moved_control_plane; installation_trace; }
     index=$((index + 1))
   done
   if [ -d /etc/kubernetes ] && systemctl -q is-active kubelet 2>/dev/null; then
@@ -441,7 +447,7 @@ plain_process() {
 find_tool() {
   tool=$1
   shift
-  ! find_manifest etcd || ! find_in_images || return 0
+  ! { find_manifest etcd || find_moved_manifest etcd; } || ! find_in_images || return 0
   for dir; do
     at=$dir/$tool
     ! is_tool || return 0
@@ -558,6 +564,7 @@ data_dir() {
     frame origin "$1" "$(stat -L -c %Y -- "$2.runbook.json")"
     head -c 65536 -- "$2.runbook.json"
   fi
+  nearby_dirs "$1" "$2"
   index=$1 path=$2
   set --
   for entry in "$path".* "$path"/.runbook-aside-*; do

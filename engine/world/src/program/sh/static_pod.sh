@@ -1,5 +1,6 @@
 # The kubelet runs a static pod while its manifest is in the manifest directory. pod_stopped,
-# pod_running and pod_restarted take the arguments NAME MANIFEST BACKUP_DIR WAIT.
+# pod_running and pod_restarted take the arguments NAME MANIFEST BACKUP_DIR WAIT FILE. FILE is empty
+# unless a person has moved the manifest there.
 
 pod_restarted() {
   pod_port "$1" "$2"
@@ -12,7 +13,7 @@ pod_restarted() {
 }
 
 pod_stopped() {
-  kept=$3/${2##*/}
+  kept=${5:-$3/${2##*/}}
   pod_port "$1" "$2" "$kept"
   visible= state_dir= moved=
   ! pod_runs "$1" || visible=1
@@ -65,7 +66,7 @@ pod_stopped() {
 }
 
 pod_running() {
-  kept=$3/${2##*/}
+  kept=${5:-$3/${2##*/}}
   began=$(date +%s%N) starts=0 counted= before=
   if [ ! -e "$2" ]; then
     # Look for the copy of an earlier run. Run names start with the time, so the last one is the
@@ -75,11 +76,11 @@ pod_running() {
     done
     [ -e "$kept" ] || fail "\`$2\` does not exist, and no run has a copy next to its directory"
     changed
-    must mv -T -- "$kept" "$2"
+    if [ -n "$5" ]; then return_manifest "$kept" "$2"; else must mv -T -- "$kept" "$2"; fi
     must sync -- "${2%/*}" "${kept%/*}"
   fi
   # Remove the directory, unless it still contains another pod's manifest.
-  rmdir -- "${kept%/*}" 2>/dev/null
+  [ -n "$5" ] || rmdir -- "${kept%/*}" 2>/dev/null
   # With WAIT 0, don't wait: the pod may have been crashing before it was stopped.
   [ "$4" != 0 ] || return 0
   pod_port "$1" "$2"
@@ -105,6 +106,21 @@ pod_running() {
   [ "$1" = kube-apiserver ] || return 0
   ends=$(($(date +%s) + ($4 < 60 ? $4 : 60)))
   while pod_listens && is_starting && [ "$(date +%s)" -lt "$ends" ]; do sleep 0.2; done
+}
+
+# return_manifest FILE MANIFEST: FILE may be on another file system, or in a directory where other
+# users can replace it. So it is checked under a name that the kubelet ignores.
+return_manifest() {
+  staged=${2%/*}/.runbook-${2##*/}
+  must mkdir -p -- "${2%/*}"
+  must cp -PpT --remove-destination -- "$1" "$staged"
+  if [ -z "$(find "$staged" -type f -user root ! -perm -o+w)" ]; then
+    rm -f -- "$staged"
+    fail "\`$1\` is no longer a file that only root can change: check it, and move it to \`$2\` yourself"
+  fi
+  must sync -- "$staged"
+  must mv -T -- "$staged" "$2"
+  must rm -- "$1"
 }
 
 is_ready() { pod_listens && ! is_starting; }
