@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use runbook_model::cluster::Member;
 use runbook_model::data::StoredUsers;
 use runbook_model::keys::KeyName;
 use runbook_model::leases::{Leases, StoredLease};
 use runbook_model::stored::{Found, PROBE_PREFIX, Presence, Search, StoredDatabase, Write};
-use runbook_snapshot::{KeyHistory, ReadError, TailWrite, hash_kv, put_digest};
+use runbook_snapshot::{KeyHistory, ReadError, StoredMember, TailWrite, Wal, hash_kv, put_digest};
 
 /// Reads only a few pages. Size and alarms are left out.
 ///
@@ -26,12 +27,61 @@ pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadErr
         applied_index: tail.consistent_index,
         term: tail.term,
         member_ids: tail.member_ids,
-        voters: Some(tail.voters).filter(|count| *count > 0),
+        members: tail.members.into_iter().map(describe_member).collect(),
         users: read_users(history)?,
         compact_revision: compact_revision(history),
         last_writes: is_known.then(|| tail.writes.into_iter().map(write).collect()),
         ..StoredDatabase::default()
     })
+}
+
+fn describe_member(stored: StoredMember) -> Member {
+    let StoredMember {
+        id,
+        name,
+        peer_urls,
+        client_urls,
+        is_learner,
+    } = stored;
+    Member {
+        id,
+        name,
+        peer_urls,
+        client_urls,
+        is_learner,
+    }
+}
+
+/// The member list that etcd would start with. Empty if it is unknown: etcd 3.4 doesn't keep the list
+/// in its database up to date, and stores no term there.
+pub fn members_on_disk(database: Option<&StoredDatabase>, wal: &Wal) -> Vec<Member> {
+    let as_stored = |member: &Member| {
+        let Member {
+            id,
+            name,
+            peer_urls,
+            client_urls,
+            is_learner,
+        } = member.clone();
+        StoredMember {
+            id,
+            name,
+            peer_urls,
+            client_urls,
+            is_learner,
+        }
+    };
+    let members = match database
+        .filter(|found| found.term.is_some() && found.member_ids.contains(&wal.member_id))
+    {
+        Some(found) => wal.members_after(
+            found.applied_index,
+            found.members.iter().map(as_stored).collect(),
+        ),
+        None if wal.base_index == 0 && wal.damage.is_none() => wal.members_after(0, Vec::new()),
+        None => Vec::new(),
+    };
+    members.into_iter().map(describe_member).collect()
 }
 
 /// None if damage may hide some of them.

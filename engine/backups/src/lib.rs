@@ -62,7 +62,9 @@ pub use backups::Backups;
 pub use chain::ManifestLink;
 pub use checkout::is_same_inventory;
 pub use choice::Chosen;
-pub use database::{describe_database, describe_file, leases_in_file, search_file};
+pub use database::{
+    describe_database, describe_file, leases_in_file, members_on_disk, search_file,
+};
 pub use error::BackupError;
 pub use http::answered_requests;
 pub use keep_rules::{InvalidKeepRules, KeepRules};

@@ -39,7 +39,7 @@ impl Backup {
         matches!(self.verify(keys), Err(BackupError::Unusable(found)) if found.doubt.is_none())
     }
 
-    fn known(&self) -> KnownBackup {
+    pub fn known(&self) -> KnownBackup {
         KnownBackup {
             id: self.id.clone(),
             path: self.path.display().to_string(),

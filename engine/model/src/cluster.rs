@@ -186,7 +186,7 @@ impl MemberStatus {
 }
 
 /// One entry of the member list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     pub id: u64,
     /// Name; empty: never started.
@@ -258,7 +258,7 @@ impl ClusterView {
         };
         let is_split = self.is_split();
         statuses().filter(|s| fits(s)).max_by_key(|s| {
-            let size = is_split.then(|| size(s.cluster_id));
+            let size = is_split.then(|| (size(s.cluster_id), !self.has_twin(s)));
             (size, s.raft_term, s.raft_index)
         })
     }
@@ -289,13 +289,19 @@ impl ClusterView {
             || self.serving().any(|(_, status)| self.has_twin(status))
     }
 
-    /// Whether a member is a cluster of one, and another such cluster has the same ids. Only the
-    /// names and URLs that they publish tell them apart.
+    /// Whether a member is a cluster of one, and another cluster has the same id. A restore without
+    /// member flags does that, and so does `force-new-cluster`.
     pub fn has_twin(&self, own: &MemberStatus) -> bool {
         let is_single = |s: &MemberStatus| s.members.as_ref().is_some_and(|all| all.len() == 1);
         is_single(own)
             && self.serving().any(|(_, other)| {
-                other.member_id == own.member_id && is_single(other) && other.members != own.members
+                let has_other_leader = other.cluster_id == own.cluster_id
+                    && own.leader == own.member_id
+                    && ![0, own.leader].contains(&other.leader);
+                has_other_leader
+                    || other.member_id == own.member_id
+                        && is_single(other)
+                        && other.members != own.members
             })
     }
 

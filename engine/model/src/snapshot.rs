@@ -229,7 +229,7 @@ impl RestoredSnapshot {
                 Some((found.size, found.alarms.clone()))
             }
             Self::Member { host } => {
-                let database = view.usable_data(host)?.database;
+                let database = view.recovery_data(host)?.database;
                 Some((database.size, database.alarms))
             }
         }

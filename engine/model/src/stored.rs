@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::Alarm;
+use crate::cluster::{Alarm, Member};
 use crate::data::StoredUsers;
 use crate::keys::KeyName;
 
@@ -49,6 +49,8 @@ pub struct StoredData {
     /// What a damaged database still shows.
     pub remains: Option<StoredDatabase>,
     pub log: Option<StoredLog>,
+    /// The member list that etcd would start with. Empty if the disk doesn't show it.
+    pub members: Vec<Member>,
     /// Only a part was read, so there may be damage that wasn't seen.
     pub is_partial: bool,
     /// When the database file last changed, in seconds since the epoch.
@@ -71,8 +73,8 @@ pub struct StoredDatabase {
     pub size: u64,
     /// Including former members.
     pub member_ids: Vec<u64>,
-    /// How many voters its cluster had, if it lists any.
-    pub voters: Option<usize>,
+    /// etcd 3.4 may also list former members here.
+    pub members: Vec<Member>,
     /// None if they weren't read.
     pub users: Option<StoredUsers>,
     pub alarms: Vec<Alarm>,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::auth::{AuthFacts, Logins};
 use crate::cluster::{ClusterView, MemberQuery};
-use crate::data::ComparedCopies;
+use crate::data::{ComparedCopies, DirectoryReading, HostDirectory};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
@@ -37,6 +37,8 @@ pub struct Needs {
     /// See [`View::disks_to_read`].
     #[serde(skip)]
     pub disks: DiskReading,
+    #[serde(skip)]
+    pub directories: DirectoryReading,
     /// Also read the disks of members that work as part of the cluster.
     #[serde(skip)]
     pub disks_of_replicas: bool,
@@ -90,6 +92,7 @@ impl Needs {
         self.keys.extend(other.keys);
         self.auth = self.auth.take().or(other.auth);
         self.disks = self.disks.max(other.disks);
+        self.directories = self.directories.max(other.directories);
         self.leases |= other.leases;
         self.compared_bytes = self.compared_bytes.max(other.compared_bytes);
         self.users |= other.users;
@@ -128,6 +131,9 @@ pub struct View {
     /// What members have on their disks, or why that couldn't be read.
     #[serde(skip)]
     pub stored: BTreeMap<HostName, Result<StoredData, String>>,
+    /// The same for the copies of data directories that were read.
+    #[serde(skip)]
+    pub directories: BTreeMap<HostDirectory, Result<StoredData, String>>,
     /// Which writes of other copies each member has, as its API answers.
     #[serde(skip)]
     pub served: BTreeMap<HostName, Found>,

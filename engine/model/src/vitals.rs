@@ -73,6 +73,7 @@ pub struct Metrics {
     /// Granted, less revoked, since the member started.
     pub new_leases: Option<f64>,
     pub watchers: Option<f64>,
+    pub keys: Option<f64>,
     /// Seconds since the epoch, by the host's clock.
     pub started_s: Option<f64>,
     /// How often it has lost its connection to any peer.
@@ -122,6 +123,7 @@ impl Metrics {
                 "etcd_disk_backend_commit_duration_seconds",
                 thresholds::COMMIT_S,
             ),
+            keys: get("etcd_debugging_mvcc_keys_total"),
             leader_changes: get("etcd_server_leader_changes_seen_total"),
             pending_proposals: get("etcd_server_proposals_pending"),
             apply_lag: difference(
@@ -163,6 +165,16 @@ fn label<'a>(series: &'a str, name: &str) -> Option<&'a str> {
 }
 
 impl View {
+    /// Whether the cluster serves, and all members that answer show that it has no keys.
+    pub fn is_empty_cluster(&self) -> bool {
+        let keys = |host| self.vitals.get(host)?.metrics()?.keys;
+        self.quorum().holds()
+            && self
+                .cluster
+                .serving()
+                .all(|(host, status)| status.revision <= 1 || keys(host) == Some(0.0))
+    }
+
     /// Whether the read took too long, apart from the way between this machine and the member.
     pub fn is_slow_read(&self, host: &HostName, read: &RaftRead) -> bool {
         let way_ms = self

@@ -2,6 +2,7 @@
 
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::CheckedRunbook;
+use runbook_model::data::DirectoryReading;
 use runbook_model::stored::DiskReading;
 use runbook_model::view::Needs;
 
@@ -16,6 +17,9 @@ pub(crate) fn may_lose_data(runbook: &CheckedRunbook) -> bool {
 pub(crate) fn of(request: &Request<'_>) -> Needs {
     let (runbook, mut needs) = (request.checked, Needs::default());
     needs.leases = uses(runbook, Verb::Restore);
+    if uses(runbook, Verb::Restore) {
+        needs.directories = DirectoryReading::All;
+    }
     if may_lose_data(runbook) {
         needs.disks = DiskReading::Headers;
         needs.compared_bytes = if uses(runbook, Verb::Archive) {

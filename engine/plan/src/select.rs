@@ -242,8 +242,8 @@ fn best(hosts: &[HostName], view: &View) -> Option<HostName> {
 
 /// The member with the newest data, leader or not; if equal, the first in inventory order.
 fn furthest(hosts: &[HostName], view: &View) -> Option<HostName> {
-    let ranked = view.newest_data(hosts);
-    ranked.first()?.host().cloned()
+    let ranked = view.newest_to_recover(hosts);
+    ranked.first()?.disk_host().cloned()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use runbook_model::cluster::MemberProbe;
+use runbook_model::data::DirectoryReading;
 use runbook_model::diagnosis::evidence_requests;
 use runbook_model::host::MemberSpec;
 use runbook_model::stored::DiskReading;
@@ -43,12 +44,18 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
             DiskReading::QUICK_BYTES
         },
         backups: view.backups.clone(),
+        directories: if is_deep {
+            DirectoryReading::All
+        } else {
+            DirectoryReading::Recent
+        },
         ..Needs::default()
     };
     Box::pin(read_copies(world, view, &needs)).await;
     for (answer, host) in tasks.join_all().await {
         if let (Ok(answer), Some(Ok(facts))) = (answer, view.hosts.get_mut(&host)) {
-            (facts.log, facts.endpoints) = (answer.log, answer.endpoints);
+            facts.log = answer.log;
+            facts.endpoints.extend(answer.endpoints);
             facts.services.extend(answer.services);
             facts.certificates.extend(answer.certificates);
             if let (Some(pod), Some(again)) = (&mut facts.pod, answer.pod) {
@@ -57,6 +64,16 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
         }
     }
     check_peer_certificates(&**world, view, true);
+}
+
+/// Adds to a view the member lists on the disks.
+pub async fn gather_member_lists<W: Observe>(world: &Arc<W>, view: &mut View) {
+    let needs = Needs {
+        disks: DiskReading::Headers,
+        directories: DirectoryReading::Recent,
+        ..Needs::default()
+    };
+    Box::pin(read_copies(world, view, &needs)).await;
 }
 
 pub(crate) fn check_peer_certificates(world: &impl Observe, view: &mut View, is_complete: bool) {

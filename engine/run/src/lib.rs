@@ -48,7 +48,7 @@ pub use cleanup::steps_that_may_run;
 pub use cluster_change::{
     ApiCall, ChangeError, ChangeTarget, ClusterApi, FailedCall, change_cluster, is_transient,
 };
-pub use evidence::gather_evidence;
+pub use evidence::{gather_evidence, gather_member_lists};
 pub use execute::{
     AskStep, Confirm, FinishedRun, RunError, RunOptions, execute, lock_hosts, resume, rollback,
     unlock,

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use runbook_model::cluster::{MemberProbe, MemberQuery};
-use runbook_model::data::{CopyId, StoredUsers};
+use runbook_model::cluster::{Member, MemberProbe, MemberQuery};
+use runbook_model::data::{CopyId, HostDirectory, StoredUsers};
+use runbook_model::facts::ProbeRequest;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::leases::LeaseEvidence;
-use runbook_model::stored::{DiskQuery, DiskReading, Search, StoredDatabase};
+use runbook_model::stored::{DiskQuery, DiskReading, Search, StoredData, StoredDatabase};
 use runbook_model::view::{Needs, View};
 use tokio::task::JoinSet;
 
@@ -34,7 +35,10 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
     if needs.users || view.held_copies().any(|copy| copy.database.has_users()) {
         view.replica_database = Box::pin(read_replica(&**world, view)).await;
     }
+    read_directories(world, view.directories_to_read(needs), view).await;
     read_files(world, view, needs.disks).await;
+    read_directories(world, view.directories_to_verify(needs), view).await;
+    Box::pin(try_other_voters(&**world, view)).await;
     let mut tasks = JoinSet::new();
     for (place, search) in searches(view) {
         let world = world.clone();
@@ -108,6 +112,7 @@ impl SearchPlace {
             CopyId::Cluster => Self::Member(view.specs.get(view.best_replica()?)?.clone()),
             CopyId::Member(host) => Self::Member(view.specs.get(host)?.clone()),
             CopyId::Disk(host) => Self::Disk(disk_of(host, view)),
+            CopyId::Directory(host, path) => Self::Disk(view.specs.get(host)?.in_directory(path)),
             CopyId::File(path) => Self::File(path.clone()),
         })
     }
@@ -164,8 +169,45 @@ async fn read_disks<W: Observe>(
     view.stored.extend(tasks.join_all().await);
 }
 
+async fn read_directories<W: Observe>(
+    world: &Arc<W>,
+    queries: Vec<(HostDirectory, DiskQuery)>,
+    view: &mut View,
+) {
+    let mut tasks = JoinSet::new();
+    for ((host, path), query) in queries {
+        let (world, spec) = (world.clone(), view.specs[&host].in_directory(&path));
+        tasks.spawn(async move { ((host, path), world.stored_data(&spec, query).await) });
+    }
+    view.directories.extend(tasks.join_all().await);
+}
+
+/// A voter that only the disks list may be running. A member's host can reach its peer port.
+async fn try_other_voters(world: &impl Observe, view: &mut View) {
+    let request = ProbeRequest {
+        endpoints: view
+            .unqueried_voters()
+            .filter_map(Member::peer_endpoint)
+            .collect(),
+        ..ProbeRequest::default()
+    };
+    if let Some(host) = view
+        .stored
+        .keys()
+        .next()
+        .filter(|_| !request.endpoints.is_empty())
+        && let Ok(answer) = world.probe(host, &request).await
+        && let Some(Ok(facts)) = view.hosts.get_mut(host)
+    {
+        facts.endpoints.extend(answer.endpoints);
+    }
+}
+
 async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskReading) {
-    let has_data = view.held_copies().any(|copy| !copy.is_blank());
+    let has_data = view
+        .held_copies()
+        .chain(view.directory_copies())
+        .any(|copy| !copy.is_blank());
     let others = view
         .backups
         .iter()
@@ -183,7 +225,7 @@ async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskRe
         view.snapshot_data
             .extend(database.map(|found| (path.clone(), found)));
     }
-    let may_rebuild = view.may_need_rebuild() || !view.snapshots.is_empty();
+    let may_rebuild = !view.serves_data() || !view.snapshots.is_empty();
     for backup in &mut view.backups {
         if reading == DiskReading::All || may_rebuild && backup.size <= DiskReading::QUICK_BYTES {
             let (database, size) = (world.snapshot_data(&backup.path).await, backup.size);
@@ -215,14 +257,29 @@ fn searches(view: &mut View) -> Vec<(SearchPlace, Search)> {
 /// The sound databases that this machine has all of.
 fn databases(view: &mut View) -> impl Iterator<Item = (SearchPlace, &mut StoredDatabase)> {
     let disks = view.stored.iter_mut().filter_map(|(host, stored)| {
-        let stored = stored.as_mut().ok().filter(|stored| !stored.is_partial)?;
         let place = SearchPlace::Disk(view.specs.get(host)?.clone());
-        Some((place, stored.database.as_mut()?.as_mut().ok()?))
+        Some((place, whole_database(stored)?))
     });
+    let directories = view
+        .directories
+        .iter_mut()
+        .filter_map(|((host, path), stored)| {
+            Some((
+                SearchPlace::Disk(view.specs.get(host)?.in_directory(path)),
+                whole_database(stored)?,
+            ))
+        });
     let backups = view
         .backups
         .iter_mut()
         .filter_map(|b| Some((&b.path, b.database.as_mut()?)));
     let files = backups.chain(&mut view.snapshot_data);
-    disks.chain(files.map(|(path, database)| (SearchPlace::File(path.clone()), database)))
+    disks
+        .chain(directories)
+        .chain(files.map(|(path, database)| (SearchPlace::File(path.clone()), database)))
+}
+
+fn whole_database(stored: &mut Result<StoredData, String>) -> Option<&mut StoredDatabase> {
+    let stored = stored.as_mut().ok().filter(|stored| !stored.is_partial)?;
+    stored.database.as_mut()?.as_mut().ok()
 }

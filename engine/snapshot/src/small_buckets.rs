@@ -24,6 +24,32 @@ pub struct StoredMember {
     pub is_learner: bool,
 }
 
+impl StoredMember {
+    /// Reads a member as the database and the log store it.
+    pub(crate) fn from_json(json: &[u8]) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct MemberJson {
+            id: u64,
+            #[serde(default, rename = "peerURLs")]
+            peer_urls: Option<Vec<String>>,
+            #[serde(default, rename = "isLearner")]
+            is_learner: bool,
+            #[serde(default)]
+            name: String,
+            #[serde(default, rename = "clientURLs")]
+            client_urls: Option<Vec<String>>,
+        }
+        let member: MemberJson = serde_json::from_slice(json).ok()?;
+        Some(Self {
+            id: member.id,
+            name: member.name,
+            peer_urls: member.peer_urls.unwrap_or_default(),
+            client_urls: member.client_urls.unwrap_or_default(),
+            is_learner: member.is_learner,
+        })
+    }
+}
+
 /// The content of bucket `meta`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -170,32 +196,13 @@ impl SmallBuckets {
     }
 
     fn add_member(&mut self, key: &[u8], value: &[u8]) -> Result<(), &'static str> {
-        #[derive(Deserialize)]
-        struct MemberJson {
-            id: u64,
-            #[serde(default, rename = "peerURLs")]
-            peer_urls: Option<Vec<String>>,
-            #[serde(default, rename = "isLearner")]
-            is_learner: bool,
-            #[serde(default)]
-            name: String,
-            #[serde(default, rename = "clientURLs")]
-            client_urls: Option<Vec<String>>,
-        }
         let id = parse_member_id(key).ok_or("its key is not a member id")?;
-        let member: MemberJson =
-            serde_json::from_slice(value).map_err(|_| "the member is not valid JSON")?;
+        let member = StoredMember::from_json(value).ok_or("the member is not valid JSON")?;
         if member.id != id {
             return Err("the member's id does not match its key");
         }
         if self.members.len() < MAX_LISTED {
-            self.members.push(StoredMember {
-                id,
-                name: member.name,
-                peer_urls: member.peer_urls.unwrap_or_default(),
-                client_urls: member.client_urls.unwrap_or_default(),
-                is_learner: member.is_learner,
-            });
+            self.members.push(member);
         }
         Ok(())
     }

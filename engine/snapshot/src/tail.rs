@@ -9,6 +9,7 @@ use crate::damage::Findings;
 use crate::history::{Events, KeyEvent, KeyHistory};
 use crate::inspect::ReadError;
 use crate::records::parse_revision_key;
+use crate::small_buckets::StoredMember;
 use crate::source::ByteRange;
 use crate::tree::{EntryPosition, TreeVisitor};
 
@@ -23,8 +24,7 @@ pub struct Tail {
     pub term: Option<u64>,
     /// Including former members.
     pub member_ids: Vec<u64>,
-    /// Current members that aren't learners.
-    pub voters: usize,
+    pub members: Vec<StoredMember>,
     /// The last puts and the last deletions, the oldest first.
     pub writes: Vec<TailWrite>,
     /// Whether all pages with keys were read.
@@ -124,8 +124,11 @@ impl TreeVisitor for TailReader<'_> {
         let (tail, ignored) = (&mut self.tail, self.ignored);
         if self.bucket == b"members" {
             let text = value.read_all(MEMBER_BYTES)?.unwrap_or_default();
-            let member = serde_json::from_slice::<serde_json::Value>(&text);
-            tail.voters += usize::from(member.is_ok_and(|member| member["isLearner"] != true));
+            tail.members.extend(StoredMember::from_json(&text));
+        }
+        if self.bucket == b"members_removed" {
+            tail.members
+                .retain(|member| format!("{:x}", member.id).as_bytes() != key);
         }
         match (self.bucket.as_slice(), key) {
             (b"key", _) => {

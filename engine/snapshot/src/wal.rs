@@ -4,10 +4,12 @@
 //! CRC-32C of all data so far. Zeros follow the last one. Source: etcd's `server/storage/wal`.
 
 mod entries;
+mod members;
 mod request;
 mod writer;
 
 use self::entries::Entries;
+use self::members::MemberChange;
 use self::request::{Request, part};
 use crate::protobuf::{Field, parse_message};
 
@@ -195,8 +197,14 @@ impl WalReader {
             (CRC, _) => {}
             (METADATA, [member, cluster, _]) => (wal.member_id, wal.cluster_id) = (member, cluster),
             (ENTRY, [0, term, index]) => self.add_entry(term, index, part(&data, 4)),
-            // A change of the membership.
-            (ENTRY, [_, term, index]) => self.add_entry(term, index, &[]),
+            (ENTRY, [_, term, index]) => {
+                self.add_entry(term, index, &[]);
+                let change = MemberChange::read(part(&data, 4));
+                self.wal
+                    .entries
+                    .member_changes
+                    .extend(change.map(|change| (index, change)));
+            }
             (STATE, [_, _, commit]) => wal.commit_index = commit,
             (SNAPSHOT, [index, term, _]) => {
                 wal.snapshot_index = index;

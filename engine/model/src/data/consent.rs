@@ -47,6 +47,18 @@ pub struct NamedBackup {
     pub revision: i64,
 }
 
+impl NamedMember {
+    fn from_copy(copy: &DataCopy<'_>) -> Option<Self> {
+        Some(Self {
+            host: copy.disk_host()?.clone(),
+            cluster_id: hex(copy.cluster_id),
+            revision: (!copy.is_working).then(|| copy.highest_revision()),
+            entry: last_entry(copy),
+            until: Mark::from_copy(copy),
+        })
+    }
+}
+
 impl GivenUp {
     pub fn from_stake(stake: &Stake, view: &View) -> Self {
         let member = |host: &HostName| {
@@ -58,14 +70,12 @@ impl GivenUp {
             {
                 copy.database.clone_from(database);
             }
-            Some(NamedMember {
-                host: host.clone(),
-                cluster_id: hex(copy.cluster_id),
-                revision: (!copy.is_working).then(|| copy.highest_revision()),
-                entry: last_entry(&copy),
-                until: Mark::from_copy(&copy),
-            })
+            NamedMember::from_copy(&copy)
         };
+        let directories = view
+            .directory_copies()
+            .filter(|copy| !view.is_leftover(copy))
+            .filter_map(|copy| NamedMember::from_copy(&copy));
         let backup = |backup: &KnownBackup| NamedBackup {
             id: backup.id.clone(),
             cluster_id: hex(backup.cluster_id),
@@ -74,7 +84,12 @@ impl GivenUp {
         let is_absent =
             |host: &&HostName| !stake.hosts.contains(host) && view.facts(host).is_none();
         Self {
-            members: stake.hosts.iter().filter_map(member).collect(),
+            members: stake
+                .hosts
+                .iter()
+                .filter_map(member)
+                .chain(directories)
+                .collect(),
             absent: view.specs.keys().filter(is_absent).cloned().collect(),
             backups: view.backups.iter().map(backup).collect(),
         }
@@ -186,10 +201,17 @@ impl<'a> Restore<'a> {
         if last.is_some_and(|(write, at_s)| !write.was_started_by(at_s + 1)) {
             return false;
         }
-        let voters = copy
+        let listed = copy
             .database
-            .voters
-            .map_or(self.hosts, |own| own.min(self.hosts));
+            .members
+            .iter()
+            .filter(|member| !member.is_learner)
+            .count();
+        let voters = if listed == 0 {
+            self.hosts
+        } else {
+            listed.min(self.hosts)
+        };
         let record = self.receipt.given_up.as_ref();
         self.absent.len() < quorum(voters)
             || record.is_some_and(|record| record.has_seen_end_of(copy))

@@ -127,14 +127,18 @@ impl View {
         match own {
             Some(own) if is_continued => Some(with_log(own, log)),
             own => log
-                .filter(|_| has_more())
+                .filter(|log| own.is_none() && !log.writes.is_empty() || has_more())
                 .and_then(|log| self.replayed(host, log))
                 .or(own),
         }
     }
 
     /// A member's log on top of the newest other database that it continues.
-    fn replayed<'a>(&'a self, host: &'a HostName, log: &'a StoredLog) -> Option<DataCopy<'a>> {
+    pub(super) fn replayed<'a>(
+        &'a self,
+        host: &'a HostName,
+        log: &'a StoredLog,
+    ) -> Option<DataCopy<'a>> {
         let blank = StoredDatabase::blank();
         let of_members = self.stored.keys().filter_map(|other| {
             let stored = self
@@ -236,7 +240,7 @@ impl View {
         })
     }
 
-    fn with_receipt<'a>(&'a self, mut copy: DataCopy<'a>) -> DataCopy<'a> {
+    pub(super) fn with_receipt<'a>(&'a self, mut copy: DataCopy<'a>) -> DataCopy<'a> {
         let dirs = self.specs.keys().filter_map(|host| self.data_dir(host));
         let mut receipts = dirs.filter_map(|dir| Some((dir.origin.as_ref()?, dir.restored_s)));
         let own = receipts.find(|(r, _)| r.is_of(copy.cluster_id, copy.database.revision));
@@ -286,9 +290,26 @@ impl View {
         &'a self,
         hosts: impl IntoIterator<Item = &'a HostName>,
     ) -> Vec<DataCopy<'a>> {
+        self.ranked(
+            hosts
+                .into_iter()
+                .filter_map(|host| self.usable_data(host))
+                .collect(),
+        )
+    }
+
+    /// The same for [`View::recovery_data`].
+    pub fn newest_to_recover<'a>(&'a self, hosts: &'a [HostName]) -> Vec<DataCopy<'a>> {
+        self.ranked(
+            hosts
+                .iter()
+                .filter_map(|host| self.recovery_data(host))
+                .collect(),
+        )
+    }
+
+    fn ranked<'a>(&self, mut ranked: Vec<DataCopy<'a>>) -> Vec<DataCopy<'a>> {
         let held: Vec<_> = self.held_copies().collect();
-        let all = hosts.into_iter().filter_map(|host| self.usable_data(host));
-        let mut ranked: Vec<_> = all.collect();
         ranked.sort_by_cached_key(|data| {
             let replaced = held.iter().filter(|other| data.replaces(other)).count();
             // An applied entry is confirmed, so no later term has replaced it.
@@ -309,7 +330,7 @@ impl View {
     }
 }
 
-fn with_log<'a>(copy: DataCopy<'a>, log: Option<&'a StoredLog>) -> DataCopy<'a> {
+pub(super) fn with_log<'a>(copy: DataCopy<'a>, log: Option<&'a StoredLog>) -> DataCopy<'a> {
     let applied = copy.database.applied_index;
     DataCopy {
         log,

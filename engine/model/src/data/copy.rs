@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ComparedCopies, Comparison, CopyId, KeyEvidence, Restore, compare};
+use super::{ComparedCopies, Comparison, CopyId, HostDirectory, KeyEvidence, Restore, compare};
 use crate::facts::DataDirOrigin;
 use crate::host::HostName;
 use crate::snapshot::KnownBackup;
@@ -14,6 +14,8 @@ use crate::units::time;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Source<'a> {
     Member(&'a HostName),
+    /// A copy of a member's data directory that a person has made.
+    Directory(&'a HostName, &'a str),
     /// All members that follow the leader.
     Cluster,
     Backup(&'a KnownBackup),
@@ -27,6 +29,7 @@ impl fmt::Display for Source<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Member(host) => write!(f, "`{host}`"),
+            Self::Directory(host, path) => write!(f, "{host}:{path}"),
             Self::Cluster => f.write_str("the cluster"),
             Self::Backup(backup) => write!(f, "the backup {}", backup.id),
             Self::Snapshot => f.write_str("the snapshot"),
@@ -109,6 +112,22 @@ impl<'a> DataCopy<'a> {
             Source::Member(host) => Some(host),
             _ => None,
         }
+    }
+
+    /// The host that has the copy, in its data directory or in another one.
+    pub const fn disk_host(&self) -> Option<&'a HostName> {
+        if let Source::Directory(host, _) = self.source {
+            Some(host)
+        } else {
+            self.host()
+        }
+    }
+
+    pub fn directory(&self) -> Option<HostDirectory> {
+        let Source::Directory(host, path) = self.source else {
+            return None;
+        };
+        Some((host.clone(), path.to_owned()))
     }
 
     pub fn receipt(&self) -> Option<&'a DataDirOrigin> {

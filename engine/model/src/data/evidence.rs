@@ -13,6 +13,8 @@ pub enum CopyId {
     /// A member that answers.
     Member(HostName),
     Disk(HostName),
+    /// A copy of a data directory.
+    Directory(HostName, String),
     /// A snapshot or a backup.
     File(String),
 }

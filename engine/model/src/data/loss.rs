@@ -222,7 +222,7 @@ impl Stake {
             Kept::Survivor { path, .. } if view.snapshots.contains_key(path) => {
                 view.snapshot_copy(path)
             }
-            Kept::Survivor { host, .. } => view.usable_data(host),
+            Kept::Survivor { host, .. } => view.recovery_data(host),
         }
     }
 
@@ -263,7 +263,11 @@ impl Stake {
         });
         let contains = |a: &DataCopy<'_>, b: &DataCopy<'_>| compare(a, b) == Comparison::Contains;
         let mut newest: Vec<DataCopy<'a>> = Vec::new();
-        for copy in members.into_iter().chain(self.other_backups(&kept, view)) {
+        for copy in members
+            .into_iter()
+            .chain(view.unused_directories())
+            .chain(self.other_backups(&kept, view))
+        {
             let is_open = copy.is_working && self.is_chosen() || !contains(&kept, &copy);
             if is_open
                 && !newest

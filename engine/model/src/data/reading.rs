@@ -40,7 +40,11 @@ impl View {
     /// The last writes of all copies.
     pub fn writes_to_find(&self) -> BTreeSet<Write> {
         let mut all = BTreeSet::new();
-        for copy in self.held_copies().chain(self.backup_copies()) {
+        for copy in self
+            .held_copies()
+            .chain(self.directory_copies())
+            .chain(self.backup_copies())
+        {
             all.extend(copy.database.writes().iter().cloned());
             let has_more = !copy.pending_writes.is_empty();
             let log = copy
@@ -102,8 +106,10 @@ impl View {
     /// contains the second one. Each pair has the second one's last revision.
     pub fn unproven_pairs(&self, most_bytes: u64) -> BTreeMap<(CopyId, CopyId), i64> {
         let fits = |copy: &DataCopy<'_>| most_bytes > 0 && copy.database.size <= most_bytes;
+        let directories = self.unused_directories();
         let earlier: Vec<_> = self
             .held_copies()
+            .chain(directories.clone())
             .chain(self.backup_copies())
             .filter(fits)
             .collect();
@@ -114,6 +120,7 @@ impl View {
             .filter_map(|path| self.snapshot_copy(path));
         let mut pairs = BTreeMap::new();
         for later in members
+            .chain(directories)
             .chain(self.backup_copies())
             .chain(files)
             .filter(fits)

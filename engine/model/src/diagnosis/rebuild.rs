@@ -32,6 +32,10 @@ const WITHOUT_BUMP: Override = (
     "without-bump",
     "Kubernetes' controllers and kubelets have to be restarted afterwards",
 );
+const WITHOUT_HASH: Override = (
+    "without-hash",
+    "you accept a copied database, which has no checksum",
+);
 const SILENT_ARE_DEAD: &str = "you confirm that the members that don't answer are off for good; writes that only they have are lost";
 
 /// Too few members can run again, so the cluster has to be made anew.
@@ -41,10 +45,17 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
         return;
     }
     let members = view.newest_data(view.specs.keys());
-    let sources = histories(members.iter().cloned().chain(view.backup_copies()));
+    let sources = histories(
+        members
+            .iter()
+            .cloned()
+            .chain(view.unused_directories())
+            .chain(view.backup_copies()),
+    );
     match sources.as_slice() {
         [] => {
-            let task = "no host that answers has usable data, and no backup was found: look for a snapshot file or a member's disk";
+            let task = "no host that answers has usable data, and no backup was found: pass a snapshot with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`";
+            out.needs_snapshot = true;
             out.task = Some(task.to_owned());
         }
         [only] => out.candidates.extend(from_copy(only, view)),
@@ -57,7 +68,10 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
             return;
         }
     }
-    let (runbook, why) = match (sources.first().and_then(DataCopy::host), members.first()) {
+    let (runbook, why) = match (
+        sources.first().and_then(DataCopy::disk_host),
+        members.first(),
+    ) {
         (Some(_), _) => match view.backups.first() {
             Some(backup) => (
                 "restore",
@@ -141,12 +155,16 @@ pub(super) fn histories<'a>(copies: impl Iterator<Item = DataCopy<'a>>) -> Vec<D
 /// The run that makes the cluster anew from one copy.
 pub(super) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
     let mut remedy = match copy.source {
-        Source::Member(host) => recover(host, copy, view),
+        Source::Member(host) | Source::Directory(host, _) => recover(host, copy, view),
         Source::Backup(backup) => restore(backup, view),
         Source::Cluster | Source::Snapshot | Source::Nothing => return None,
     };
-    let mut others = view.held_copies().chain(view.backup_copies());
+    let mut others = view
+        .held_copies()
+        .chain(view.unused_directories())
+        .chain(view.backup_copies());
     let gap = others.find_map(|other| Gap::between(copy, &other).filter(|gap| gap.needs_consent));
+    remedy.keeps_all = gap.is_none();
     if let Some(gap) = gap {
         remedy.effect += &format!("; {}", gap.risk());
     }
@@ -154,11 +172,20 @@ pub(super) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
 }
 
 fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
-    let mut effect = format!("rebuilds the cluster from {host}, at {}", data.position());
+    let mut effect = match data.source {
+        Source::Directory(..) => format!(
+            "rebuilds the cluster from {}, at {}, without changing that copy",
+            data.source,
+            data.dated_position()
+        ),
+        _ => format!("rebuilds the cluster from {host}, at {}", data.position()),
+    };
     if let Some(base) = &data.base {
         effect += &format!("; the log is applied to {base}");
     }
-    if view.log_damage(host).is_some() {
+    if data.host().and_then(|host| view.log_damage(host)).is_some()
+        || data.log.is_some_and(|log| log.damage.is_some())
+    {
         effect += "; its last writes may be lost";
     }
     let if_running = match view.quorum().holds() {
@@ -166,6 +193,9 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         false => SILENT_ARE_DEAD,
     };
     let mut remedy = Remedy::new("recover-majority", effect).with_hosts("survivor", &[host]);
+    if let Source::Directory(_, path) = data.source {
+        remedy.arguments.push(format!("etcd_data_copy={path}"));
+    }
     remedy.may_override = vec![
         ("attested-dead", if_running),
         CORRUPT_SNAPSHOT,
@@ -193,6 +223,7 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
         ("restore-over-live", if_running),
         CLOCK_SKEW,
         WITHOUT_BUMP,
+        WITHOUT_HASH,
         CORRUPT_SNAPSHOT,
         DISCARD,
     ];

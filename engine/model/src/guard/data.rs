@@ -30,8 +30,19 @@ pub(super) fn readable(members: &[HostName], view: &View) -> Verdict {
 }
 
 fn check_readable(host: &HostName, view: &View) -> CheckResult {
+    if let Some(path) = view
+        .specs
+        .get(host)
+        .and_then(|spec| spec.data_copy.as_ref())
+        && view.facts(host).is_some()
+        && view.recovery_data(host).is_none()
+    {
+        return CheckResult::Failed(format!(
+            "`etcd_data_copy` names {path}, but `{host}` has no usable data there"
+        ));
+    }
     match view.stored.get(host) {
-        _ if view.usable_data(host).is_some() => CheckResult::Passed,
+        _ if view.recovery_data(host).is_some() => CheckResult::Passed,
         Some(Ok(stored)) => CheckResult::Failed(match &stored.database {
             Some(Err(damage)) => format!("the database of `{host}` is damaged: {damage}"),
             _ => format!("`{host}` has no database"),
@@ -46,7 +57,7 @@ fn check_readable(host: &HostName, view: &View) -> CheckResult {
 
 /// Writes that only another member has would be lost.
 pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &View) -> Verdict {
-    let ranked = view.newest_data(chosen);
+    let ranked = view.newest_to_recover(chosen);
     let Some(own) = ranked.first() else {
         return readable(chosen, view);
     };

@@ -136,7 +136,14 @@ pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
         .partition(|host| probe(host).is_some_and(MemberProbe::has_no_leader));
     // Voters that the inventory doesn't have may be running, too.
     let strangers = voters::strangers(view);
-    if electing.len() + undecided.len() + strangers.len() < quorum(seen.voters.max(1)) {
+    let may_run = electing.len() + undecided.len();
+    // Taking dead hosts out of the inventory attests that they are off, unless they answer.
+    let are_attested = view.cluster.membership().is_none()
+        && may_run < quorum(view.specs.len().clamp(1, seen.voters.max(1)))
+        && !view
+            .unqueried_voters()
+            .any(|voter| view.accepts_peers(voter));
+    if are_attested || may_run + strangers.len() < quorum(seen.voters.max(1)) {
         return holds(count(seen));
     }
     let names = |hosts: &[&HostName]| {

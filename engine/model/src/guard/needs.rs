@@ -101,7 +101,15 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::PeersReachable { members } => peer_connections(members, specs),
         Guard::EtcdServersMatch { apis, members } => api_servers(apis, members, specs),
         Guard::QuorumLost { members } => {
-            and_members(of_hosts_with(members, specs, running_probe), members)
+            let probe = |spec: &MemberSpec| ProbeRequest {
+                data_dirs: spec.data_dirs(),
+                ..running_probe(spec)
+            };
+            // If no member answers, only their disks say who the voters are.
+            Needs {
+                disks: DiskReading::Headers,
+                ..and_members(of_hosts_with(members, specs, probe), members)
+            }
         }
         Guard::ClusterFormed { members } | Guard::ClusterAbsent { members } => {
             and_members(of_hosts(members, specs), members)

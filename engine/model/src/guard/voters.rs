@@ -12,12 +12,9 @@ use crate::view::View;
 impl View {
     /// The cluster's voters, or the inventory's members if there is no member list.
     pub fn quorum(&self) -> Quorum {
-        let voters = self
-            .cluster
-            .membership()
-            .map_or(self.specs.len(), |listed| {
-                listed.iter().filter(|m| !m.is_learner).count()
-            });
+        let voters = self.member_list().map_or(self.specs.len(), |listed| {
+            listed.iter().filter(|m| !m.is_learner).count()
+        });
         let healthy = self.cluster.serving();
         let healthy = healthy.filter(|(_, s)| !s.is_learner && s.leader != 0);
         // Members of different clusters don't add up.
@@ -40,7 +37,9 @@ impl View {
         let main = self.cluster.main_cluster_id();
         let is_stray = |host: &&HostName| {
             let status = self.cluster.status(host);
-            status.is_some_and(|status| Some(status.cluster_id) != main) && self.quorum().holds()
+            status.is_some_and(|status| {
+                Some(status.cluster_id) != main || self.cluster.has_twin(status)
+            }) && self.quorum().holds()
         };
         let is_repair = leaving.iter().any(|host| is_stray(&host));
         for host in self.specs.keys().filter(|host| is_repair && is_stray(host)) {
@@ -51,9 +50,9 @@ impl View {
         view
     }
 
-    /// Whether neither the inventory nor a member says how many voters there are.
+    /// Whether no inventory, member or disk says how many voters there are.
     pub fn lacks_voters(&self) -> bool {
-        self.is_partial && self.cluster.membership().is_none()
+        self.is_partial && self.member_list().is_none()
     }
 
     /// Whether a member reports a leader although too few voters are left. Either the member is
@@ -105,7 +104,7 @@ pub(super) fn health(host: &HostName, view: &View) -> MemberHealth {
 pub(super) fn unknown(view: &View) -> Vec<String> {
     let is_unknown = |host: &HostName| health(host, view) == MemberHealth::Unknown;
     let name = |host: &HostName| format!("`{host}`");
-    let Some(listed) = view.cluster.membership() else {
+    let Some(listed) = view.member_list() else {
         let hosts = view.specs.keys().filter(|host| is_unknown(host));
         return hosts.map(name).collect();
     };
@@ -124,7 +123,7 @@ pub(super) fn unknown(view: &View) -> Vec<String> {
 /// Voters that aren't in the inventory, and so weren't queried.
 pub(super) fn strangers(view: &View) -> Vec<String> {
     let answered: BTreeSet<u64> = view.cluster.serving().map(|(_, s)| s.member_id).collect();
-    let listed = view.cluster.membership().unwrap_or_default().iter();
+    let listed = view.member_list().unwrap_or_default().iter();
     listed
         .filter(|m| !m.is_learner && !answered.contains(&m.id) && host_of(m, view).is_none())
         .map(|m| member_text(m, None))

@@ -193,25 +193,6 @@ impl View {
             member.origins.insert(VARIABLE, source);
         }
     }
-
-    /// The addresses of members that the inventory doesn't have.
-    pub fn other_members(&self) -> Vec<String> {
-        // An address doesn't name a pod.
-        if self.has_pods() {
-            return Vec::new();
-        }
-        let members = self.cluster.membership().unwrap_or_default().iter();
-        let is_known = |m: &&Member| self.specs.values().any(|spec| spec.name == m.name);
-        let address = |member: &Member| {
-            let urls = member.client_urls.iter().chain(&member.peer_urls);
-            let mut urls = urls.filter_map(|url| EndpointUrl::parse(url));
-            urls.find(|url| !url.is_loopback()).map(|url| url.host)
-        };
-        members
-            .filter(|m| !is_known(m))
-            .filter_map(address)
-            .collect()
-    }
 }
 
 /// Whether someone has set up a member. Packages come with a name, a data directory and URLs on the

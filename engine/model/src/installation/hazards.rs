@@ -7,6 +7,10 @@ use super::{Installation, Runtime};
 use crate::facts::StaticPodFacts;
 use crate::guard::Verdict;
 use crate::host::HostName;
+use crate::shell::quote;
+use crate::units::time;
+
+const RELOAD: &str = "systemctl daemon-reload";
 
 /// Something on a host that would do harm, or make a run fail halfway.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,13 +19,22 @@ pub struct Hazard {
     /// With the file and the line, where there is one.
     pub what: String,
     pub help: String,
+    /// A shell command that removes the hazard, if root runs it on the host.
+    pub command: Option<String>,
 }
 
 impl Hazard {
+    fn removed_by(self, command: Option<String>) -> Self {
+        Self { command, ..self }
+    }
+
     /// The refusal for these hazards, if there are any.
     pub fn verdict(hazards: &[Self]) -> Option<Verdict> {
         let (mut whats, mut helps) = (Vec::new(), Vec::new());
-        for Self { host, what, help } in hazards {
+        for Self {
+            host, what, help, ..
+        } in hazards
+        {
             whats.push(format!("`{host}`: {what}"));
             if !helps.contains(&help.as_str()) {
                 helps.push(help.as_str());
@@ -35,6 +48,22 @@ impl Hazard {
 
     /// The kubelet runs every file in its directory whose name doesn't start with a dot.
     pub(super) fn of_pod(host: &HostName, pod: &StaticPodFacts) -> Option<Self> {
+        if pod.moved_by_hand.len() > 1 {
+            let files = pod.moved_by_hand.iter();
+            let files: Vec<_> = files
+                .map(|file| format!("{} ({})", file.path, time(file.modified_s)))
+                .collect();
+            return Some(Self {
+                host: host.clone(),
+                what: format!(
+                    "{} was moved away, and its copies differ: {}",
+                    pod.manifest,
+                    files.join(", ")
+                ),
+                help: pod.how_to_choose(),
+                command: None,
+            });
+        }
         (!pod.copies.is_empty()).then(|| Self {
             host: host.clone(),
             what: format!(
@@ -43,6 +72,14 @@ impl Hazard {
                 pod.copies.join(" and ")
             ),
             help: "move copies of manifests out of the kubelet's directory".to_owned(),
+            command: Some(format!(
+                "mv --backup=numbered -t /root {}",
+                pod.copies
+                    .iter()
+                    .map(|path| quote(path))
+                    .collect::<Vec<_>>()
+                    .join(" ")
+            )),
         })
     }
 }
@@ -62,7 +99,7 @@ impl Installation<'_> {
                     setting.source
                 ),
                 format!("remove `{flag}` from that file, and from `etcd_extra` if it is there; it is only for a single start"),
-            )
+            ).removed_by(turn_off(flag, &setting.source))
         });
         let mut found: Vec<_> = dangerous.collect();
         found.extend(match self.runtime {
@@ -87,7 +124,7 @@ impl Installation<'_> {
                     self.spec.unit
                 ),
                 "check that the change is wanted, and run `systemctl daemon-reload` on that host",
-            )
+            ).removed_by(Some(RELOAD.to_owned()))
         })
     }
 
@@ -168,6 +205,48 @@ impl Installation<'_> {
             host: self.spec.host.clone(),
             what,
             help: help.into(),
+            command: None,
+        }
+    }
+}
+
+/// The command that sets a flag to `false` at `FILE:LINE`, whether it is a flag, a variable or a key
+/// of YAML there. The line may have other settings, so it can't be deleted.
+fn turn_off(flag: &str, source: &str) -> Option<String> {
+    let (file, line) = source.rsplit_once(':')?;
+    let (line, name) = (line.parse::<u32>().ok()?, flag.replace('-', "."));
+    let script = format!(r"{line}{{s/({name}[=:]\W*)\w+/\1false/I;t;s/{flag}/&=false/}}");
+    Some(format!(
+        "sed -i -E \"{script}\" {} && {RELOAD}",
+        quote(file)
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_turns_a_flag_off_in_every_format() {
+        for (line, expected) in [
+            ("- --force-new-cluster", "- --force-new-cluster=false"),
+            (
+                "etcd --force-new-cluster --name a",
+                "etcd --force-new-cluster=false --name a",
+            ),
+            (
+                "ETCD_FORCE_NEW_CLUSTER=\"true\"",
+                "ETCD_FORCE_NEW_CLUSTER=\"false\"",
+            ),
+            ("force-new-cluster: yes", "force-new-cluster: false"),
+        ] {
+            let command = turn_off("force-new-cluster", "-:1").unwrap();
+            let filter = command.replace(" -i", "").replace(RELOAD, ":");
+            let script = format!("printf %s {} | {filter}", quote(line));
+            let output = std::process::Command::new("sh")
+                .args(["-c", &script])
+                .output();
+            assert_eq!(String::from_utf8(output.unwrap().stdout).unwrap(), expected);
         }
     }
 }

@@ -22,6 +22,15 @@ impl Installer {
         }
     }
 
+    pub(super) fn is_trace_of_kubeadm(path: &str) -> bool {
+        let places = [
+            "/etc/kubernetes/pki/",
+            "/etc/kubernetes/tmp/",
+            "/var/log/pods/",
+        ];
+        places.iter().any(|place| path.starts_with(place))
+    }
+
     /// How to let the tool renew the members' certificates.
     pub fn renewal(self) -> &'static str {
         match self {

@@ -7,6 +7,7 @@ mod discovery;
 mod distribution;
 mod hazards;
 mod installer;
+mod missing;
 mod old_host;
 mod process;
 mod restart;
@@ -193,7 +194,10 @@ impl<'a> Installation<'a> {
     /// count as missing.
     pub fn is_blank(&self) -> bool {
         let Self { spec, facts, .. } = self;
-        if self.unreadable_settings().is_some() || facts.container_obstacle.is_some() {
+        if self.unreadable_settings().is_some()
+            || facts.container_obstacle.is_some()
+            || self.trace().is_some()
+        {
             return false;
         }
         let lacks = |path: &String| {
@@ -210,7 +214,7 @@ impl<'a> Installation<'a> {
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => return false,
         };
-        // A stopped container of another engine looks like this, and so does a pod whose manifest someone has moved.
+        // A stopped container of another engine looks like this.
         let may_run_otherwise = lacks_unit
             && facts.files.get(&spec.config).is_none_or(|file| !file.ours)
             && spec.install == Install::Present

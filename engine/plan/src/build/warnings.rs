@@ -28,6 +28,9 @@ pub(super) fn collect(
         _ => size_warning(view.specs.len(), "members"),
     });
     out.extend(member_warnings(prepared, view));
+    if crate::restores_data(prepared.request.checked) {
+        out.extend(incomplete_hosts(view));
+    }
     let skipped = prepared.request.files.skipped_backups().into_iter();
     out.extend(skipped.map(|backup| format!("a newer backup can't be used, {backup}")));
     for value in values.values() {
@@ -37,6 +40,21 @@ pub(super) fn collect(
     }
     out.extend(snapshot_warnings::of_run(prepared, view, afterwards));
     out
+}
+
+/// What a restore leaves undone on hosts where someone has moved or removed things.
+fn incomplete_hosts(view: &View) -> Vec<String> {
+    let has_moved_pods = |host: &&HostName| {
+        view.facts(host)
+            .is_some_and(|facts| !facts.moved_pods.is_empty())
+    };
+    let moved: Vec<_> = view.specs.keys().filter(has_moved_pods).cloned().collect();
+    let pods = (!moved.is_empty()).then(|| format!("manifests of the control plane were moved away on {}: `runbook repair` puts them back after this run", targets::join_names(&moved)));
+    let missing = view.hosts_without_etcd();
+    let hosts = missing.iter().filter(|_| missing.len() < view.specs.len()).filter_map(|host| {
+        Some(format!("etcd isn't set up on `{host}`, but `runbook repair` can bring the other members back without it; {}", view.setup_task(host)?))
+    });
+    pods.into_iter().chain(hosts).collect()
 }
 
 /// For a run that changes members: settings that runbook doesn't know, and hazards that don't refuse
@@ -56,7 +74,10 @@ pub(super) fn settings(view: &View, items: &[PlanItem], refused: &[Hazard]) -> V
     let (mut out, mut unknown) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
     for installation in hosts.filter_map(|host| view.installation(host)) {
         let hazards = installation.hazards().into_iter();
-        for Hazard { host, what, help } in hazards.filter(|hazard| !refused.contains(hazard)) {
+        for Hazard {
+            host, what, help, ..
+        } in hazards.filter(|hazard| !refused.contains(hazard))
+        {
             out.push(format!("`{host}`: {what}; {help}"));
         }
         for setting in installation.unknown_settings() {

@@ -17,12 +17,15 @@ pub(super) struct Revisions {
 impl Revisions {
     /// Without a snapshot, the run saves one of this host.
     pub(super) fn new(view: &View, host: &HostName, snapshot: Option<&SnapshotFacts>) -> Self {
-        let own = || Some(view.usable_data(host)?.database.revision);
+        let own = || Some(view.recovery_data(host)?.database.revision);
         let receipts = view
             .restore_receipts()
             .into_iter()
             .map(|receipt| receipt.revision);
-        let copies = view.held_copies().chain(view.backup_copies());
+        let copies = view
+            .held_copies()
+            .chain(view.unused_directories())
+            .chain(view.backup_copies());
         let dirs = view.specs.keys().filter_map(|host| view.data_dir(host));
         // A receipt outlives its data, and clients have seen its revision.
         let lost = dirs.filter_map(|dir| Some(dir.origin.as_ref()?.revision));

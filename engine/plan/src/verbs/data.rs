@@ -205,6 +205,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     check_dirs(spec)?;
     let snapshot = call.required_text("source")?;
     paths::check_absolute(&snapshot)?;
+    check_set_up(context, spec)?;
     let Some(tool) = context.facts.restore_tool() else {
         return Ok(missing_tool(spec));
     };
@@ -275,6 +276,25 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         work.notes.extend(revisions.fall());
     }
     Ok(work)
+}
+
+/// Refuses a host whose installation is incomplete, unless an earlier step has written a unit.
+fn check_set_up(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
+    let has_unit = context
+        .facts
+        .files
+        .get(&spec.unit_file())
+        .is_some_and(|file| file.ours);
+    match context.installation(spec).trace().filter(|_| !has_unit) {
+        Some(trace) => refuse(
+            format!(
+                "`{}` has {trace}, but no unit or static pod that starts etcd",
+                spec.host
+            ),
+            context.observed.setup_task(&spec.host).unwrap_or_default(),
+        ),
+        None => Ok(()),
+    }
 }
 
 /// Who gets a member's new data. Empty: the owner of the data directory.

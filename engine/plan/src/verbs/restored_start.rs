@@ -110,7 +110,7 @@ fn restored_snapshot(
     if origin.snapshot_sha256.is_empty() {
         let serving = context.observed.cluster.serving().map(|(host, _)| host);
         let mut hosts = std::iter::once(&own.host).chain(serving);
-        let host = hosts.find(|host| context.observed.usable_data(host).is_some())?;
+        let host = hosts.find(|host| context.observed.recovery_data(host).is_some())?;
         return Some(RestoredSnapshot::Member { host: host.clone() });
     }
     let mut files = context.observed.snapshots.iter();

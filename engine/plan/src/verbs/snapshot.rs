@@ -26,18 +26,27 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     if let Some(prefix) = call.prefix("without")? {
         return super::download::snapshot_without(context, prefix, dest);
     }
-    let data = context.view.usable_data(call.host);
+    let may_read_disk = call.text("from")?.is_some();
+    let data = if may_read_disk {
+        context.view.recovery_data(call.host)
+    } else {
+        context.view.usable_data(call.host)
+    };
     let size = data.as_ref().map(|data| units::bytes(data.database.size));
     let size = size.map_or_else(|| "snapshot".to_owned(), |size| format!("about {size}"));
     let is_complete = data
         .as_ref()
         .is_some_and(|data| data.is_serving && data.pending == 0);
-    let from_disk = call.text("from")?.is_some() && !is_complete;
+    let from_disk = may_read_disk && !is_complete;
     let etcd = context.facts.tool("etcd").filter(|_| from_disk);
     let onto = etcd.and(data).and_then(|data| data.base);
     let source = match (etcd, &onto) {
         (_, Some(base)) => format!("the log of {}, applied to {base},", spec.name),
-        (Some(_), None) => format!("the disk of {}", spec.name),
+        (Some(_), None) => format!(
+            "{} of {}",
+            spec.data_copy.as_deref().unwrap_or("the disk"),
+            spec.name
+        ),
         (None, None) => spec.name.clone(),
     };
     let pending = PendingBackup::parse(Path::new(&dest));

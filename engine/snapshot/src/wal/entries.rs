@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::members::MemberChange;
 use super::request::Request;
 
 /// The keys of so many puts are kept. A leader has fewer unconfirmed entries, unless it is cut off.
@@ -20,6 +21,7 @@ pub struct Entries {
     pub recent_keys: VecDeque<(u64, Vec<u8>)>,
     /// The requests that [`super::WalReader::keeping`] asks for, by index.
     pub requests: BTreeMap<u64, Vec<u8>>,
+    pub member_changes: BTreeMap<u64, MemberChange>,
 }
 
 impl Entries {
@@ -27,6 +29,7 @@ impl Entries {
     pub(super) fn truncate(&mut self, index: u64) {
         self.terms.split_off(&index);
         self.requests.split_off(&index);
+        self.member_changes.split_off(&index);
         self.writes.retain(|(own, ..)| *own < index);
         self.puts.retain(|(own, _)| *own < index);
         self.recent_keys.retain(|(own, _)| *own < index);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use runbook_backups::{TemporaryFile, describe_database};
+use runbook_backups::{TemporaryFile, describe_database, members_on_disk};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::keys::KeyName;
 use runbook_model::stored::{DiskQuery, LoggedWrite, StoredData, StoredDatabase, StoredLog, Write};
@@ -54,6 +54,9 @@ impl RealWorld {
                 .fetch(spec, DatabasePart::None, applied, self.transfer())
                 .await?
                 .wal;
+        }
+        if let Some(wal) = &sent.wal {
+            stored.members = members_on_disk(stored.sound_database(), wal);
         }
         (stored.log, stored.changed_s) = (sent.wal.as_ref().map(describe_log), sent.changed_s);
         Ok((stored, sent.database))

@@ -34,14 +34,20 @@ pub(super) struct Salvage<'a> {
 impl RealWorld {
     /// A database with every write that can be saved from the member's log, and that log.
     pub(super) async fn salvage(&self, job: Salvage<'_>) -> Result<(TemporaryFile, Wal), String> {
-        let (file, path) = self.fetch_base(job).await?;
+        let copy = job
+            .spec
+            .data_copy
+            .as_ref()
+            .map(|dir| job.spec.in_directory(dir));
+        let spec = copy.as_ref().unwrap_or(job.spec);
+        let (file, path) = self.fetch_base(Salvage { spec, ..job }).await?;
         let database = match path.clone() {
             Some(path) => sound_database(path).await?,
             None => StoredDatabase::blank(),
         };
         let mut transfer = self.transfer();
         transfer.log = transfer.log.keeping(database.applied_index);
-        let sent = self.fetch(job.spec, DatabasePart::None, Some(0), transfer);
+        let sent = self.fetch(spec, DatabasePart::None, Some(0), transfer);
         let wal = sent.await?.wal.unwrap_or_default();
         let continues = describe_log(&wal).continues(&database);
         if let Some(base) = job.onto.filter(|_| !continues) {

@@ -1,0 +1,76 @@
+//! Hosts on which nothing would start etcd, and what they need.
+
+use super::{Installation, Installer, Runtime};
+use crate::host::{HostName, Install};
+use crate::view::View;
+
+impl<'a> Installation<'a> {
+    /// Whether the host has no unit, manifest, container or process of a member.
+    pub fn is_missing(&self) -> bool {
+        self.runtime == Runtime::Unit
+            && !self.exists()
+            && self.container_doubt().is_none()
+            && self.service().is_some_and(|unit| !unit.exists)
+    }
+
+    /// A file that another tool's installation has left, although its unit or manifest is gone. A
+    /// new installation next to it would have other certificates than the cluster's clients.
+    pub fn trace(&self) -> Option<&'a str> {
+        let is_gone = self.runtime == Runtime::Unit
+            && !self.exists()
+            && self.settings.is_ours()
+            && self
+                .facts
+                .files
+                .get(&self.spec.config)
+                .is_none_or(|file| !file.ours);
+        self.facts.installation_trace.as_deref().filter(|_| is_gone)
+    }
+}
+
+impl View {
+    /// The hosts on which nothing would start etcd.
+    pub fn hosts_without_etcd(&self) -> Vec<&HostName> {
+        let is_missing = |host: &&HostName| {
+            self.installation(host)
+                .is_some_and(|found| found.is_missing() || found.trace().is_some())
+        };
+        self.specs.keys().filter(is_missing).collect()
+    }
+
+    /// What a person has to do before one of [`View::hosts_without_etcd`] can have a member. None
+    /// if the host shows nothing that a run would lack.
+    pub fn setup_task(&self, host: &HostName) -> Option<String> {
+        let own = self.installation(host)?;
+        let others = || {
+            self.specs
+                .keys()
+                .filter_map(|other| self.installation(other))
+        };
+        let has_data = self.data_dir(host).is_some_and(|dir| dir.has_member);
+        let tool = others().find_map(|other| other.tool());
+        Some(match (tool, own.trace()) {
+            (Some(tool), trace) if !has_data || trace.is_none() => {
+                format!("once the cluster serves without {host}, {}", tool.joining())
+            }
+            (_, Some(trace)) if Installer::is_trace_of_kubeadm(trace) => format!(
+                "put the static pod's manifest back on {host}; if it is lost, `kubeadm init phase etcd local --config FILE` writes it again, and after `kubeadm reset`, run `kubeadm init` first"
+            ),
+            (_, Some(trace)) => format!(
+                "put etcd's unit back on {host}, or set `etcd_unit` to its name; to set the host up anew instead, move {trace} away"
+            ),
+            _ if own.spec.install != Install::Present || own.facts.tool("etcd").is_some() => {
+                return None;
+            }
+            _ => {
+                let etcd = others().find_map(|other| other.facts.tool("etcd"));
+                let version = etcd
+                    .map(|tool| format!(" {}", tool.version))
+                    .unwrap_or_default();
+                format!(
+                    "copy the programs of etcd{version} to /usr/local/bin on {host}, or pass `-e etcd_install=package`"
+                )
+            }
+        })
+    }
+}

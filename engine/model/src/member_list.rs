@@ -1,0 +1,220 @@
+//! Who the members are, even if none of them answers: by their disks, or else by their settings.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::Member;
+use crate::endpoint_url::EndpointUrl;
+use crate::facts::{Connect, Endpoint};
+use crate::guard::host_of;
+use crate::host::{HostName, MemberSpec};
+use crate::stored::StoredData;
+use crate::view::View;
+
+impl Member {
+    /// Where the other members reach it.
+    pub fn peer_endpoint(&self) -> Option<Endpoint> {
+        let url = EndpointUrl::parse(self.peer_urls.first()?)?;
+        Some(Endpoint {
+            address: url.host,
+            port: url.port,
+        })
+    }
+
+    /// Its host's address, unless it only has loopback addresses. Anything but a plain address could
+    /// be an option for ssh, or a pattern of hosts.
+    fn address(&self) -> Option<String> {
+        let is_plain = |host: &str| {
+            !host.starts_with('-')
+                && host
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+        };
+        let urls = self.client_urls.iter().chain(&self.peer_urls);
+        urls.filter_map(|url| EndpointUrl::parse(url))
+            .find(|url| {
+                !url.is_loopback()
+                    && !url.is_wildcard()
+                    && (url.ip().is_some() || is_plain(&url.host))
+            })
+            .map(|url| url.host)
+    }
+}
+
+impl View {
+    /// The member list that a member reports, or else the newest one on the disks that were read.
+    pub fn member_list(&self) -> Option<&[Member]> {
+        self.cluster
+            .membership()
+            .or_else(|| self.stored_member_list())
+    }
+
+    /// If the disks are of several clusters, the cluster with the most disks decides.
+    fn stored_member_list(&self) -> Option<&[Member]> {
+        let disks = self.specs.keys().filter_map(|host| {
+            let stored = self.stored_data(host)?;
+            let log = stored.log.as_ref()?;
+            // A disk that was cloned, or restored without flags, doesn't list its own host.
+            let is_own = |m: &Member| host_of(m, self).is_some_and(|spec| spec.host == *host);
+            stored
+                .members
+                .iter()
+                .any(is_own)
+                .then_some((log, &stored.members))
+        });
+        let size = |id| {
+            disks
+                .clone()
+                .filter(|(log, _)| log.cluster_id == id)
+                .count()
+        };
+        let newest = disks
+            .clone()
+            .max_by_key(|(log, _)| (size(log.cluster_id), log.last_term, log.last_index));
+        newest.map(|(_, members)| members.as_slice())
+    }
+
+    /// A host's entry in [`View::member_list`].
+    pub fn entry_of(&self, host: &HostName) -> Option<&Member> {
+        let mut listed = self.member_list()?.iter();
+        listed.find(|member| host_of(member, self).is_some_and(|spec| spec.host == *host))
+    }
+
+    /// The voters that only disks list, and that aren't in the inventory.
+    pub fn unqueried_voters(&self) -> impl Iterator<Item = &Member> {
+        let listed = self
+            .stored_member_list()
+            .filter(|_| self.cluster.membership().is_none());
+        listed
+            .into_iter()
+            .flatten()
+            .filter(|m| !m.is_learner && host_of(m, self).is_none())
+    }
+
+    /// Whether a host has connected to the member's peer port.
+    pub fn accepts_peers(&self, member: &Member) -> bool {
+        member.peer_endpoint().is_some_and(|endpoint| {
+            let mut hosts = self.hosts.values().flatten();
+            hosts
+                .any(|facts| facts.endpoints.get(&endpoint.to_string()) == Some(&Connect::Accepted))
+        })
+    }
+
+    /// The addresses of members that the inventory doesn't have.
+    pub fn other_members(&self) -> Vec<String> {
+        let found: BTreeSet<_> = self
+            .member_sources()
+            .into_iter()
+            .flat_map(|(_, all)| all)
+            .collect();
+        found.into_iter().collect()
+    }
+
+    /// The same, grouped by where they were found.
+    pub fn member_sources(&self) -> Vec<(String, Vec<String>)> {
+        // An address doesn't name a pod.
+        if self.has_pods() {
+            return Vec::new();
+        }
+        let reported = self.cluster.membership().unwrap_or_default();
+        let mut lists = vec![("the member list".to_owned(), reported.to_vec())];
+        for spec in self.specs.values() {
+            // The lists on a cloned machine name the hosts of the original cluster.
+            let is_own = |all: &[Member]| {
+                all.iter().any(|m| {
+                    m.peer_urls.contains(&spec.peer_url())
+                        || m.client_urls.contains(&spec.client_url())
+                }) || spec.former_addresses.is_empty()
+                    && all.iter().any(|m| self.is_on_host(m, spec))
+            };
+            lists.extend(
+                self.lists_on(spec)
+                    .into_iter()
+                    .filter(|(_, all)| is_own(all)),
+            );
+        }
+        let mut seen = BTreeSet::new();
+        let new = lists.into_iter().map(|(source, members)| {
+            let is_known = |m: &Member| {
+                host_of(m, self).is_some()
+                    || self.specs.values().any(|spec| self.is_on_host(m, spec))
+            };
+            let addresses = members
+                .iter()
+                .filter(|m| !is_known(m))
+                .filter_map(Member::address);
+            (
+                source,
+                addresses
+                    .filter(|address| seen.insert(address.clone()))
+                    .collect::<Vec<_>>(),
+            )
+        });
+        new.filter(|(_, addresses)| !addresses.is_empty()).collect()
+    }
+
+    fn is_on_host(&self, member: &Member, spec: &MemberSpec) -> bool {
+        let own = self
+            .facts(&spec.host)
+            .into_iter()
+            .flat_map(|facts| &facts.addresses);
+        let mut own = own.map(ToString::to_string).chain([spec.host.to_string()]);
+        member
+            .address()
+            .is_some_and(|address| own.any(|own| own == address))
+    }
+
+    /// The lists that say with whom a member was in a cluster. Settings and snapshots may be years
+    /// old, so they only count if the member's data doesn't show its cluster.
+    fn lists_on(&self, spec: &MemberSpec) -> Vec<(String, Vec<Member>)> {
+        let (host, installation) = (&spec.host, self.installation(&spec.host));
+        let settings = installation.and_then(|found| found.current_settings());
+        let reported = self
+            .cluster
+            .membership()
+            .filter(|_| self.entry_of(host).is_some());
+        let current = reported.or(self.stored_data(host).map(StoredData::named_members));
+        let current = current.unwrap_or_default();
+        let mut lists = vec![(format!("the disk of {host}"), current.to_vec())];
+        let has_left_cluster = current.iter().all(Member::has_default_peer_url)
+            || settings.is_some_and(|settings| settings.is_on("force-new-cluster"));
+        if self.quorum().holds() && self.quorum().voters > 1 {
+            return Vec::new();
+        }
+        for copy in self.unused_directories() {
+            lists.push((copy.source.to_string(), copy.database.members));
+        }
+        if has_left_cluster {
+            let entries = settings
+                .into_iter()
+                .flat_map(|settings| settings.list("initial-cluster"));
+            let members = entries
+                .filter_map(|entry| entry.split_once('='))
+                .map(|(name, url)| Member {
+                    name: name.to_owned(),
+                    peer_urls: vec![url.to_owned()],
+                    ..Member::default()
+                });
+            lists.push((format!("the settings of {host}"), members.collect()));
+        }
+        if self
+            .member_list()
+            .is_none_or(|all| all.iter().all(Member::has_default_peer_url))
+        {
+            lists.extend(
+                self.backup_copies()
+                    .map(|copy| (copy.source.to_string(), copy.database.members)),
+            );
+        }
+        lists
+    }
+}
+
+impl StoredData {
+    /// The member list, or else the members that the database names, which may include former ones.
+    pub fn named_members(&self) -> &[Member] {
+        match self.sound_database().or(self.remains.as_ref()) {
+            Some(database) if self.members.is_empty() => &database.members,
+            _ => &self.members,
+        }
+    }
+}
