@@ -235,7 +235,7 @@ fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
 }
 
 fn strangers(view: &View) -> impl Iterator<Item = Finding> {
-    let listed = view.cluster.membership().unwrap_or_default().iter();
+    let listed = view.member_list().unwrap_or_default().iter();
     listed
         .filter(|member| host_of(member, view).is_none())
         .map(|member| {
@@ -248,17 +248,21 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
             } else {
                 ""
             };
+            let removal = if view.quorum().holds() {
+                format!(
+                    "; if its machine is gone for good, `etcdctl member remove {:x}` removes it",
+                    member.id
+                )
+            } else {
+                String::new()
+            };
             Finding::new(Cause::NotInInventory, summary)
                 .shown_by([format!(
                     "its id is {:x}, its peer URL {}{state}",
                     member.id,
                     member.peer_urls.join(",")
                 )])
-                .with_task(format!(
-                    "{}; if its machine is gone for good, `etcdctl member remove {:x}` removes it",
-                    hints::FOREIGN_MEMBER,
-                    member.id
-                ))
+                .with_task(format!("{}{removal}", hints::FOREIGN_MEMBER))
         })
 }
 

@@ -91,6 +91,12 @@ pub enum Cause {
     PodFails,
     /// Members don't accept each other's connections.
     PeerRefused,
+    /// Someone has moved the manifest of another pod of the control plane away.
+    ManifestMoved,
+    /// A directory such as `/var/lib/etcd.bak` has writes that the members lack.
+    UnusedCopy,
+    /// etcd runs, but its unit or static pod didn't start it.
+    StartedByHand,
 }
 
 impl Cause {
@@ -147,6 +153,9 @@ impl Cause {
             Self::UnitFails => "unit-fails",
             Self::PodFails => "pod-fails",
             Self::PeerRefused => "peer-refused",
+            Self::ManifestMoved => "manifest-moved",
+            Self::UnusedCopy => "unused-copy",
+            Self::StartedByHand => "started-by-hand",
         }
     }
 
@@ -183,6 +192,9 @@ pub struct Finding {
     pub evidence: Vec<String>,
     /// What a person has to do, if no runbook can.
     pub task: Option<String>,
+    /// A shell command that does the task, if root runs it on the host.
+    #[serde(skip)]
+    pub command: Option<String>,
 }
 
 impl Finding {
@@ -193,6 +205,7 @@ impl Finding {
             summary: summary.into(),
             evidence: Vec::new(),
             task: None,
+            command: None,
         }
     }
 
@@ -204,6 +217,13 @@ impl Finding {
     pub(super) fn shown_by(mut self, evidence: impl IntoIterator<Item = String>) -> Self {
         self.evidence.extend(evidence);
         self
+    }
+
+    pub(super) fn done_by(self, command: impl Into<Option<String>>) -> Self {
+        Self {
+            command: command.into(),
+            ..self
+        }
     }
 
     pub(super) fn with_task(mut self, task: impl Into<String>) -> Self {

@@ -1,5 +1,6 @@
 //! What is wrong with one member and its host.
 
+use super::by_hand;
 use super::clues::{clues, distinct};
 use super::log::{RECENT_S, complaint, last_line, recent_slow_syncs};
 use super::peers::refusal;
@@ -31,7 +32,11 @@ pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     if spec.is_pod {
         return super::pod::findings(spec, view, member.state());
     }
-    let mut all = Vec::from_iter(member.state());
+    let mut all: Vec<_> = member
+        .state()
+        .map(|found| member.with_installation(found))
+        .into_iter()
+        .collect();
     if let Some(facts) = view.facts(&spec.host) {
         let others = [
             member.supervisors(facts).kubelet(),
@@ -40,6 +45,7 @@ pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
             member.slow_disk(facts),
             clock(facts),
             member.cut_off(),
+            by_hand::unsupervised(&spec.host, view).filter(|_| !view.is_led(&spec.host)),
         ];
         for finding in others.into_iter().flatten() {
             if all.iter().all(|known| known.cause != finding.cause) {
@@ -60,8 +66,13 @@ pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     }
     let hazards = view.installation(&spec.host).map(|found| found.hazards());
     for hazard in hazards.unwrap_or_default() {
-        all.push(Finding::new(Cause::DangerousSetting, hazard.what).with_task(hazard.help));
+        all.push(
+            Finding::new(Cause::DangerousSetting, hazard.what)
+                .with_task(hazard.help)
+                .done_by(hazard.command),
+        );
     }
+    all.extend(by_hand::stopped_pods(&spec.host, view));
     all.into_iter().map(|found| found.on(&spec.host)).collect()
 }
 
@@ -89,6 +100,18 @@ impl<'a> Member<'a> {
             spec: self.spec,
             facts,
         }
+    }
+
+    /// Adds what has become of the member's manifest or unit.
+    fn with_installation(&self, mut finding: Finding) -> Finding {
+        let (host, view) = (&self.spec.host, self.view);
+        if finding.task.is_none() && view.hosts_without_etcd().contains(&host) {
+            finding.task = view.setup_task(host);
+        }
+        let trace = view.installation(host).and_then(|found| found.trace());
+        finding
+            .shown_by(by_hand::own_manifests(host, view))
+            .shown_by(trace.map(|path| format!("{path} is left from an installation of etcd")))
     }
 
     /// Whether a finding with this cause leaves a person searching.
@@ -295,7 +318,8 @@ impl<'a> Member<'a> {
             let moved = self
                 .view
                 .data_dir(&self.spec.host)
-                .and_then(|dir| dir.aside.first());
+                .and_then(|dir| dir.aside.first())
+                .filter(|dir| self.view.directory_copy(&self.spec.host, dir).is_none());
             let summary = format!("down: it has no data in {}", self.spec.data_dir);
             return Finding::new(Cause::NoData, summary).shown_by(
                 moved.map(|dir| format!("{dir} may hold earlier data; to use it, move it back")),
@@ -318,8 +342,9 @@ impl<'a> Member<'a> {
     fn not_set_up(&self) -> Option<Finding> {
         let installation = self.view.installation(&self.spec.host)?;
         let summary = "down: its host has data, but etcd isn't set up there";
-        (installation.is_blank() && installation.start_settings().is_empty())
-            .then(|| Finding::new(Cause::NotSetUp, summary))
+        (installation.is_blank() && installation.start_settings().is_empty()
+            || installation.trace().is_some())
+        .then(|| Finding::new(Cause::NotSetUp, summary))
     }
 
     /// A member that is between two starts, as the kubelet's often are.

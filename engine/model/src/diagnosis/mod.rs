@@ -4,6 +4,7 @@
 //! and [`remedies`] lists the runs that could repair them, the least harmful first. All are pure
 //! functions. A remedy isn't advice yet: the caller plans it first, and drops it if a guard refuses.
 
+mod by_hand;
 mod clues;
 mod cluster;
 mod finding;
@@ -44,6 +45,7 @@ pub fn diagnose(view: &View) -> Vec<Finding> {
         .flat_map(|spec| member::findings(spec, view))
         .collect();
     findings.extend(cluster::findings(view));
+    findings.extend(by_hand::unused_copies(view, by_hand::is_better_copy));
     // Then no one has to search for the reason.
     if findings
         .iter()
@@ -73,6 +75,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
         let all = performance::warnings(&spec.host, view)
             .into_iter()
             .chain(restarts)
+            .chain(by_hand::unsupervised(&spec.host, view))
             .chain(peers::refusal(spec, view));
         Vec::from_iter(all.map(|found| pod::adapt_task(found.on(&spec.host), view)))
     };
@@ -80,7 +83,8 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
         .specs
         .values()
         .flat_map(of_member)
-        .chain(performance::elections(view));
+        .chain(performance::elections(view))
+        .chain(by_hand::unused_copies(view, |_, _| true));
     all.filter(|new| {
         !findings
             .iter()
@@ -129,6 +133,7 @@ pub fn not_checked(view: &View) -> Vec<String> {
         .as_ref()
         .and_then(|read| read.as_ref().err());
     lines
+        .chain(view.skipped_directories())
         .chain(prefixes.map(|why| format!("the largest prefixes: {why}")))
         .collect()
 }

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::by_hand::start_control_plane;
 use super::cluster::lacked_backup;
 use super::rebuild::{DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild};
 use super::restored_alone::is_scattered;
@@ -26,6 +27,9 @@ pub struct Remedy {
     /// The overrides that it may be advised with.
     #[serde(skip)]
     pub may_override: Vec<Override>,
+    /// Whether its data contains every other copy that was read.
+    #[serde(skip)]
+    pub keeps_all: bool,
 }
 
 /// An override's name, and what the operator gives up with it.
@@ -40,6 +44,8 @@ pub struct Remedies {
     pub not_chosen: Vec<(String, String)>,
     /// What a person has to do, beyond the tasks of the findings.
     pub task: Option<String>,
+    /// No disk or backup has usable data, so the hosts are worth searching for snapshots.
+    pub needs_snapshot: bool,
 }
 
 /// What `recover-nospace.etcdrb` leaves of the history, and a few writes since.
@@ -67,6 +73,7 @@ impl Remedy {
             arguments: Vec::new(),
             effect: effect.into(),
             may_override: Vec::new(),
+            keeps_all: false,
         }
     }
 
@@ -78,12 +85,19 @@ impl Remedy {
         if let Some(reason) = &plan.converged {
             return Err(format!("it would do nothing: {reason}"));
         }
-        let mut needed = Vec::new();
+        let (mut needed, mut refusals) = (Vec::new(), Vec::new());
         let guards = plan.requires.iter();
         for guard in guards.filter(|guard| !guard.warn_only && !guard.verdict.holds()) {
             let mut known = self.may_override.iter();
             let found = known.find(|(name, _)| guard.override_name.as_deref() == Some(name));
-            needed.push(*found.ok_or_else(|| refusal(guard))?);
+            match found {
+                Some(found) => needed.push(*found),
+                None => refusals.push(refusal(guard)),
+            }
+        }
+        refusals.dedup();
+        if !refusals.is_empty() {
+            return Err(refusals.join("; "));
         }
         // A restore asks no more than its question, but here the operator hasn't chosen it.
         let mut losses = plan.losses.iter();
@@ -101,6 +115,19 @@ impl Remedy {
         }
         needed.dedup();
         Ok(needed)
+    }
+
+    /// This remedy and, in case no run can set up the hosts that lack etcd, the same without them.
+    pub fn or_without_missing(self, view: &View) -> Vec<Self> {
+        let missing = view.hosts_without_etcd();
+        let rebuilds =
+            ["restore.etcdrb", "recover-majority.etcdrb"].contains(&self.runbook.as_str());
+        if !rebuilds || missing.is_empty() || missing.len() == view.specs.len() {
+            return vec![self];
+        }
+        let mut partial = self.clone().with_hosts("without", &missing);
+        partial.effect += &format!("; {} can join later", names(&missing));
+        vec![self, partial]
     }
 
     /// Adds a parameter, unless there are no hosts.
@@ -124,13 +151,16 @@ fn refusal(guard: &PlannedGuard) -> String {
 pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
     let situation = Situation { view, findings };
     // A run would wait in vain for a pod, perhaps after its point of no return.
-    if situation.has(Cause::Locked) || situation.has(Cause::KubeletStopped) {
+    if situation.has(Cause::Locked)
+        || situation.has(Cause::KubeletStopped)
+        || situation.has(Cause::StartedByHand)
+    {
         return Remedies::default();
     }
     if view.has_pods() {
         return super::pod::remedies(view, findings, || situation.with_quorum());
     }
-    if is_scattered(view) && view.quorum().holds() {
+    if (is_scattered(view) || situation.has(Cause::UnusedCopy)) && view.quorum().holds() {
         let mut out = Remedies::default();
         rebuild(view, &mut out);
         return out;
@@ -148,9 +178,14 @@ pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
         return situation.with_unique_data();
     }
     if view.quorum().holds() {
+        let unused = histories(view.unused_directories().into_iter());
+        let recoveries = unused
+            .iter()
+            .filter_map(|copy| Some(vec![from_copy(copy, view)?]));
         return Remedies {
             candidates: situation.with_quorum(),
-            choices: between_hashes(view),
+            choices: between_hashes(view).into_iter().chain(recoveries).collect(),
+            needs_snapshot: view.is_empty_cluster() && view.backups.is_empty(),
             ..Remedies::default()
         };
     }
@@ -217,7 +252,10 @@ impl<'a> Situation<'a> {
         }
         let blocked =
             self.hosts(|cause| matches!(cause, DangerousSetting | DiskFull | Cause::UniqueData));
-        hosts.retain(|host| !blocked.contains(host));
+        // Members that were thrown out by `force-new-cluster` would form a second cluster.
+        let is_member =
+            |host| self.view.member_list().is_none() || self.view.entry_of(host).is_some();
+        hosts.retain(|host| !blocked.contains(host) && is_member(*host));
         hosts
     }
 
@@ -303,11 +341,20 @@ impl<'a> Situation<'a> {
         }
         let mut new = self.hosts(|cause| cause == Cause::NotAMember);
         new.retain(|host| view.facts(host).is_some());
-        if !new.is_empty() {
-            all.push(
-                Remedy::new("scale-up", format!("adds {}", names(&new))).with_hosts("new", &new),
-            );
-        }
+        let scale_up = |new: &[&HostName]| {
+            (!new.is_empty()).then(|| {
+                Remedy::new("scale-up", format!("adds {}", names(new))).with_hosts("new", new)
+            })
+        };
+        all.extend(scale_up(&new));
+        // A host that can't be set up must not keep the others out.
+        new.retain(|host| !view.hosts_without_etcd().contains(host));
+        all.extend(scale_up(&new));
+        all.dedup();
+        all.extend(
+            start_control_plane(view)
+                .filter(|_| !self.has(Cause::BehindBackup) && !view.is_empty_cluster()),
+        );
         if let Some(backup) = lacked_backup(view) {
             // An empty cluster isn't worth repairing. One with writes may be what someone wanted.
             if view
@@ -326,7 +373,12 @@ impl<'a> Situation<'a> {
     fn with_unique_data(&self) -> Remedies {
         let view = self.view;
         let unique = view.newest_data(self.hosts(|cause| cause == Cause::UniqueData));
-        let sources = histories(unique.into_iter().chain(lacked_backup(view)));
+        let sources = histories(
+            unique
+                .into_iter()
+                .chain(view.unused_directories())
+                .chain(lacked_backup(view)),
+        );
         let rebuilds = sources.iter().filter_map(|copy| from_copy(copy, view));
         let lost = self.hosts(|cause| cause == Cause::UniqueData || cause.needs_new_data());
         let mut replacements = self.replacements(&lost);
@@ -366,9 +418,9 @@ impl<'a> Situation<'a> {
         let view = self.view;
         let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
         let (running, mut failed): (Vec<&HostName>, Vec<_>) = lost.iter().partition(|host| {
-            view.cluster
-                .status(host)
-                .is_some_and(|s| Some(s.cluster_id) == view.cluster.main_cluster_id())
+            view.cluster.status(host).is_some_and(|s| {
+                Some(s.cluster_id) == view.cluster.main_cluster_id() && !view.cluster.has_twin(s)
+            })
         });
         failed.retain(|host| listed_member(host, view).is_some());
         failed.extend(&unfinished);
@@ -457,8 +509,12 @@ impl<'a> Situation<'a> {
                 )
         });
         let is_voter = |host: &HostName| {
-            view.cluster.membership().is_none() || listed_member(host, view).is_some()
+            view.member_list().is_none() || view.entry_of(host).is_some_and(|m| !m.is_learner)
         };
+        let elsewhere = view
+            .unqueried_voters()
+            .filter(|m| view.accepts_peers(m))
+            .count();
         let saveable = view
             .specs
             .keys()
@@ -473,9 +529,9 @@ impl<'a> Situation<'a> {
                 .first()
                 .map(|gap| ("start.etcdrb".to_owned(), gap.risk())),
         );
-        if view.lacks_voters()
-            || largest_cluster(saveable.collect(), view) >= needed && outvoted.is_empty()
-        {
+        let can_elect =
+            largest_cluster(saveable.collect(), view) + elsewhere >= needed && outvoted.is_empty();
+        if view.lacks_voters() || can_elect && !self.has(Cause::UnusedCopy) {
             // Nothing has to be rebuilt: once enough members run, the cluster repairs itself.
             // The kubelet's probes stop a member that waits for too long.
             let is_waiting = |cause| {
@@ -486,7 +542,7 @@ impl<'a> Situation<'a> {
             };
             let mut waiting = self.hosts(is_waiting);
             waiting.retain(|host| !self.startable().contains(host));
-            let waiting = waiting.len();
+            let waiting = waiting.len() + elsewhere;
             let is_enough = waiting + self.startable().len() >= needed && !view.lacks_voters();
             out.candidates.extend(self.start().filter(|_| is_enough));
             // A member whose state is unknown may well be running.
@@ -513,6 +569,8 @@ impl<'a> Situation<'a> {
         if !self.has(Cause::CutOff) {
             rebuild(view, &mut out);
         }
+        out.choices
+            .extend(self.start().filter(|_| can_elect).map(|start| vec![start]));
         out
     }
 }

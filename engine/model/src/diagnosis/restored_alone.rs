@@ -8,6 +8,35 @@ use crate::view::View;
 const DEFAULT_MEMBER_ID: u64 = 0x8e9e_05c5_2164_694d;
 
 pub(super) fn restored_alone(spec: &MemberSpec, view: &View) -> Option<Finding> {
+    without_flags(spec, view).or_else(|| forced(spec, view))
+}
+
+/// A cluster of one that has kept the id of a cluster which also lives on elsewhere.
+fn forced(spec: &MemberSpec, view: &View) -> Option<Finding> {
+    let alone_in = |host| {
+        let stored = view
+            .stored_data(host)
+            .filter(|stored| stored.members.len() == 1)?;
+        stored
+            .log
+            .as_ref()
+            .filter(|log| log.member_id == stored.members[0].id)
+            .map(|log| log.cluster_id)
+    };
+    let mut others = view.specs.keys().filter(|host| **host != spec.host);
+    let has_twin = view
+        .cluster
+        .status(&spec.host)
+        .is_some_and(|status| view.cluster.has_twin(status))
+        || alone_in(&spec.host).is_some_and(|id| others.any(|other| alone_in(other) == Some(id)));
+    let evidence = "another cluster has the same id, as after `force-new-cluster`";
+    has_twin.then(|| {
+        Finding::new(Cause::RestoredAlone, "it is a cluster of its own")
+            .shown_by([evidence.to_owned()])
+    })
+}
+
+fn without_flags(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let own = view
         .held_data(&spec.host)
         .filter(|own| own.database.member_ids.len() == 1)?;

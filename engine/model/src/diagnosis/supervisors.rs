@@ -99,7 +99,8 @@ impl<'a> Supervisors<'a> {
             Finding::new(Cause::KubeletStopped, summary)
                 .shown_by([format!("the service `{KUBELET}` is {}", kubelet.active)])
                 .shown_by(distinct(self.lines(Speaker::KubeletExit, RECENT_S), 2))
-                .with_task("start the kubelet; if it fails, `journalctl -u kubelet` shows why"),
+                .with_task("start the kubelet; if it fails, `journalctl -u kubelet` shows why")
+                .done_by((!is_looping).then(|| format!("systemctl start {KUBELET}"))),
         )
     }
 

@@ -13,7 +13,7 @@ use runbook_model::vitals::{Durations, Metrics, RaftRead, Sample, Vitals};
 use crate::support::*;
 
 /// Each remedy with its arguments.
-fn candidates(view: &View) -> Vec<String> {
+pub fn candidates(view: &View) -> Vec<String> {
     let found = remedies(view, &diagnose(view)).candidates.into_iter();
     found
         .map(|remedy| [vec![remedy.runbook], remedy.arguments].concat().join(" "))
@@ -24,7 +24,7 @@ fn task(view: &View) -> String {
     remedies(view, &diagnose(view)).task.unwrap_or_default()
 }
 
-fn causes(view: &View) -> Vec<Cause> {
+pub fn causes(view: &View) -> Vec<Cause> {
     diagnose(view).iter().map(|finding| finding.cause).collect()
 }
 

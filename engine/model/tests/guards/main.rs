@@ -13,6 +13,7 @@ mod installation;
 mod membership;
 mod old_hosts;
 mod quorum;
+mod rescue;
 mod silence;
 mod sizing;
 mod snapshots;
