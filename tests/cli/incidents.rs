@@ -100,7 +100,7 @@ fn renews_expired_certificates() {
     let text = status.stdout.replace("\n  ", " ");
     assert!(text.contains(expired), "{text}");
     assert!(
-        text.contains("only this step: runbook exec rotate-certs"),
+        text.contains("first run: runbook exec rotate-certs"),
         "{text}"
     );
     cluster.succeeds(&rotate);

@@ -48,6 +48,7 @@ Start with the address of any member of your etcd cluster:
   runbook status -i 10.0.0.11,              show the cluster's health
   runbook adopt 10.0.0.11 -o prod.inv       write its inventory
   runbook exec backup.etcdrb -i prod.inv    back it up
+  runbook repair -i 10.0.0.11,              bring it back if it is down
 
 Add `-u USER --become` to log in as another user, with sudo.
 `runbook --help` lists all commands.

@@ -16,7 +16,9 @@ use runbook_model::units::bytes;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
-pub use self::advice::{Advice, AdvisedRun, Choice, NotChosen, findings_text, warnings_text};
+pub use self::advice::{
+    Advice, AdvisedRun, Choice, FoundSnapshot, NotChosen, findings_text, warnings_text,
+};
 pub use self::bundle::members_for_bundle;
 pub(crate) use self::certificates::SOON_S;
 use crate::plan::host_list;
@@ -45,6 +47,10 @@ pub fn table(view: &View, findings: &[Finding], style: Style) -> String {
         out = draw_table(&rows, &hidden);
     }
     out += &quorum_text(view, style);
+    out.extend(
+        view.is_empty_cluster()
+            .then_some("the cluster is empty: it has no keys\n"),
+    );
     out.extend(pods::states(view).iter().map(|line| line.text(style)));
     out += &findings_text(findings, style);
     out += &warnings_text(view, findings, style);
@@ -300,7 +306,7 @@ pub fn to_json(view: &View, findings: &[Finding]) -> Value {
         "quorum": { "voters": current.voters, "healthy": current.healthy, "unknown": current.unknown, "needed": quorum(current.voters),
                     "holds": holds, "can_lose": current.can_lose() },
         "members": members,
-        "membership": view.cluster.membership(),
+        "membership": view.member_list(),
         "findings": findings,
         "warnings": warnings(view, findings),
         "not_checked": not_checked(view),

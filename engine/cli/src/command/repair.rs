@@ -3,23 +3,25 @@
 use clap::Args;
 use runbook_model::diagnosis::{not_checked, warnings};
 use runbook_operations::context::{Context, Failure, exit};
-use runbook_operations::health::advice::Allowed;
+use runbook_operations::health::advice::{Allowed, advise};
 use runbook_operations::health::examination::Examination;
 use runbook_operations::run::repair::Repair;
+use runbook_report::diagnostic::render;
 use runbook_report::plan::{PlanDocument, human, preamble};
-use runbook_report::status::{findings_text, quorum_text, warnings_text};
+use runbook_report::status::{Advice, findings_text, quorum_text, warnings_text};
 use serde_json::{Value, json};
 
 use super::CommandResult;
 use crate::args::{ClusterArgs, Format};
-use crate::ui::output::{print, print_json, stdout_style};
+use crate::ui::output::{print, print_json, stderr_style, stdout_style};
 use crate::ui::{ProgressFormat, ViewOptions};
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
-  runbook repair -i prod.inv -C      # what is wrong, and the plan of the first run
-  runbook repair -i prod.inv
+  runbook repair -i 10.0.0.11, -u ops --become    # one member's address is enough
+  runbook repair -i prod.inv -C                   # what is wrong, and the plan of the first run
+  runbook repair -i prod.inv -e snapshot=etcd1:/backup/etcd.tar.gz
 
 It looks at the cluster again after each run, until it is healthy (exit code 0) or only a person can
 go on (3). `--yes` never accepts a loss of writes that a disk still has; an override does.")]
@@ -47,7 +49,8 @@ pub struct RepairArgs {
 }
 
 /// The overrides that remedies may need.
-const OVERRIDES: [&str; 11] = [
+const OVERRIDES: [&str; 12] = [
+    "without-hash",
     "discard-data",
     "behind-another",
     "several-clusters",
@@ -74,6 +77,15 @@ impl RepairArgs {
         }
     }
 
+    /// Says why the repair stops, and then what to do next.
+    fn stop(&self, failure: &Failure, advice: &Advice) -> CommandResult {
+        for report in &failure.reports {
+            eprint!("{}", render(report.as_ref(), stderr_style()));
+        }
+        self.say(&advice.last_line(stdout_style()))?;
+        Ok(failure.code)
+    }
+
     /// With JSON, standard output has nothing else.
     fn say(&self, text: &str) -> Result<(), Failure> {
         match self.format {
@@ -93,9 +105,9 @@ pub fn run(args: &RepairArgs, context: &Context) -> CommandResult {
         overrides: args.overrides.clone(),
         reason: args.reason.clone(),
     };
-    let mut repair = Repair::new(&cluster, allowed, context);
+    let mut repair = Repair::new(cluster, allowed, context);
     let mut report = json!({ "healthy": false, "findings": [], "advice": null, "runs": [] });
-    let result = repeat(args, &mut repair, &mut report);
+    let result = repeat(args, &mut repair, &mut report, context);
     if args.format == Format::Json {
         report["runs"] = json!(repair.runs);
         print_json(&report)?;
@@ -104,7 +116,12 @@ pub fn run(args: &RepairArgs, context: &Context) -> CommandResult {
 }
 
 /// Shows each round of the repair. `report` gets the last findings and advice.
-fn repeat(args: &RepairArgs, repair: &mut Repair<'_>, report: &mut Value) -> CommandResult {
+fn repeat(
+    args: &RepairArgs,
+    repair: &mut Repair<'_>,
+    report: &mut Value,
+    context: &Context,
+) -> CommandResult {
     let style = stdout_style();
     loop {
         let examination = repair.examine()?;
@@ -120,32 +137,48 @@ fn repeat(args: &RepairArgs, repair: &mut Repair<'_>, report: &mut Value) -> Com
                 + &warnings_text(view, findings, style)),
         )?;
         if findings.is_empty() {
-            let what = if repair.runs.is_empty() {
+            let advice = advise(&examination, context);
+            let what = if view.is_empty_cluster() {
+                ", but empty: it has no keys"
+            } else if repair.runs.is_empty() && advice.choices.is_empty() {
                 "; nothing to do"
             } else {
                 ""
             };
-            args.say(&format!("the cluster is healthy{what}\n"))?;
+            args.say(&format!(
+                "the cluster is healthy{what}\n{}",
+                advice.text(style)
+            ))?;
+            if !advice.choices.is_empty() || !advice.found.is_empty() {
+                report["advice"] = json!(advice);
+            }
             return Ok(exit::OK);
         }
-        let (advice, planned) = repair.advise(&examination)?;
+        let (mut advice, planned) = repair.advise(&examination)?;
         report["advice"] = json!(advice);
-        args.say(&match advice.run {
-            Some(_) => advice.choice_text(style),
-            None => advice.text(style),
-        })?;
-        let planned = planned?;
+        args.say(&advice.explanation(style))?;
+        let planned = match planned {
+            Ok(planned) => planned,
+            Err(failure) => return args.stop(&failure, &advice),
+        };
         args.say(&match args.dry_run || !args.quiet {
             true => format!("\n{}\n", human(&planned.plan, style, args.view().detail())),
             false => preamble(&planned.plan, &planned.view, style),
         })?;
         if args.dry_run {
             report["plan"] = json!(PlanDocument::of(&planned.plan));
+            args.say(&advice.last_line(style))?;
             return Ok(exit::OK);
         }
-        if let Some(end) = repair.start(planned, args.yes)? {
-            return Ok(end.exit_code());
+        match repair.start(planned, args.yes) {
+            Ok(Some(end)) => return Ok(end.exit_code()),
+            Ok(None) => args.say("\n")?,
+            // There is no terminal to ask on.
+            Err(failure) if failure.code == exit::USAGE && !args.yes => {
+                advice.command = advice.command.map(|command| command + " --yes");
+                return args.stop(&failure, &advice);
+            }
+            Err(failure) => return Err(failure),
         }
-        args.say("\n")?;
     }
 }

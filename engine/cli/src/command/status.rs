@@ -87,7 +87,7 @@ pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
     }
     let cluster = args.cluster.request();
     let examination = examine(&cluster, args.depth(), context)?;
-    let code = show(&cluster, &examination, args.format, context)?;
+    let code = show(&examination, args.format, context)?;
     if let Some(file) = &args.bundle {
         save_bundle(file, &examination)?;
     }
@@ -116,7 +116,6 @@ fn save_bundle(file: &Path, examination: &Examination) -> Result<(), Failure> {
 
 /// Prints the status, and returns the exit code.
 pub(super) fn show(
-    cluster: &ClusterRequest,
     examination: &Examination,
     format: StatusFormat,
     context: &Context,
@@ -125,9 +124,11 @@ pub(super) fn show(
         view,
         findings,
         backups,
+        cluster,
+        ..
     } = examination;
     match format {
-        StatusFormat::Json => print_json(&json(cluster, examination, context))?,
+        StatusFormat::Json => print_json(&json(examination, context))?,
         StatusFormat::Table => {
             print(&table(view, findings, stdout_style()))?;
             // A lock is one of the findings.
@@ -144,7 +145,7 @@ pub(super) fn show(
                     context,
                 ))?;
             }
-            let advice = advise(cluster, examination, context);
+            let advice = advise(examination, context);
             print(&advice.text(stdout_style()))?;
         }
         StatusFormat::Prometheus => print(&samples(examination, context).text())?,
@@ -157,14 +158,10 @@ pub(super) fn show(
     })
 }
 
-fn json(
-    cluster: &ClusterRequest,
-    examination: &Examination,
-    context: &Context,
-) -> serde_json::Value {
+fn json(examination: &Examination, context: &Context) -> serde_json::Value {
     let (view, backups) = (&examination.view, examination.backups.as_ref());
     let mut json = to_json(view, &examination.findings);
-    json["advice"] = serde_json::json!(advise(cluster, examination, context));
+    json["advice"] = serde_json::json!(advise(examination, context));
     json["unfinished_run"] = serde_json::json!(view.unfinished);
     json["backup_store_error"] = serde_json::json!(backups.and_then(|b| b.unreadable.as_ref()));
     json

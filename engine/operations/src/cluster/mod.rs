@@ -4,6 +4,7 @@ pub(crate) mod discovery;
 pub(crate) mod host_facts;
 pub mod host_snapshots;
 pub(crate) mod machines;
+pub(crate) mod named_snapshot;
 pub mod observe;
 pub(crate) mod open;
 pub(crate) mod passwords;

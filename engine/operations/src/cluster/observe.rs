@@ -10,18 +10,24 @@ use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::{Needs, View};
-use runbook_run::observe;
+use runbook_plan::restores_data;
+use runbook_report::text::escape;
+use runbook_run::{gather_member_lists, observe};
 use runbook_world::RealWorld;
 
 use super::discovery::Discovery;
-use super::host_facts;
 use super::open::{Cluster, Target};
+use super::{host_facts, named_snapshot};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::inventories::{
     group_hosts, is_list, matching_hosts, overrides, read, warn_about_hosts,
 };
-use crate::inputs::request::ClusterRequest;
+use crate::inputs::request::{ClusterRequest, RunbookRequest};
+use crate::inputs::runbooks::read_with_hooks;
 use crate::inputs::{backups, inventories};
+
+/// The search for members ends at so many hosts, whatever their disks say.
+const MOST_HOSTS: usize = 32;
 
 /// What the members are asked.
 #[derive(Clone, Copy, Default)]
@@ -30,36 +36,129 @@ pub(crate) struct Inquiry {
     pub has_vitals: bool,
 }
 
+pub(crate) struct Observed {
+    /// The request, with the hosts that were found.
+    pub cluster: ClusterRequest,
+    pub view: View,
+    pub world: Arc<RealWorld>,
+}
+
 /// Observes the cluster, without looking for causes.
 pub fn observe_cluster(request: &ClusterRequest, context: &Context) -> Result<View, Failure> {
     Ok(context
-        .block_on(observe_all(request, Inquiry::default(), context))?
-        .0)
+        .block_on(observe_all(request, Inquiry::default(), None, context))?
+        .view)
 }
 
-/// If the inventory is only a list of hosts, one member is enough: the others are found.
+/// If the inventory is only a list of hosts, one member is enough: the others are found. A `snapshot`
+/// becomes the view's only backup, and may name members, too.
 pub(crate) async fn observe_all(
     request: &ClusterRequest,
     inquiry: Inquiry,
+    mut snapshot: Option<&str>,
     context: &Context,
-) -> Result<(View, Arc<RealWorld>), Failure> {
+) -> Result<Observed, Failure> {
+    let (mut cluster, is_list) = (request.clone(), is_list(&request.inventory, context));
     let mut inventory = read(&request.inventory, context)?;
     let hosts = chosen_hosts(request, &inventory)?;
+    let is_limited = hosts.len() < group_hosts(&inventory, &request.group)?.len();
     host_facts::gather_for_members(&mut inventory, &request.group, &request.connection, context)?;
     warn_about_hosts(&inventory, &hosts, &request.connection, context);
-    let (mut view, world) = observe_members(request, &mut inventory, inquiry, context).await?;
-    view.is_partial = is_list(&request.inventory, context)
-        || hosts.len() < group_hosts(&inventory, &request.group)?.len();
-    let others = view.other_members();
-    if !is_list(&request.inventory, context) || others.is_empty() {
-        return Ok((view, world));
+    let mut backups = Vec::new();
+    loop {
+        let (mut view, world) = observe_members(&cluster, &mut inventory, inquiry, context).await?;
+        let shows_settings = |host| {
+            view.installation(host)
+                .is_some_and(|found| found.current_settings().is_some())
+        };
+        view.is_partial = is_limited || is_list && !view.specs.keys().any(shows_settings);
+        let finds_hosts =
+            is_list && request.inventory.limit.is_none() && view.specs.len() < MOST_HOSTS;
+        if finds_hosts {
+            gather_member_lists(&world, &mut view).await;
+        }
+        // The snapshot may be on any of the hosts.
+        if let Some(path) = snapshot.take_if(|_| !finds_hosts || view.other_members().is_empty()) {
+            backups.push(named_snapshot::read(path, &cluster, &view, &world, context).await?);
+        }
+        view.backups.clone_from(&backups);
+        if !finds_hosts || view.other_members().is_empty() {
+            return Ok(Observed {
+                cluster,
+                view,
+                world,
+            });
+        }
+        let mut list = cluster
+            .inventory
+            .sources(context)
+            .join(",")
+            .replace(",,", ",");
+        for (source, addresses) in view.member_sources() {
+            context.inform(escape(&format!(
+                "{source} also names {}; connecting there",
+                addresses.join(", ")
+            )));
+            list = format!("{},{},", list.trim_end_matches(','), addresses.join(","));
+        }
+        cluster.inventory.inventory = vec![list];
+        inventory = read(&cluster.inventory, context)?;
+        if chosen_hosts(&cluster, &inventory)?.len() == view.specs.len() {
+            return Ok(Observed {
+                cluster,
+                view,
+                world,
+            });
+        }
+        inventory.set_installed_members(view.specs);
     }
+}
+
+/// A restore makes a cluster of exactly its hosts, so a single address stands for all members. Other
+/// runbooks, and longer lists, stay as they are.
+pub fn with_all_members(
+    request: &RunbookRequest,
+    context: &Context,
+) -> Result<RunbookRequest, Failure> {
     let mut request = request.clone();
-    let others = format!("{},", others.join(","));
-    request.inventory.inventory.push(others);
-    let mut inventory = read(&request.inventory, context)?;
-    inventory.set_installed_members(view.specs);
-    observe_members(&request, &mut inventory, inquiry, context).await
+    let sources = request.inventory.sources(context).join(",");
+    let is_one_address = sources
+        .strip_suffix(',')
+        .is_some_and(|host| !host.contains(','));
+    if is_one_address
+        && is_list(&request.inventory, context)
+        && restores_data(&read_with_hooks(&request, context)?)
+    {
+        let mut cluster = request.cluster();
+        let snapshot = cluster
+            .inventory
+            .variables
+            .take(&["snapshot"])
+            .into_values()
+            .find(|name| named_snapshot::is_path(name));
+        let found = context.block_on(observe_all(
+            &cluster,
+            Inquiry::default(),
+            snapshot.as_deref(),
+            context,
+        ))?;
+        request.inventory.inventory = found.cluster.inventory.inventory;
+        // The operator may have named its host by the member's name.
+        if let Some(file) = found
+            .view
+            .backups
+            .first()
+            .filter(|file| Some(&file.id) != snapshot.as_ref())
+        {
+            request.inventory.variables.take(&["snapshot"]);
+            request
+                .inventory
+                .variables
+                .extra
+                .push(format!("snapshot={}", file.id));
+        }
+    }
+    Ok(request)
 }
 
 /// The hosts of the group, within `--limit`.

@@ -9,7 +9,7 @@ use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 use runbook_world::{RealWorld, WorldSettings};
 
-use super::observe::{Inquiry, observe_all};
+use super::observe::{Inquiry, Observed, observe_all};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::request::ClusterRequest;
 
@@ -18,7 +18,8 @@ pub fn snapshot_of_cluster(
     request: &ClusterRequest,
     context: &Context,
 ) -> Result<TemporaryFile, Failure> {
-    let (view, world) = context.block_on(observe_all(request, Inquiry::default(), context))?;
+    let Observed { view, world, .. } =
+        context.block_on(observe_all(request, Inquiry::default(), None, context))?;
     let failed = |why: String| {
         let help = format!("`runbook status{}` shows why", request.flags(context));
         Failure::with_message(exit::UNREACHABLE, escape(&why), help)

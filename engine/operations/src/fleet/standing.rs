@@ -17,7 +17,7 @@ use runbook_run::{History, Survey, summarize};
 use runbook_world::RealWorld;
 use tokio::task::JoinSet;
 
-use crate::cluster::observe::{Inquiry, observe_all};
+use crate::cluster::observe::{Inquiry, Observed, observe_all};
 use crate::context::{Context, Failure};
 use crate::inputs::request::ClusterRequest;
 use crate::run::host_runs::{copy_failure, host_failure};
@@ -57,8 +57,8 @@ impl ClusterRun {
     }
 
     async fn look(&self, context: &Context) -> Result<Standing, Failure> {
-        let observe = || observe_all(&self.cluster, Inquiry::default(), context);
-        let (view, world) = observe().await?;
+        let observe = || observe_all(&self.cluster, Inquiry::default(), None, context);
+        let Observed { view, world, .. } = observe().await?;
         let hosts = self
             .keepers
             .iter()
@@ -98,7 +98,7 @@ impl ClusterRun {
                 .flatten()
                 .any(|f| f.lock.as_ref().is_some_and(|l| l.run == self.run));
             let view = if is_outdated {
-                observe().await?.0
+                observe().await?.view
             } else {
                 view
             };

@@ -1,15 +1,16 @@
 //! Turns remedies into advice. A command is only suggested after it was planned, and no guard refused.
 
-use runbook_model::diagnosis::{Override, Remedy, remedies};
+use runbook_model::diagnosis::{Override, Remedies, Remedy, remedies};
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_report::status::{Advice, AdvisedRun, Choice, NotChosen};
 
 use super::examination::Examination;
+use super::{next_step, usual_places};
 use crate::context::{Context, Failure};
 use crate::inputs::command_line::quoted;
-use crate::inputs::inventories::{hook_files, is_list};
+use crate::inputs::inventories::hook_files;
 use crate::inputs::library::{EMBEDDED, find};
-use crate::inputs::request::{ClusterRequest, RunbookRequest};
+use crate::inputs::request::RunbookRequest;
 use crate::plan::planning::Inputs;
 use crate::plan::real_hosts::{PlannedRun, make_plan};
 
@@ -20,34 +21,41 @@ pub struct Allowed {
     pub reason: Option<String>,
 }
 
-pub fn advise(cluster: &ClusterRequest, examination: &Examination, context: &Context) -> Advice {
-    plan_remedy(cluster, examination, &Allowed::default(), context).0
+pub fn advise(examination: &Examination, context: &Context) -> Advice {
+    plan_remedy(examination, &Allowed::default(), context).0
 }
 
 /// Plans the remedies in order, until one is allowed. If none is, plans the choices that a person has.
 pub fn plan_remedy(
-    cluster: &ClusterRequest,
     examination: &Examination,
     allowed: &Allowed,
     context: &Context,
 ) -> (Advice, Option<PlannedRun>) {
-    let mut advice = Advice::default();
-    if examination.findings.is_empty() {
-        return (advice, None);
+    let (view, mut advice) = (&examination.view, Advice::default());
+    let found = match blind_spot(examination) {
+        Some(_) if examination.findings.is_empty() => return (advice, None),
+        Some(task) => Remedies {
+            task: Some(task),
+            ..Remedies::default()
+        },
+        None => remedies(view, &examination.findings),
+    };
+    // A new cluster is empty, too, and `status` runs often.
+    if found.needs_snapshot && (examination.is_deep || !view.quorum().holds()) {
+        let search = async { Ok(usual_places::search(examination, context).await) };
+        advice.found = context.block_on(search).unwrap_or_default();
     }
-    if is_list(&cluster.inventory, context) || cluster.inventory.limit.is_some() {
-        let task = "to see which run would repair this, use an inventory with all members, without `--limit`";
-        advice.task = Some(task.to_owned());
-        return (advice, None);
-    }
-    let found = remedies(&examination.view, &examination.findings);
+    let unplanned = found.not_chosen.len();
     let mut not_chosen = found.not_chosen;
     let mut first_of = |candidates: Vec<Remedy>| {
-        for remedy in candidates {
-            let request = request_for(cluster, &remedy, allowed);
+        for remedy in candidates
+            .into_iter()
+            .flat_map(|remedy| remedy.or_without_missing(view))
+        {
+            let request = request_for(examination, &remedy, allowed);
             match try_remedy(&request, &remedy, context) {
                 Ok((planned, needed)) => {
-                    let run = advised(cluster, remedy, &needed, context);
+                    let run = advised(examination, remedy, &needed, context);
                     return Some((run, planned));
                 }
                 Err(reason) => not_chosen.push((remedy.runbook, reason)),
@@ -61,26 +69,44 @@ pub fn plan_remedy(
         let choice = first_of(candidates).map(|(run, _)| Choice::from(run));
         advice.choices.extend(choice);
     }
+    let refusals = not_chosen[unplanned..]
+        .iter()
+        .map(|(runbook, why)| format!("fix what keeps {runbook} from running: {why}"))
+        .collect();
     let not_chosen = not_chosen.into_iter();
     advice.not_chosen = not_chosen
         .map(|(runbook, reason)| NotChosen { runbook, reason })
         .collect();
     advice.task = found.task.filter(|_| run.is_none() || !has_choices);
     advice.run = run;
+    next_step::add(&mut advice, refusals, examination, context);
     (advice, chosen)
 }
 
-fn request_for(cluster: &ClusterRequest, remedy: &Remedy, allowed: &Allowed) -> RunbookRequest {
+/// What to do if the examination may have missed members. A run would then split the cluster.
+fn blind_spot(examination: &Examination) -> Option<String> {
+    let view = &examination.view;
+    if examination.cluster.inventory.limit.is_some() {
+        return Some("to see which run would repair this, leave out `--limit`".to_owned());
+    }
+    (view.lacks_voters() && view.hosts_without_etcd().len() == view.specs.len()).then(|| {
+        "no etcd was found here: pass another member's address with `-i`; if all hosts were reinstalled or reset, `runbook exec restore.etcdrb` sets up blank hosts, and with kubeadm, run `kubeadm init` first".to_owned()
+    })
+}
+
+fn request_for(examination: &Examination, remedy: &Remedy, allowed: &Allowed) -> RunbookRequest {
     let names = remedy
         .may_override
         .iter()
         .map(|(name, _)| (*name).to_owned());
-    let mut request = cluster.with_runbook(format!("{EMBEDDED}{}", remedy.runbook));
+    let mut request = examination
+        .cluster
+        .with_runbook(format!("{EMBEDDED}{}", remedy.runbook));
     request
         .inventory
         .variables
         .extra
-        .extend(remedy.arguments.clone());
+        .extend(examination.arguments_for(remedy));
     request.overrides = names
         .chain([WITHOUT_HOOKS.to_owned()])
         .filter(|name| allowed.overrides.contains(name))
@@ -116,7 +142,9 @@ fn plan_as_requested(
     remedy: &Remedy,
     context: &Context,
 ) -> Result<(PlannedRun, Vec<Override>), String> {
-    let inputs = Inputs::read(request, false, context).map_err(first_problem)?;
+    let mut inputs = Inputs::read(request, false, context).map_err(first_problem)?;
+    // A missing hash would end the planning, and hide the other overrides that the run needs.
+    inputs.may_lack_hash = true;
     let planned = make_plan(request, &inputs, context).map_err(first_problem)?;
     let needed = remedy.overrides_for(&planned.plan)?;
     Ok((planned, needed))
@@ -132,7 +160,7 @@ fn first_problem(failure: Failure) -> String {
 }
 
 fn advised(
-    cluster: &ClusterRequest,
+    examination: &Examination,
     remedy: Remedy,
     needed: &[Override],
     context: &Context,
@@ -151,16 +179,16 @@ fn advised(
         context.warn_once(&format!("`repair` uses the shipped {}, not {}; to add your own steps to it, name hooks in `etcd_hooks`", remedy.runbook, own.name));
     }
     let prefix = if own.is_some() { EMBEDDED } else { "" };
-    let arguments: String = remedy
-        .arguments
+    let arguments: String = examination
+        .arguments_for(&remedy)
         .iter()
         .map(|text| format!(" -e {}", quoted(text)))
         .collect();
-    let flags = cluster.flags(context);
+    let flags = examination.cluster.flags(context);
     AdvisedRun {
         overrides: needed.iter().map(|(name, _)| (*name).to_owned()).collect(),
         gives_up: needed.iter().map(|(_, loss)| (*loss).to_owned()).collect(),
-        repair_command: format!("runbook repair{flags}{overrides}"),
+        repair_command: format!("runbook repair{}{overrides}", examination.flags(context)),
         exec_command: format!(
             "runbook exec {prefix}{}{flags}{arguments}{overrides}",
             remedy.runbook

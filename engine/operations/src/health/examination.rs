@@ -1,8 +1,11 @@
 //! Finds out what is wrong with a cluster.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use runbook_model::cluster::MemberQuery;
-use runbook_model::diagnosis::{Cause, Finding, diagnose};
+use runbook_model::diagnosis::{Cause, Finding, Remedy, diagnose};
 use runbook_model::history::UnfinishedRun;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::View;
@@ -13,7 +16,7 @@ use runbook_world::RealWorld;
 
 use super::backup_status;
 use super::backup_status::Seen;
-use crate::cluster::observe::{Inquiry, observe_all};
+use crate::cluster::observe::{Inquiry, Observed, observe_all};
 use crate::context::{Context, Failure};
 use crate::inputs::backups;
 use crate::inputs::inventories::read;
@@ -24,11 +27,52 @@ const QUICK_HASH_BYTES: u64 = 16 << 20;
 /// A snapshot of this many bytes takes seconds, even through a VPN.
 const QUICK_SNAPSHOT_BYTES: u64 = 64 << 20;
 
+/// The values of `-e` that say which data to use. They are no variables of the cluster.
+const SNAPSHOT: &str = "snapshot";
+const LEASES: &str = "leases";
+const DATA_COPY: &str = "etcd_data_copy";
+
 pub struct Examination {
+    /// The request, with the hosts that were found, and without [`Examination::given`].
+    pub cluster: ClusterRequest,
+    pub given: BTreeMap<String, String>,
+    pub(super) world: Arc<RealWorld>,
+    pub(super) is_deep: bool,
     pub view: View,
     pub findings: Vec<Finding>,
     /// None if the inventory's settings for backups can't be used.
     pub backups: Option<BackupStatus>,
+}
+
+impl Examination {
+    /// The flags that make `status` or `repair` examine the same.
+    pub fn flags(&self, context: &Context) -> String {
+        self.request().flags(context)
+    }
+
+    pub fn request(&self) -> ClusterRequest {
+        let mut request = self.cluster.clone();
+        request.inventory.variables.extra.extend(
+            self.given
+                .iter()
+                .map(|(name, value)| format!("{name}={value}")),
+        );
+        request
+    }
+
+    /// The remedy's own values for `-e`, and the operator's.
+    pub(super) fn arguments_for(&self, remedy: &Remedy) -> Vec<String> {
+        let leases = self
+            .given
+            .get(LEASES)
+            .filter(|_| remedy.runbook == "restore.etcdrb");
+        remedy
+            .arguments
+            .iter()
+            .cloned()
+            .chain(leases.map(|value| format!("{LEASES}={value}")))
+            .collect()
+    }
 }
 
 /// How long an examination may take.
@@ -61,15 +105,21 @@ async fn observe_and_diagnose(
         hash_up_to: (!is_deep).then_some(QUICK_HASH_BYTES),
         ..MemberQuery::default()
     };
-    let (mut view, world) = observe_all(
-        request,
-        Inquiry {
-            query,
-            has_vitals: true,
-        },
-        context,
-    )
-    .await?;
+    let mut request = request.clone();
+    let mut given = request.inventory.variables.take(&[SNAPSHOT, LEASES]);
+    given.retain(|name, value| name != SNAPSHOT || value != "latest");
+    let inquiry = Inquiry {
+        query,
+        has_vitals: true,
+    };
+    let snapshot = given.get(SNAPSHOT).map(String::as_str);
+    let Observed {
+        mut cluster,
+        mut view,
+        world,
+    } = observe_all(&request, inquiry, snapshot, context).await?;
+    given.append(&mut cluster.inventory.variables.take(&[DATA_COPY]));
+    let request = &cluster;
     view.unfinished = unfinished_run(&world, &view)
         .await
         .map(|run| UnfinishedRun {
@@ -89,7 +139,9 @@ async fn observe_and_diagnose(
         },
     };
     let (backups, known) = read_backups(request, seen, is_deep, context).unzip();
-    view.backups = known.unwrap_or_default();
+    if !given.contains_key(SNAPSHOT) {
+        view.backups = known.unwrap_or_default();
+    }
     gather_evidence(&world, &mut view, is_deep).await;
     let mut findings = diagnose(&view);
     if findings
@@ -100,6 +152,10 @@ async fn observe_and_diagnose(
         findings = diagnose(&view);
     }
     Ok(Examination {
+        cluster,
+        given,
+        world,
+        is_deep,
         view,
         findings,
         backups,

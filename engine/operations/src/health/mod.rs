@@ -3,5 +3,7 @@
 pub mod advice;
 pub(crate) mod backup_status;
 pub mod examination;
+mod next_step;
 pub mod shipped_runbooks;
 pub mod stored_backups;
+mod usual_places;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use runbook_inventory::inline_pairs;
+
 /// Used if neither `-i` nor RUNBOOK_INVENTORY names an inventory.
 pub const DEFAULT_INVENTORY: &str = "/etc/runbook/inventory";
 
@@ -47,6 +49,32 @@ pub struct VariableOptions {
     pub directory: Option<PathBuf>,
     /// Whether `extra` may set the parameters of a run that isn't known yet.
     pub has_parameters: bool,
+}
+
+impl VariableOptions {
+    /// Removes the values with these names from `-e`, and returns them. Files aren't read.
+    pub(crate) fn take(&mut self, names: &[&str]) -> BTreeMap<String, String> {
+        let mut taken = BTreeMap::new();
+        self.extra.retain_mut(|text| {
+            let (own, rest): (Vec<_>, Vec<_>) = inline_pairs(text)
+                .into_iter()
+                .partition(|(name, value)| names.contains(&name.as_str()) && value.is_string());
+            if own.is_empty() {
+                return true;
+            }
+            taken.extend(
+                own.into_iter()
+                    .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))),
+            );
+            *text = rest
+                .iter()
+                .cloned()
+                .collect::<serde_json::Value>()
+                .to_string();
+            !rest.is_empty()
+        });
+        taken
+    }
 }
 
 /// How to log in to hosts. Each option overrides the inventory, and means the same as in Ansible.

@@ -44,6 +44,8 @@ pub struct Inputs {
     limit: Option<String>,
     pub files: Arc<LocalFiles>,
     pub run: String,
+    /// Leaves a snapshot without a hash to the plan's guard, which then names the override.
+    pub(crate) may_lack_hash: bool,
     tool: &'static str,
 }
 
@@ -137,6 +139,7 @@ impl Inputs {
             LocalFiles::default()
         };
         Ok(Self {
+            may_lack_hash: false,
             // A dry run always gives the same plan.
             run: if dry {
                 DRY_RUN.to_owned()
@@ -244,7 +247,8 @@ pub async fn check_snapshots(
                 "relative paths start at the current directory; no host was contacted".to_owned(),
             ));
         }
-        let may_lack_hash = inputs.overrides.contains_key(WITHOUT_HASH_OVERRIDE);
+        let may_lack_hash =
+            inputs.may_lack_hash || inputs.overrides.contains_key(WITHOUT_HASH_OVERRIDE);
         if let Some(refused) = snapshot_failure(path, &facts, may_lack_hash) {
             return Err(refused);
         }

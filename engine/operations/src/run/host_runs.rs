@@ -11,7 +11,7 @@ use runbook_run::world::KeptRun;
 use runbook_run::{CopyError, History, Survey};
 use runbook_world::RealWorld;
 
-use crate::cluster::observe::{Inquiry, observe_all};
+use crate::cluster::observe::{Inquiry, Observed, observe_all};
 use crate::cluster::open::{Cluster, Target};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::inventories;
@@ -113,7 +113,8 @@ impl ClusterHistory {
     /// Warns about what is missing.
     pub async fn read(request: &RunHosts, context: &Context) -> Result<Self, Failure> {
         // The hosts say where their members' data is, and that finds runs under other names.
-        let (view, world) = observe_all(&request.cluster(), Inquiry::default(), context).await?;
+        let Observed { view, world, .. } =
+            observe_all(&request.cluster(), Inquiry::default(), None, context).await?;
         let members = view.specs;
         let hosts = members
             .values()

@@ -31,7 +31,8 @@ pub struct RepairRun {
 }
 
 pub struct Repair<'a> {
-    cluster: &'a ClusterRequest,
+    /// With all hosts that were found so far: a run may drop a host from the member list.
+    cluster: ClusterRequest,
     allowed: Allowed,
     context: &'a Context,
     tried: Vec<State>,
@@ -39,7 +40,7 @@ pub struct Repair<'a> {
 }
 
 impl<'a> Repair<'a> {
-    pub const fn new(cluster: &'a ClusterRequest, allowed: Allowed, context: &'a Context) -> Self {
+    pub const fn new(cluster: ClusterRequest, allowed: Allowed, context: &'a Context) -> Self {
         Self {
             cluster,
             allowed,
@@ -49,8 +50,10 @@ impl<'a> Repair<'a> {
         }
     }
 
-    pub fn examine(&self) -> Result<Examination, Failure> {
-        examine(self.cluster, Depth::ForRepair, self.context)
+    pub fn examine(&mut self) -> Result<Examination, Failure> {
+        let examination = examine(&self.cluster, Depth::ForRepair, self.context)?;
+        self.cluster = examination.request();
+        Ok(examination)
     }
 
     /// The advice for a cluster with findings, and its run or why that may not start. Fails if the
@@ -72,19 +75,30 @@ impl<'a> Repair<'a> {
             ));
         }
         self.tried.push(state);
-        let (advice, planned) = plan_remedy(self.cluster, examination, &self.allowed, self.context);
+        let (advice, planned) = plan_remedy(examination, &self.allowed, self.context);
         let is_allowed = |name| self.allowed.overrides.contains(name);
         let planned = match advice.run.as_ref().zip(planned) {
-            None => Err(stopped(exit::REFUSED, "no run can repair this")),
+            None if examination.view.has_working_quorum() == Some(true) => {
+                Err(Failure::with_message(
+                    exit::REFUSED,
+                    "the cluster serves, but the findings above need a person",
+                    None,
+                ))
+            }
+            None => Err(Failure::with_message(
+                exit::REFUSED,
+                "no run can start yet: a person has to go on",
+                None,
+            )),
             Some((run, planned))
                 if exit_code(&planned) == exit::OK && run.overrides.iter().all(is_allowed) =>
             {
                 Ok(planned)
             }
-            Some((run, _)) => Err(Failure::with_message(
+            Some(_) => Err(Failure::with_message(
                 exit::REFUSED,
                 "this run needs an override, so it wasn't started",
-                format!("to accept that: {}", run.repair_command),
+                None,
             )),
         };
         Ok((advice, planned))

@@ -16,6 +16,23 @@ pub struct Advice {
     pub not_chosen: Vec<NotChosen>,
     /// What a person has to do, beyond the tasks of the findings.
     pub task: Option<String>,
+    /// If no data is left: the snapshots and data directories in the hosts' usual places.
+    pub found: Vec<FoundSnapshot>,
+    /// The command to run next, if there is one.
+    pub command: Option<String>,
+    /// Without a command: everything that a person has to do first.
+    #[serde(skip)]
+    pub open_tasks: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct FoundSnapshot {
+    /// As `HOST:/PATH`.
+    pub path: String,
+    /// Its time and revision, or why it can't be used.
+    pub description: String,
+    /// None if it can't be used.
+    pub repair_command: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -117,27 +134,29 @@ fn listed(findings: &[Finding], style: Style, heading: &dyn Fn(&str) -> String) 
 }
 
 impl Advice {
-    /// For `status`. Commands aren't wrapped, so that they can be copied.
+    /// For `status`.
     pub fn text(&self, style: Style) -> String {
-        self.lines(style, |run| {
-            let step = format!("  only this step: {}", escape(&run.exec_command));
-            (&run.repair_command, Some(step))
-        })
+        self.explanation(style) + &self.last_line(style)
     }
 
-    /// For `repair`, which is about to start the run.
-    pub fn choice_text(&self, style: Style) -> String {
-        self.lines(style, |run| (&run.exec_command, None))
-    }
-
-    /// `command` returns the run's command, and a line to follow its description.
-    fn lines(&self, style: Style, command: fn(&AdvisedRun) -> (&String, Option<String>)) -> String {
+    /// The run or the choices, and why nothing else was chosen. Commands aren't wrapped, so that they
+    /// can be copied.
+    pub fn explanation(&self, style: Style) -> String {
         let mut lines = Vec::new();
+        for NotChosen { runbook, reason } in &self.not_chosen {
+            lines.push(paragraph(
+                "not chosen: ",
+                &format!("{runbook}: {reason}"),
+                style,
+            ));
+        }
         if let Some(run) = &self.run {
-            let (command, last) = command(run);
-            lines.push(format!("{} {}", style.bold("next:"), escape(command)));
+            lines.push(format!(
+                "{} {}",
+                style.bold("first run:"),
+                escape(&run.exec_command)
+            ));
             lines.extend(Choice::from(run.clone()).description(style));
-            lines.extend(last);
         }
         for choice in &self.choices {
             lines.push(format!(
@@ -147,18 +166,22 @@ impl Advice {
             ));
             lines.extend(choice.description(style));
         }
-        for NotChosen { runbook, reason } in &self.not_chosen {
-            lines.push(paragraph(
-                "not chosen: ",
-                &format!("{runbook}: {reason}"),
-                style,
-            ));
+        for found in &self.found {
+            lines.push(format!("{} {}", style.bold("found:"), escape(&found.path)));
+            lines.push(paragraph("  ", &found.description, style));
         }
-        lines.extend(
-            self.task
-                .iter()
-                .map(|task| paragraph("to do: ", task, style)),
-        );
         lines.iter().map(|line| format!("{line}\n")).collect()
+    }
+
+    /// The next thing to do. Nothing may be printed after it.
+    pub fn last_line(&self, style: Style) -> String {
+        match &self.command {
+            Some(command) => format!("{} {}\n", style.bold("next:"), escape(command)),
+            None => self
+                .open_tasks
+                .iter()
+                .map(|task| paragraph("to do: ", task, style) + "\n")
+                .collect(),
+        }
     }
 }

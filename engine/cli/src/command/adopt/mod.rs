@@ -9,7 +9,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use runbook_model::cluster::ClusterView;
+
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::view::View;
 use runbook_operations::cluster::observe::observe_cluster;
@@ -72,7 +72,6 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
     };
     let show_status = |cluster| {
         status::show(
-            cluster,
             &examine(cluster, Depth::Quick, context)?,
             StatusFormat::Table,
             context,
@@ -93,7 +92,7 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
     };
     let view = observe_cluster(&known, context)?;
     check_readable(&view)?;
-    if let Some((code, why)) = obstacle(&view.cluster) {
+    if let Some((code, why)) = obstacle(&view) {
         show_status(&known)?;
         return Err(Failure::with_message(
             code,
@@ -142,7 +141,10 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
     // Shows that the inventory is enough.
     let cluster = cluster_of(inventory);
     let code = show_status(&cluster)?;
-    show_runbooks(&cluster, &view, context)?;
+    // In an outage, the last line is the advice.
+    if code == exit::OK {
+        show_runbooks(&cluster, &view, context)?;
+    }
     Ok(code)
 }
 
@@ -175,14 +177,20 @@ fn check_readable(view: &View) -> Result<(), Failure> {
 }
 
 /// Why no inventory can be written, with the exit code.
-fn obstacle(cluster: &ClusterView) -> Option<(u8, &'static str)> {
-    match cluster.membership() {
-        None => Some((exit::UNREACHABLE, "no member reports the member list")),
-        Some(_) if cluster.is_split() => {
-            Some((exit::REFUSED, "the hosts belong to different clusters"))
-        }
-        Some(_) => None,
+fn obstacle(view: &View) -> Option<(u8, &'static str)> {
+    let shows_settings = |host| {
+        view.installation(host)
+            .is_some_and(|found| found.current_settings().is_some())
+    };
+    if view.member_list().is_none() && !view.specs.keys().any(shows_settings) {
+        return Some((
+            exit::UNREACHABLE,
+            "no member reports the member list, and no host has etcd's data or settings",
+        ));
     }
+    view.cluster
+        .has_separate_clusters()
+        .then_some((exit::REFUSED, "the hosts belong to different clusters"))
 }
 
 /// Empty if addresses are given. Without those and `-i`, it's the inventory of Ansible's settings.

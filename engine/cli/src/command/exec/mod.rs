@@ -4,6 +4,7 @@ mod fleet;
 mod format;
 
 use clap::Args;
+use runbook_operations::cluster::observe::with_all_members;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::command_line::{exec_saved, footer};
 use runbook_operations::inputs::inventories::warn_about_hosts;
@@ -131,6 +132,7 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
     if args.list_hosts {
         return list_hosts(&request, context);
     }
+    let request = with_all_members(&request, context)?;
     if !args.dry_run {
         return Ok(run_runbook(&request, args.start_options(), context)?.exit_code());
     }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use clap::builder::ArgPredicate;
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
+use runbook_operations::cluster::observe::with_all_members;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::fleet::planning::{FleetRequest, save_fleet_plan};
 use runbook_operations::inputs::command_line::footer;
@@ -121,6 +122,7 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
         return plan_fleet(args, runbook, detail, context);
     }
     let valid_ms = valid_ms(&args.valid_for)?;
+    let runbook = &with_all_members(runbook, context)?;
     let runbook = match &args.out {
         Some(_) => &save::with_absolute_paths(runbook, context)?,
         None => runbook,

@@ -67,7 +67,7 @@ fn status_of(
             .for_each(|line| row.warn(line));
     }
     let json = match args.format {
-        StatusFormat::Json => Some(super::json(&cluster.request, &examination, context)),
+        StatusFormat::Json => Some(super::json(&examination, context)),
         _ => None,
     };
     Ok(ClusterStatus {

@@ -1,0 +1,78 @@
+//! Reads the snapshot that an operator passes to `status` or `repair`, so that it can be compared with
+//! the members' data.
+
+use std::path::Path;
+
+use jiff::Timestamp;
+use runbook_backups::BackupError;
+use runbook_model::backup_name::{HostPath, Wanted};
+use runbook_model::snapshot::KnownBackup;
+use runbook_model::view::View;
+use runbook_report::text::escape;
+use runbook_run::world::Observe as _;
+use runbook_world::RealWorld;
+
+use super::host_snapshots;
+use crate::context::{Context, Failure};
+use crate::inputs::request::ClusterRequest;
+use crate::inputs::{backups, inventories};
+
+/// False for a backup of the store, such as `latest`, an id or a time.
+pub(crate) fn is_path(name: &str) -> bool {
+    matches!(Wanted::parse(name), Ok(None))
+}
+
+/// The result's id names the same snapshot for `restore.etcdrb`.
+pub(crate) async fn read(
+    name: &str,
+    cluster: &ClusterRequest,
+    view: &View,
+    world: &RealWorld,
+    context: &Context,
+) -> Result<KnownBackup, Failure> {
+    if let Ok(Some(wanted)) = Wanted::parse(name) {
+        let (backups, _) = backups::of_cluster(cluster, context)?;
+        return Ok(backups.choose(&wanted, Timestamp::now())?.backup.known());
+    }
+    let (path, keys) = (with_host_name(name, view), world.backup_keys());
+    let inventory = inventories::read(&cluster.inventory, context)?;
+    host_snapshots::fetch(&path, keys, &inventory, &cluster.connection, context).await?;
+    let facts = world.snapshot(&path, None).await;
+    keys.memory
+        .searched(Path::new(&path))
+        .transpose()
+        .map_err(BackupError::from)?;
+    if !facts.refused.is_empty() {
+        return Err(Failure::input(
+            escape(&format!("`{name}` can't be restored: {}", facts.refused.join("; "))),
+            "nothing was changed; name a file on this machine, or one on a member's host as `HOST:/PATH`".to_owned(),
+        ));
+    }
+    let cluster_id = facts
+        .source
+        .as_ref()
+        .and_then(|source| u64::from_str_radix(&source.cluster_id, 16).ok());
+    Ok(KnownBackup {
+        id: path.clone(),
+        revision: facts.current_revision(),
+        cluster_id: cluster_id.unwrap_or(0),
+        size: facts.size,
+        taken_s: facts.taken_s,
+        database: world.snapshot_data(&path).await,
+        path,
+        ..KnownBackup::default()
+    })
+}
+
+/// Without an inventory, hosts are named by their addresses, but people know them by their names.
+fn with_host_name(name: &str, view: &View) -> String {
+    let renamed = HostPath::parse(name).and_then(|file| {
+        let mut specs = view.specs.values();
+        let own = specs
+            .clone()
+            .find(|spec| spec.host.as_str() == file.host)
+            .or_else(|| specs.find(|spec| spec.name == file.host))?;
+        Some(format!("{}:{}", own.host, file.path))
+    });
+    renamed.unwrap_or_else(|| name.to_owned())
+}

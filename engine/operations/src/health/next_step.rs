@@ -1,0 +1,141 @@
+//! Decides the last line of `status` and `repair`: a command to paste, or else a person's tasks.
+
+use runbook_model::diagnosis::Finding;
+use runbook_model::facts::HostError;
+use runbook_model::host::{Connection, Transport};
+use runbook_report::status::Advice;
+
+use super::examination::Examination;
+use crate::context::Context;
+use crate::inputs::command_line::quoted;
+use crate::inputs::inventories::{connections, read};
+
+/// `refusals` say why the runs that could have helped can't start.
+pub(super) fn add(
+    advice: &mut Advice,
+    refusals: Vec<String>,
+    examination: &Examination,
+    context: &Context,
+) {
+    let repair = || format!("runbook repair{}", examination.flags(context));
+    let keeps_all = advice.choices.iter().find(|choice| choice.remedy.keeps_all);
+    let command = advice
+        .run
+        .as_ref()
+        .map(|run| run.repair_command.clone())
+        .or_else(|| with_missing_flags(examination, context))
+        .or_else(|| {
+            Some(format!(
+                "{} && {}",
+                host_commands(examination, context)?,
+                repair()
+            ))
+        })
+        .or_else(|| Some(keeps_all?.exec_command.clone()))
+        .or_else(|| {
+            advice
+                .found
+                .iter()
+                .find_map(|found| found.repair_command.clone())
+        });
+    // The next command couldn't ask either.
+    let was_confirmed =
+        context.cluster.may_use_host_certificate.get() == Some(&true) && !context.ui.can_confirm();
+    advice.command = command.map(|command| {
+        if was_confirmed {
+            command + " --yes"
+        } else {
+            command
+        }
+    });
+    let of_findings = examination
+        .findings
+        .iter()
+        .filter_map(|found| found.task.clone());
+    for task in of_findings.chain(advice.task.clone()) {
+        if !advice.open_tasks.contains(&task) {
+            advice.open_tasks.push(task);
+        }
+    }
+    if advice.open_tasks.is_empty() {
+        advice.open_tasks = refusals;
+    }
+}
+
+/// A `status` that sees more, with all flags that this command turned out to lack.
+fn with_missing_flags(examination: &Examination, context: &Context) -> Option<String> {
+    let (view, connection) = (&examination.view, &examination.cluster.connection);
+    let needs_password = view
+        .hosts
+        .values()
+        .any(|answer| matches!(answer, Err(HostError::SudoPassword { .. })));
+    let lacks_certificate = context.cluster.may_use_host_certificate.get() == Some(&false);
+    let flags = [
+        (
+            " --become",
+            !connection.r#become && view.unreadable_warning().is_some(),
+        ),
+        (" -K", needs_password && !connection.ask_become_pass),
+        (" --yes", lacks_certificate && !context.ui.can_confirm()),
+    ];
+    let missing: String = flags
+        .iter()
+        .filter(|(_, is_missing)| *is_missing)
+        .map(|(flag, _)| *flag)
+        .collect();
+    (!missing.is_empty() && !examination.findings.is_empty())
+        .then(|| format!("runbook status{}{missing}", examination.flags(context)))
+}
+
+/// The findings' commands, as they are typed on this machine.
+fn host_commands(examination: &Examination, context: &Context) -> Option<String> {
+    let cluster = &examination.cluster;
+    let inventory = read(&cluster.inventory, context).ok()?;
+    let typed = |finding: &Finding| {
+        let (host, command) = (finding.host.as_ref()?, finding.command.as_ref()?);
+        let connection = connections(&inventory, [host], &cluster.connection)
+            .ok()?
+            .remove(host)?;
+        on_host(&connection, command)
+    };
+    // Settings are corrected before a kubelet starts anything with them.
+    let commands: Vec<_> = examination
+        .findings
+        .iter()
+        .rev()
+        .filter_map(typed)
+        .collect();
+    (!commands.is_empty()).then(|| commands.join(" && "))
+}
+
+/// None for a pod, or if the login has a secret.
+fn on_host(connection: &Connection, command: &str) -> Option<String> {
+    let sudo = if connection.r#become.is_some() {
+        "sudo "
+    } else {
+        ""
+    };
+    let command = format!("{sudo}{}", command.replace(" && ", &format!(" && {sudo}")));
+    match connection.transport {
+        Transport::Local => return Some(command),
+        Transport::Ssh if connection.secrets.is_empty() => {}
+        Transport::Ssh | Transport::Kubectl => return None,
+    }
+    let mut words = vec![connection.ssh_program.as_deref().unwrap_or("ssh"), "-t"];
+    let port = connection.port.map(|port| port.to_string());
+    for (flag, value) in [
+        ("-p", &port),
+        ("-l", &connection.user),
+        ("-i", &connection.private_key_file),
+    ] {
+        words.extend(value.iter().flat_map(|value| [flag, value]));
+    }
+    words.extend(
+        connection
+            .ssh_args
+            .iter()
+            .chain([&connection.address, &command])
+            .map(String::as_str),
+    );
+    Some(words.into_iter().map(quoted).collect::<Vec<_>>().join(" "))
+}
