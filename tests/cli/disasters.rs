@@ -299,3 +299,45 @@ fn leases_stay_if_the_cluster_or_its_disks_still_have_them() {
         );
     }
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_resumed_restore_fetches_its_snapshot_again_and_rechecks_the_locks() {
+    for has_moved in [false, true] {
+        let cluster = LocalCluster::new(1, 1);
+        let dir = cluster.sandbox.path().display();
+        let push = r#"step "Push the snapshot""#;
+        let wait = format!(
+            "step \"Wait\" on members {{ shell \"test -e {dir}/go\" changes nothing }}\n{push}"
+        );
+        let text = include_str!("../../playbooks/restore.etcdrb")
+            .replace(push, &wait)
+            .replace("rollback before irreversible, else pause", "pause");
+        cluster.sandbox.write("own.etcdrb", text.as_bytes());
+        put_with_lease(&cluster, "/lock", 600);
+        exec(&cluster, "backup -i 1.inv -e to=saved.db").assert_stderr(0, &[]);
+        cluster.etcdctl(&["put", "/later", "v"]);
+        exec(
+            &cluster,
+            &format!("own.etcdrb -i 1.inv -e snapshot=etcd1:{dir}/saved.db {OVER_LIVE}"),
+        )
+        .assert_stderr(2, &[]);
+        if has_moved {
+            put_with_lease(&cluster, "/lock", 600);
+        }
+        cluster.sandbox.write("go", b"");
+        let resumed = run(&cluster, "resume last --yes");
+        assert_eq!(
+            resumed.stderr.contains("has left its lease"),
+            has_moved,
+            "{}",
+            resumed.stderr
+        );
+        assert_eq!(
+            keys(&cluster),
+            if has_moved { "/later /lock" } else { "/lock" },
+            "{}",
+            resumed.stderr
+        );
+    }
+}

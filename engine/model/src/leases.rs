@@ -35,6 +35,7 @@ pub struct LeaseEvidence {
     /// Long leases that no longer exist, and so go.
     pub ended: BTreeSet<i64>,
     /// Keys that a lease in `alive` no longer holds. They go, too.
+    #[cfg_attr(feature = "schema", schemars(with = "BTreeSet<String>"))]
     pub released: BTreeSet<KeyName>,
 }
 
