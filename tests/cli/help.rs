@@ -132,8 +132,8 @@ fn the_help_of_a_runbook_has_its_parameters_and_overrides() {
         for part in [
             "[backup, default: latest]",
             "[sha256, optional]",
-            "restore-over-live Overrides `quorum-lost`",
-            "discard-data Overrides `data-kept`",
+            "restore-over-live Use it to take a working cluster back",
+            "loses every write made after the snapshot",
         ] {
             assert!(text.contains(part), "`{part}` is not in: {text}");
         }
@@ -147,6 +147,27 @@ fn the_help_of_a_runbook_has_its_parameters_and_overrides() {
     let broken = sandbox.runbook(&["exec", "own.etcdrb", "--help"]);
     broken.assert_stderr(0, &["`runbook check own.etcdrb` says why"]);
     assert_eq!(broken.stdout, help(&sandbox, &["exec"]));
+}
+
+#[test]
+fn every_shipped_override_says_when_to_use_it() {
+    let sandbox = Sandbox::new();
+    let shipped = sandbox.runbook(&["view"]).stdout;
+    let names = shipped.lines().filter_map(|line| line.split(' ').next());
+    let all: String = names.map(|name| help(&sandbox, &["exec", name])).collect();
+    assert!(all.contains("too-small"), "{all}");
+    let lacking: Vec<_> = all.lines().filter(|l| l.contains(" Overrides")).collect();
+    assert!(lacking.is_empty(), "add to help/overrides.rs: {lacking:#?}");
+}
+
+#[test]
+fn a_shipped_override_name_on_another_guard_gets_no_advice() {
+    let sandbox = Sandbox::new();
+    let text = sandbox.runbook(&["view", "restore"]).stdout;
+    let text = text.replace("override clock-skew", "override too-small");
+    sandbox.write("own.etcdrb", text.as_bytes());
+    let text = help(&sandbox, &["exec", "own.etcdrb"]);
+    assert!(text.contains("Overrides `clocks-agree`"), "{text}");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! `-h` leaves out the options with `hide_short_help`. No option is hidden from `--help`.
 
+mod overrides;
 mod overview;
 mod runbook;
 

@@ -9,6 +9,7 @@ use runbook_operations::inputs::runbooks::check_source;
 use runbook_plan::{guards_of, is_plan_file, override_names};
 use runbook_report::text::{escape, wrap};
 
+use super::overrides::advice;
 use super::{WIDTH, section};
 
 /// None if the name isn't that of a valid runbook.
@@ -31,8 +32,8 @@ pub fn describe(command: &str, name: &str, environment: &Environment) -> Option<
     };
     let parameters = runbook.parameters().iter().map(|p| parameter(p, &runbook));
     let overrides = override_names(&runbook).into_iter().map(|name| {
-        let guards = overridden_guards(&name, &runbook);
-        (name, guards)
+        let text = describe_override(&name, &runbook);
+        (name, text)
     });
     Some(format!(
         "{}\n\nUsage: runbook {command} {name} [OPTIONS]\n\n{}{}\
@@ -69,7 +70,7 @@ fn parameter(parameter: &Parameter, runbook: &CheckedRunbook) -> (String, String
     (parameter.name.value.clone(), escape(text.trim()))
 }
 
-fn overridden_guards(name: &str, runbook: &CheckedRunbook) -> String {
+fn describe_override(name: &str, runbook: &CheckedRunbook) -> String {
     let is_meant = |guard: &&GuardUse| guard.override_name.iter().any(|n| n.value == name);
     let written = guards_of(runbook)
         .into_iter()
@@ -83,11 +84,12 @@ fn overridden_guards(name: &str, runbook: &CheckedRunbook) -> String {
         .filter(|guard| guard.override_name == Some(name));
     let implied = implied.map(|guard| (guard.name, guard.doc, false));
     let guards = std::collections::BTreeSet::from_iter(written.chain(implied));
-    let sentences = guards
-        .into_iter()
-        .map(|(guard, doc, is_negated)| match is_negated {
-            true => format!("Overrides `not {guard}`, which holds unless {doc}."),
-            false => format!("Overrides `{guard}`, which holds when {doc}."),
-        });
-    sentences.collect::<Vec<_>>().join(" ")
+    let describe = |(guard, doc, is_negated)| match advice(name, guard) {
+        _ if is_negated => format!("Overrides `not {guard}`, which holds unless {doc}."),
+        Some(advice) => advice.to_owned(),
+        None => format!("Overrides `{guard}`, which holds when {doc}."),
+    };
+    let mut sentences: Vec<_> = guards.into_iter().map(describe).collect();
+    sentences.dedup();
+    sentences.join(" ")
 }
