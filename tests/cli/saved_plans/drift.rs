@@ -109,10 +109,9 @@ fn reports_changed_inventory_variables_by_name() {
 #[test]
 fn reports_changes_of_members() {
     let sandbox = Sandbox::new();
-    let plan = |more: &[&str]| {
+    let plan = || {
         let words = ["plan", "deploy", "-i", "local.inv", "-o", "a.plan"];
-        let output = sandbox.runbook(&[&words[..], more].concat());
-        assert!([0, 3].contains(&output.code), "{}", output.stderr);
+        sandbox.runbook(&words).assert_stderr(0, &[]);
     };
     let tool = |version: &str| {
         let bin = sandbox.path().join("bin");
@@ -124,17 +123,18 @@ fn reports_changes_of_members() {
     let inventory = format!("{}etcd_bin_dir=bin\n", crate::support::INVENTORY);
     sandbox.write("local.inv", inventory.as_bytes());
     tool("3.5.16");
-    plan(&[]);
+    plan();
     tool("3.5.17");
     let output = sandbox.runbook(&["exec", "a.plan"]);
     output.assert_stderr(8, &["etcd1", "bin/etcd: version 3.5.16 -> 3.5.17"]);
 
-    plan(&[]);
+    plan();
     fs::create_dir_all(sandbox.path().join("two/data/member")).unwrap();
     let output = sandbox.runbook(&["exec", "a.plan"]);
     output.assert_stderr(8, &["etcd2", "two/data: holds absent -> a member"]);
 
-    plan(&[]);
+    fs::remove_dir_all(sandbox.path().join("two")).unwrap();
+    plan();
     sandbox.write("local.inv", inventory.replace("13580", "14580").as_bytes());
     let output = sandbox.runbook(&["exec", "a.plan"]);
     output.assert_stderr(8, &["etcd3", "inventory: peer_port 13580 -> 14580"]);

@@ -324,8 +324,8 @@ struct MemberActions {
 
 fn member(lab: &Lab, address: &str, dir: &str) -> MemberActions {
     let config = format!(
-        "# a comment\nETCD_NAME=e1\nETCD_DATA_DIR=\"{dir}\"\nETCD_LISTEN_CLIENT_URLS=http://{address}:2379\nETCD_ADVERTISE_CLIENT_URLS=http://{address}:2379\n\
-         ETCD_LISTEN_PEER_URLS=http://{address}:2380\nETCD_INITIAL_ADVERTISE_PEER_URLS='http://{address}:2380'\nETCD_INITIAL_CLUSTER=e1=http://{address}:2380\n\
+        "# a comment\nETCD_NAME=e1\nETCD_DATA_DIR=\"{dir}\"\nETCD_LISTEN_CLIENT_URLS=http://{address}:9379\nETCD_ADVERTISE_CLIENT_URLS=http://{address}:9379\n\
+         ETCD_LISTEN_PEER_URLS=http://{address}:9380\nETCD_INITIAL_ADVERTISE_PEER_URLS='http://{address}:9380'\nETCD_INITIAL_CLUSTER=e1=http://{address}:9380\n\
          UNUSED=\"\\$(touch {0}) \\\\ \\\"q\\\" $(touch {0})\"\nnot a line\n",
         lab.path("canary")
     );
@@ -361,7 +361,7 @@ fn service_request(lab: &Lab) -> ProbeRequest {
     };
     ProbeRequest {
         services: vec![query],
-        ports: vec![2379],
+        ports: vec![9379],
         tools: true,
         bin_dirs: vec![etcd::bin_dir("3.4.23").display().to_string()],
         ..ProbeRequest::default()
@@ -497,7 +497,7 @@ async fn ignores_members_that_are_exiting() {
     let program = lab.path("etcd");
     std::fs::copy("/bin/sleep", &program).unwrap();
     // The loops end when the lab removes its directory.
-    let restarts = r#"while [ -e "$0" ]; do ETCD_DATA_DIR=/data "$0" "$1"; done 2>/dev/null"#;
+    let restarts = r#"while [ -e "$0" ]; do ETCD_DATA_DIR=/data "$0" "$1" & echo $! >>"$0.pids"; wait; done 2>/dev/null"#;
     let loops = ["0.01", "0.01", "0.01", "0.3"].map(|lifetime| {
         let mut shell = Command::new("sh");
         shell.args(["-c", restarts, &program, lifetime]);
@@ -507,12 +507,14 @@ async fn ignores_members_that_are_exiting() {
     for _ in 0..60 {
         let request = service_request(&lab);
         let facts = lab.world.probe(&lab.host, &request).await.unwrap();
-        found.extend(facts.etcd_processes.into_iter().map(|p| p.data_dir));
+        // The machine may run other etcds.
+        let pids = std::fs::read_to_string(lab.path("etcd.pids")).unwrap_or_default();
+        let all = facts.etcd_processes.into_iter();
+        let own = all.filter(|p| pids.lines().any(|pid| pid.parse() == Ok(p.pid)));
+        found.extend(own.map(|p| p.data_dir));
     }
-    assert!(found.contains(&Some("/data".to_owned())));
-    // Without its variables, an etcd seems to use the default directory.
-    let wrong = |dir: &Option<String>| dir.as_ref().is_none_or(|d| d.ends_with("default.etcd"));
-    assert!(!found.iter().any(wrong), "{found:?}");
+    // Without its variables, an etcd would seem to use the default directory.
+    assert_eq!(found, BTreeSet::from([Some("/data".to_owned())]));
     drop(lab);
     for mut shell in loops {
         shell.wait().unwrap();

@@ -296,7 +296,15 @@ async fn moves_leadership_before_defragmenting() {
         assert!(leads(&status(&leader).await), "nothing was rewritten");
         cluster.etcdctl(0, &["put", "key", &"x".repeat(100_000)]);
         cluster.etcdctl(0, &["del", "key"]);
-        assert!(target.apply(&ClusterChange::Compact { keep: 1 }).await);
+        assert!(target.apply(&ClusterChange::Compact { keep: 0 }).await);
+        // Only the member that was asked has compacted by now. The others follow on their own, and
+        // report the freed space after their next write.
+        let deadline = Instant::now() + LIMIT;
+        let free = |s: MemberStatus| s.db_size - s.db_size_in_use;
+        while free(status(&leader).await) < 100_000 {
+            assert!(Instant::now() < deadline, "the leader frees no space");
+            cluster.etcdctl(0, &["put", "other", "x"]);
+        }
         assert!(target.apply(&defragment(1)).await);
         assert!(!leads(&status(&leader).await));
     }
