@@ -59,7 +59,7 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
     assert_says(&planned["does"], "old, with 3 keys");
     assert_says(
         &planned["down"],
-        "from step 3 until step 6, for an unknown time",
+        "from step 3 until step 6 (`runbook rehearse` estimates how long)",
     );
     assert_eq!(
         planned["loses"]["text"],
@@ -91,7 +91,7 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
     cluster.etcdctl(&["defrag", "--cluster"]);
     (1..=3).for_each(|n| cluster.kill(n));
     let emergency = impact(&cluster, "plan restore -i 3.inv -e again=true");
-    assert_says(&emergency["down"], "already");
+    assert_says(&emergency["down"], "now; back after step 6");
     assert_says(&emergency["loses"], "1 new key (/late/ 1)");
     assert_eq!(emergency["lost_keys"], 1);
 }

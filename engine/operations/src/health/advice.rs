@@ -9,8 +9,9 @@ use super::{next_step, usual_places};
 use crate::context::{Context, Failure};
 use crate::inputs::command_line::quoted;
 use crate::inputs::inventories::hook_files;
-use crate::inputs::library::{EMBEDDED, find};
+use crate::inputs::library::EMBEDDED;
 use crate::inputs::request::RunbookRequest;
+use crate::inputs::runbooks::modified_copy;
 use crate::plan::planning::Inputs;
 use crate::plan::real_hosts::{PlannedRun, make_plan};
 
@@ -172,9 +173,7 @@ fn advised(
     if !needed.is_empty() {
         overrides += " --reason TEXT";
     }
-    // A file of the same name would be run instead of the shipped runbook.
-    let found = find(&remedy.runbook, &context.environment.runbook_path);
-    let own = found.ok().filter(|found| !found.name.starts_with(EMBEDDED));
+    let own = modified_copy(&remedy.runbook, &context.environment.runbook_path);
     if let Some(own) = &own {
         context.warn_once(&format!("`repair` uses the shipped {}, not {}; to add your own steps to it, name hooks in `etcd_hooks`", remedy.runbook, own.name));
     }

@@ -123,6 +123,21 @@ pub fn check_source(
     )
 }
 
+/// The file that `exec NAME` would run instead of the shipped runbook. None if there is no such
+/// file, or if it and all its imports and templates are the same as the shipped ones.
+pub(crate) fn modified_copy(name: &str, search: &[PathBuf]) -> Option<SourceFile> {
+    let texts = |file: &SourceFile| match check_source(file, search).ok()?.0 {
+        CheckedFile::Runbook(runbook) => {
+            let texts = runbook.sources().iter().map(|source| source.text.clone());
+            Some(texts.collect::<Vec<_>>())
+        }
+        CheckedFile::Library(_) => None,
+    };
+    let own = find(name, search).ok()?;
+    let shipped = find(&format!("{EMBEDDED}{name}"), &[]).ok()?;
+    (!is_embedded(&own.name) && texts(&own) != texts(&shipped)).then_some(own)
+}
+
 fn source_text(found: &SourceFile) -> SourceText {
     SourceText {
         name: found.name.clone(),
@@ -168,4 +183,25 @@ fn check(
         .map_err(|errors| Failure::all(exit::BAD_INPUT, errors))?;
     context.warn_about(warnings.iter().map(|w| w as &dyn miette::Diagnostic));
     Ok(checked)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::modified_copy;
+    use crate::inputs::library::embedded_text;
+
+    #[test]
+    fn a_copy_is_modified_if_any_of_its_files_differs() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("lib")).unwrap();
+        let is_modified = || modified_copy("replace.etcdrb", &[dir.path().into()]).is_some();
+        assert!(!is_modified());
+        for name in ["replace.etcdrb", "lib/membership.etcdrb", "etcd.service.j2"] {
+            let (path, text) = (dir.path().join(name), embedded_text(name).unwrap());
+            std::fs::write(&path, format!("{text}# ours\n")).unwrap();
+            assert!(is_modified(), "{name}");
+            std::fs::write(&path, text).unwrap();
+            assert!(!is_modified(), "{name}");
+        }
+    }
 }

@@ -33,30 +33,34 @@ pub(super) fn predict(work: &Work<'_>) -> (Statement, Option<u64>) {
         .position(|step| step.lowest.voters > 0 && step.lowest.is_lost())
     {
         _ if is_down_anyway(work) => without_outage(work, None),
-        _ if was_down => outage(plan, &steps, "already"),
+        _ if was_down => outage(plan, &steps, None),
         Some(first) => {
             let number = plan.shown_number(steps[first].step.number);
-            outage(
-                plan,
-                &steps[first..],
-                &format!("completely, from step {number}"),
-            )
+            outage(plan, &steps[first..], Some(number))
         }
         None => without_outage(work, lowest_quorum(plan)),
     }
 }
 
-/// `steps` are those from the loss of quorum on.
-fn outage(plan: &Plan, steps: &[StepQuorum<'_>], start: &str) -> (Statement, Option<u64>) {
+/// `steps` are those from the loss of quorum on. `first` is the number of the step that loses
+/// quorum, or None if the cluster is down already.
+fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> (Statement, Option<u64>) {
+    let start = first.map_or_else(
+        || "now".to_owned(),
+        |n| format!("completely, from step {n}"),
+    );
     let last = steps.iter().rfind(|step| step.lowest.is_lost());
     let Some(last) = last.filter(|last| !last.step.quorum_after.is_lost()) else {
         let text = format!("{start}, and no step is known to bring quorum back");
         return (Statement::new(Tone::Bad, text), None);
     };
     let number = plan.shown_number(last.step.number);
-    let period = match start.strip_suffix(&format!("from step {number}")) {
-        Some(start) => format!("{start}during step {number}"),
-        None => format!("{start} until step {number}"),
+    let (period, about) = match first {
+        None => (format!("now; back after step {number}"), "in about"),
+        Some(first) if first == number => {
+            (format!("completely, during step {number}"), "for about")
+        }
+        Some(_) => (format!("{start} until step {number}"), "for about"),
     };
     let forecast = &plan.forecast;
     let length = match (&forecast.backup, forecast.rehearsal) {
@@ -71,15 +75,15 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], start: &str) -> (Statement, Opt
             };
             let (took, day) = (duration(rehearsal.took_ms), day(rehearsal.at_s));
             format!(
-                "for about {took} by the rehearsal of {day}{size}, plus the stop and an election"
+                ", {about} {took} by the rehearsal of {day}{size}, plus the stop and an election"
             )
         }
-        (Some(_), None) => "for an unknown time: it wasn't rehearsed from here".to_owned(),
-        (None, _) => "for an unknown time: it was never measured".to_owned(),
+        (Some(_), None) => " (`runbook rehearse` estimates how long)".to_owned(),
+        (None, _) => " (duration unknown)".to_owned(),
     };
     let estimate = forecast.rehearsal.map(|rehearsal| rehearsal.took_ms);
     (
-        Statement::new(Tone::Bad, format!("{period}, {length}")),
+        Statement::new(Tone::Bad, format!("{period}{length}")),
         estimate,
     )
 }
