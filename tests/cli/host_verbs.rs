@@ -84,7 +84,8 @@ fn plans_show_diffs_only_of_files_that_everyone_can_read() {
             let json = plan(&sandbox, &lines, "json").stdout;
             assert!(json.contains("put-back"), "{json}");
             assert_eq!(json.contains(diff), is_shown, "{json}");
-            assert_eq!(json.contains("hunter2"), is_shown, "{json}");
+            let is_removed = lines.ends_with("absent");
+            assert_eq!(json.contains("hunter2"), is_shown && is_removed, "{json}");
         }
     }
 }

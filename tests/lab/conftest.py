@@ -23,6 +23,7 @@ MARKERS = {
     "objects": "kubernetes",
     "statefulsets": "kubernetes",
     "tasks::reconfigure-kubeadm": "kubernetes",
+    "markers::kubeadm": "kubernetes",
     "tasks::api-server": "kubernetes",
     "install": "release",
     "releases": "gate",

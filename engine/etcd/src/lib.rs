@@ -11,6 +11,7 @@
 //! - [`NextStart`] is how a systemd unit or a static pod will start etcd next time. It knows which
 //!   file to change.
 //! - [`ContainerDefinition`] is the same for a container of Docker or Podman, which is never changed.
+//! - [`redaction`] decides what may be shown or stored of hosts' files, environments and logs.
 //! - [`client_certificates`] finds client certificates on a member's host.
 //! - [`environment_file`] reads and quotes the files from which systemd and `sh` load variables.
 
@@ -22,6 +23,7 @@ mod flag_class;
 pub mod flags;
 mod image_tool;
 mod next_start;
+pub mod redaction;
 pub mod releases;
 mod settings;
 mod settings_file;

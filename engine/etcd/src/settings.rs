@@ -17,7 +17,8 @@ pub struct Setting {
     pub source: String,
 }
 
-/// Settings by flag name without leading dashes (`data-dir`). Passwords are never stored.
+/// Settings by flag name without leading dashes (`data-dir`). Passwords are left out, but other
+/// values may be secrets, too: see [`crate::redaction::is_public`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Settings(BTreeMap<String, Setting>);

@@ -14,6 +14,7 @@ use runbook_model::package::{PackageChange, version_matches};
 use runbook_model::plan::{
     Change, OnUnreachable, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard,
 };
+use runbook_model::secret::MASK;
 use runbook_model::view::View;
 
 /// Bytes of a file that are read to look for its lines.
@@ -162,6 +163,7 @@ impl HostEffects {
                 FileContent::Text(text) | FileContent::Edited { text } => {
                     (path, FileEffect::Lines(lines(path).written(text, diff)))
                 }
+                FileContent::Patched(_) => (path, FileEffect::Lines(lines(path).patched(diff?))),
                 FileContent::Link { target } => (path, FileEffect::Link(target.clone())),
                 FileContent::Secret(_) => (path, FileEffect::Present(None)),
             },
@@ -255,7 +257,8 @@ impl FileEffect {
             }
             Self::Lines(lines) => {
                 let now = lines_of(found.content.as_ref()?);
-                if !lines.added.is_subset(&now) {
+                let is_there = |added: &String| now.iter().any(|line| stands_for(added, line));
+                if !lines.added.iter().all(is_there) {
                     return Some("lacks a line that the run wrote");
                 }
                 (!lines.removed.is_disjoint(&now)).then_some("has a line that the run removed")
@@ -276,6 +279,16 @@ impl Lines {
         }
     }
 
+    fn patched(mut self, diff: &str) -> Self {
+        let (added, removed) = (marked(diff, '+'), marked(diff, '-'));
+        self.added
+            .retain(|line| !removed.iter().any(|shown| stands_for(shown, line)));
+        self.removed = &(&self.removed | &removed) - &added;
+        self.added
+            .extend(added.into_iter().filter(|line| !line.trim().is_empty()));
+        self
+    }
+
     fn edited(mut self, line: Option<&str>, pattern: Option<&str>, diff: Option<&str>) -> Self {
         // Only the host knows which of several matching lines was replaced.
         let is_unaffected = |added: &String| !with_line(added, None, pattern).trim().is_empty();
@@ -290,6 +303,17 @@ impl Lines {
     }
 }
 
+/// Whether a line of a diff, in which values may be masked, can be this line of a file.
+fn stands_for(shown: &str, line: &str) -> bool {
+    let Some((start, rest)) = shown.split_once(MASK) else {
+        return shown == line;
+    };
+    let (middle, end) = rest.rsplit_once(MASK).unwrap_or(("", rest));
+    line.starts_with(start)
+        && line.ends_with(end)
+        && middle.split(MASK).all(|part| line.contains(part))
+}
+
 fn lines_of(text: &str) -> BTreeSet<String> {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
     lines.map(str::to_owned).collect()
@@ -300,4 +324,20 @@ fn marked(diff: &str, mark: char) -> BTreeSet<String> {
     let hunks = diff.lines().skip_while(|line| !line.starts_with("@@"));
     let lines = hunks.filter_map(|line| line.strip_prefix(mark));
     lines.map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notices_a_reverted_setting_on_a_line_with_masked_values() {
+        let diff =
+            "@@ -1 +1 @@\n-ExecStart=******** --max-wals=5\n+ExecStart=******** --max-wals=7\n";
+        let effect = FileEffect::Lines(Lines::default().patched(diff));
+        for (value, is_in_effect) in [(7, true), (5, false), (70, false)] {
+            let file = FileContent::Text(format!("ExecStart=/bin/etcd --max-wals={value}\n"));
+            assert_eq!(effect.difference(&file.facts()).is_none(), is_in_effect);
+        }
+    }
 }

@@ -16,6 +16,7 @@ use crate::key_restore::KeyRestore;
 use crate::keys::KeyName;
 use crate::leases::LeaseEvidence;
 use crate::package::PackageChange;
+use crate::patch::FilePatch;
 use crate::program_values::LateValues;
 use crate::secret::SecretFile;
 use crate::snapshot::SecretSources;
@@ -39,8 +40,10 @@ pub struct Access {
 pub enum FileContent {
     /// A regular file with this text. Never a secret.
     Text(String),
-    /// Another tool's file with some settings changed. It stays that tool's file.
+    /// A file that doesn't count as runbook's own. Plans before version 4 have every edit this way.
     Edited { text: String },
+    /// A file that keeps parts of a host's file, which may be secrets.
+    Patched(Box<FilePatch>),
     /// A regular file from a template that uses secrets.
     Secret(Box<SecretFile>),
     /// A symbolic link. Its access doesn't matter.
@@ -51,10 +54,12 @@ pub enum FileContent {
 }
 
 impl FileContent {
-    /// The whole text of a regular file, unless it is secret.
+    /// The whole text of a regular file, unless a template with secrets makes it. That of a patch
+    /// must not be shown, and is unknown in a stored plan.
     pub fn text(&self) -> Option<&str> {
         match self {
             FileContent::Text(text) | FileContent::Edited { text } => Some(text),
+            FileContent::Patched(patch) => patch.text.as_ref().map(|text| text.expose()),
             FileContent::Secret(_) | FileContent::Link { .. } => None,
         }
     }
@@ -68,6 +73,14 @@ impl FileContent {
                 size: text.len() as u64,
                 sha256: Some(sha256(text.as_bytes())),
                 content: Some(text.clone()),
+                ..FileFacts::default()
+            },
+            FileContent::Patched(patch) => FileFacts {
+                kind: FileKind::File,
+                ours: patch.is_own,
+                size: self.text().map_or(0, |text| text.len() as u64),
+                sha256: Some(patch.sha256.clone()),
+                content: self.text().map(str::to_owned),
                 ..FileFacts::default()
             },
             FileContent::Secret(file) => FileFacts {
@@ -480,6 +493,18 @@ pub enum Action {
 }
 
 impl Action {
+    /// The path and the patch, if it patches a file.
+    pub fn patch(&self) -> Option<(&str, &FilePatch)> {
+        match self {
+            Action::WriteFile {
+                path,
+                content: FileContent::Patched(patch),
+                ..
+            } => Some((path, patch)),
+            _ => None,
+        }
+    }
+
     /// Whether it only touches a path that contains the run's id, which no one else uses.
     pub fn is_scratch_work(&self, run: &str) -> bool {
         match self {

@@ -146,6 +146,16 @@ fn create_directory(host: &mut HostFacts, path: &str, access: &Access) {
 
 /// Writes a file, which may change how a service starts next time.
 fn write_content(host: &mut HostFacts, path: &str, content: &FileContent, access: &Access) {
+    if let FileContent::Patched(patch) = content
+        && patch.text.is_none()
+    {
+        let found = host.files.get(path).and_then(|file| file.content.as_ref());
+        return match found.and_then(|found| patch.apply(found)) {
+            Some(text) if patch.is_own => write_content(host, path, &text.into(), access),
+            Some(text) => write_content(host, path, &FileContent::Edited { text }, access),
+            None => write_file(host, path, access, content.facts()),
+        };
+    }
     write_file(host, path, access, content.facts());
     add_stopped_pod(host, path, content);
     for service in host.services.values_mut() {

@@ -146,8 +146,12 @@ fn is_empty(value: &Json) -> bool {
 }
 
 /// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
-const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] =
-    &[has_lease_evidence, records_consent, uses_moved_files];
+const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
+    patches_files,
+    has_lease_evidence,
+    records_consent,
+    uses_moved_files,
+];
 
 fn has_lease_evidence(plan: &Plan) -> bool {
     plan.actions().any(|planned| {
@@ -236,6 +240,11 @@ fn records_consent(plan: &Plan) -> bool {
     plan.actions().any(|planned| {
         matches!(&planned.action, Action::RestoreDataDir { origin, .. } if origin.given_up.is_some())
     })
+}
+
+fn patches_files(plan: &Plan) -> bool {
+    plan.actions()
+        .any(|planned| planned.action.patch().is_some())
 }
 
 const fn is_guard_of_2(guard: &Guard) -> bool {

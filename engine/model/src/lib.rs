@@ -51,6 +51,7 @@ pub mod leases;
 pub mod line;
 mod member_list;
 pub mod package;
+pub mod patch;
 pub mod peer_tls;
 pub mod plan;
 pub mod pod;

@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+pub use runbook_etcd::redaction::MASK;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value as Json};
 
 /// Bytes that a file with secrets may have.
 pub const SIZE_LIMIT: u64 = 64 * 1024;
-
-/// What is shown instead of a secret.
-pub const MASK: &str = "********";
 
 /// Text that can't be serialized, and that `Debug` doesn't show.
 #[derive(Clone, PartialEq, Eq)]

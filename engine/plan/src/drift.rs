@@ -9,7 +9,7 @@ mod plan_resources;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use runbook_model::action::Action;
+use runbook_model::action::{Action, FileContent};
 use runbook_model::host::{Connection, HostName, MemberSpec};
 use runbook_model::plan::{Plan, PlanItem, Source};
 use runbook_model::saved_plan::{
@@ -384,7 +384,7 @@ fn request_resources(asked: &PlanRequest) -> Resources {
     out
 }
 
-/// The same plan with another run id, and without the cluster ids that depend on it.
+/// The same plan with another run id, and without the cluster ids and digests that depend on it.
 fn with_run_id(saved: &SavedPlan, run: &str) -> Result<SavedPlan, serde_json::Error> {
     let text = saved.to_json()?.replace(&saved.plan.run, run);
     let mut saved = SavedPlan::from_json(&text)?;
@@ -396,6 +396,13 @@ fn with_run_id(saved: &SavedPlan, run: &str) -> Result<SavedPlan, serde_json::Er
         for planned in actions {
             if let Action::RestoreDataDir { origin, .. } = &mut planned.action {
                 origin.cluster_id.clear();
+            } else if let Action::WriteFile {
+                content: FileContent::Patched(patch),
+                ..
+            } = &mut planned.action
+            {
+                patch.sha256.clear();
+                patch.bases.iter_mut().for_each(|base| base.sha256.clear());
             }
         }
     }

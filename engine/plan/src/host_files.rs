@@ -1,7 +1,5 @@
 //! Plans files and directories on hosts: what changes, and how to undo it.
 
-use std::collections::BTreeSet;
-
 use runbook_model::action::{Access, Action, FileContent};
 use runbook_model::facts::{FileFacts, FileKind, HostFacts, sha256};
 use runbook_model::guard::ReplacedFile;
@@ -11,9 +9,9 @@ use runbook_model::units;
 use similar::TextDiff;
 
 use crate::verbs::{ActionDraft, changes, unchanged};
-
+use crate::{patches, shown_files};
 /// Files up to this size, in bytes, are fetched for a diff.
-pub(crate) const CONTENT_LIMIT: u64 = 256 * 1024;
+pub(crate) const CONTENT_LIMIT: u64 = runbook_model::patch::SIZE_LIMIT;
 
 /// A runbook file for a plan, with its digest.
 pub fn source_file(name: &str, text: &str) -> Source {
@@ -41,18 +39,6 @@ pub fn unified_diff((old_name, old): (&str, &str), (new_name, new): (&str, &str)
         .to_string()
 }
 
-/// The diff of a file that all users of its host can read. Other files may hold secrets.
-pub(crate) fn public_diff(path: &str, found: &FileFacts, new: &str) -> Option<String> {
-    let old = match found.kind {
-        FileKind::Absent => "",
-        _ => found
-            .content
-            .as_deref()
-            .filter(|_| found.mode & 0o004 != 0)?,
-    };
-    Some(diff(path, old, new))
-}
-
 /// Writes a file, unless it already has this content.
 pub(crate) fn write_file(
     facts: &HostFacts,
@@ -69,7 +55,8 @@ pub(crate) fn write_file(
     ActionDraft {
         summary: match &content {
             FileContent::Text(_) | FileContent::Secret(_) => format!("write {path}"),
-            FileContent::Edited { .. } => format!("edit {path}"),
+            FileContent::Patched(patch) if patch.is_own => format!("write {path}"),
+            FileContent::Edited { .. } | FileContent::Patched(_) => format!("edit {path}"),
             FileContent::Link { target } => format!("link {path} to {target}"),
         },
         undo: restore_previous(path),
@@ -87,7 +74,11 @@ pub(crate) fn edit_file(facts: &HostFacts, path: &str, text: String) -> ActionDr
     let found = facts.files.get(path);
     let found = found.filter(|file| file.kind != FileKind::Absent);
     let access = found.map_or(root_access(0o644), FileFacts::access);
-    write_file(facts, path, FileContent::Edited { text }, access)
+    let content = match found.and_then(|file| file.content.as_deref()) {
+        Some(old) => patches::edit(old, text, false),
+        None => FileContent::Edited { text },
+    };
+    write_file(facts, path, content, access)
 }
 
 fn known(name: &str) -> Option<String> {
@@ -104,7 +95,16 @@ pub(crate) fn restore_previous(path: &str) -> Vec<Action> {
 fn write_change(found: &FileFacts, path: &str, content: &FileContent, access: &Access) -> Change {
     match content {
         FileContent::Text(text) | FileContent::Edited { text } => {
-            text_change(found, path, text, access)
+            text_change(found, text, access, || {
+                shown_files::replacement_diff(path, found, text)
+            })
+        }
+        FileContent::Patched(_) => {
+            let old = found.content.as_deref().unwrap_or_default();
+            let new = content.text().unwrap_or_default();
+            text_change(found, new, access, || {
+                shown_files::patch_diff(path, old, new, None)
+            })
         }
         FileContent::Secret(_) => secret_change(found, &content.facts(), access),
         FileContent::Link { target } => link_change(found, target),
@@ -144,7 +144,12 @@ fn link_change(found: &FileFacts, target: &str) -> Change {
     }
 }
 
-fn text_change(found: &FileFacts, path: &str, content: &str, access: &Access) -> Change {
+fn text_change(
+    found: &FileFacts,
+    content: &str,
+    access: &Access,
+    diff: impl FnOnce() -> String,
+) -> Change {
     let size = units::bytes(content.len() as u64);
     if found.kind != FileKind::File {
         let before = match found.kind {
@@ -154,7 +159,7 @@ fn text_change(found: &FileFacts, path: &str, content: &str, access: &Access) ->
         };
         return Change::Changes {
             summary: format!("{before} -> {size}"),
-            diff: Some(diff(path, "", content)),
+            diff: Some(diff()),
         };
     }
     let same = found.sha256.as_deref() == Some(sha256(content.as_bytes()).as_str());
@@ -164,13 +169,12 @@ fn text_change(found: &FileFacts, path: &str, content: &str, access: &Access) ->
             found: "the same content".to_owned(),
         };
     }
-    let text = (!same).then_some(found.content.as_deref()).flatten();
     if !same {
         parts.insert(0, format!("{} -> {size}", units::bytes(found.size)));
     }
     Change::Changes {
         summary: parts.join(", "),
-        diff: text.map(|old| diff(path, old, content)),
+        diff: (!same && found.content.is_some()).then(diff),
     }
 }
 
@@ -255,18 +259,10 @@ pub(crate) fn replaced_file(
     content: Option<&str>,
 ) -> Option<ReplacedFile> {
     let found = found.filter(|f| !f.ours && matches!(f.kind, FileKind::File | FileKind::Link))?;
-    let (old, new) = (
-        found.content.as_deref().unwrap_or_default(),
-        content.unwrap_or_default(),
-    );
-    let kept: BTreeSet<&str> = new.lines().collect();
-    let lost = old
-        .lines()
-        .filter(|line| !line.trim().is_empty() && !kept.contains(line));
     Some(ReplacedFile {
         host: host.clone(),
         path: path.to_owned(),
-        lost: lost.map(str::to_owned).collect(),
+        lost: shown_files::lost_lines(found, content.unwrap_or_default()),
     })
 }
 

@@ -215,6 +215,14 @@ fn write_file(
     content: &FileContent,
     access: &Access,
 ) -> ActionResult {
+    if let FileContent::Patched(patch) = content {
+        let found = host.files.get(path).and_then(|file| file.content.as_ref());
+        return match found.and_then(|found| patch.apply(found)) {
+            Some(text) => write_file(host, order, path, &text.into(), access),
+            None if patch.only_checks() => Ok(false),
+            None => Err(format!("{path} has changed since the plan was made")),
+        };
+    }
     back_up(host, order, path);
     let owner = access.owner.clone().unwrap_or_else(|| "root".to_owned());
     let file = written_file(content, access.mode, &owner);

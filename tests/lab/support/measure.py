@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from looks import BOOKS, Difference, look, look_here, made_here
 from cluster import ClusterLook, changes_of
 from figures import check_figures, watching
-from named import Named, above, actions, final_paths, outermost, patched, steps
+from named import Named, above, actions, final_paths, outermost, patched, stands_for, steps
 from scenario import PROBES, RUNBOOK, fact
 
 
@@ -135,10 +135,16 @@ def receipt(plan, host, action):
     return origin
 
 
-def text_of(action):
-    """The text that an action writes. That of another tool's file is in an object."""
+def text_of(action, old, texts):
+    """The text that an action writes. A patch keeps parts of the `old` file, or of another host's file in `texts`."""
     content = action.get("content", "")
-    return content if isinstance(content, str) else content.get("text", "")
+    if isinstance(content, str):
+        return content
+    if "bases" not in content:
+        return content.get("text", "")
+    base = content["bases"][0]
+    old = texts[base["from"]["host"], base["from"]["path"]] if "from" in base else old
+    return "".join(piece if isinstance(piece, str) else old[piece["start"]:piece["end"]].decode() for piece in base["pieces"])
 
 
 def contents(lab, tally, plan, before, after):
@@ -150,13 +156,14 @@ def contents(lab, tally, plan, before, after):
         if action["action"] == "write-file":
             at = (host, final_paths(plan).get((host, action["path"]), action["path"]))
             texts.setdefault(at, texts.get((host, action["path"]), b""))
+            new = text_of(action, texts[at], texts)
             if diff:
                 try:
                     then = patched(texts.get(at, b"").decode(), diff)
                 except (ValueError, IndexError) as error:
                     then = repr(error)
-                tally.say(f"the diff of {at} leads to its content", then.rstrip("\n") == text_of(action).rstrip("\n"), then)
-            texts[at] = text_of(action).encode()
+                tally.say(f"the diff of {at} leads to its content", stands_for(then, new), then)
+            texts[at] = new.encode()
             last[at] = (hashlib.sha256(texts[at]).hexdigest(), action["access"])
         elif action["action"] == "upload":
             here = pathlib.Path(action["source"])

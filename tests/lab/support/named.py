@@ -222,6 +222,11 @@ def above(path):
 HUNK = re.compile(r"@@ -(\d+)(?:,(\d+))? \+\d+(?:,\d+)? @@.*")
 
 
+def stands_for(shown: str, text: str) -> bool:
+    """Whether a text from a diff, in which parts of lines may be masked, can be this text."""
+    return re.fullmatch(".+".join(map(re.escape, shown.rstrip("\n").split("********"))), text.rstrip("\n")) is not None
+
+
 def patched(old, diff):
     """Applies a unified diff to a text. Every line must match."""
     before, after, at = old.splitlines(keepends=True), [], 0
@@ -235,9 +240,9 @@ def patched(old, diff):
             after[-1] = after[-1].rstrip("\n")
         else:
             if line[0] in " -":
-                if before[at].rstrip("\n") != line[1:].rstrip("\n"):
+                if not stands_for(line[1:], before[at]):
                     raise ValueError(f"the diff has {line!r}, but the file has {before[at]!r}")
                 at += 1
             if line[0] in " +":
-                after.append(line[1:])
+                after.append(before[at - 1] if line[0] == " " else line[1:])
     return "".join(after + before[at:])

@@ -94,6 +94,7 @@ impl EtcdCall {
         let word = all
             .find(|word| word.contains(UNKNOWN))?
             .replace(UNKNOWN, "...");
+        let word = crate::redaction::LogFilter::default().redact(&word);
         Some(format!("its script computes `{word}` at each start"))
     }
 }

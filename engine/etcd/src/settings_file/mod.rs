@@ -200,6 +200,14 @@ impl SettingsFile {
         self.last(flag).map(|written| self.place(written.at))
     }
 
+    /// Where the values are written that `is_wanted` chooses by flag and value.
+    pub(crate) fn value_ranges(&self, is_wanted: fn(&str, &str) -> bool) -> Vec<Range<usize>> {
+        let all = self.written().unwrap_or_default().into_iter();
+        all.filter(|written| is_wanted(&written.flag, &written.value))
+            .filter_map(|written| Some(written.value_slot.ok()?.at))
+            .collect()
+    }
+
     fn last(&self, flag: &str) -> Option<Written> {
         let written = self.written().unwrap_or_default();
         written.into_iter().rfind(|written| written.flag == flag)

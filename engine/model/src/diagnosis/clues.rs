@@ -112,13 +112,9 @@ pub fn public_settings(host: &HostName, view: &View) -> Option<BTreeMap<String, 
     let settings = of_pod
         .or_else(|| view.installation(host)?.current_settings())?
         .iter();
-    // Any variable that starts with ETCD_ looks like a setting, whatever a site keeps in it.
+    // Plans need the cluster's token, but nobody who reads a bundle does.
     let is_public = |flag: &str, value: &str| {
-        runbook_etcd::flags::is_known(flag)
-            && !["token", "discovery"]
-                .iter()
-                .any(|word| flag.contains(word))
-            && !value.contains('@')
+        runbook_etcd::redaction::is_public(flag, value) && !flag.ends_with("token")
     };
     let public = settings
         .filter(|(flag, setting)| is_public(flag, &setting.value))

@@ -1,11 +1,14 @@
 //! The checks around every stop and start of a member. They follow from a plan's actions, so no
 //! runbook can leave them out.
 
+use runbook_etcd::redaction::is_public;
+
 use super::{Hazard, Installation, Runtime};
 use crate::action::{Action, ServiceState};
 use crate::effects;
 use crate::facts::HostFacts;
 use crate::host::{HostName, MemberSpec};
+use crate::patch::CHANGED_HELP;
 use crate::plan::{Change, Plan, PlannedAction};
 use crate::version::Version;
 use crate::view::View;
@@ -60,6 +63,17 @@ fn hazards_of_action(
     facts: &HostFacts,
     planned: &PlannedAction,
 ) -> Vec<Hazard> {
+    // Otherwise the edit would fail only after the member has stopped.
+    if let Some((path, patch)) = planned.action.patch()
+        && let Some(digest) = facts.files.get(path).and_then(|file| file.sha256.as_ref())
+        && patch.conflicts_with(digest)
+    {
+        return vec![Hazard {
+            host: host.clone(),
+            what: format!("{} has changed since the plan was made", file_name(path)),
+            help: CHANGED_HELP.to_owned(),
+        }];
+    }
     let member = view.specs.get(host);
     let reboot = member.filter(|_| planned.action.is_reboot() && planned.may_change());
     let reboot = reboot.map(|spec| (spec.unit.as_str(), ServiceState::Restarted));
@@ -156,6 +170,8 @@ impl PlannedStart {
             file.is_some_and(|file| self.files.iter().any(|written| written == file))
                 && !flag.starts_with("initial-")
                 && is_literal(&setting.value)
+                && is_public(flag, &setting.value)
+                && actual.is_none_or(|actual| is_public(flag, actual))
                 && actual.is_none_or(|actual| is_literal(actual) && actual != setting.value)
         })?;
         let actual = match running.get(flag) {

@@ -86,6 +86,7 @@ fn plan_on(
     match plan {
         Ok((mut plan, has_paced)) if problems.is_empty() => {
             crate::restore_once::connect(&mut plan);
+            crate::patches::add_other_bases(&mut plan, observed);
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, prepared.request.now);
             plan.version = plan_version(&plan);

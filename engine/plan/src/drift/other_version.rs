@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use runbook_model::action::{Action, FileContent};
 use runbook_model::plan::{Change, Plan, PlanItem, PlannedGuard};
 use runbook_model::saved_plan::{Facts, Properties, Resources};
 
@@ -70,6 +71,17 @@ fn without_unread(facts: &Facts, other: &Facts) -> Facts {
     facts
 }
 
+/// Earlier versions have a file's whole text where this one has a patch, so their results are compared.
+fn with_digest(mut action: Action) -> Action {
+    if let Action::WriteFile { content, .. } = &mut action
+        && !matches!(content, FileContent::Secret(_))
+        && let Some(digest) = content.facts().sha256
+    {
+        *content = FileContent::Text(digest);
+    }
+    action
+}
+
 /// The actions that do something. Steps without any don't count, so adding one moves no other.
 fn changes(plan: &Plan) -> BTreeMap<DriftLocation, Resources> {
     let mut all: BTreeMap<DriftLocation, Resources> = BTreeMap::new();
@@ -93,7 +105,11 @@ fn changes(plan: &Plan) -> BTreeMap<DriftLocation, Resources> {
             for (index, planned) in actions.enumerate() {
                 let name = format!("change {number}.{}", index + 1);
                 let location = DriftLocation::Host(work.host.clone());
-                add(location, name, flatten(&disconnected(&planned.action)));
+                add(
+                    location,
+                    name,
+                    flatten(&with_digest(disconnected(&planned.action))),
+                );
                 is_counted = true;
             }
         }

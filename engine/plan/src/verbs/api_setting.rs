@@ -4,14 +4,15 @@ use runbook_etcd::{Format, SettingsFile};
 use runbook_model::action::ServiceState;
 use runbook_model::effects;
 use runbook_model::facts::{HostFacts, ProbeRequest};
+use runbook_model::plan::Change;
 use runbook_model::view::{Needs, View};
 
 use super::file::with_reload;
-use super::member::settings::{check_secrets, needs_restart};
+use super::member::settings::needs_restart;
 use super::runtime::{self, Service};
 use super::{VerbContext, Work, refuse, with_content};
 use crate::error::PlanResult;
-use crate::host_files;
+use crate::{host_files, shown_files};
 
 pub(super) const API_SERVER: &str = "kube-apiserver";
 
@@ -90,7 +91,6 @@ pub(super) fn work(context: &VerbContext<'_>, flag: &str, value: Option<&str>) -
             "change the file with `line` or `template`",
         )
     })?;
-    check_secrets(context, &new)?;
     let (mut facts, mut work) = (context.facts.clone(), Work::default());
     if new.format == Format::Manifest && new != old {
         // Stopping the pod first makes the run wait for the new process, and not for the old one.
@@ -103,10 +103,14 @@ pub(super) fn work(context: &VerbContext<'_>, flag: &str, value: Option<&str>) -
             work.actions.push(stop);
         }
     }
-    let path = command_file(&facts).unwrap_or(old).path;
-    work.actions.extend(with_reload(
-        &path,
-        host_files::edit_file(&facts, &path, new.text),
-    ));
+    let path = command_file(&facts).map_or(old.path, |moved| moved.path);
+    let mut edit = host_files::edit_file(&facts, &path, new.text.clone());
+    if let Change::Changes {
+        diff: Some(diff), ..
+    } = &mut edit.change
+    {
+        *diff = shown_files::patch_diff(&path, &old.text, &new.text, Some(flag));
+    }
+    work.actions.extend(with_reload(&path, edit));
     Ok(work)
 }

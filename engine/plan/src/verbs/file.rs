@@ -15,7 +15,7 @@ use super::{
 };
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::request::FileDigest;
-use crate::{host_files, paths, template};
+use crate::{host_files, paths, shown_files, template};
 
 /// Where systemd looks for units.
 const UNIT_DIRS: &[&str] = &[
@@ -418,7 +418,7 @@ pub(super) fn absent(context: &VerbContext<'_>) -> PlanResult<Work> {
             .unwrap_or_else(|| units::bytes(found.size));
         Change::Changes {
             summary: format!("{before} -> absent"),
-            diff: host_files::public_diff(&path, &found, ""),
+            diff: shown_files::line_diff(&path, &found, "", None),
         }
     };
     let removal = ActionDraft {

@@ -7,7 +7,7 @@ use runbook_model::plan::Change;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, file, refuse, unchanged};
 use crate::error::{PlanResult, quoted};
-use crate::{host_files, paths};
+use crate::{host_files, paths, shown_files};
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     check(call)?;
@@ -84,7 +84,7 @@ pub(super) fn set(
                 Some(1) => "one line removed".to_owned(),
                 Some(count) => format!("{count} lines removed"),
             },
-            diff: host_files::public_diff(path, &found, &new),
+            diff: shown_files::line_diff(path, &found, &new, line.as_deref()),
         },
     };
     let mut work = Work::default();

@@ -6,14 +6,16 @@ use std::net::IpAddr;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_etcd::{NextStart, Settings, flags, spelling, variable_of};
 use runbook_inventory::{Inventory, Overrides};
-use runbook_model::action::Action;
+use runbook_model::action::{Action, FileContent};
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::{FileKind, HostFacts, Launcher, ServiceFacts};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::plan::Plan;
+use runbook_model::installation::hazards_of_work;
+use runbook_model::plan::{Plan, PlanItem};
+use runbook_model::saved_plan::Facts;
 use runbook_model::version::Version;
 use runbook_model::view::{Needs, View};
-use runbook_plan::Request;
+use runbook_plan::{Request, detect_drift_across_versions};
 
 use crate::certificates::issue_certificates;
 use crate::other_tools::{Tool, file, hosts, installed_by, kubeadm, kubespray};
@@ -372,6 +374,96 @@ fn a_next_start_that_is_unknown_is_refused() {
         let why = Run::new(runbook, kubeadm).plan(copied).unwrap_err();
         assert!(why.contains("also in /m/etcd.yaml.bak"), "{why}");
     }
+}
+
+const MARKER: &str = "canary5d1";
+
+fn plant_markers(view: &mut View) {
+    on_all(view, |facts, _| {
+        for flag in ["site", "root-password", "discovery-token"] {
+            set(facts, flag, Some(MARKER));
+        }
+    });
+}
+
+#[test]
+fn secrets_stay_in_their_files_and_out_of_plans() {
+    for tool in [kubespray as Tool, kubeadm, own] {
+        for runbook in ["set-quota", "restore", "replace", "scale-up", "convert"] {
+            let mut run = Run::new(runbook, tool);
+            run.variables = "etcd_quota_bytes=4GiB\n";
+            let plan = run.plan(plant_markers).unwrap();
+            let stored = serde_json::to_string_pretty(&plan).unwrap();
+            assert_eq!(
+                stored.lines().find(|line| line.contains(MARKER)),
+                None,
+                "{runbook}"
+            );
+            if !["scale-up", "convert"].contains(&runbook) {
+                assert_eq!(
+                    written(&plan, "etcd3").unwrap().get("site"),
+                    Some(MARKER),
+                    "{runbook}"
+                );
+                assert_eq!(plan.version, 4, "{runbook}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_plan_names_the_variables_that_a_new_member_does_not_get() {
+    let plan = Run::new("scale-up", kubespray).plan(plant_markers).unwrap();
+    assert_eq!(written(&plan, "etcd4").unwrap().get("site"), None);
+    let warnings = plan.warnings.join("\n");
+    assert!(warnings.contains("doesn't get ETCD_SITE"), "{warnings}");
+}
+
+#[test]
+fn a_patch_is_the_same_change_as_the_whole_text_of_an_earlier_release() {
+    let mut run = Run::new("set-quota", kubespray);
+    run.variables = "etcd_quota_bytes=4GiB\n";
+    let now = run.plan(plant_markers).unwrap();
+    for more in ["", "A=1"] {
+        let mut earlier = now.clone();
+        for item in &mut earlier.items {
+            let PlanItem::Step(step) = item else { continue };
+            for planned in step.work.iter_mut().flat_map(|work| &mut work.actions) {
+                if let Action::WriteFile { content, .. } = &mut planned.action {
+                    let text = content.text().unwrap().to_owned() + more;
+                    *content = FileContent::Edited { text };
+                }
+            }
+        }
+        let facts = Facts::default();
+        let drift = detect_drift_across_versions((&facts, &earlier), (&facts, &now));
+        assert_eq!(drift.is_empty(), more.is_empty(), "{drift:?}");
+    }
+}
+
+#[test]
+fn a_pod_is_not_stopped_for_an_edit_that_no_longer_fits() {
+    let mut run = Run::new("set-quota", kubeadm);
+    run.variables = "etcd_quota_bytes=4GiB\n";
+    let seen = std::cell::RefCell::new(View::default());
+    let plan = run.plan(|view| drop(seen.replace(view.clone()))).unwrap();
+    let stored: Plan = serde_json::from_value(serde_json::to_value(plan).unwrap()).unwrap();
+    let mut work = stored.steps().flat_map(|step| &step.work);
+    let work = work
+        .find(|work| work.actions.iter().any(|a| a.action.patch().is_some()))
+        .unwrap();
+    let view = seen.into_inner();
+    let mut facts = view.facts(&work.host).unwrap().clone();
+    assert_eq!(
+        hazards_of_work(&view, &work.host, facts.clone(), &work.actions),
+        []
+    );
+    set(&mut facts, "site", Some("new"));
+    let hazards = hazards_of_work(&view, &work.host, facts, &work.actions);
+    assert_eq!(
+        hazards[0].what,
+        "etcd.yaml has changed since the plan was made"
+    );
 }
 
 #[test]

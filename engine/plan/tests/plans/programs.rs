@@ -255,12 +255,11 @@ fn old_pods(needs: &Needs) -> View {
             .image
             .replace("registry.k8s.io/etcd:3.5.16-0".to_owned())
             .unwrap();
-        for text in facts
-            .files
-            .values_mut()
-            .filter_map(|file| file.content.as_mut())
-        {
-            *text = text.replace(&old, "registry.k8s.io/etcd:3.5.16-0");
+        for file in facts.files.values_mut() {
+            if let Some(text) = &mut file.content {
+                *text = text.replace(&old, "registry.k8s.io/etcd:3.5.16-0");
+                file.sha256 = Some(runbook_model::facts::sha256(text.as_bytes()));
+            }
         }
     }
     view

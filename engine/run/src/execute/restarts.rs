@@ -1,6 +1,6 @@
 //! Checks a member right before it stops, and again once it has started.
 
-use runbook_model::facts::{ProbeRequest, ServiceQuery};
+use runbook_model::facts::{FileQuery, ProbeRequest, ServiceQuery};
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe};
 use runbook_model::host::{HostName, ServiceManager};
 use runbook_model::installation::{Hazard, PlannedStart, hazards_of_work, stops_service};
@@ -37,7 +37,14 @@ impl<W: World> Executor<W> {
                 manager: ServiceManager::Systemd,
                 run_dir: None,
             });
+            // A stored patch only shows the new settings together with its file.
+            let patched = work.actions.iter().filter_map(|a| a.action.patch());
+            let files = patched.map(|(path, _)| FileQuery {
+                path: path.to_owned(),
+                content_limit: runbook_model::patch::SIZE_LIMIT,
+            });
             request.merge(&ProbeRequest {
+                files: files.collect(),
                 services: pods.collect(),
                 ..ProbeRequest::default()
             });

@@ -1,6 +1,7 @@
 //! The end of the log of a pod's etcd.
 
 use jiff::Timestamp;
+use runbook_etcd::redaction::LogFilter;
 use runbook_model::diagnosis::log_patterns;
 use runbook_model::facts::{LogFacts, LogLine, Speaker};
 use runbook_model::pod::PodFacts;
@@ -36,13 +37,15 @@ impl Pod {
                 .unwrap_or_default()
                 + &text;
         }
-        Ok(parse(&text, Timestamp::now(), facts.etcd.pid))
+        let mut filter = LogFilter::default();
+        filter.learn_settings(&facts.etcd.settings);
+        Ok(parse(&text, Timestamp::now(), facts.etcd.pid, &filter))
     }
 }
 
-fn parse(text: &str, now: Timestamp, pid: u32) -> LogFacts {
+fn parse(text: &str, now: Timestamp, pid: u32, filter: &LogFilter) -> LogFacts {
     let mut log = LogFacts::default();
-    // etcd logs each `ETCD_*` variable with its value, and a value may be a password.
+    // The filter can't know the values that a pod gets from Secrets, so these lines are left out.
     let is_public =
         |line: &&str| !line.contains("environment variable") && !line.contains("PASSWORD");
     for line in text.lines().filter(is_public) {
@@ -57,7 +60,7 @@ fn parse(text: &str, now: Timestamp, pid: u32) -> LogFacts {
         } else if WITH_LEADER.iter().any(|text| said.contains(text)) {
             log.leaderless.clear();
         }
-        let text = escape_line(said.as_bytes());
+        let text = escape_line(filter.redact(said).as_bytes());
         if log_patterns().any(|pattern| said.contains(pattern)) {
             log.notable.push(text.clone());
         }
@@ -82,7 +85,7 @@ mod tests {
     fn leaves_out_the_variables_that_etcd_logs() {
         let text = r#"2026-01-01T00:00:00Z {"msg":"unrecognized environment variable","environment-variable":"ETCD_PASS=hunter2"}
 2026-01-01T00:00:01Z panic: failed to open database"#;
-        let log = parse(text, Timestamp::UNIX_EPOCH, 0);
+        let log = parse(text, Timestamp::UNIX_EPOCH, 0, &LogFilter::default());
         assert_eq!(log.tail, ["panic: failed to open database"]);
         assert_eq!(log.notable, log.tail);
     }

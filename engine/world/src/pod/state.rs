@@ -1,6 +1,7 @@
 //! What a pod's status says about the container that runs etcd.
 
 use jiff::Timestamp;
+use runbook_etcd::redaction::LogFilter;
 use runbook_model::pod::{ContainerExit, PodFacts};
 use serde_json::Value;
 
@@ -48,7 +49,9 @@ pub(super) fn read(object: &Value, container: &str) -> PodFacts {
 }
 
 fn shown(value: &Value) -> String {
-    truncate(&escape_line(text(value).as_bytes()), 400)
+    // The message of a container that has ended may be the end of its log.
+    let redacted = LogFilter::default().redact(text(value));
+    truncate(&escape_line(redacted.as_bytes()), 400)
 }
 
 fn seconds(time: &Value) -> Option<i64> {

@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 
 use super::container::{self, CONTAINER, ENGINE, tool_word};
 use super::names::{BadValue, check_name, normalize_path, path_component, sysctl_path};
+use super::patch;
 use super::rehearse::rehearse;
 use crate::quote::{script_with, words};
 
@@ -41,6 +42,14 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
         | Action::InstallArchive { .. }
         | Action::Sysctl { .. }
         | Action::DaemonReload => (vec![FILES, SYSTEM], compile_system_action(action)?),
+        Action::WriteFile {
+            path,
+            content: FileContent::Patched(edit),
+            access,
+        } => (
+            vec![FILES, LINE, patch::PATCH],
+            patch::compile(path, edit, access)?,
+        ),
         Action::Directory { .. }
         | Action::WriteFile { .. }
         | Action::CopyFile { .. }

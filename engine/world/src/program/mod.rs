@@ -26,6 +26,7 @@ mod link;
 mod lock;
 mod names;
 mod order;
+mod patch;
 mod probe;
 mod rehearse;
 

@@ -25,9 +25,10 @@ impl World for RealWorld {
     async fn apply(
         &self,
         host: &HostName,
-        order: Order,
+        mut order: Order,
         progress: UnboundedSender<Progress>,
     ) -> Result<Vec<Outcome>, HostError> {
+        self.fill_in_copies(&mut order.actions).await;
         if let Err((at, error)) = program::check(&order.actions) {
             let mut outcomes = vec![Outcome::NotStarted; order.actions.len()];
             outcomes[at] = Outcome::Failed {

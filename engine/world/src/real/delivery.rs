@@ -47,7 +47,7 @@ impl OrderExecutor<'_> {
         nonce: &str,
     ) -> Result<Vec<Outcome>, HostError> {
         let link = self.world.state.link(self.host)?;
-        let mut collector = ReceiptCollector::new(self.progress);
+        let mut collector = self.collector().await;
         let mut reconnect = Reconnect::new(self);
         // The host ends a detached program at its deadline and reports that. An upload ends with
         // its sender.

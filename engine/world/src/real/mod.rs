@@ -25,6 +25,7 @@
 mod apply;
 mod client_certificate;
 mod control_host;
+mod copied_files;
 mod cut_snapshots;
 mod delivery;
 mod disk;

@@ -324,6 +324,8 @@ impl RealWorld {
             if answers.is_complete() {
                 drop(frames);
                 link.release(channel);
+                let mut filters = self.state.log_filters.lock().await;
+                answers.redact_logs(filters.entry(host.clone()).or_default());
                 return Ok(answers.finish(began_ms, clock_ms));
             }
         }

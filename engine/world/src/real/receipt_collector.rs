@@ -2,13 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use runbook_etcd::redaction::LogFilter;
+use runbook_model::action::Action;
 use runbook_run::world::Progress;
 use tokio::sync::mpsc::UnboundedSender;
 
+use super::apply::OrderExecutor;
 use super::receipt::HostReceipt;
 
 /// Longer lines of output are cut.
 const LINE_LIMIT: usize = 1024;
+/// Longer lines of a log are cut before they are filtered.
+const LOG_LINE_LIMIT: usize = 64 * 1024;
 
 pub(super) struct ReceiptCollector<'a> {
     pub receipt: HostReceipt,
@@ -24,10 +29,29 @@ pub(super) struct ReceiptCollector<'a> {
     /// Lines that were reported.
     reported: usize,
     has_warned: bool,
+    actions: &'a [Action],
+    filter: LogFilter,
+    /// Whether the current action may quote the host's logs. A runbook's own programs print what
+    /// their author wants.
+    is_filtered: bool,
+    /// The filter needs whole lines: a line that was cut may lack the name before a secret.
+    unfiltered: Vec<u8>,
+}
+
+impl OrderExecutor<'_> {
+    pub(super) async fn collector(&self) -> ReceiptCollector<'_> {
+        let filters = self.world.state.log_filters.lock().await;
+        let filter = filters.get(self.host).cloned().unwrap_or_default();
+        ReceiptCollector::new(self.progress, &self.order.actions, filter)
+    }
 }
 
 impl<'a> ReceiptCollector<'a> {
-    pub fn new(progress: &'a UnboundedSender<Progress>) -> Self {
+    fn new(
+        progress: &'a UnboundedSender<Progress>,
+        actions: &'a [Action],
+        filter: LogFilter,
+    ) -> Self {
         Self {
             receipt: HostReceipt::default(),
             has_answered: false,
@@ -37,10 +61,15 @@ impl<'a> ReceiptCollector<'a> {
             line_number: 0,
             reported: 0,
             has_warned: false,
+            actions,
+            filter,
+            is_filtered: false,
+            unfiltered: Vec::new(),
         }
     }
 
     pub fn head(&mut self, head: &[String]) {
+        self.filter_line();
         self.flush();
         if head == ["stale-trial"] {
             if !std::mem::replace(&mut self.has_warned, true) {
@@ -52,14 +81,40 @@ impl<'a> ReceiptCollector<'a> {
         if matches!(head.first().map(String::as_str), Some("live" | "receipt")) {
             self.line_number = 0;
         }
-        if let Some(action) = self.receipt.head(head)
-            && self.started.insert(action)
-        {
-            let _ = self.progress.send(Progress::Started(action));
+        if let Some(action) = self.receipt.head(head) {
+            self.is_filtered = !matches!(self.actions.get(action), Some(Action::Shell { .. }));
+            if self.started.insert(action) {
+                let _ = self.progress.send(Progress::Started(action));
+            }
         }
     }
 
     pub fn data(&mut self, data: &[u8]) {
+        if !self.is_filtered || !self.receipt.is_in_output() {
+            return self.accept(data);
+        }
+        for byte in data {
+            if *byte == b'\n' {
+                self.filter_line();
+                self.accept(b"\n");
+            } else if self.unfiltered.len() < LOG_LINE_LIMIT {
+                self.unfiltered.push(*byte);
+            }
+        }
+    }
+
+    fn filter_line(&mut self) {
+        let line = std::mem::take(&mut self.unfiltered);
+        if !line.is_empty() {
+            self.accept(
+                self.filter
+                    .redact(&String::from_utf8_lossy(&line))
+                    .as_bytes(),
+            );
+        }
+    }
+
+    fn accept(&mut self, data: &[u8]) {
         self.receipt.data(data);
         if !self.receipt.is_in_output() {
             return;
@@ -93,11 +148,25 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn masks_a_variable_that_arrives_in_parts() {
+        let (sender, mut receiver) = unbounded_channel();
+        let mut collector =
+            ReceiptCollector::new(&sender, &[Action::DaemonReload], LogFilter::default());
+        collector.head(&["begin", "0"].map(str::to_owned));
+        collector.data(b"unknown ETCD_SITE=");
+        collector.data(b"tiger");
+        collector.head(&["end", "0", "1"].map(str::to_owned));
+        let live: Vec<_> = std::iter::from_fn(|| receiver.try_recv().ok()).collect();
+        let all = format!("{live:?} {:?}", collector.receipt.outcomes(0..1, ""));
+        assert_eq!(all.matches("ETCD_SITE=********\"").count(), 2, "{all}");
+    }
+
     /// The program can end before its last lines were sent.
     #[test]
     fn reports_each_line_once() {
         let (sender, mut receiver) = unbounded_channel();
-        let mut collector = ReceiptCollector::new(&sender);
+        let mut collector = ReceiptCollector::new(&sender, &[], LogFilter::default());
         let frames = [
             ("live", ""),
             ("begin 0", "one\ntw"),

@@ -11,7 +11,6 @@ use tokio::time::timeout;
 use super::apply::OrderExecutor;
 use super::delivery::DeliveryResult;
 use super::receipt::{HostReceipt, ReceiptStatus};
-use super::receipt_collector::ReceiptCollector;
 use crate::program::{self, OrderPart, ProgramContext, RebootMode};
 use crate::quote::NulByte;
 use crate::transport::LinkError;
@@ -126,7 +125,7 @@ impl OrderExecutor<'_> {
                 Err(LinkError::NotSent(error)) => return Err(error),
                 Err(LinkError::Lost(detail)) => return Err(garbled(detail)),
             };
-            let mut collector = ReceiptCollector::new(self.progress);
+            let mut collector = self.collector().await;
             match self.follow(&link, channel, &nonce, &mut collector).await {
                 DeliveryResult::Complete => Ok(collector.receipt),
                 DeliveryResult::NotStarted(error) => Err(error),

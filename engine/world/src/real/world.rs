@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use runbook_backups::TemporaryFile;
+use runbook_etcd::redaction::LogFilter;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::pod::KubectlFault;
@@ -46,6 +47,8 @@ pub(super) struct RealWorldState {
     pub snapshots: UnpackedSnapshots,
     pub packed_files: super::packed_blocks::PackedFiles,
     pub seen_members: SeenMembers,
+    /// What probes have found in each host's environments.
+    pub log_filters: Mutex<BTreeMap<HostName, LogFilter>>,
     pub reports: super::reports::Reports,
     /// The values of the runbook's `secret` parameters.
     pub hidden: std::sync::Mutex<Vec<SecretText>>,
@@ -128,6 +131,7 @@ impl RealWorld {
             reading_certificate: Mutex::default(),
             snapshots: UnpackedSnapshots::default(),
             packed_files: Default::default(),
+            log_filters: Mutex::default(),
             seen_members: SeenMembers::default(),
             reports: Default::default(),
             hidden: Default::default(),

@@ -1,11 +1,13 @@
 //! `configure member state converted`: a member that another tool installed gets runbook's unit, and all
 //! its settings in one environment file.
 
-use runbook_etcd::{CONFIG_FILE, Format, SettingsFile};
+use runbook_etcd::redaction::is_public;
+use runbook_etcd::{CONFIG_FILE, Format, SettingsFile, variable_of};
 use runbook_model::facts::{FileKind, HostFacts};
 use runbook_model::host::MemberSpec;
 
-use super::settings::{TheirFiles, check_secrets, settings_error};
+use super::inherited::not_copied;
+use super::settings::{TheirFiles, settings_error};
 use crate::error::PlanResult;
 use crate::template::{self, UNIT_TEMPLATE};
 use crate::verbs::file::{keep_copy, with_reload};
@@ -39,7 +41,8 @@ pub(super) fn convert(
     let text = text.unwrap_or_else(|| format!("# Settings of etcd member {}\n", spec.name));
     let mut file = SettingsFile::new(&spec.config, Format::Environment, &text);
     let settings = next_start.settings.iter();
-    let settings = settings.filter(|(flag, _)| *flag != CONFIG_FILE);
+    let settings =
+        settings.filter(|(flag, setting)| *flag != CONFIG_FILE && is_public(flag, &setting.value));
     let settings = settings.map(|(flag, setting)| (flag.to_owned(), setting.value.clone()));
     for (flag, value) in settings.chain(wanted) {
         let set = || match file.settings()?.get(&flag) == Some(&value) {
@@ -48,9 +51,16 @@ pub(super) fn convert(
         };
         file = set().map_err(|why| error(why.to_string()))?;
     }
-    check_secrets(context, &file)?;
 
     let mut work = Work::default();
+    let all = next_start.settings.iter();
+    let all = all.map(|(flag, setting)| (variable_of(flag), setting.value.clone()));
+    work.notes.extend(not_copied(all, &file.text).map(|names| {
+        format!(
+            "{} doesn't get {names}, which may be secret: add by hand what etcd needs",
+            file.path
+        )
+    }));
     let facts = context.facts;
     work.actions.extend(host_files::create_missing_directory(
         facts,

@@ -1,6 +1,9 @@
 //! The settings that a member with runbook's own file gets from the other members.
 
-use runbook_etcd::{FlagClass, spelling, variable_of};
+use std::collections::BTreeSet;
+
+use runbook_etcd::redaction::is_public_variable;
+use runbook_etcd::{FlagClass, environment_file, spelling, variable_of};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::{SettingsOwner, next_settings};
 
@@ -17,6 +20,37 @@ pub(super) fn settings(
     spec: &MemberSpec,
     from_own: bool,
 ) -> Vec<(String, String)> {
+    let mut all = shared(context, spec, from_own);
+    all.retain(|(name, value)| is_public_variable(name, value));
+    all
+}
+
+/// Names the variables that a new member's file, `text`, lacks because they may be secrets.
+pub(super) fn note(context: &VerbContext<'_>, spec: &MemberSpec, text: &str) -> Option<String> {
+    let all = shared(context, spec, true).into_iter();
+    let names = not_copied(all, text).filter(|_| has_no_data(context, spec))?;
+    Some(format!(
+        "a new member doesn't get {names} from the others, because an unknown variable may hold a secret: \
+         set what it needs in `etcd_extra`"
+    ))
+}
+
+/// The names of the variables that aren't public and that `text` lacks, if there are any.
+pub(super) fn not_copied(
+    variables: impl Iterator<Item = (String, String)>,
+    text: &str,
+) -> Option<String> {
+    let names: BTreeSet<_> = variables
+        .filter(|(name, value)| !is_public_variable(name, value))
+        .filter(|(name, _)| environment_file::variables(text).all(|set| set.name != name))
+        .map(|(name, _)| name)
+        .collect();
+    names
+        .into_iter()
+        .reduce(|all, name| format!("{all}, {name}"))
+}
+
+fn shared(context: &VerbContext<'_>, spec: &MemberSpec, from_own: bool) -> Vec<(String, String)> {
     let from_own = from_own && has_no_data(context, spec) && spec.keeps_extra_settings();
     let others = context.call.run.members.iter().filter(|other| {
         !SettingsOwner::of(other).is_ours() || from_own && other.keeps_extra_settings()

@@ -1,6 +1,8 @@
 //! runbook's own environment file, which `configure member` writes from a template.
 
+use runbook_etcd::redaction::is_public_variable;
 use runbook_etcd::{Settings, environment_file, flag_of, spelling, variable_of};
+use runbook_model::action::FileContent;
 use runbook_model::facts::FileKind;
 use runbook_model::guard::{self, Guard, ReplacedFile};
 use runbook_model::host::MemberSpec;
@@ -16,7 +18,7 @@ use crate::rehearse::restores_data;
 use crate::template::{self, CONFIG_TEMPLATE};
 use crate::verbs::file::{keep_copy, write_file};
 use crate::verbs::{ActionDraft, VerbContext, Work, cluster, runtime};
-use crate::{host_files, member, paths};
+use crate::{host_files, member, patches, paths};
 
 const TOKEN: &str = "initial-cluster-token";
 
@@ -58,12 +60,7 @@ pub(super) fn write(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -
         .insert("token".to_owned(), Json::from(token));
 
     let content = template::render(CONFIG_TEMPLATE, text, call.host.as_str(), &template_context)?;
-    let mut written = write_file(
-        context,
-        &spec.config,
-        content.clone().into(),
-        host_files::root_access(0o644),
-    )?;
+    let mut written = write_text(context, spec, content.clone())?;
     if let Some(guard) = lost_edits(context, spec, &content) {
         written.requires.push(guard);
         let copy = call
@@ -87,7 +84,35 @@ pub(super) fn write(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -
     }
     let note = restart_note(context, spec, &written.actions, &content);
     written.notes.extend(note);
+    written
+        .notes
+        .extend(inherited::note(context, spec, &content));
     Ok(written)
+}
+
+fn write_text(context: &VerbContext<'_>, spec: &MemberSpec, text: String) -> PlanResult<Work> {
+    let content = content(context, spec, text);
+    let access = match (&content, context.facts.files.get(&spec.config)) {
+        // Whoever added a secret may also have restricted who reads the file.
+        (FileContent::Patched(_), Some(found)) => found.access(),
+        _ => host_files::root_access(0o644),
+    };
+    write_file(context, &spec.config, content, access)
+}
+
+/// The file's new text. It becomes a patch if it keeps a value that must stay on the host.
+pub(super) fn content(context: &VerbContext<'_>, spec: &MemberSpec, text: String) -> FileContent {
+    let keeps_secret = further_variables(context, spec).iter().any(|found| {
+        let (name, value) = found;
+        !is_public_variable(name, value)
+            && !spec.extra.contains(found)
+            && environment_file::variables(&text).any(|new| new.value == *value)
+    });
+    let found = context.facts.files.get(&spec.config);
+    match found.and_then(|file| file.content.as_deref()) {
+        Some(old) if keeps_secret => patches::edit(old, text, true),
+        _ => text.into(),
+    }
 }
 
 /// The variables in the member's file that neither the template nor [`extra_settings`] adds.

@@ -11,13 +11,11 @@ use runbook_model::installation::Installation;
 use runbook_model::version::Version;
 
 use super::configure::member_version;
+use super::own_file;
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::host_files;
 use crate::verbs::file::with_reload;
 use crate::verbs::{VerbContext, Work, refuse, runtime, with_content};
-
-/// Words in names of settings whose values are secrets. A plan would show the whole file.
-const SECRET_WORDS: [&str; 3] = ["password", "passwd", "secret"];
 
 /// How another tool installed a member, with the texts of its files by path.
 pub(in crate::verbs) struct TheirFiles {
@@ -111,13 +109,12 @@ pub(super) fn apply(
         let edited = value.map_or_else(|| file.remove(&flag), |value| file.set(&flag, &value));
         file = edited.map_err(|why| settings_error(context, why.to_string()))?;
     }
-    check_secrets(context, &file)?;
     // A file that someone has edited must not pass for runbook's own afterwards.
     let draft = match found.ours && !found.edited {
         true => host_files::write_file(
             context.facts,
             &spec.config,
-            file.text.into(),
+            own_file::content(context, spec, file.text),
             found.access(),
         ),
         false => host_files::edit_file(context.facts, &spec.config, file.text),
@@ -202,28 +199,12 @@ pub(in crate::verbs) fn edit(
         work.actions.push(stop);
     }
     for file in changed {
-        check_secrets(context, &file)?;
         let SettingsFile { path, text, .. } = file;
         let place = runtime::place(&Installation::new(spec, &facts, context.view), &path);
         let edit = host_files::edit_file(&facts, &place, text);
         work.actions.extend(with_reload(&path, edit));
     }
     Ok(work)
-}
-
-/// Refuses a file with a secret, which the plan would show.
-pub(in crate::verbs) fn check_secrets(
-    context: &VerbContext<'_>,
-    file: &SettingsFile,
-) -> PlanResult<()> {
-    let Some(line) = secret_line(&file.text) else {
-        return Ok(());
-    };
-    let why = format!(
-        "{}:{line} has a secret, which the plan would show: change the file by hand",
-        file.path
-    );
-    Err(settings_error(context, why).into())
 }
 
 /// The settings that a version knows by other names: the old names, and the new settings.
@@ -240,18 +221,4 @@ fn respelled(settings: &Settings, version: Version) -> (Vec<String>, Vec<(String
     };
     let old = names(&now, &then).into_iter().map(|(flag, _)| flag);
     (old.collect(), names(&then, &now))
-}
-
-/// The first line that sets a secret.
-fn secret_line(text: &str) -> Option<usize> {
-    let is_secret = |line: &str| {
-        if line.trim_start().starts_with('#') {
-            return false;
-        }
-        let name = line.split(['=', ':']).next().unwrap_or_default();
-        let name = name.to_lowercase().replace('_', "-");
-        SECRET_WORDS.iter().any(|word| name.contains(word))
-    };
-    let at = text.lines().position(is_secret)?;
-    Some(at + 1)
 }

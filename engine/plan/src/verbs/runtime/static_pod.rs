@@ -19,9 +19,9 @@ use super::LaterTool;
 use super::wait_s;
 use crate::error::{PlanResult, quoted};
 use crate::verbs::member::configure::CERTIFICATES;
-use crate::verbs::member::settings::{TheirFiles, check_secrets, edit, settings_error};
+use crate::verbs::member::settings::{TheirFiles, edit, settings_error};
 use crate::verbs::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
-use crate::{host_files, paths};
+use crate::{host_files, patches, paths};
 
 /// Pulls an image before the pod stops, so that the member isn't down for longer than necessary.
 const PULL_IMAGE: &str = r#"if command -v crictl >/dev/null; then exec crictl pull "$IMAGE"; fi
@@ -212,7 +212,7 @@ pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -
             "set `etcd_address` for that host",
         );
     }
-    check_secrets(context, &manifest)?;
+    let original = manifest.clone();
     let (manifest, pod) = adapt(&manifest, other, spec).map_err(|why| {
         error(format!(
             "the manifest of `{}` can't be copied: {why}",
@@ -233,7 +233,7 @@ pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -
     work.actions.push(host_files::write_file(
         context.facts,
         path,
-        manifest.text.into(),
+        patches::copy(&other.host, &original.path, &original.text, manifest.text),
         access(0o600),
     ));
     Ok(work)

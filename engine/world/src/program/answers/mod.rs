@@ -12,6 +12,7 @@ mod network;
 mod paths;
 mod ports;
 mod programs;
+mod redaction;
 mod services;
 mod static_pods;
 
@@ -19,6 +20,8 @@ pub use logs::is_leaderless;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use runbook_etcd::SettingsFile;
+use runbook_etcd::redaction::LogFilter;
 use runbook_model::facts::{HostFacts, ProbeRequest, ServiceFacts, Tool};
 use runbook_pki::file_not_after;
 
@@ -64,6 +67,7 @@ pub struct ProbeAnswers<'a> {
     /// The host's clock when it answered, in milliseconds since the epoch.
     host_ms: Option<i64>,
     is_complete: bool,
+    log_filter: LogFilter,
 }
 
 impl<'a> ProbeAnswers<'a> {
@@ -86,6 +90,7 @@ impl<'a> ProbeAnswers<'a> {
             manifests: Vec::new(),
             host_ms: None,
             is_complete: false,
+            log_filter: LogFilter::default(),
         }
     }
 
@@ -96,6 +101,7 @@ impl<'a> ProbeAnswers<'a> {
 
     /// Processes a frame. `known_tools` are tools from an earlier probe.
     pub fn read(&mut self, frame: &Frame, known_tools: &KnownTools) {
+        self.note_variables(frame);
         match frame.tag() {
             "clock" => self.host_ms = clock_ms(frame),
             "base" => self.read_base(&frame.text()),

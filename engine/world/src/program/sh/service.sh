@@ -19,7 +19,9 @@ STATE
 # unit_failed UNIT REASON STATUS: ends the action with the output of systemctl and the journal.
 unit_failed() {
   unit_state "$1"
-  systemctl status --no-pager --full --lines=0 -- "$1" 2>&1
+  # The arguments of the unit's commands and processes may have secrets.
+  systemctl status --no-pager --full --lines=0 -- "$1" 2>&1 |
+    sed -E -e '/^ *CGroup:/,$d' -e 's/^( *Process: [0-9]+ [^ ]+) .*( [(]code=)/\1 ...\2/'
   journalctl --unit="$1" --lines=30 --no-pager --output=cat 2>&1
   fail "\`$1\` $2; it is $ACTIVE ($SUB), restarted $RESTARTS times" "$3"
 }

@@ -7,6 +7,7 @@ mod hostile_data;
 mod line;
 mod locks;
 mod orders;
+mod patch;
 mod probe;
 mod receipts;
 mod undo;

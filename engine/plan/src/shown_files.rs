@@ -1,0 +1,148 @@
+//! What a plan shows of the files on hosts.
+
+use std::collections::BTreeSet;
+
+use runbook_etcd::Settings;
+use runbook_etcd::redaction::{configures_service, redact_file};
+use runbook_model::facts::{FileFacts, FileKind};
+use similar::{DiffableStr as _, TextDiff};
+
+/// The diff of a file that is replaced by a text from the runbook.
+pub(crate) fn replacement_diff(path: &str, found: &FileFacts, new: &str) -> String {
+    masked_diff(path, (text(found), &removable_text(found)), (new, new))
+}
+
+/// The diff of an edit, whose result has the file's secrets, too. `flag` is a flag of the API server
+/// to which the runbook gives a value.
+pub(crate) fn patch_diff(path: &str, old: &str, new: &str, flag: Option<&str>) -> String {
+    let old_flag = flag.filter(|flag| flag.starts_with("etcd-"));
+    masked_diff(
+        path,
+        (old, &redact_file(old, old_flag)),
+        (new, &redact_file(new, flag)),
+    )
+}
+
+/// The diff of a file that loses lines, or gains the runbook's `line`. None unless all users of the
+/// host can read the file.
+pub(crate) fn line_diff(
+    path: &str,
+    found: &FileFacts,
+    new: &str,
+    line: Option<&str>,
+) -> Option<String> {
+    if found.kind != FileKind::Absent && (found.content.is_none() || !is_world_readable(found)) {
+        return None;
+    }
+    let redacted = redact_file(new, None);
+    let lines = new
+        .split_inclusive('\n')
+        .zip(redacted.split_inclusive('\n'));
+    let shown: String = lines
+        .map(|(real, masked)| {
+            if real.lines().next() == line {
+                real
+            } else {
+                masked
+            }
+        })
+        .collect();
+    Some(masked_diff(
+        path,
+        (text(found), &removable_text(found)),
+        (new, &shown),
+    ))
+}
+
+/// The lines of a file that `new` lacks.
+pub(crate) fn lost_lines(found: &FileFacts, new: &str) -> Vec<String> {
+    let (kept, shown): (BTreeSet<_>, _) = (new.lines().collect(), removable_text(found));
+    let lines = text(found).lines().zip(shown.lines());
+    let lost = lines.filter(|(line, _)| !line.trim().is_empty() && !kept.contains(line));
+    lost.map(|(_, shown)| shown.to_owned()).collect()
+}
+
+fn text(found: &FileFacts) -> &str {
+    found.content.as_deref().unwrap_or_default()
+}
+
+const fn is_world_readable(found: &FileFacts) -> bool {
+    found.mode & 0o004 != 0
+}
+
+/// A file's lines as they are shown if the run removes them.
+fn removable_text(found: &FileFacts) -> String {
+    let text = text(found);
+    // Of runbook's own files, a member's settings and its manifest take over what hosts had.
+    let is_from_runbook = found.ours
+        && !found.edited
+        && Settings::from_environment_file(text, "").is_empty()
+        && !text.contains("containers");
+    if is_from_runbook || is_world_readable(found) && !configures_service(text) {
+        text.to_owned()
+    } else {
+        redact_file(text, None)
+    }
+}
+
+/// Each side is a real text, which is compared, and a text with as many lines, which is shown.
+fn masked_diff(
+    path: &str,
+    (old, old_shown): (&str, &str),
+    (new, new_shown): (&str, &str),
+) -> String {
+    let (old_lines, new_lines) = (old_shown.tokenize_lines(), new_shown.tokenize_lines());
+    let diff = TextDiff::from_lines(old, new);
+    let mut hunks = String::new();
+    for hunk in diff.unified_diff().iter_hunks() {
+        hunks += &format!("{}\n", hunk.header());
+        for change in hunk.iter_changes() {
+            let line = change.new_index().and_then(|at| new_lines.get(at));
+            let line = line.or_else(|| old_lines.get(change.old_index()?));
+            hunks += &format!("{}{}", change.tag(), line.unwrap_or(&"\n"));
+            if change.missing_newline() {
+                hunks += "\n\\ No newline at end of file\n";
+            }
+        }
+    }
+    if hunks.is_empty() {
+        return hunks;
+    }
+    format!("--- {path} (now)\n+++ {path} (then)\n{hunks}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(text: &str, mode: u32) -> FileFacts {
+        FileFacts {
+            kind: FileKind::File,
+            mode,
+            content: Some(text.to_owned()),
+            ..FileFacts::default()
+        }
+    }
+
+    #[test]
+    fn shows_lost_lines_only_of_ordinary_files_that_everyone_can_read() {
+        for (text, mode, shown) in [
+            ("10.0.0.1 db", 0o644, "10.0.0.1 db"),
+            ("10.0.0.1 db", 0o640, "********"),
+            ("COLOR=tiger", 0o644, "COLOR=********"),
+            ("ETCD_NAME=a", 0o600, "ETCD_NAME=a"),
+        ] {
+            assert_eq!(lost_lines(&file(text, mode), ""), [shown]);
+            assert!(
+                replacement_diff("/f", &file(text, mode), "").contains(&format!("\n-{shown}\n"))
+            );
+        }
+    }
+
+    #[test]
+    fn hides_the_values_around_a_line() {
+        let found = file("a: tiger\nb: 1\n", 0o644);
+        let diff = line_diff("/f", &found, "a: tiger\nb: 2\n", Some("b: 2")).unwrap();
+        assert!(diff.ends_with("@@\n a: ********\n-b: 1\n+b: 2\n"), "{diff}");
+    }
+}
