@@ -20,7 +20,6 @@ pub use logs::is_leaderless;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_etcd::SettingsFile;
 use runbook_etcd::redaction::LogFilter;
 use runbook_model::facts::{HostFacts, ProbeRequest, ServiceFacts, Tool};
 use runbook_pki::file_not_after;
