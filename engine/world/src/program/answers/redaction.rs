@@ -7,12 +7,13 @@ use super::ProbeAnswers;
 use crate::frame::Frame;
 
 /// The frames that may have the variables of a unit, a process, a pod or a container.
-const WITH_VARIABLES: [&str; 8] = [
+const WITH_VARIABLES: [&str; 9] = [
     "contents",
     "settings-file",
     "units",
     "etcd",
     "static-pod",
+    "moved-manifest",
     "containers",
     "container-unit",
     "referenced",
