@@ -72,6 +72,7 @@ fn hazards_of_action(
             host: host.clone(),
             what: format!("{} has changed since the plan was made", file_name(path)),
             help: CHANGED_HELP.to_owned(),
+            command: None,
         }];
     }
     let member = view.specs.get(host);

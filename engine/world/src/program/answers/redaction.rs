@@ -14,6 +14,7 @@ const WITH_VARIABLES: [&str; 9] = [
     "etcd",
     "static-pod",
     "moved-manifest",
+    "moved-manifest",
     "containers",
     "container-unit",
     "referenced",
