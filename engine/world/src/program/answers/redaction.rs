@@ -14,7 +14,6 @@ const WITH_VARIABLES: [&str; 9] = [
     "etcd",
     "static-pod",
     "moved-manifest",
-    "moved-manifest",
     "containers",
     "container-unit",
     "referenced",
