@@ -52,7 +52,8 @@ fn counts_what_a_restore_loses_and_reports_its_outage() {
     ]);
     cluster.etcdctl(&["endpoint", "health", "--cluster"]);
     run(&cluster, "exec backup -i 3.inv");
-    put("/orders/1 /orders/2 /users/1 /app/a");
+    // `/lock` leaves its lease, so the restore removes it.
+    put("/orders/1 /orders/2 /users/1 /app/a /lock");
     cluster.etcdctl(&["del", "/app/b"]);
 
     let planned = impact(&cluster, &format!("plan {RESTORE}"));
