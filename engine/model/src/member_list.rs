@@ -194,7 +194,7 @@ impl View {
                     peer_urls: vec![url.to_owned()],
                     ..Member::default()
                 });
-            lists.push((format!("the settings of {host}"), members.collect()));
+            lists.push((format!("the configuration of {host}"), members.collect()));
         }
         if self
             .member_list()

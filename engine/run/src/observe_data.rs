@@ -31,11 +31,12 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
         return;
     }
     ask_leader_again(world, view).await;
+    read_directories(world, view.directories_to_read(needs), view).await;
     read_disks(world, view.disks_to_read(needs), view).await;
     if needs.users || view.held_copies().any(|copy| copy.database.has_users()) {
         view.replica_database = Box::pin(read_replica(&**world, view)).await;
     }
-    read_directories(world, view.directories_to_read(needs), view).await;
+
     read_files(world, view, needs.disks).await;
     read_directories(world, view.directories_to_verify(needs), view).await;
     Box::pin(try_other_voters(&**world, view)).await;

@@ -149,6 +149,12 @@ fn repeat(
                 "the cluster is healthy{what}\n{}",
                 advice.text(style)
             ))?;
+            if examination.has_snapshot() && repair.runs.is_empty() && advice.command.is_none() {
+                args.say(&format!(
+                    "the snapshot wasn't used; to go back to it: runbook exec restore.etcdrb{}\n",
+                    examination.flags(context)
+                ))?;
+            }
             if !advice.choices.is_empty() || !advice.found.is_empty() {
                 report["advice"] = json!(advice);
             }

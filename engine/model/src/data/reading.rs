@@ -11,7 +11,15 @@ use crate::view::{Needs, View};
 impl View {
     /// The disks to read. In a healthy cluster there are none, unless the needs ask for replicas.
     pub fn disks_to_read(&self, needs: &Needs) -> Vec<(HostName, DiskQuery)> {
-        let reads_all = needs.disks_of_replicas || self.quorum().holds() && self.may_need_rebuild();
+        // Only a replica's last writes can show that a directory contains the cluster's data.
+        let may_contain_cluster = |copy: DataCopy<'_>| {
+            self.cluster
+                .serving()
+                .all(|(_, status)| status.revision < copy.highest_revision())
+        };
+        let reads_all = needs.disks_of_replicas
+            || self.directory_copies().any(may_contain_cluster)
+            || self.quorum().holds() && self.may_need_rebuild();
         let query = |host: &HostName| {
             let dir = self.data_dir(host)?;
             let has_own_log = self.specs[host].wal_dir.is_some();

@@ -230,8 +230,17 @@ fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
     }
     let (url, urls) = (spec.peer_url(), listed.peer_urls.join(","));
     let summary = format!("the cluster reaches it at {urls}, the inventory says {url}");
-    (!listed.peer_urls.contains(&url))
-        .then(|| Finding::new(Cause::AddressChanged, summary).on(&spec.host))
+    // `member-update.etcdrb` restarts the member, which a cluster of one can't afford.
+    let is_alone = view.quorum().voters == 1 && listed.has_default_peer_url();
+    (!listed.peer_urls.contains(&url)).then(|| Finding {
+        task: is_alone.then(|| {
+            format!(
+                "before you add members, run `etcdctl member update {:x} --peer-urls={url}`",
+                listed.id
+            )
+        }),
+        ..Finding::new(Cause::AddressChanged, summary).on(&spec.host)
+    })
 }
 
 fn strangers(view: &View) -> impl Iterator<Item = Finding> {

@@ -569,8 +569,12 @@ impl<'a> Situation<'a> {
         if !self.has(Cause::CutOff) {
             rebuild(view, &mut out);
         }
-        out.choices
-            .extend(self.start().filter(|_| can_elect).map(|start| vec![start]));
+        if let Some(start) = self.start().filter(|_| can_elect) {
+            let why =
+                "the members lack writes of that copy; run it if you have restored them on purpose";
+            out.not_chosen.push((start.runbook.clone(), why.to_owned()));
+            out.choices.push(vec![start]);
+        }
         out
     }
 }

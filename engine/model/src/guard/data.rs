@@ -65,7 +65,7 @@ pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &V
     let gaps = view.gaps(std::slice::from_ref(own), others);
     match verdict_on_gaps(&gaps) {
         Verdict::Holds { .. } => {
-            let others = match view.stored.is_empty() {
+            let others = match view.stored.is_empty() && own.directory().is_none() {
                 true => "all that answer",
                 false => "all that could be read",
             };

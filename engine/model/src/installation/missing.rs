@@ -51,7 +51,11 @@ impl View {
         let tool = others().find_map(|other| other.tool());
         Some(match (tool, own.trace()) {
             (Some(tool), trace) if !has_data || trace.is_none() => {
-                format!("once the cluster serves without {host}, {}", tool.joining())
+                if self.quorum().holds() && self.entry_of(host).is_none() {
+                    format!("{host} has no etcd: {}", tool.joining())
+                } else {
+                    format!("once the cluster serves without {host}, {}", tool.joining())
+                }
             }
             (_, Some(trace)) if Installer::is_trace_of_kubeadm(trace) => format!(
                 "put the static pod's manifest back on {host}; if it is lost, `kubeadm init phase etcd local --config FILE` writes it again, and after `kubeadm reset`, run `kubeadm init` first"

@@ -33,9 +33,9 @@ const LEASES: &str = "leases";
 const DATA_COPY: &str = "etcd_data_copy";
 
 pub struct Examination {
-    /// The request, with the hosts that were found, and without [`Examination::given`].
+    /// The request, with the hosts that were found, and without the values in `given`.
     pub cluster: ClusterRequest,
-    pub given: BTreeMap<String, String>,
+    given: BTreeMap<String, String>,
     pub(super) world: Arc<RealWorld>,
     pub(super) is_deep: bool,
     pub view: View,
@@ -48,6 +48,11 @@ impl Examination {
     /// The flags that make `status` or `repair` examine the same.
     pub fn flags(&self, context: &Context) -> String {
         self.request().flags(context)
+    }
+
+    /// Whether the operator has named a snapshot.
+    pub fn has_snapshot(&self) -> bool {
+        self.given.contains_key(SNAPSHOT)
     }
 
     pub fn request(&self) -> ClusterRequest {
