@@ -17,11 +17,7 @@ const RIGHT: &str = "--vault-password-file=right";
 
 #[test]
 fn a_password_must_open_some_vault() {
-    for (name, vault) in [
-        ("group_vars/etcd", STORE),
-        ("group_vars/etcd", INLINE),
-        ("inventory/more.yml", OTHER),
-    ] {
+    for (name, vault) in [("group_vars/etcd", STORE), ("inventory/more.yml", OTHER)] {
         let sandbox = Sandbox::new();
         sandbox.write(
             "inventory/hosts",
@@ -47,6 +43,30 @@ fn a_password_must_open_some_vault() {
     sandbox
         .runbook(&["vars", "etcd1", "-i", "local.inv", RIGHT])
         .assert_stderr(0, &["not used"]);
+}
+
+#[test]
+fn a_value_with_another_password_only_matters_where_it_is_used() {
+    let (_, value) = std::str::from_utf8(INLINE)
+        .unwrap()
+        .split_once("!vault")
+        .unwrap();
+    for (name, code) in [
+        ("shop_password", 0),
+        ("backup_recipients", 10),
+        ("backup_store", 10),
+    ] {
+        let sandbox = Sandbox::new();
+        sandbox.write(
+            "group_vars/all",
+            format!("{name}: !vault{value}").as_bytes(),
+        );
+        sandbox.write("wrong", b"wrong");
+        let output =
+            sandbox.runbook(&["backups", "-i", "local.inv", "--vault-password-file=wrong"]);
+        output.assert_stderr(code, &[]);
+        assert_eq!(output.stderr.contains(name), code != 0, "{}", output.stderr);
+    }
 }
 
 #[runbook_test::needs(server)]

@@ -6,7 +6,6 @@ use crate::inventory::Inventory;
 use crate::problem::Problem;
 use crate::problem_kind::ProblemKind;
 use crate::secret_flow::walk;
-use crate::text::printable;
 use crate::value::{Layer, VAULT_KEY, Var, marked};
 use crate::vault::VaultError;
 
@@ -22,7 +21,8 @@ fn is_wrong_password(problem: &Problem) -> bool {
 
 impl Inventory {
     /// The host's vaults that can't be opened, and the errors in its files. A password that opens
-    /// no vault at all is such an error.
+    /// no vault at all is such an error if a whole file stays closed. A `!vault` value hides no other
+    /// variable, so it only matters where it's used.
     pub(crate) fn file_problems(&self, host: &HostName) -> (Vec<Problem>, Vec<Problem>) {
         let layers = self.layers(host).into_iter();
         let problems = layers.filter_map(|layer| self.open(layer).err().cloned());
@@ -32,15 +32,10 @@ impl Inventory {
         if vaults.ids.is_empty() || vaults.has_opened_any() {
             return (closed, errors);
         }
-        let values = self
-            .vars(host)
-            .into_iter()
-            .filter_map(|(name, var)| self.closed_value(name, var));
         let wrong = closed
             .iter()
             .cloned()
             .chain(self.skipped_vaults())
-            .chain(values)
             .find(is_wrong_password);
         match wrong.filter(|_| !self.opens_any_vault()) {
             Some(problem) => {
@@ -64,26 +59,23 @@ impl Inventory {
     }
 
     /// Tries the `!vault` values in a variable, until a password has opened something.
-    fn closed_value(&self, name: &str, var: &Var) -> Option<Problem> {
-        let mut error = None;
-        walk(name, var.unevaluated.as_ref()?, &mut |_, part| {
+    fn try_values(&self, name: &str, var: &Var) {
+        let Some(value) = &var.unevaluated else {
+            return;
+        };
+        walk(name, value, &mut |_, part| {
             if let Some(text) =
                 marked(part, VAULT_KEY).filter(|_| !self.context.vaults.has_opened_any())
             {
-                error = self.decrypt(text).err();
+                drop(self.decrypt(text));
             }
         });
-        let kind = ProblemKind::Vault {
-            what: format!("`{}`", printable(name)),
-            error: error?,
-        };
-        Some(Problem::new(kind, var.origin.location.clone()))
     }
 
     /// The password may be for the vault of another group.
     fn opens_any_vault(&self) -> bool {
         for (name, var) in self.all_vars().flatten() {
-            self.closed_value(name, var);
+            self.try_values(name, var);
         }
         self.context.vaults.has_opened_any()
     }
