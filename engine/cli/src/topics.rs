@@ -383,7 +383,7 @@ const TEMPLATE_WORDS: &[Entry] = &[
     ),
     (
         "filters of Ansible",
-        "`b64decode`, `b64encode`, `basename`, `bool`, `combine`, `dict2items`, `difference`, `dirname`, `expanduser`, `extract`, `flatten`, `from_json`, `intersect`, `items2dict`, `mandatory`, `path_join`, `product`, `quote`, `regex_escape`, `regex_findall`, `regex_replace`, `regex_search`, `split`, `ternary`, `to_json`, `union` and `zip`; the tests `contains`, `falsy`, `match`, `regex`, `search`, `truthy` and `version`.",
+        "`b64decode`, `b64encode`, `basename`, `bool`, `checksum`, `combine`, `dict2items`, `difference`, `dirname`, `expanduser`, `extract`, `flatten`, `from_json`, `from_yaml`, `hash`, `intersect`, `items2dict`, `mandatory`, `md5`, `path_join`, `product`, `quote`, `regex_escape`, `regex_findall`, `regex_replace`, `regex_search`, `sha1`, `split`, `ternary`, `to_json`, `union` and `zip`; the tests `contains`, `falsy`, `match`, `regex`, `search`, `truthy` and `version`.",
     ),
     (
         "methods",

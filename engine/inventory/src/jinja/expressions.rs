@@ -57,7 +57,7 @@ impl<'a> Interpreter<'a> {
                 .eval_all(&tuple.items)
                 .map(|all| Value::Tuple(all.into())),
             Expr::Map(map) => self.map(map),
-            Expr::GetAttr(field) => operators::attribute(&self.eval(&field.expr)?, field.name),
+            Expr::GetAttr(field) => self.attribute(&field.expr, field.name),
             Expr::GetItem(item) => self.item(&item.expr, &item.subscript_expr),
             Expr::Slice(slice) => self.slice(slice),
             Expr::UnaryOp(unary) => self.unary(unary),
@@ -94,9 +94,7 @@ impl<'a> Interpreter<'a> {
             (Some(value), _) => value,
             (None, "omit") => Value::Omit,
             (None, "range" | "dict" | "namespace" | "lookup" | "query" | "q" | "now" | "undef") => {
-                return invalid(format!(
-                    "`{name}` is a function, unless a variable has that name"
-                ));
+                Value::Function(name.into())
             }
             (None, _) => Value::undefined(name),
         };
@@ -109,6 +107,13 @@ impl<'a> Interpreter<'a> {
     fn map(&mut self, map: &'a Map<'a>) -> Outcome {
         let keys = self.eval_all(&map.keys)?;
         Value::map(keys.into_iter().zip(self.eval_all(&map.values)?))
+    }
+
+    fn attribute(&mut self, owner: &'a Expr<'a>, name: &str) -> Outcome {
+        match self.eval(owner)? {
+            owner @ Value::Macro(_) => self.macro_attribute(&owner, name),
+            owner => operators::attribute(&owner, name),
+        }
     }
 
     fn item(&mut self, owner: &'a Expr<'a>, key: &'a Expr<'a>) -> Outcome {
@@ -238,11 +243,12 @@ impl<'a> Interpreter<'a> {
     }
 
     fn filter(&mut self, filter: &'a Filter<'a>) -> Outcome {
+        self.has_escaped |= is_escaping(filter);
         let value = match (&filter.expr, filter.name) {
             (Some(input), "ternary" | "extract") => self.choosing(|this| this.eval(input))?,
             // Jinja doesn't escape a text twice.
             (Some(input @ Expr::Filter(inner)), "e" | "escape")
-                if matches!(inner.name, "e" | "escape" | "safe") && filter.args.is_empty() =>
+                if is_escaping(inner) && filter.args.is_empty() =>
             {
                 return self.eval(input);
             }
@@ -256,6 +262,15 @@ impl<'a> Interpreter<'a> {
 
     fn test(&mut self, test: &'a Test<'a>) -> Outcome {
         let value = self.choosing(|this| this.eval(&test.expr))?;
+        if matches!(test.name, "escaped" | "safe") && test.args.is_empty() {
+            return match (&test.expr, value.defined()?) {
+                (Expr::Filter(filter), _) if is_escaping(filter) => Ok(true.into()),
+                (_, Value::Text(_)) if self.has_escaped => {
+                    unsupported("`is escaped` for a text that may have been escaped earlier")
+                }
+                _ => Ok(false.into()),
+            };
+        }
         predicates::apply(test.name, &value, self.arguments(&test.args)?, self.budget)
     }
 
@@ -271,23 +286,26 @@ impl<'a> Interpreter<'a> {
                     self.arguments_after_keys(&call.args, (method.name == "get").into())?;
                 methods::call(&owner, method.name, arguments, self.budget)
             }
-            Expr::Var(function) if self.own(function.id).is_some() => self.call_own(call, None),
-            Expr::Var(function) if matches!(function.id, "lookup" | "query" | "q") => {
-                let arguments = self.arguments_after_keys(&call.args, usize::MAX)?;
-                self.outside.lookup(arguments, function.id != "lookup")
-            }
-            Expr::Var(function) => {
-                let arguments = self.arguments(&call.args)?;
-                Self::function(function.id, arguments)
+            Expr::Var(function) if self.own(function.id).is_none() => {
+                self.call_global(function.id, call)
             }
             _ => self.call_own(call, None),
         };
         or_undefined(result).and_then(|value| self.budget.measure(&value).map(|()| value))
     }
 
+    fn call_global(&mut self, name: &str, call: &'a Call<'a>) -> Outcome {
+        if matches!(name, "lookup" | "query" | "q") {
+            let arguments = self.arguments_after_keys(&call.args, usize::MAX)?;
+            return self.outside.lookup(arguments, name != "lookup");
+        }
+        Self::function(name, self.arguments(&call.args)?)
+    }
+
     /// Calls something that the template has defined. `caller` is the body of a `{% call %}`.
     pub fn call_own(&mut self, call: &'a Call<'a>, caller: Option<Value>) -> Outcome {
         let callee = match self.eval(&call.expr)? {
+            Value::Function(name) if caller.is_none() => return self.call_global(&name, call),
             state @ Value::Namespace(_) => state.get(&RECURSION.into())?.unwrap_or(state),
             other => other,
         };
@@ -318,6 +336,10 @@ impl<'a> Interpreter<'a> {
         };
         arguments.finish(name).map(|()| value)
     }
+}
+
+fn is_escaping(filter: &Filter<'_>) -> bool {
+    matches!(filter.name, "e" | "escape" | "safe")
 }
 
 fn range(bounds: &[Value]) -> Outcome {

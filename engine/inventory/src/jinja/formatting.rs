@@ -235,13 +235,7 @@ pub fn braces(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome
         let value = match value {
             _ if layout.is_empty() => value.printed()?.into(),
             Value::Float(number) if !layout.ends_with(['f', 'F', 'e', 'E', 'g', 'G', '%']) => {
-                // Without a type and a precision, a fraction has the digits that `repr` gives it.
-                match float_text(number).split_once('.') {
-                    Some((_, digits)) if !digits.contains('e') && !layout.contains('.') => {
-                        layout += &format!(".{}f", digits.len())
-                    }
-                    _ => return unsupported("this format for a fraction without `f`"),
-                }
+                layout = typed_layout(&layout, number)?;
                 value
             }
             Value::Text(_) if layout.ends_with([',', '_']) => return value.mismatch("a number"),
@@ -257,6 +251,35 @@ pub fn braces(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome
         rest = after;
     }
     Ok((out + rest).into())
+}
+
+/// The layout with `f` or `e` that prints a fraction as Python does without a type.
+fn typed_layout(layout: &str, number: f64) -> Outcome<String> {
+    let given = layout
+        .rsplit_once('.')
+        .and_then(|(start, digits)| Some((start, digits.parse::<u8>().ok()?.max(1))));
+    let (start, text, limit) = match given {
+        Some((start, digits)) => (
+            start,
+            format!("{number:.*e}", usize::from(digits - 1)),
+            i32::from(digits - 1),
+        ),
+        None => (layout, format!("{number:e}"), 16),
+    };
+    let Some((digits, Ok(exponent))) = text
+        .split_once('e')
+        .map(|(digits, exponent)| (digits, exponent.parse::<i32>()))
+    else {
+        return unsupported("a number that isn't finite");
+    };
+    let places = digits
+        .split_once('.')
+        .map_or(0, |(_, places)| places.trim_end_matches('0').len());
+    Ok(if (-4..limit).contains(&exponent) {
+        format!("{start}.{}f", (places as i32 - exponent).max(1))
+    } else {
+        format!("{start}.{places}e")
+    })
 }
 
 /// A part of a path such as `users.0.name`.

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use minijinja::machinery::ast::{Expr, ForLoop, Macro, Spanned};
 
 use super::statements::{Frame, Interpreter};
-use super::{Arguments, Outcome, Value};
+use super::{Arguments, Outcome, Value, unsupported};
 
 #[derive(Clone, Copy)]
 pub enum Body<'a> {
@@ -36,15 +36,35 @@ impl<'a> Interpreter<'a> {
         Ok(Value::Macro(index))
     }
 
-    pub fn invoke(&mut self, callee: &Value, name: &str, mut arguments: Arguments) -> Outcome {
-        let closure = match callee {
-            Value::Macro(index) => self
-                .closures
-                .get(**index)
-                .filter(|own| Rc::ptr_eq(&own.index, index)),
-            _ => None,
+    fn closure(&self, value: &Value) -> Option<&Closure<'a>> {
+        let Value::Macro(index) = value else {
+            return None;
         };
-        let Some(Closure { body, frames, .. }) = closure.cloned() else {
+        self.closures
+            .get(**index)
+            .filter(|own| Rc::ptr_eq(&own.index, index))
+    }
+
+    pub fn macro_attribute(&self, owner: &Value, name: &str) -> Outcome {
+        match (self.closure(owner).map(|closure| closure.body), name) {
+            (Some(Body::Macro(definition)), "name") => Ok(definition.name.into()),
+            (Some(Body::Macro(definition)), "arguments") => {
+                let names = definition
+                    .args
+                    .iter()
+                    .filter_map(|argument| match argument {
+                        Expr::Var(variable) => Some(Value::from(variable.id)),
+                        _ => None,
+                    });
+                Ok(Value::Tuple(names.collect::<Vec<_>>().into()))
+            }
+            (_, "caller") => unsupported("`.caller` of a macro"),
+            _ => Ok(Value::no_key(name.to_owned())),
+        }
+    }
+
+    pub fn invoke(&mut self, callee: &Value, name: &str, mut arguments: Arguments) -> Outcome {
+        let Some(Closure { body, frames, .. }) = self.closure(callee).cloned() else {
             return callee.mismatch("one of its own macros, or a recursive loop");
         };
         let around_call = std::mem::replace(&mut self.frames, frames);

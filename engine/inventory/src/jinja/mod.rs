@@ -6,6 +6,7 @@
 
 mod arguments;
 mod budget;
+mod delegated;
 mod expressions;
 mod filters;
 mod formatting;
@@ -63,6 +64,8 @@ pub trait Surroundings {
     fn variable(&self, name: &str) -> Outcome<Option<Value>>;
     fn lookup(&self, arguments: Arguments, wants_list: bool) -> Outcome;
     fn expand_home(&self, path: &str) -> String;
+    /// Whether `include` could find a file of this name.
+    fn has_template(&self, name: &str) -> bool;
     fn budget(&self) -> &Budget;
     /// Whether the evaluation only finds out which values can flow into the result. Then it takes
     /// every branch, and goes on after errors.

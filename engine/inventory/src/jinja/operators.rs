@@ -274,8 +274,10 @@ pub fn index_in(length: usize, index: i128) -> Option<usize> {
 /// `owner[key]`.
 pub fn item(owner: &Value, key: &Value) -> Outcome {
     let at = |length| index_in(length, key.int().ok()?);
+    if let Value::Undefined(_) = owner {
+        return Ok(owner.clone());
+    }
     let found = match (owner, key.defined()?) {
-        (Value::Undefined(_), _) => return Ok(owner.clone()),
         (Value::Blank, _) => return owner.mismatch("a mapping"),
         (Value::List(items), _) => at(owner.length()?).map(|at| items.borrow()[at].clone()),
         (Value::Tuple(items) | Value::Range(items), _) => {

@@ -1,11 +1,13 @@
 //! Jinja's and Ansible's tests, as in `port is defined`.
 
+use std::rc::Rc;
+
 use minijinja::machinery::ast::BinOpKind as Operator;
 
 use super::operators::{binary, contains, equal};
 use super::{
-    Arguments, Budget, Outcome, Value, invalid, or_undefined, regexes, short_name, text_methods,
-    unknown, unsupported,
+    Arguments, Budget, Outcome, Value, delegated, filters, invalid, or_undefined, regexes,
+    short_name, text_methods, unknown,
 };
 
 pub fn apply(name: &str, value: &Value, mut arguments: Arguments, budget: &Budget) -> Outcome {
@@ -48,12 +50,26 @@ fn holds(name: &str, value: &Value, arguments: &mut Arguments, budget: &Budget) 
             _ => binary(operator, value, &other, budget)?.is_true(),
         };
     }
-    let predicate: Predicate = match name {
+    let Some(predicate) = named(name) else {
+        return unknown("test", name);
+    };
+    arguments.check_defined()?;
+    predicate(value.defined()?, arguments, budget)
+}
+
+fn exists(name: &str) -> bool {
+    matches!(name, "defined" | "undefined" | "escaped" | "safe")
+        || comparison(name).is_some()
+        || named(name).is_some()
+}
+
+fn named(name: &str) -> Option<Predicate> {
+    Some(match name {
         "none" => |v, _, _| Ok(matches!(v, Value::None)),
         "boolean" => |v, _, _| Ok(matches!(v, Value::Bool(_))),
         "true" => |v, _, _| Ok(matches!(v, Value::Bool(true))),
         "false" => |v, _, _| Ok(matches!(v, Value::Bool(false))),
-        "integer" => |v, _, _| Ok(matches!(v, Value::Int(_))),
+        "integer" | "int" => |v, _, _| Ok(matches!(v, Value::Int(_))),
         "float" => |v, _, _| Ok(matches!(v, Value::Float(_))),
         "number" => |v, _, _| Ok(v.is_number()),
         "string" => |v, _, _| Ok(v.text().is_ok()),
@@ -76,16 +92,24 @@ fn holds(name: &str, value: &Value, arguments: &mut Arguments, budget: &Budget) 
             let method = a.keyword("match_type").unwrap_or_else(|| "search".into());
             regexes::is_match(&v.printed()?, method.text()?, a, b)
         },
-        "sameas" => |v, a, _| match a.required("other")? {
-            other if v.kind() != other.kind() || !equal(v, &other)? => Ok(false),
-            Value::None | Value::Bool(_) | Value::Omit => Ok(true),
-            _ => unsupported("`sameas` with equal values other than true, false and none"),
-        },
+        "sameas" => |v, a, _| is_same(v, &a.required("other")?),
         "version" | "version_compare" => version,
-        _ => return unknown("test", name),
-    };
-    arguments.check_defined()?;
-    predicate(value.defined()?, arguments, budget)
+        "filter" => |v, _, _| Ok(filters::exists(short_name(v.text()?))),
+        "test" => |v, _, _| Ok(exists(short_name(v.text()?))),
+        "startingwith" => |v, a, _| delegated::test("startingwith", v, a),
+        "endingwith" => |v, a, _| delegated::test("endingwith", v, a),
+        _ => return None,
+    })
+}
+
+/// Whether Python has one object for two equal numbers or texts depends on where they come from.
+/// Here they are always the same, as in minijinja.
+fn is_same(one: &Value, other: &Value) -> Outcome<bool> {
+    match (one, other) {
+        (Value::List(one), Value::List(other)) => Ok(Rc::ptr_eq(one, other)),
+        (Value::Map(one), Value::Map(other)) => Ok(Rc::ptr_eq(one, other)),
+        _ => Ok(one.kind() == other.kind() && equal(one, other)?),
+    }
 }
 
 fn leaves(value: &Value, divisor: &Value, rest: i128, budget: &Budget) -> Outcome<bool> {

@@ -1,22 +1,28 @@
-//! Python's regular expressions, as far as the `regex` crate can give the same matches.
+//! Python's regular expressions, matched by the `fancy-regex` crate.
 
-use regex::{Regex, RegexBuilder};
+use std::cell::OnceCell;
+
+use fancy_regex::{CompileError, Error, Regex, RegexInput, RegexOptionsBuilder};
 
 use super::{Arguments, Budget, Fault, Outcome, Value, invalid, unsupported};
 
 /// Steps for compiling a pattern.
 const COMPILING: usize = 1000;
 
-/// The group for a text's last newline, which `$` looks at but leaves out of the match.
-const AFTER_END: &str = "_after_end";
+/// How often a search may backtrack at first. One that needs more is repeated, and pays for that.
+const BACKTRACKS: usize = 1000;
+/// Each repetition may backtrack ten times as often.
+const TRIES: usize = 4;
 
 /// A pattern, and the text that it's applied to.
 struct Search<'a> {
-    regex: Regex,
+    pattern: String,
+    /// By try. The second of each pair finds no empty match, and is None if it could find nothing.
+    compiled: [[OnceCell<Option<Regex>>; 2]; TRIES],
     text: &'a str,
     budget: &'a Budget,
-    /// The number of the pattern's own groups, including the whole match.
-    groups: usize,
+    /// The name of each group, starting with the whole match.
+    groups: Vec<Option<String>>,
 }
 
 struct Found<'a> {
@@ -25,70 +31,72 @@ struct Found<'a> {
     groups: Vec<Option<&'a str>>,
 }
 
-/// Whether a pattern may choose an empty match where a longer one exists. That takes a lazy
-/// repetition, or an alternative that can be empty and isn't the last one.
-fn may_prefer_empty(pattern: &str) -> bool {
-    let takes_a_letter = |(at, _)| {
-        let before = pattern[..at].trim_end_matches('+');
-        before.ends_with(|c: char| c.is_alphanumeric() || "/.,-_]".contains(c))
-            && ![r"\b", r"\B", r"\A", r"\z"]
-                .iter()
-                .any(|anchor| before.ends_with(anchor))
-    };
-    ["*?", "??", "}?"].iter().any(|lazy| pattern.contains(lazy))
-        || pattern != "^|$" && !pattern.match_indices('|').all(takes_a_letter)
-}
-
 fn refusal() -> Fault {
     Fault::Unsupported(
-        "a regular expression is invalid, or looks around or back, which runbook can't".to_owned(),
+        "a regular expression is invalid, or has a form that runbook lacks".to_owned(),
     )
 }
 
-/// Rewrites what the two syntaxes read differently. `end` stands for `$`, if anything can.
-fn translate(pattern: &str, end: Option<&str>) -> Outcome<String> {
+/// Rewrites what the two syntaxes read differently. `end` stands for `$`.
+fn translate(pattern: &str, end: &str) -> Outcome<String> {
     let (mut out, mut letters) = (String::new(), pattern.chars());
-    // Where the items of the open `[...]` start in `out`.
-    let mut class = None;
     while let Some(c) = letters.next() {
         let rest = letters.as_str();
-        match (c, class) {
-            ('\\', _) => match letters.next() {
-                Some('Z') => out += r"\z",
-                Some(plain @ ('<' | '>')) => out.push(plain),
-                Some('p' | 'P' | 'z') | None => return Err(refusal()),
-                Some(other) => out.extend(['\\', other]),
-            },
-            ('[' | '&' | '~', Some(_)) => out.extend(['\\', c]),
-            ('-', Some(_)) if rest.starts_with('-') => return Err(refusal()),
-            ('*' | '+' | '?' | '}' | '^', None) if rest.starts_with(['*', '+']) => {
+        match c {
+            '\\' => out += &translate_escape(letters.next())?,
+            '[' => out += &translate_class(&mut letters)?,
+            '$' => out += end,
+            '*' | '+' | '?' | '^' if rest.starts_with('*') => return Err(refusal()),
+            '(' if rest
+                .strip_prefix("?<")
+                .is_some_and(|name| !name.starts_with(['=', '!'])) =>
+            {
                 return Err(refusal());
             }
-            ('(', None) if rest.starts_with("?<") => return Err(refusal()),
-            ('$', None) if end.is_none() && rest.is_empty() => {
-                out += &format!(r"(?P<{AFTER_END}>\n?)\z")
-            }
-            ('$', None) => {
-                out += end.map_or_else(
-                    || {
-                        unsupported(
-                            "`$` inside a pattern, for several lines that end with a newline,",
-                        )
-                    },
-                    Ok,
-                )?
-            }
-            _ => {
-                match (c, class) {
-                    ('[', None) => class = Some(out.len() + 1 + usize::from(rest.starts_with('^'))),
-                    (']', Some(start)) if out.len() > start => class = None,
-                    _ => {}
-                }
-                out.push(c);
-            }
+            _ => out.push(c),
         }
     }
     Ok(out)
+}
+
+fn translate_escape(letter: Option<char>) -> Outcome<String> {
+    match letter.ok_or_else(refusal)? {
+        'Z' => Ok(r"\z".to_owned()),
+        c if c.is_ascii_digit() || "aAbBdDfnrsStuUvwWx".contains(c) => Ok(format!(r"\{c}")),
+        c if c.is_ascii_alphabetic() => Err(refusal()),
+        c => Ok(literal(c)),
+    }
+}
+
+/// Reads what follows a `[`. Python has no nested classes, and no operators such as `--` in them.
+fn translate_class(letters: &mut std::str::Chars<'_>) -> Outcome<String> {
+    let mut out = String::from("[");
+    if letters.as_str().starts_with('^') {
+        out.extend(letters.next());
+    }
+    let item = |letters: &mut std::str::Chars<'_>| match letters.next().ok_or_else(refusal)? {
+        '\\' => translate_escape(letters.next()),
+        c => Ok(literal(c)),
+    };
+    loop {
+        out += &item(letters)?;
+        if letters.as_str().starts_with('-') && !letters.as_str().starts_with("-]") {
+            out.extend(letters.next());
+            out += &item(letters)?;
+        }
+        if letters.as_str().starts_with(']') {
+            out.extend(letters.next());
+            return Ok(out);
+        }
+    }
+}
+
+fn literal(c: char) -> String {
+    if c == ' ' {
+        r"\x20".to_owned()
+    } else {
+        regex::escape(c.encode_utf8(&mut [0; 4]))
+    }
 }
 
 impl<'a> Search<'a> {
@@ -98,70 +106,92 @@ impl<'a> Search<'a> {
         flags: &mut Arguments,
         budget: &'a Budget,
     ) -> Outcome<Self> {
-        let (pattern, ignores_case) = (pattern.text()?, flags.flag("ignorecase")?);
-        let inline = pattern
-            .strip_prefix("(?")
-            .and_then(|rest| rest.split_once(')'));
-        let is_multiline = flags.flag("multiline")?
-            || inline
-                .is_some_and(|(on, _)| on.contains('m') && on.chars().all(char::is_alphabetic));
-        budget.spend(COMPILING + pattern.len().saturating_mul(8 + text.len() / 16))?;
-        // Python's `$` also matches before a newline at the very end.
-        let end = match text.strip_suffix('\n').filter(|_| !is_multiline) {
-            Some(line) => (!line.contains('\n')).then_some("(?m:$)"),
-            None => Some("$"),
+        let case = if flags.flag("ignorecase")? {
+            "(?i)"
+        } else {
+            ""
         };
-        let mut builder = RegexBuilder::new(&translate(pattern, end)?);
-        let regex = builder
-            .case_insensitive(ignores_case)
-            .multi_line(is_multiline)
-            .build()
-            .map_err(|_| refusal())?;
-        Ok(Self {
-            groups: regex
-                .capture_names()
-                .filter(|name| *name != Some(AFTER_END))
-                .count(),
-            regex,
+        let lines = if flags.flag("multiline")? { "(?m)" } else { "" };
+        // Python's `$` also matches before a newline at the very end.
+        let end = if text.ends_with('\n') {
+            r"(?=$|\n\z)"
+        } else {
+            "$"
+        };
+        let mut search = Self {
+            pattern: format!("{case}{lines}{}", translate(pattern.text()?, end)?),
+            compiled: Default::default(),
             text,
             budget,
-        })
+            groups: Vec::new(),
+        };
+        let names = search.regex(0, false)?.ok_or_else(refusal)?.capture_names();
+        search.groups = names.map(|name| name.map(str::to_owned)).collect();
+        Ok(search)
     }
 
-    fn find(&self, at: usize) -> Option<Found<'a>> {
-        let found = self.regex.captures_at(self.text, at)?;
-        let start = found.get_match().start();
-        let end = found
-            .name(AFTER_END)
-            .map_or(found.get_match().end(), |after| after.start());
-        let inner = (1..self.groups).map(|index| found.get(index).map(|group| group.as_str()));
-        let groups = [Some(&self.text[start..end])]
-            .into_iter()
-            .chain(inner)
-            .collect();
-        Some(Found { start, end, groups })
+    fn regex(&self, attempt: usize, needs_text: bool) -> Outcome<Option<&Regex>> {
+        let cell = &self.compiled[attempt][usize::from(needs_text)];
+        if let Some(known) = cell.get() {
+            return Ok(known.as_ref());
+        }
+        self.budget
+            .spend(COMPILING + self.pattern.len().saturating_mul(8 + self.text.len() / 16))?;
+        let built = RegexOptionsBuilder::new()
+            .backtrack_limit(backtracks(attempt))
+            .find_not_empty(needs_text)
+            .build(self.pattern.clone());
+        let regex = match built {
+            Ok(regex) => Some(regex),
+            Err(Error::CompileError(error))
+                if matches!(*error, CompileError::PatternCanNeverMatch) =>
+            {
+                None
+            }
+            Err(_) => return Err(refusal()),
+        };
+        Ok(cell.get_or_init(|| regex).as_ref())
     }
 
-    /// Unlike the crate's iterator, Python finds an empty match right after another match.
+    /// The first match from `at` on. With `needs_text`, it must start right there, and not be empty.
+    fn find(&self, at: usize, needs_text: bool) -> Outcome<Option<Found<'a>>> {
+        for attempt in 0..TRIES {
+            let Some(regex) = self.regex(attempt, needs_text)? else {
+                return Ok(None);
+            };
+            let input = RegexInput::new(self.text).from_pos(at).anchored(needs_text);
+            let Ok(found) = regex.captures_input(input) else {
+                self.budget.spend(backtracks(attempt))?;
+                continue;
+            };
+            return Ok(found.and_then(|found| {
+                let whole = found.get(0)?;
+                let groups = (0..self.groups.len()).map(|index| Some(found.get(index)?.as_str()));
+                Some(Found {
+                    start: whole.start(),
+                    end: whole.end(),
+                    groups: groups.collect(),
+                })
+            }));
+        }
+        Err(Fault::Limit("a regular expression takes too many steps"))
+    }
+
+    /// Unlike the crate's iterator, Python finds an empty match right after another match, and a
+    /// longer match at the place of an empty one.
     fn all(&self, most: usize) -> Outcome<Vec<Found<'a>>> {
-        let (mut all, mut at) = (Vec::new(), 0);
-        let is_uncertain = may_prefer_empty(self.regex.as_str());
-        while let Some(found) = self.find(at).filter(|_| all.len() < most) {
+        let (mut all, mut at, mut was_empty) = (Vec::new(), 0, false);
+        while all.len() < most && !(was_empty && at == self.text.len()) {
             // Each search may read all the remaining text.
             self.budget
-                .spend(8 * self.groups + (self.text.len() - at) / 64)?;
-            let is_empty = found.start == found.end;
-            at = found.end;
-            all.push(found);
-            if is_empty {
-                let Some(next) = self.text[at..].chars().next() else {
-                    break;
-                };
-                // Python would now look for a longer match at the same place.
-                if is_uncertain {
-                    return unsupported("a regular expression that prefers an empty match");
+                .spend(8 * self.groups.len() + (self.text.len() - at) / 64)?;
+            match (self.find(at, was_empty)?, self.text[at..].chars().next()) {
+                (Some(found), _) => {
+                    (at, was_empty) = (found.end, found.start == found.end);
+                    all.push(found);
                 }
-                at += next.len_utf8();
+                (None, Some(next)) if was_empty => (at, was_empty) = (at + next.len_utf8(), false),
+                (None, _) => break,
             }
         }
         Ok(all)
@@ -175,12 +205,12 @@ impl<'a> Search<'a> {
             .and_then(|rest| rest.split_once('>'));
         let (name, rest) = named.unwrap_or(text.split_at(digits));
         let by_name = || {
-            self.regex
-                .capture_names()
-                .position(|known| known == Some(name))
+            self.groups
+                .iter()
+                .position(|known| known.as_deref() == Some(name))
         };
         match name.parse().ok().or_else(by_name) {
-            Some(index) if index < self.groups => Ok((index, rest)),
+            Some(index) if index < self.groups.len() => Ok((index, rest)),
             _ => invalid("a backslash doesn't refer to a group of the regular expression"),
         }
     }
@@ -214,6 +244,10 @@ impl<'a> Search<'a> {
     }
 }
 
+const fn backtracks(attempt: usize) -> usize {
+    BACKTRACKS * 10_usize.pow(attempt as u32)
+}
+
 pub fn is_match(
     text: &str,
     method: &str,
@@ -225,10 +259,8 @@ pub fn is_match(
         (pattern, "fullmatch") => format!(r"(?:{})\Z", pattern.text()?).into(),
         _ => return invalid("`match_type` must be search, match or fullmatch"),
     };
-    let found = Search::new(text, &pattern, arguments, budget)?
-        .regex
-        .find(text);
-    Ok(found.is_some_and(|found| method == "search" || found.start() == 0))
+    let found = Search::new(text, &pattern, arguments, budget)?.find(0, false)?;
+    Ok(found.is_some_and(|found| method == "search" || found.start == 0))
 }
 
 pub fn replace(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome {
@@ -272,7 +304,7 @@ pub fn search(text: &str, arguments: &mut Arguments, budget: &Budget) -> Outcome
     };
     let groups = groups.iter().map(index).collect::<Outcome<Vec<_>>>()?;
     budget.spend_on_text(groups.len().saturating_mul(text.len()))?;
-    Ok(match search.find(0) {
+    Ok(match search.find(0, false)? {
         None => Value::None,
         Some(found) if groups.is_empty() => text[found.start..found.end].into(),
         Some(found) => groups

@@ -32,6 +32,8 @@ pub struct Interpreter<'a> {
     pub is_recursing: bool,
     /// What a `{% filter %}` block has printed.
     pub filtered: Value,
+    /// Whether a filter has marked a text as escaped. Values don't carry that mark.
+    pub has_escaped: bool,
 }
 
 /// The result may have lazy and undefined items.
@@ -52,6 +54,7 @@ pub fn render(text: &str, outside: &dyn Surroundings) -> Outcome {
         closures: Vec::new(),
         is_recursing: false,
         filtered: Value::None,
+        has_escaped: false,
     };
     let value = interpreter.capture(std::slice::from_ref(&tree))?;
     // Jinja drops newlines at the end, and Ansible puts them back.
@@ -161,7 +164,20 @@ impl<'a> Interpreter<'a> {
             Stmt::Block(block) if self.frames.len() == 1 && !block.required => {
                 self.in_frame(|this| this.run_all(&block.body, out))?
             }
-            Stmt::AutoEscape(block) if !self.eval(&block.enabled)?.is_true()? => {
+            Stmt::Include(include) if include.ignore_missing => {
+                let names = match self.eval(&include.name)? {
+                    name @ Value::Text(_) => vec![name],
+                    names => names.items()?,
+                };
+                for name in names {
+                    if self.outside.has_template(name.text()?) {
+                        return unsupported("`include` of a file that exists");
+                    }
+                }
+            }
+            // Ansible escapes nothing, even in this block.
+            Stmt::AutoEscape(block) => {
+                self.eval(&block.enabled)?;
                 self.in_frame(|this| this.run_all(&block.body, out))?
             }
             _ => return unsupported("one of its statements"),

@@ -14,8 +14,8 @@ pub fn call(text: &str, name: &str, arguments: &mut Arguments, budget: &Budget) 
     Ok(match name {
         "lower" => text.to_lowercase().into(),
         "upper" => text.to_uppercase().into(),
-        "capitalize" => capitalized(text, |_| false)?,
-        "title" => capitalized(text, |c| !c.is_lowercase() && !c.is_uppercase())?,
+        "capitalize" => capitalized(text, |_| false, true),
+        "title" => capitalized(text, |c| !c.is_lowercase() && !c.is_uppercase(), true),
         "isalnum" => all(char::is_alphanumeric),
         "isalpha" => all(char::is_alphabetic),
         "isspace" => all(is_space),
@@ -93,17 +93,21 @@ pub fn is_space(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\x1c'..='\x1f')
 }
 
-pub fn capitalized(text: &str, ends_word: fn(char) -> bool) -> Outcome {
+/// A capital can have several letters: `ß` gives `Ss` in title case, and `SS` otherwise.
+pub fn capitalized(text: &str, ends_word: fn(char) -> bool, is_title_case: bool) -> Value {
     let mut out = String::new();
     for word in text.split_inclusive(ends_word) {
         let mut letters = word.chars();
-        match letters.next().map(char::to_uppercase) {
-            Some(capital) if capital.len() == 1 => out.extend(capital),
-            _ => return unsupported("a letter without a capital form"),
+        let mut capital = letters.next().into_iter().flat_map(char::to_uppercase);
+        out.extend(capital.next());
+        if is_title_case {
+            out.extend(capital.flat_map(char::to_lowercase));
+        } else {
+            out.extend(capital);
         }
         out += &letters.as_str().to_lowercase();
     }
-    Ok(out.into())
+    out.into()
 }
 
 pub fn strip(text: &str, name: &str, letters: Option<Value>) -> Outcome {

@@ -28,6 +28,8 @@ pub enum Value {
     Names(Rc<dyn Names>),
     /// An index into the closures of a template. The pointer tells which template.
     Macro(Rc<usize>),
+    /// A global function, such as `range`.
+    Function(Rc<str>),
     Omit,
     /// The result of `a if false`, without `else`. It's empty, but can't be a variable's value.
     Blank,
@@ -209,6 +211,7 @@ impl Value {
             Self::Map(_) | Self::Names(_) => "a mapping",
             Self::Namespace(_) => "a namespace",
             Self::Macro(_) => "a macro",
+            Self::Function(_) => "a function",
             Self::Omit => "`omit`",
             Self::Blank => "an `if` without `else`",
             Self::Undefined(_) | Self::Lazy(_) => "an undefined value",
@@ -251,7 +254,7 @@ impl Value {
     pub fn is_true(&self) -> Outcome<bool> {
         Ok(match self {
             Self::None | Self::Blank => false,
-            Self::Omit | Self::Namespace(_) | Self::Macro(_) => true,
+            Self::Omit | Self::Namespace(_) | Self::Macro(_) | Self::Function(_) => true,
             Self::Text(text) => !text.is_empty(),
             _ if self.is_number() => self.float()? != 0.0,
             _ => self.length()? > 0,

@@ -61,12 +61,14 @@ impl Surroundings for Template<'_> {
     }
 
     fn expand_home(&self, path: &str) -> String {
-        self.scope
-            .evaluation
-            .inventory
-            .context
-            .process
-            .expand_home(path)
+        let process = &self.scope.evaluation.inventory.context.process;
+        in_home_of_user(path).unwrap_or_else(|| process.expand_home(path))
+    }
+
+    fn has_template(&self, name: &str) -> bool {
+        let dir = &self.scope.evaluation.inventory.context.playbook_dir;
+        dir.iter()
+            .any(|dir| StdFiles::default().kind(&dir.join(name)).is_some())
     }
 
     fn budget(&self) -> &Budget {
@@ -148,4 +150,19 @@ impl Template<'_> {
         // Encoded, because a path such as `secrets/key.pub` says nothing about its content.
         Ok(self.found(format!("<{}", hex::encode(path)), text))
     }
+}
+
+/// Expands `~USER/...` for a local user.
+fn in_home_of_user(path: &str) -> Option<String> {
+    let path = path.strip_prefix('~')?;
+    let user = path.split('/').next().filter(|user| !user.is_empty())?;
+    let users = std::fs::read_to_string("/etc/passwd").ok()?;
+    let entry = users
+        .lines()
+        .find(|line| line.split(':').next() == Some(user))?;
+    let home = entry.split(':').nth(5)?;
+    Some(match &path[user.len()..] {
+        "" => home.to_owned(),
+        rest => format!("{}{rest}", home.trim_end_matches('/')),
+    })
 }

@@ -6,15 +6,7 @@ use runbook_model::host::HostName;
 
 use super::Evaluation;
 use crate::facts;
-use crate::jinja::{Names, Outcome, Value, unsupported};
-
-/// Ansible always has these, so `default` must not replace them.
-const ONLY_IN_ANSIBLE: [&str; 4] = [
-    "ansible_forks",
-    "ansible_inventory_sources",
-    "ansible_playbook_python",
-    "ansible_version",
-];
+use crate::jinja::{Names, Outcome, Value};
 
 /// The variables and facts of one host.
 #[derive(Clone)]
@@ -107,7 +99,6 @@ impl Names for HostScope {
             // As in Ansible, these two are defined even if the inventory doesn't set them.
             (_, "ansible_host" | "ansible_ssh_host") => Ok(Some(self.host.as_str().into())),
             (_, "vars") => Ok(Some(Value::Names(Rc::new(self.clone())))),
-            _ if ONLY_IN_ANSIBLE.contains(&name) => unsupported(&format!("`{name}`")),
             _ => Ok(None),
         }
     }

@@ -91,6 +91,29 @@ fn count_of_a_list_names_an_alternative_that_works() {
 }
 
 #[test]
+fn filters_and_tests_of_minijinja_still_work() {
+    for (expression, expected) in [
+        ("text | lines", json!(["one", "two"])),
+        ("[1] | chain([2], range(1)) | list", json!([1, 2, 0])),
+        ("({'a': 1} | chain({'b': 2})).b", json!(2)),
+        ("text is startingwith 'on'", json!(true)),
+        ("text | lines | select('endingwith', 'o')", json!(["two"])),
+        (
+            "[1 is int, text is int, text is safe]",
+            json!([true, false, false]),
+        ),
+        ("typo | lines | default(1)", json!(1)),
+    ] {
+        let host = json!({"text": "one\ntwo\n", "x": format!("{{{{ {expression} }}}}")});
+        let text = json!({"all": {"hosts": {"h": host}}}).to_string();
+        let found = read("hosts.yml", text.as_bytes())
+            .unwrap()
+            .value(&HostName::new("h"), "x");
+        assert_eq!(found.unwrap().unwrap().value, expected, "{expression}");
+    }
+}
+
+#[test]
 fn options_of_ansible_have_their_defaults() {
     let x = "{{ [ansible_verbosity | default(9), ansible_run_tags, ansible_skip_tags] }}";
     let text = json!({"all": {"hosts": {"h": {"x": x}}}}).to_string();
@@ -115,6 +138,8 @@ fn every_way_to_grow_meets_the_budget() {
         &repeated("'aa'", "n.a | regex_replace('a', n.a)"),
         &repeated("'abc'", "n.a | join(n.a)"),
         &repeated("[1, 2]", "n.a | product(n.a)"),
+        &repeated("[1]", "n.a | chain(n.a)"),
+        r"{{ ('a' * 99) is search('^(a|aa)*\1(?=b)') }}",
         "{{ 'a' * 10 ** 12 }}",
         "{{ [1] * 10 ** 12 }}",
         "{{ '%999999999999d' % 1 }}",

@@ -147,3 +147,21 @@ EVERYDAY += each(r"""
     {% for x in [1, [2, [3]], []] recursive %}{% if x is sequence %}({{ loop(x) }}){% else %}{{ x }}@{{ loop.depth }}{{ loop.depth0 }}{% endif %}{% else %}-{% endfor %}
     {% for x in [{'c': [{}]}] recursive %}-{{ loop.depth }}{{ loop(x.get('c', [])) }}{% endfor %}
 """)
+EVERYDAY += [f"{{{{ {form} }}}}" for form in each(r"""
+    {} | pprint ; login | pprint ; path is escaped ; path | e is escaped ; 'upper' is filter ; 'odd' is test ; 'typo' is test
+    'ansible.utils.ipaddr' is filter ; port is sameas port ; path is sameas path ; names is sameas names ; range is defined ; lookup is defined
+    '{:.2} {:.2} {:.2} {:.3} {:.1} {:9.3} {:8}'.format(2.56, 2.0, 25.6, 25.0, 2.5, 0.00001234, 1e16) ; ansible_forks | default(5)
+    ansible_playbook_python | default('x') is string ; '~nosuchuser/x' | expanduser ; 'ß' | capitalize ; 'ßa' | title ; 'ßa'.title()
+    typo[other_typo].port | default(2379) ; port | hash ; words | hash('md5') ; names | hash('sha256') ; path | hash(hashtype='sha512')
+    path | hash('sha224') ; path | hash('sha384') ; path | md5 ; path | checksum ; block | from_yaml ; port | from_yaml ; '' | from_yaml
+    ('{1: yes, c: [010, ~, 1.5]}' | from_yaml)[1] ; ('a: "' ~ raw ~ '"') | from_yaml ; '[&a {b: 010}, {<<: *a}]' | from_yaml
+""")]
+EVERYDAY += [f"{{{{ [path, words, url, line, block ~ line, '', 'a-b+[c]&&~}}'] | map('regex_replace', '{pattern}', '<\\g<0>>') }}}}" for pattern in each(r"""
+    ^\s*|\s*$ ; ^/*|/*$ ; ^"?|"?$ ; ^(http:|https:)? ; ^(.*?@)? ; ^(?:.*?://)? ; (^|$) ; [^a-z0-9--] ; [+--] ; \d++ ; }+ ; \s+$|^\s+ ; (\n$)
+    (1$|b) ; .*? ; |a ; \w?? ; (?<=/)\w+ ; (?<!\d)\d(?!\d) ; (.)\1 ; (?P<x>t)(?P=x) ; []a] ; [^]a] ; [[&&~] ; [\w.-]+ ; [a\-c] ; [ -/] ; (?m)$
+    (?i)[A-C]\b ; \-\w ; \d{,2} ; [\x41-\x5a] ; (?s).\Z ; (?x) a \  | b ; a{ ; \/\/ ; \<|\:
+""")]
+EVERYDAY += each(r"""
+    {% macro u(a) %}x{% endmacro %}{{ u.name }}{{ u.arguments | join }} ; {% set r = range %}{{ r(2) | join }}x ; {% include 'x' ignore missing %}x
+    {% set read = lookup %}{{ read('env', 'STAGE') }} ; {% autoescape true %}{{ words }}{% endautoescape %}
+""")

@@ -6,7 +6,8 @@ mod numbers;
 mod texts;
 
 use super::{
-    Arguments, Budget, Outcome, Surroundings, Value, invalid, or_undefined, short_name, unknown,
+    Arguments, Budget, Outcome, Surroundings, Value, delegated, invalid, or_undefined, short_name,
+    unknown,
 };
 
 /// One use of a filter.
@@ -47,9 +48,21 @@ pub fn apply(
     or_undefined(result.and_then(|value| call.arguments.finish(name).map(|()| value)))
 }
 
-fn apply_to_defined(name: &str, value: &Value, call: &mut Call<'_>) -> Outcome {
+fn named(name: &str) -> Option<Filter> {
     let tables = [texts::named, numbers::named, lists::named, mappings::named];
-    let Some(filter) = tables.iter().find_map(|named| named(name)) else {
+    match name {
+        "chain" => Some(|v, c| delegated::filter("chain", v, &mut c.arguments)),
+        "lines" => Some(|v, c| delegated::filter("lines", v, &mut c.arguments)),
+        _ => tables.iter().find_map(|named| named(name)),
+    }
+}
+
+pub fn exists(name: &str) -> bool {
+    matches!(name, "default" | "d" | "ternary" | "mandatory") || named(name).is_some()
+}
+
+fn apply_to_defined(name: &str, value: &Value, call: &mut Call<'_>) -> Outcome {
+    let Some(filter) = named(name) else {
         return unknown("filter", name);
     };
     call.budget.measure(value.defined()?)?;

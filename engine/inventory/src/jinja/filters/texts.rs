@@ -2,18 +2,24 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use sha2::Digest as _;
 
 use super::{Call, Filter};
 use crate::jinja::{Outcome, Value, formatting, invalid, regexes, text_methods, unsupported};
+use crate::syntax::yaml::{self, Data, YamlNode};
 
 pub fn named(name: &str) -> Option<Filter> {
     Some(match name {
         "string" | "safe" => |v, _| Ok(v.printed()?.into()),
         "lower" => |v, _| Ok(v.printed()?.to_lowercase().into()),
         "upper" => |v, _| Ok(v.printed()?.to_uppercase().into()),
-        "capitalize" => |v, _| text_methods::capitalized(&v.printed()?, |_| false),
+        "capitalize" => |v, _| Ok(text_methods::capitalized(&v.printed()?, |_| false, true)),
         "title" => |v, _| {
-            text_methods::capitalized(&v.printed()?, |c| c.is_whitespace() || "-({[<".contains(c))
+            Ok(text_methods::capitalized(
+                &v.printed()?,
+                |c| c.is_whitespace() || "-({[<".contains(c),
+                false,
+            ))
         },
         "trim" => {
             |v, c| text_methods::strip(&v.printed()?, "strip", c.arguments.unless_none("chars"))
@@ -37,10 +43,11 @@ pub fn named(name: &str) -> Option<Filter> {
         "basename" => |v, _| Ok(v.text()?.rsplit('/').next().unwrap_or_default().into()),
         "dirname" => |v, _| Ok(dirname(v.text()?).into()),
         "path_join" => path_join,
-        "expanduser" => |v, c| match c.outside.expand_home(v.text()?) {
-            path if path.starts_with('~') => unsupported("a home directory other than $HOME"),
-            path => Ok(path.into()),
-        },
+        "expanduser" => |v, c| Ok(c.outside.expand_home(v.text()?).into()),
+        "hash" => |v, c| hash(v, c.arguments.or("hashtype", "sha1").text()?),
+        "md5" => |v, _| hash(v, "md5"),
+        "sha1" | "checksum" => |v, _| hash(v, "sha1"),
+        "from_yaml" => from_yaml,
         "b64encode" => |v, _| Ok(BASE64.encode(v.printed()?).into()),
         "b64decode" => b64decode,
         "to_json" => |v, c| {
@@ -116,9 +123,7 @@ fn escape(value: &Value, _: &mut Call<'_>) -> Outcome {
 
 fn pprint(value: &Value, _: &mut Call<'_>) -> Outcome {
     match formatting::repr(&value.settled()?)? {
-        text if text.len() > 80 || text.contains('{') => {
-            unsupported("`pprint` of a mapping or a long value")
-        }
+        text if text.len() > 80 => unsupported("`pprint` of a long value"),
         text => Ok(text.into()),
     }
 }
@@ -147,4 +152,42 @@ fn b64decode(value: &Value, _: &mut Call<'_>) -> Outcome {
         Ok(Err(_)) => unsupported("Base64 of anything but UTF-8 text"),
         Err(_) => invalid("a text isn't Base64"),
     }
+}
+
+fn hash(value: &Value, algorithm: &str) -> Outcome {
+    let text = value.printed()?;
+    let digest = match algorithm.to_lowercase().as_str() {
+        "md5" => hex::encode(md5::Md5::digest(text)),
+        "sha1" => hex::encode(sha1::Sha1::digest(text)),
+        "sha224" => hex::encode(sha2::Sha224::digest(text)),
+        "sha256" => hex::encode(sha2::Sha256::digest(text)),
+        "sha384" => hex::encode(sha2::Sha384::digest(text)),
+        "sha512" => hex::encode(sha2::Sha512::digest(text)),
+        _ => return unsupported("a hash other than md5, sha1, sha224, sha256, sha384 and sha512"),
+    };
+    Ok(digest.into())
+}
+
+fn from_yaml(value: &Value, call: &mut Call<'_>) -> Outcome {
+    let Value::Text(text) = value else {
+        return Ok(value.clone());
+    };
+    match yaml::parse(text) {
+        Ok(document) => yaml_value(&document.root, call),
+        Err(_) => invalid("a text isn't YAML"),
+    }
+}
+
+fn yaml_value(node: &YamlNode, call: &Call<'_>) -> Outcome {
+    call.budget.nested(|| match &node.data {
+        Data::Scalar(value) if value.is_object() => invalid("`from_yaml` can't read `!vault`"),
+        Data::Scalar(value) => Ok(value.into()),
+        Data::List(items) => items.iter().map(|item| yaml_value(item, call)).collect(),
+        Data::Map(entries) => {
+            let pairs = entries
+                .iter()
+                .map(|(key, item)| Ok((yaml_value(key, call)?, yaml_value(item, call)?)));
+            Value::map(pairs.collect::<Outcome<Vec<_>>>()?)
+        }
+    })
 }
