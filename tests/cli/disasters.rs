@@ -236,6 +236,35 @@ fn a_blank_host_gets_no_other_ca_than_its_peers() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn a_cluster_keeps_the_name_in_its_own_store() {
+    let cluster = LocalCluster::new(1, 1);
+    // A CA that runbook made for another name says nothing, and neither do runs under that name.
+    shell(
+        &cluster,
+        "mkdir -p inventories/prod; grep -v '^etcd_cluster' 1.inv >inventories/prod/hosts; echo backup_store=$PWD/store >>inventories/prod/hosts",
+    );
+    for name in ["prod", "etcd"] {
+        shell(&cluster, "rm -rf store; mkdir store");
+        run(
+            &cluster,
+            &format!("exec backup -i inventories/prod/hosts -e etcd_cluster={name}"),
+        )
+        .assert_stderr(0, &[]);
+        shell(&cluster, "rm -r state");
+        let metrics = run(
+            &cluster,
+            "status -i inventories/prod/hosts --format prometheus",
+        )
+        .stdout;
+        assert!(
+            metrics.contains(&format!("cluster=\"{name}\"")),
+            "{metrics}"
+        );
+    }
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn a_directory_names_its_cluster_without_neighbors() {
     let cluster = LocalCluster::prepare(1, "");
     let label = || {

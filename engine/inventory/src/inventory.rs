@@ -58,6 +58,8 @@ pub(crate) enum VarsLayer<'a> {
 pub struct Defaults {
     /// The name of the cluster of the group `etcd`, if it isn't `etcd`.
     pub cluster: Option<String>,
+    /// Set while the hosts have yet to show whether the cluster has this name, or `etcd`.
+    pub disputed_cluster: Option<String>,
     /// The directory for certificates, with a directory for each cluster in it. None: `pki` next to
     /// the inventory.
     pub pki_root: Option<PathBuf>,
@@ -125,6 +127,10 @@ impl Inventory {
     /// Makes `etcd` in runbooks refer to this group.
     pub fn set_member_group(&mut self, group: &str) {
         self.member_group = Some(group.to_owned());
+    }
+
+    pub const fn defaults(&self) -> &Defaults {
+        &self.defaults
     }
 
     pub fn set_defaults(&mut self, defaults: Defaults) {

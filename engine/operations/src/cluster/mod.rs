@@ -5,6 +5,7 @@ pub(crate) mod host_facts;
 pub mod host_snapshots;
 pub(crate) mod machines;
 pub(crate) mod named_snapshot;
+pub(crate) mod name_on_hosts;
 pub mod observe;
 pub(crate) mod open;
 pub(crate) mod passwords;

@@ -17,7 +17,7 @@ use runbook_world::RealWorld;
 
 use super::discovery::Discovery;
 use super::open::{Cluster, Target};
-use super::{host_facts, named_snapshot};
+use super::{host_facts, name_on_hosts, named_snapshot};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::inventories::{
     group_hosts, is_list, matching_hosts, overrides, read, warn_about_hosts,
@@ -62,6 +62,13 @@ pub(crate) async fn observe_all(
     let mut inventory = read(&request.inventory, context)?;
     let hosts = chosen_hosts(request, &inventory)?;
     let is_limited = hosts.len() < group_hosts(&inventory, &request.group)?.len();
+    name_on_hosts::adopt(
+        &mut inventory,
+        &request.inventory,
+        &request.group,
+        &request.connection,
+        context,
+    )?;
     host_facts::gather_for_members(&mut inventory, &request.group, &request.connection, context)?;
     warn_about_hosts(&inventory, &hosts, &request.connection, context);
     let mut backups = Vec::new();

@@ -1,5 +1,8 @@
-//! Names a cluster after its inventory: always if that has a directory among other inventories, and
-//! otherwise if it would share the name `etcd`, and so its CA and its backups, with a cluster next to it.
+//! Names a cluster after its inventory if it would share the name `etcd`, and so its CA and its
+//! backups, with a cluster next to it.
+//!
+//! Releases disagree about a cluster that is alone in a directory such as `inventories/prod`. Such a
+//! cluster keeps the name that its records show.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -12,22 +15,36 @@ use runbook_model::backup_name::is_id;
 use runbook_model::host::MemberSpec;
 use runbook_pki::inspect;
 use runbook_pki::layout::Layout;
+use runbook_run::RunState;
 use serde::Deserialize;
 
 use super::backups::inventory_paths;
 use super::places::{Places, is_generic, is_project};
 use super::request::MEMBER_GROUP;
+use super::stored_runs::runs_dir;
+use crate::context::Context;
 
 /// Bytes of a file that is tried as a neighbor's inventory.
 const NEIGHBOR_LIMIT: u64 = 1 << 20;
 /// How many of a store's newest backups are asked whose they are.
 const MANIFESTS_TO_READ: usize = 20;
+/// How many of this machine's newest runs are searched for one on the cluster.
+const RUNS_TO_READ: usize = 200;
 
 /// Directories that have one directory for each cluster.
 const INVENTORY_ROOTS: [&str; 4] = ["inventory", "inventories", "environments", "clusters"];
 
-/// None if the cluster keeps the name that it has.
-pub fn own_name(inventory: &Inventory) -> Option<String> {
+/// The name of a cluster's inventory.
+pub struct OwnName {
+    pub name: String,
+    /// Whether the cluster has this name, according to this machine. Otherwise it's called `etcd`.
+    pub is_used: bool,
+    /// Whether releases disagree, so that the hosts have the last word.
+    pub is_disputed: bool,
+}
+
+/// None if the cluster has another name than its inventory's.
+pub fn own_name(inventory: &Inventory, context: &Context) -> Option<OwnName> {
     let source = inventory.sources().first()?;
     let (own, places) = (Cluster::of(inventory)?, Places::of_members(inventory)?);
     let has_name = |spec: &MemberSpec| spec.origins.get("etcd_cluster").is_some();
@@ -49,8 +66,15 @@ pub fn own_name(inventory: &Inventory) -> Option<String> {
     let root = dir.filter(|dir| !is_project(dir)).and_then(Path::parent);
     let is_one_of_many =
         root.is_some_and(|root| INVENTORY_ROOTS.iter().any(|name| root.ends_with(name)));
-    if is_one_of_many && is_taken == [false; 2] || own.uses(&places, name) {
-        return Some(name.to_owned());
+    let named = |is_used, is_disputed| OwnName {
+        name: name.to_owned(),
+        is_used,
+        is_disputed,
+    };
+    let is_free = is_one_of_many && is_taken == [false; 2];
+    let has_place = places.pki.join(name).exists() || places.backups.join(name).exists();
+    if is_free && has_place || own.uses(&places, name) {
+        return Some(named(true, false));
     }
     let paths = neighbors(source).into_iter();
     let paths = paths.filter(|path| !inventory.sources().contains(path));
@@ -58,7 +82,10 @@ pub fn own_name(inventory: &Inventory) -> Option<String> {
         .filter_map(|path| Cluster::read(&path))
         .filter(|other| own.differs(other));
     let has_rival = others.any(|other| is_taken == [false; 2] || other.uses(&places, MEMBER_GROUP));
-    has_rival.then(|| name.to_owned())
+    if has_rival {
+        return Some(named(true, false));
+    }
+    is_free.then(|| named(own.is_called(name, inventory, context), true))
 }
 
 /// What could be other clusters' inventories, by the way that this one is named.
@@ -119,6 +146,7 @@ struct Cluster {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Owner {
+    cluster: String,
     hosts: Vec<String>,
     inventory: Option<String>,
 }
@@ -165,10 +193,61 @@ impl Cluster {
             let pem = std::fs::read_to_string(layout.server(&spec.name).cert);
             pem.is_ok_and(|pem| inspect(&pem).is_ok_and(|info| info.sans.contains(&spec.address)))
         };
-        self.members.iter().any(has_certificate) || self.has_backup(&places.backups.join(name))
+        self.members.iter().any(has_certificate)
+            || self.last_backup(&places.backups.join(name)).is_some()
     }
 
-    fn has_backup(&self, store: &Path) -> bool {
+    /// Whether the cluster is called `name`, rather than `etcd`.
+    fn is_called(&self, name: &str, inventory: &Inventory, context: &Context) -> bool {
+        let hosts = inventory.hosts_of(MEMBER_GROUP).unwrap_or_default();
+        let verdict =
+            |found: String| (found == name || found == MEMBER_GROUP).then_some(found == name);
+        let in_backups = || {
+            Some(
+                self.last_backup(inventory.backup_settings(&hosts).ok()?.store.as_ref()?)?
+                    .cluster,
+            )
+        };
+        let is_set = |variable| {
+            hosts
+                .iter()
+                .any(|host| inventory.var(host, variable).is_some())
+        };
+        // Runs come before backups, because a manifest also says `etcd` for a name that wasn't set.
+        self.name_in_ca()
+            .and_then(verdict)
+            .or_else(|| self.name_in_runs(context).and_then(verdict))
+            .or_else(|| in_backups().and_then(verdict))
+            // The default places would show earlier use, but a bucket or another tool's CA can't.
+            .unwrap_or_else(|| !is_set("backup_store") && !is_set("pki_dir"))
+    }
+
+    fn name_in_ca(&self) -> Option<String> {
+        let layout = Layout::new(&self.members.first()?.control_pki_dir);
+        let ca = inspect(&std::fs::read_to_string(layout.ca().cert).ok()?).ok()?;
+        Some(ca.common_name?.split_once(" etcd CA")?.0.to_owned())
+    }
+
+    fn name_in_runs(&self, context: &Context) -> Option<String> {
+        let runs = runs_dir(context);
+        runs.list()
+            .ok()?
+            .iter()
+            .rev()
+            .take(RUNS_TO_READ)
+            .find_map(|run| {
+                let state = RunState::fold(&runs.read(run).ok()?);
+                let recorded = state
+                    .connections
+                    .filter(|recorded| recorded.group == MEMBER_GROUP)?;
+                let source = Path::new(recorded.inventory.first()?).canonicalize().ok()?;
+                let name = state.plan?.members.values().next()?.cluster.clone();
+                (self.source.starts_with(&source) || source.starts_with(&self.source))
+                    .then_some(name)
+            })
+    }
+
+    fn last_backup(&self, store: &Path) -> Option<Owner> {
         let entries = store.read_dir().into_iter().flatten().flatten();
         let mut ids: Vec<_> = entries
             .filter_map(|e| e.file_name().into_string().ok())
@@ -179,7 +258,7 @@ impl Cluster {
             let text = std::fs::read(store.join(id).join("manifest.json")).ok()?;
             serde_json::from_slice::<Owner>(&text).ok()
         });
-        owners.into_iter().any(|owner| {
+        owners.into_iter().find(|owner| {
             let first = owner
                 .inventory
                 .as_deref()

@@ -70,19 +70,40 @@ type InventoryKey = (Vec<String>, usize);
 #[derive(Default)]
 struct KnownInventories(Mutex<BTreeMap<InventoryKey, Arc<Mutex<Option<Inventory>>>>>);
 
+/// Each inventory has a lock of its own, so that those of a fleet are read at the same time.
+fn known_entry(
+    request: &InventoryRequest,
+    context: &Context,
+) -> Result<Arc<Mutex<Option<Inventory>>>, Failure> {
+    let settings = ansible::read_settings(&request.variables, context)?;
+    let key = (request.sources(context), Arc::as_ptr(&settings).addr());
+    Ok(Arc::clone(
+        lock(&context.shared::<KnownInventories>().0)
+            .entry(key)
+            .or_default(),
+    ))
+}
+
+/// Changes the defaults of an inventory for the rest of the command.
+pub(crate) fn remember_defaults(
+    request: &InventoryRequest,
+    defaults: &Defaults,
+    context: &Context,
+) -> Result<(), Failure> {
+    let entry = known_entry(request, context)?;
+    if let Some(inventory) = &mut *lock(&entry) {
+        inventory.set_defaults(defaults.clone());
+    }
+    Ok(())
+}
+
 /// A command reads its inventory for each plan, but scripts and plugins can be slow.
 fn load_once(request: &InventoryRequest, context: &Context) -> Result<Inventory, Failure> {
     let (settings, sources) = (
         ansible::read_settings(&request.variables, context)?,
         request.sources(context),
     );
-    // Each has a lock of its own, so that the inventories of a fleet are read at the same time.
-    let key = (sources.clone(), Arc::as_ptr(&settings).addr());
-    let entry = Arc::clone(
-        lock(&context.shared::<KnownInventories>().0)
-            .entry(key)
-            .or_default(),
-    );
+    let entry = known_entry(request, context)?;
     let mut known = lock(&entry);
     if let Some(inventory) = &*known {
         return Ok(inventory.clone());
@@ -109,8 +130,13 @@ fn load_once(request: &InventoryRequest, context: &Context) -> Result<Inventory,
     let specs: Vec<_> = sources.iter().map(InventorySpec::new).collect();
     let mut inventory = load_in(&specs, &StdFiles::default(), settings).map_err(failure)?;
     warn_in_lines(inventory.warnings(), context);
+    let own = own_name(&inventory, context);
     inventory.set_defaults(Defaults {
-        cluster: own_name(&inventory),
+        cluster: own
+            .as_ref()
+            .filter(|own| own.is_used)
+            .map(|own| own.name.clone()),
+        disputed_cluster: own.filter(|own| own.is_disputed).map(|own| own.name),
         pki_root: Places::of_members(&inventory).and_then(Places::unusual_pki),
     });
     *known = Some(inventory.clone());

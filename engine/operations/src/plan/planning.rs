@@ -22,7 +22,7 @@ use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 use runbook_world::RealWorld;
 
-use crate::cluster::{host_facts, machines};
+use crate::cluster::{host_facts, machines, name_on_hosts};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::local_files::LocalFiles;
 use crate::inputs::request::{MEMBER_GROUP, RunbookRequest};
@@ -53,6 +53,10 @@ impl Inputs {
     /// Contacts hosts if the inventory's templates need their facts.
     pub fn read(request: &RunbookRequest, dry: bool, context: &Context) -> Result<Self, Failure> {
         let mut inputs = Self::read_offline(request, dry, context)?;
+        if inputs.adopt_name(request, context)? {
+            // The default backup store depends on the name.
+            inputs = Self::read_offline(request, dry, context)?;
+        }
         if let Some(backups) = inputs
             .files
             .backups()
@@ -83,6 +87,27 @@ impl Inputs {
         let mut parameters = self.checked.parameters().iter();
         (runbook_plan::restores_data(&self.checked) || runbook_plan::restores_keys(&self.checked))
             && parameters.any(|p| *p.ty.item() == Type::Backup && !is_named(p))
+    }
+
+    /// Whether the hosts have another name for the cluster. A runbook for other hosts doesn't ask them.
+    fn adopt_name(&mut self, request: &RunbookRequest, context: &Context) -> Result<bool, Failure> {
+        let defaults = self.inventory.defaults();
+        let name = defaults.cluster.as_deref().unwrap_or(MEMBER_GROUP);
+        if defaults.disputed_cluster.is_none()
+            || self
+                .prepare()
+                .is_ok_and(|prepared| prepared.cluster() != name)
+        {
+            return Ok(false);
+        }
+        let group = self.inventory.resolve_group(MEMBER_GROUP).to_owned();
+        name_on_hosts::adopt(
+            &mut self.inventory,
+            &request.inventory,
+            &group,
+            &request.connection,
+            context,
+        )
     }
 
     /// The hosts whose facts the runbook's parameters still need.

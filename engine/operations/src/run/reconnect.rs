@@ -12,8 +12,8 @@ use runbook_run::RunState;
 use runbook_world::RealWorld;
 use serde_json::Value as Json;
 
-use crate::cluster::host_facts;
 use crate::cluster::open::{Cluster, Target};
+use crate::cluster::{host_facts, name_on_hosts};
 use crate::context::{Context, Failure, Notice, exit};
 use crate::inputs::command_line::{is_secret, quoted};
 use crate::inputs::request::{ConnectionOptions, InventoryRequest, MEMBER_GROUP, RunHosts};
@@ -84,6 +84,7 @@ pub fn reconnect(
         .or(recorded.map(|r| r.group.as_str()));
     let group = group.unwrap_or(MEMBER_GROUP).to_owned();
     if !plan.members.is_empty() {
+        name_on_hosts::adopt(&mut inventory_now, &inventory, &group, &connection, context)?;
         host_facts::gather_for_members(&mut inventory_now, &group, &connection, context)?;
     }
     let current = current_members(&inventory_now, plan, &group, &connection)?;
