@@ -110,6 +110,60 @@ fn stop_when_a_member_is_down() {
 }
 
 #[test]
+fn are_only_refused_if_they_plainly_stop_a_member() {
+    let step =
+        |program| format!("step \"Work\" on members {{ shell \"{program}\" creates \"/x\" }}");
+    for program in [
+        "journalctl -u etcd >/x",
+        "echo please run systemctl restart etcd",
+        "du -s {member.data_dir}; cp {member.config} /x",
+        "last reboot; shutdown -c; command -v reboot",
+        "systemctl restart agent && systemctl status etcd",
+        "ssh other reboot; pkill -0 etcd",
+    ] {
+        simulate(&step(program), "given etcd3 is down\nexpect done");
+    }
+    for program in [
+        "sudo systemctl --no-block restart agent {member.unit}.service",
+        "sh -c 'sleep 5; /sbin/shutdown -r now' &",
+        "service etcd stop",
+        "kill -9 $(pidof etcd)",
+        "docker container restart etcd",
+    ] {
+        simulate(
+            &step(program),
+            "given etcd3 is down\nexpect refused by quorum-safe",
+        );
+    }
+    simulate(
+        &step("reboot"),
+        "given etcd3 is down\ngiven override lose-quorum\nexpect done",
+    );
+}
+
+#[test]
+fn page_and_undo_after_a_member_has_failed() {
+    simulate(
+        r#"step "Note" on members { shell "note etcd" creates "/x" undo { shell "forget etcd" } }
+        step "Late" on first(members) { shell "late" changes nothing }
+        on failure {
+          rollback
+          step "Page" on members { shell "page etcd" creates "/paged" }
+        }"#,
+        "given program \"late\" fails\nwhen etcd3 is down before \"Late\"\nexpect rolled back\nexpect program \"page\" ran on etcd2",
+    );
+}
+
+#[test]
+fn do_not_wait_for_a_member_that_they_have_stopped() {
+    simulate(
+        r#"step "Stop" on first(members) { shell "systemctl stop etcd" }
+        step "Copy" on members { shell "tar -cf /x {member.data_dir}" creates "/x" }"#,
+        "when etcd1 is down after \"Stop\"\nexpect done",
+    );
+}
+
+#[test]
 fn are_undone_in_turn() {
     simulate(
         r#"step "Work" on members { shell "apply" creates "/x" undo { shell "revert" } }

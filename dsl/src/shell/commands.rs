@@ -48,6 +48,11 @@ impl Scanner<'_> {
         Ok(self.places)
     }
 
+    pub(super) fn into_commands(mut self) -> Scanned<Vec<Command>> {
+        while self.nested(Self::list)? != End::Text {}
+        Ok(self.commands)
+    }
+
     /// Reads what follows `$(`.
     pub(super) fn substitution(&mut self) -> Scanned {
         let outer = std::mem::take(&mut self.pending);

@@ -7,13 +7,13 @@
 use super::place::{Allowed, InnerShell, Place, Quoting, Refusal};
 use super::scanner::{Command, Item, Scanned, Scanner, Word, values};
 
-const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
+pub(super) const SHELLS: [&str; 6] = ["sh", "ash", "bash", "dash", "ksh", "zsh"];
 
 /// Commands that pass the argument of `-c` to a shell.
 const WITH_OPTION: [&str; 5] = ["flock", "runuser", "script", "sg", "su"];
 
 /// Commands that run the command in their arguments.
-const WRAPPERS: [&str; 16] = [
+pub(super) const WRAPPERS: [&str; 16] = [
     "chroot", "command", "doas", "env", "exec", "ionice", "nice", "nohup", "nsenter", "setsid",
     "sshpass", "stdbuf", "sudo", "time", "timeout", "xargs",
 ];
@@ -27,7 +27,7 @@ const COMPARISONS: [&str; 6] = ["-eq", "-ne", "-lt", "-le", "-gt", "-ge"];
 const PLAIN_WORD: Allowed = Allowed::Word { may_be_empty: true };
 
 /// Where an inner shell gets its program.
-enum Source<'a> {
+pub(super) enum Source<'a> {
     /// These words, joined with spaces.
     Words(&'a [Word]),
     /// What follows the `=` in this word.
@@ -147,22 +147,22 @@ fn is_whole_word(program: &[Item], at: usize) -> bool {
     ends_word(program[..at].last()) && ends_word(program.get(at + 1))
 }
 
-fn joined(words: &[Word]) -> Vec<Item> {
+pub(super) fn joined(words: &[Word]) -> Vec<Item> {
     let words: Vec<&[Item]> = words.iter().map(|word| &word.items[..]).collect();
     words.join(&Item::Char(' '))
 }
 
 /// The name of the first word's program, without its directory.
-fn program_name(words: &[Word]) -> String {
+pub(super) fn program_name(words: &[Word]) -> String {
     let path = words.first().map(Word::text).unwrap_or_default();
     path.rsplit('/').next().unwrap_or_default().to_owned()
 }
 
-fn is_one_of(words: &[Word], names: &[&str]) -> bool {
+pub(super) fn is_one_of(words: &[Word], names: &[&str]) -> bool {
     names.contains(&program_name(words).as_str())
 }
 
-fn without_assignments(words: &[Word]) -> &[Word] {
+pub(super) fn without_assignments(words: &[Word]) -> &[Word] {
     let assignments = words.iter().take_while(|word| word.text().contains('='));
     &words[assignments.count()..]
 }
@@ -223,7 +223,7 @@ fn reads_program(remote: &[Word]) -> bool {
 }
 
 /// Where a shell with these arguments gets its program; none if it runs a file.
-fn shell_source(arguments: &[Word]) -> Option<Source<'_>> {
+pub(super) fn shell_source(arguments: &[Word]) -> Option<Source<'_>> {
     let operands = without_options(arguments, "oO");
     let options = &arguments[..arguments.len() - operands.len()];
     if options.iter().any(|option| has_letter(option, 'c')) {
@@ -253,7 +253,7 @@ fn has_letter(word: &Word, letter: char) -> bool {
 }
 
 /// The words after the leading options. The options in `with_argument` take one.
-fn without_options<'a>(mut words: &'a [Word], with_argument: &str) -> &'a [Word] {
+pub(super) fn without_options<'a>(mut words: &'a [Word], with_argument: &str) -> &'a [Word] {
     while let Some(option) = words.first().map(Word::text) {
         let Some(letters) = option.strip_prefix(['-', '+']) else {
             break;

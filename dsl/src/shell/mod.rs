@@ -7,13 +7,16 @@
 //! - `commands` splits a program into commands and here-documents.
 //! - `words` reads quotes and expansions, and places the values.
 //! - `inner` finds the text that another shell reads again, as in `sh -c`.
+//! - `invocations` lists the commands that a program runs.
 
 mod commands;
 mod inner;
+mod invocations;
 mod place;
 mod scanner;
 mod words;
 
+pub use invocations::invocations;
 pub use place::{Allowed, InnerShell, Place, Quoting, Refusal};
 
 use self::scanner::{Item, Scanner};

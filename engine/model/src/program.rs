@@ -11,6 +11,9 @@ pub const TIME_LIMIT_S: u64 = 10;
 /// Bytes that a program's output may have.
 pub const OUTPUT_LIMIT: usize = 4096;
 
+/// The override that lets a runbook's own program stop a member that quorum needs.
+pub const LOSE_QUORUM: &str = "lose-quorum";
+
 /// The guard that plans add after work that may stop a member with a delay.
 pub const NOTHING_PENDING: &str = "nothing-pending";
 /// The program that decides [`NOTHING_PENDING`] on a host.

@@ -11,6 +11,8 @@ use runbook_model::data::DISCARD_DATA;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{API_SERVER, MEMBER_TIMEOUT_MS, member_probe, needs};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::program::LOSE_QUORUM;
+use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_model::view::{Needs, View};
 
 use crate::error::{PlanError, PlanErrorKind, PlanResult, SpannedError, closest_match};
@@ -273,7 +275,7 @@ pub fn override_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
 fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
     let known = override_names(request.checked);
     for name in request.overrides.keys() {
-        if !known.contains(name) && name != runbook_model::step_role::WITHOUT_HOOKS {
+        if !known.contains(name) && ![WITHOUT_HOOKS, LOSE_QUORUM].contains(&name.as_str()) {
             problems.push(
                 PlanErrorKind::UnknownOverride {
                     name: name.clone(),

@@ -228,7 +228,11 @@ impl Checker<'_> {
             .filter_map(|g| g.override_name.as_ref())
             .map(|n| n.value.as_str())
             .collect();
-        if declared.contains(&name.value.as_str()) || self.inlining.incomplete {
+        // The planner adds the guard for `lose-quorum` to any program that stops a member.
+        if declared.contains(&name.value.as_str())
+            || name.value == "lose-quorum"
+            || self.inlining.incomplete
+        {
             checked.setup.overrides.insert(name.value.clone());
             return;
         }

@@ -17,6 +17,17 @@ const SUPERVISORS: [&str; 7] = [
     "rke2-server",
     "k0scontroller",
 ];
+/// Containers usually outlive a restart of these supervisors.
+const KEEP_CONTAINERS: [&str; 3] = ["containerd", "crio", "podman"];
+/// The verbs of service managers and container engines that end a process.
+const STOPS: [&str; 6] = [
+    "stop",
+    "restart",
+    "try-restart",
+    "reload-or-restart",
+    "condrestart",
+    "kill",
+];
 
 impl Installation<'_> {
     /// The file that the kubelet runs the member from.
@@ -48,6 +59,71 @@ impl Installation<'_> {
         }
     }
 
+    /// The command that plainly stops the member, even for a moment. `commands` are those of the
+    /// action's program. Unlike [`Self::named_by`], this is a reason to refuse a run.
+    pub fn stopped_by(&self, action: &Action, commands: &[Vec<String>]) -> Option<String> {
+        if !matches!(action, Action::Shell { .. }) {
+            return self
+                .named_by(action)
+                .filter(|name| !KEEP_CONTAINERS.contains(&name.trim_end_matches(".service")))
+                .map(str::to_owned);
+        }
+        let mut has_pid = false;
+        commands.iter().find_map(|words| {
+            let words: Vec<_> = words.iter().map(String::as_str).collect();
+            let stops = self.is_stop_command(&words, has_pid);
+            has_pid = matches!(words[..], ["pidof" | "pgrep", .., "etcd"]);
+            stops.then(|| words.join(" "))
+        })
+    }
+
+    /// `has_pid`: the command before this one has looked up etcd's process.
+    fn is_stop_command(&self, words: &[&str], has_pid: bool) -> bool {
+        let (options, operands): (Vec<&str>, Vec<&str>) =
+            words.iter().partition(|word| word.starts_with('-'));
+        let has = |names: &[&str]| {
+            options
+                .iter()
+                .any(|option| names.contains(&option.split('=').next().unwrap_or(option)))
+        };
+        let is_unit = |name: &&str| {
+            self.depends_on_unit(name)
+                && !KEEP_CONTAINERS.contains(&name.trim_end_matches(".service"))
+        };
+        let is_vital = |path: &&str| {
+            self.manifest() == Some(path) || Path::new(path) == Path::new(&self.spec.data_dir)
+        };
+        match &operands[..] {
+            _ if has(&["--help", "--dry-run", "--user", "--host", "--machine"]) => false,
+            ["shutdown", ..] => !has(&["-c", "-k", "--show"]),
+            ["kexec", ..] => has(&["-e", "--exec"]),
+            [verb, ..] | ["systemctl", verb] if REBOOTS.contains(verb) => true,
+            ["systemctl", "disable" | "mask", units @ ..] => {
+                has(&["--now"]) && units.iter().any(is_unit)
+            }
+            [
+                "docker" | "podman" | "nerdctl",
+                "compose" | "container",
+                verb,
+                units @ ..,
+            ]
+            | [
+                "systemctl" | "docker" | "docker-compose" | "podman" | "nerdctl",
+                verb,
+                units @ ..,
+            ] => (STOPS.contains(verb) || *verb == "rm") && units.iter().any(is_unit),
+            ["pkill" | "killall", .., "etcd"] => !has(&["-0"]),
+            ["kill"] | ["kill", "_"] => has_pid && !has(&["-0"]),
+            ["rm" | "mv", paths @ ..] => paths.iter().any(is_vital),
+            ["sed", .., path] => has(&["-i", "--in-place"]) && is_vital(path),
+            ["cp", .., path] => self.manifest() == Some(path),
+            ["service", unit, verb] | [unit @ "etcd", verb] => {
+                STOPS.contains(verb) && is_unit(unit)
+            }
+            _ => false,
+        }
+    }
+
     fn depends_on_unit(&self, name: &str) -> bool {
         let name = name.trim_end_matches(".service");
         let launcher = self.process.map(|process| &process.launcher);
@@ -73,6 +149,16 @@ impl Installation<'_> {
 }
 
 impl Action {
+    /// Whether a program has a word for ending any process.
+    pub fn mentions_stop(&self) -> bool {
+        let mut names = self
+            .program_words()
+            .filter_map(|word| word.rsplit('/').next());
+        names.any(|name| {
+            STOPS.contains(&name) || REBOOTS.contains(&name) || ["pkill", "killall"].contains(&name)
+        })
+    }
+
     /// The words and paths in a program and in its values, without lines of comments.
     pub fn program_words(&self) -> impl Iterator<Item = &str> {
         let (script, env) = match self {

@@ -131,6 +131,10 @@ struct PlanBuilder<'a> {
     with_members: &'a View,
     /// Whether a step may stop members as a side effect.
     has_paced: bool,
+    /// The members that the runbook's own programs seem to have left stopped by now.
+    stopped_by_programs: BTreeSet<HostName>,
+    /// Whether the operator has allowed those programs to stop more members than quorum can spare.
+    has_outage_by_programs: bool,
     in_outage: bool,
     givers: crate::program::Givers,
     /// Indexes of the guards of runbooks that have nothing to do.
@@ -188,6 +192,8 @@ impl<'a> PlanBuilder<'a> {
             prediction: Prediction::new(observed),
             with_members: observed,
             has_paced: false,
+            stopped_by_programs: BTreeSet::new(),
+            has_outage_by_programs: false,
             in_outage: false,
             givers: BTreeMap::new(),
             needless_requires: BTreeSet::new(),

@@ -1,13 +1,17 @@
 //! Keeps quorum through work that may stop members as a side effect, such as a runbook's own
 //! programs. Such a step gets the order and the guards that a rolling restart has.
+//!
+//! A guess may slow a step down or warn. Only a command that plainly stops a member is refused.
 
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{Call, Step};
+use runbook_dsl::shell::invocations;
+use runbook_model::action::{Action, ServiceState};
 use runbook_model::guard::{CHECKED_LATER, Guard, Verdict, evaluate};
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, PlanStep, PlannedAction, PlannedGuard, Strategy};
 use runbook_model::program::{
-    LIKELY_STOP_VARIABLE, NOTHING_PENDING, NOTHING_PENDING_SCRIPT, Program,
+    LIKELY_STOP_VARIABLE, LOSE_QUORUM, NOTHING_PENDING, NOTHING_PENDING_SCRIPT, Program,
 };
 use runbook_model::quorum::fault_tolerance;
 use runbook_model::view::View;
@@ -25,45 +29,58 @@ struct Exposure {
     hosts: Vec<HostName>,
     /// The first word that makes a stop likely, such as the member's unit.
     named: Option<String>,
-    /// Whether a program seems to leave its member stopped on purpose.
-    says_stop: bool,
+    /// The first command that plainly stops a member.
+    stop: Option<String>,
+    /// The members that the step seems to leave stopped on purpose.
+    left_stopped: Vec<HostName>,
 }
 
 impl PlanBuilder<'_> {
     /// Changes the order and the guards of a step whose work is planned.
     pub(super) fn pace(&mut self, step: &Step, planned: &mut PlanStep) -> PlanResult<()> {
+        for work in planned.work.iter().filter(|work| seems_to_start(work)) {
+            self.stopped_by_programs.remove(&work.host);
+        }
         let exposure = self.exposure(step, planned);
         let quorum = self.members_view().quorum();
-        let is_likely = exposure.named.is_some();
-        // After a failure, a message mustn't wait for the cluster.
-        if exposure.hosts.is_empty()
-            || self.in_outage
-            || self.is_beside_work && !is_likely
-            || quorum.is_lost()
-        {
+        if exposure.hosts.is_empty() || self.in_outage || quorum.is_lost() {
             return Ok(());
         }
+        let spare = quorum
+            .can_lose()
+            .saturating_sub(self.stopped_by_programs.len());
+        self.stopped_by_programs
+            .extend(exposure.left_stopped.iter().cloned());
         let at_once = match planned.strategy {
             Strategy::Parallel => exposure.hosts.len(),
             Strategy::Rolling { batch } => batch.min(exposure.hosts.len()),
             Strategy::RollingQuorumSafe => 1,
         };
-        let is_too_many = at_once > quorum.can_lose().max(1);
+        let is_too_many = at_once > spare.max(1);
+        let is_likely = exposure.named.is_some();
+        let is_allowed = exposure.stop.is_some() && self.quorum_override().is_some();
         let (number, hosts) = (
             self.shown_number(planned.number),
             join_names(&exposure.hosts),
         );
-        if !quorum.holds() {
+        // After a failure, a message mustn't wait for the cluster.
+        let is_urgent = self.is_beside_work && exposure.stop.is_none();
+        if !is_urgent && !quorum.holds() {
             let why = format!(
                 "step {number} may stop etcd on {hosts}, and the cluster's health can't be checked"
             );
-            if is_likely && is_too_many {
+            if exposure.stop.is_some() && is_too_many && !is_allowed {
                 let help = format!(
-                    "`runbook status` shows why; to go on without the check, make the step `rolling 1`; {IF_HARMLESS}"
+                    "`runbook status` shows why; to go on without the check, make the step `rolling 1`, or add `--override {LOSE_QUORUM} --reason TEXT`"
                 );
                 return Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(step.span));
             }
             self.warn(format!("{why}: `runbook status` shows why"));
+        }
+        if is_urgent || !quorum.holds() {
+            if is_likely && is_too_many {
+                self.take_turns(planned, &exposure, false);
+            }
             return Ok(());
         }
         if step.says_parallel && !is_likely {
@@ -72,31 +89,55 @@ impl PlanBuilder<'_> {
             }
             return Ok(());
         }
-        if is_too_many {
-            planned.strategy = match quorum.can_lose() {
-                0 => Strategy::Rolling { batch: 1 },
-                _ => Strategy::RollingQuorumSafe,
-            };
-            let why = match &exposure.named {
-                Some(word) => format!("it names {}", quoted(word)),
-                None => "its program may stop them".to_owned(),
-            };
-            self.warn(format!(
-                "step {number} works on the members in turn, because {why}; {IF_HARMLESS}"
-            ));
+        self.has_paced = true;
+        // Members that start after an outage wait for each other, so they can't take turns.
+        if self.has_outage_by_programs {
+            self.has_outage_by_programs = !self.stopped_by_programs.is_empty();
+            return Ok(());
         }
-        if is_likely && fault_tolerance(quorum.voters) > 0 {
-            self.require_spare_member(planned, &exposure);
-        } else if quorum.can_lose() == 0 {
+        if is_too_many {
+            self.take_turns(planned, &exposure, spare > 0 && !is_allowed);
+        }
+        if let Some(stop) = &exposure.stop
+            && fault_tolerance(quorum.voters) > 0
+        {
+            self.require_spare_member(planned, &exposure, stop);
+        } else if spare == 0 {
             self.warn(format!(
                 "if step {number} stops a member, the cluster is down until it is back"
             ));
         }
-        if !(exposure.says_stop && exposure.hosts.len() == 1) {
+        let stays_down =
+            !exposure.left_stopped.is_empty() && (exposure.hosts.len() == 1 || is_allowed);
+        self.has_outage_by_programs =
+            stays_down && is_allowed && exposure.left_stopped.len() > spare;
+        if !stays_down {
+            self.stopped_by_programs
+                .retain(|host| !exposure.hosts.contains(host));
             self.ensure_members_return(planned, &exposure);
         }
-        self.has_paced = true;
         Ok(())
+    }
+
+    /// The reason for which the operator accepts a loss of quorum.
+    fn quorum_override(&self) -> Option<&String> {
+        self.prepared.request.overrides.get(LOSE_QUORUM)
+    }
+
+    fn take_turns(&mut self, planned: &mut PlanStep, exposure: &Exposure, waits_for_quorum: bool) {
+        planned.strategy = if waits_for_quorum {
+            Strategy::RollingQuorumSafe
+        } else {
+            Strategy::Rolling { batch: 1 }
+        };
+        let why = match &exposure.named {
+            Some(word) => format!("it names {}", quoted(word)),
+            None => "its program may stop them".to_owned(),
+        };
+        let number = self.shown_number(planned.number);
+        self.warn(format!(
+            "step {number} works on the members in turn, because {why}; {IF_HARMLESS}"
+        ));
     }
 
     /// The members' state by now. A runbook that names no member doesn't change it.
@@ -119,20 +160,39 @@ impl PlanBuilder<'_> {
             }
             for (call, planned) in side_effects(step, work) {
                 let named = installation.named_by(&planned.action);
-                if (named.is_some() || call.verb == Verb::Shell)
-                    && !exposure.hosts.contains(&work.host)
-                {
+                let commands = match &planned.action {
+                    Action::Shell { script, env, .. } => invocations(script, env),
+                    _ => Vec::new(),
+                };
+                let stop = installation.stopped_by(&planned.action, &commands);
+                let named = named.map(str::to_owned).or_else(|| stop.clone());
+                if named.is_none() && call.verb != Verb::Shell {
+                    continue;
+                }
+                // A member that an earlier step has left stopped can't be expected to serve.
+                let is_restart = stop.is_some() && planned.action.mentions_stop();
+                if self.stopped_by_programs.contains(&work.host) && !is_restart {
+                    continue;
+                }
+                if !exposure.hosts.contains(&work.host) {
                     exposure.hosts.push(work.host.clone());
                 }
-                let says = |word| planned.action.program_words().any(|w| w == word);
-                exposure.says_stop |= named.is_some() && says("stop") && !says("start");
-                exposure.named = exposure.named.or(named.map(str::to_owned));
+                let says_stop = commands.iter().flatten().any(|word| word == "stop");
+                if named.is_some()
+                    && says_stop
+                    && !seems_to_start(work)
+                    && !exposure.left_stopped.contains(&work.host)
+                {
+                    exposure.left_stopped.push(work.host.clone());
+                }
+                exposure.named = exposure.named.or(named);
+                exposure.stop = exposure.stop.or(stop);
             }
         }
         exposure
     }
 
-    fn require_spare_member(&mut self, planned: &mut PlanStep, exposure: &Exposure) {
+    fn require_spare_member(&mut self, planned: &mut PlanStep, exposure: &Exposure, stop: &str) {
         let view = self.members_view();
         let is_written = |g: &PlannedGuard| matches!(g.guard, Guard::QuorumSafe { .. });
         if planned.strategy == Strategy::RollingQuorumSafe
@@ -148,9 +208,12 @@ impl PlanBuilder<'_> {
             text,
             verdict: evaluate(&guard, view),
             otherwise: Some(format!(
-                "Step {} may stop a member. Repair the cluster first, or, {IF_HARMLESS}.",
-                self.shown_number(planned.number)
+                "Step {} stops a member through {}. Repair the cluster first.",
+                self.shown_number(planned.number),
+                quoted(stop)
             )),
+            override_name: Some(LOSE_QUORUM.to_owned()),
+            overridden: self.quorum_override().cloned(),
             ..self.implied_guard(guard, planned.place)
         };
         self.record_refusals(std::slice::from_ref(&guard));
@@ -206,6 +269,19 @@ impl PlanBuilder<'_> {
                 .push(ensure("all-serving", Guard::AllServing { members }));
         }
     }
+}
+
+fn seems_to_start(work: &HostWork) -> bool {
+    work.actions.iter().any(|PlannedAction { action, .. }| {
+        action.is_reboot()
+            || matches!(
+                action.service_state(),
+                Some((_, ServiceState::Running | ServiceState::Restarted))
+            )
+            || action
+                .program_words()
+                .any(|word| ["start", "restart"].contains(&word))
+    })
 }
 
 /// A host's changes that no other rule about quorum covers, each with its line.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, FileContent};
-use runbook_model::plan::{Change, Plan, PlanItem, PlannedGuard};
+use runbook_model::plan::{Change, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
 use runbook_model::saved_plan::{Facts, Properties, Resources};
 
 use super::plan_resources::{flatten, prefixed};
@@ -30,7 +30,19 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
             (&guard.guard, guard.negated) == (&saved.guard, saved.negated) && guard.is_binding()
         })
     };
-    let binding = before.1.guards().filter(|guard| guard.is_binding());
+    // Versions add other checks around the same program.
+    let is_pacing = |guard: &PlannedGuard| {
+        let mut steps = before.1.all_steps();
+        steps.any(|saved| {
+            saved.place == guard.place
+                && saved.pending_check().is_some()
+                && same_step(now.1, saved).is_some_and(|step| is_paced(now.1, step))
+        })
+    };
+    let binding = before
+        .1
+        .guards()
+        .filter(|guard| guard.is_binding() && !is_pacing(guard));
     out.extend(binding.filter(|guard| !is_kept(guard)).map(|guard| Drift {
         location: DriftLocation::Plan,
         resource: format!("guard {}", guard.text),
@@ -47,17 +59,30 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
 /// change what a reviewer has approved.
 fn without_new_pacing(now: &Plan, before: &Plan) -> Plan {
     let mut plan = now.clone();
-    for item in &mut plan.items {
-        if let PlanItem::Step(step) = item
-            && step.is_paced_in_case()
-            && let Some(saved) = before
-                .steps()
-                .find(|saved| saved.number == step.number && saved.title == step.title)
+    let steps = plan.items.iter_mut().filter_map(|item| match item {
+        PlanItem::Step(step) => Some(&mut **step),
+        _ => None,
+    });
+    for step in steps.chain(&mut plan.failure_steps) {
+        if is_paced(now, step)
+            && let Some(saved) = same_step(before, step)
         {
             step.strategy = saved.strategy;
         }
     }
     plan
+}
+
+fn same_step<'p>(plan: &'p Plan, step: &PlanStep) -> Option<&'p PlanStep> {
+    plan.all_steps()
+        .find(|other| other.number == step.number && other.title == step.title)
+}
+
+/// Hooks, cleanups and steps after a failure take turns without checks.
+fn is_paced(plan: &Plan, step: &PlanStep) -> bool {
+    let is_urgent = step.role.is_beside_work() || plan.is_failure_step(step.number);
+    step.pending_check().is_some()
+        || is_urgent && (step.work.len() == 1 || step.strategy == Strategy::Rolling { batch: 1 })
 }
 
 /// Removes what the other version didn't read on a host.
