@@ -12,12 +12,39 @@ use runbook_text::suggest;
 
 use crate::context::{Context, Failure, exit};
 
+/// For each release, newest first: the steps that it has inserted into shipped runbooks. A script
+/// that was written before that release counts without them.
+const INSERTED_STEPS: &[&[(&str, &str)]] = &[
+    // 9ea03302
+    &[
+        ("recover-majority", "Set up blank hosts"),
+        ("restore", "Set up blank hosts"),
+        ("restore", "Bring back the secrets"),
+        ("restore", "Replace all certificates"),
+    ],
+    // 0f41864
+    &[
+        ("recover-majority", "Issue certificates for new addresses"),
+        ("restore", "Issue certificates for new addresses"),
+    ],
+    // 86a4365
+    &[("restore", "Wait until API servers have ended")],
+];
+
 /// Refuses if a step before this one (a title or a number) may change something.
 pub(super) fn check(plan: &Plan, name: Option<&str>, context: &Context) -> Result<(), Failure> {
     let Some(name) = name else {
         return Ok(());
     };
     let first = find(plan, name).ok_or_else(|| unknown_step(plan, name))?;
+    // Steps that are done change nothing, so a number may mean any step up to the first change.
+    if first.title != name
+        && let Some(former) = former_step(plan, first.number)
+        && former.number != first.number
+        && plan.pending_step_before(former.number).is_some()
+    {
+        return Err(renumbered(first, former));
+    }
     if first.title != name
         && (first.skipped.is_some() || plan.shown_number(first.number) != first.number)
     {
@@ -37,6 +64,33 @@ fn find<'p>(plan: &'p Plan, name: &str) -> Option<&'p PlanStep> {
     let number = name.parse::<usize>().ok();
     let titled = plan.steps().find(|step| step.title == name);
     titled.or_else(|| plan.steps().find(|step| Some(step.number) == number))
+}
+
+/// The furthest step that has had this number in an earlier release.
+fn former_step(plan: &Plan, number: usize) -> Option<&PlanStep> {
+    let runbook = plan
+        .sources
+        .first()?
+        .name
+        .strip_prefix("embedded:")?
+        .strip_suffix(".etcdrb")?;
+    let mut steps: Vec<_> = plan.steps().collect();
+    let meanings = INSERTED_STEPS.iter().filter_map(|inserted| {
+        steps.retain(|step| !inserted.contains(&(runbook, &step.title)));
+        steps.get(number.checked_sub(1)?).copied()
+    });
+    meanings.max_by_key(|step| step.number)
+}
+
+fn renumbered(now: &PlanStep, former: &PlanStep) -> Failure {
+    let (number, now, former) = (now.number, escape(&now.title), escape(&former.title));
+    Failure::with_message(
+        exit::REFUSED,
+        format!(
+            "step {number} is `{now}`, but was `{former}` in an earlier release; nothing was changed"
+        ),
+        format!("name the step by its title, as in `--start-at-step '{now}'`"),
+    )
 }
 
 fn unknown_step(plan: &Plan, name: &str) -> Failure {
@@ -68,4 +122,43 @@ plan.shown_number(pending.number),
         "steps can't be skipped: run without --start-at-step, and steps that are already done change nothing; to continue an interrupted run, use `runbook resume RUN`"
             .to_owned(),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::read_to_string;
+
+    use super::INSERTED_STEPS;
+
+    #[test]
+    fn every_step_that_moves_a_number_is_listed() {
+        let read = |path: &str| {
+            read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+        };
+        // With the number of entries in `INSERTED_STEPS` that the release already had.
+        for (release, known) in [("0f41864", 2), ("9ea03302", 3)] {
+            let inserted = INSERTED_STEPS[..INSERTED_STEPS.len() - known].concat();
+            let stored = read(&format!("tests/releases/{release}/steps"));
+            let steps: Vec<_> = stored
+                .lines()
+                .filter_map(|line| line.split_once(".etcdrb "))
+                .collect();
+            assert!(steps.len() > 50);
+            for before in steps.chunk_by(|a, b| a.0 == b.0) {
+                let name = before[0].0;
+                let text = read(&format!("playbooks/{name}.etcdrb"));
+                let titles = text
+                    .lines()
+                    .filter_map(|line| line.trim().strip_prefix("step \"")?.split('"').next());
+                let now: Vec<_> = titles
+                    .map(|title| (name, title))
+                    .filter(|step| !inserted.contains(step))
+                    .collect();
+                assert!(
+                    now.starts_with(before),
+                    "keep the steps of {release}, and list new ones in INSERTED_STEPS: {now:?}"
+                );
+            }
+        }
+    }
 }
