@@ -66,12 +66,85 @@ fn a_secret_is_in_no_file_even_if_the_program_prints_it() {
         rollback(&[]).assert_stderr(10, &["needs the secret `url`"]);
         rollback(&secret).assert_stderr(5, &[]);
         assert_eq!(fixture.text_of("sent"), "HUSH*HUSH\n");
-        let receipts = format!("/var/lib/runbook/{}", fixture.name);
-        let found = Command::new("grep")
-            .args(["-rlsF", "hush*hush", &receipts])
-            .arg(fixture.sandbox.path())
-            .output();
-        assert_eq!(String::from_utf8_lossy(&found.unwrap().stdout), "");
+        assert_not_stored(&fixture, "hush*hush");
+    }
+}
+
+fn assert_not_stored(fixture: &Fixture, secret: &str) {
+    let receipts = format!("/var/lib/runbook/{}", fixture.name);
+    let found = Command::new("grep")
+        .args(["-rlsF", secret, &receipts])
+        .arg(fixture.sandbox.path())
+        .output();
+    assert_eq!(String::from_utf8_lossy(&found.unwrap().stdout), "");
+}
+
+#[test]
+fn an_output_with_a_secret_arrives_whole_and_is_never_stored() {
+    for place in PLACES {
+        let lines = r#"
+            param word: secret
+            step "Make" on PLACE { shell "echo app:$w@db; echo x >> {dir}/runs" leaves etcd gives address with w = word }
+            step "Count" on PLACE { shell "printf %s $w | wc -c" changes nothing gives size with w = word }
+            step "Use" on web { shell "echo {address} {size} | tr a-z A-Z > {dir}/{host.name}; echo {address}; test -e {dir}/go" leaves etcd }"#;
+        let fixture = Fixture::with_lines("whole", &lines.replace("PLACE", place));
+        let first = fixture.own("exec", &["-v", "-e", "word=hush-hush"]);
+        first.assert_stderr(2, &["address is secret", "size = 9"]);
+        assert!(!first.stderr.contains("hush-hush"));
+        assert_eq!(fixture.text_of("h2"), "APP:HUSH-HUSH@DB 9\n");
+
+        fixture.sandbox.write("go", b"");
+        fixture.sandbox.write("h2", b"");
+        let resume = |more: &[&str]| {
+            fixture
+                .sandbox
+                .runbook(&[&["resume", "last"], more].concat())
+        };
+        resume(&[]).assert_stderr(10, &["needs the secret `word`"]);
+        resume(&["-e", "word=hush-hush"])
+            .assert_stderr(6, &["`address` is secret", "--repeat-unknown"]);
+        assert_eq!(fixture.text_of("runs") + &fixture.text_of("h2"), "x\n");
+        resume(&["-e", "word=hush-hush", "--repeat-unknown"]).assert_stderr(0, &[]);
+        assert_eq!(
+            fixture.text_of("runs") + &fixture.text_of("h2"),
+            "x\nx\nAPP:HUSH-HUSH@DB 9\n"
+        );
+        assert_not_stored(&fixture, "hush-hush");
+    }
+}
+
+#[test]
+fn a_marked_output_is_fetched_again_for_a_resume_and_an_undo() {
+    for place in PLACES {
+        let lines = r#"
+            step "Fetch" on PLACE { shell "set -e; t=$(tr A-Z a-z < {dir}/source); echo \"got $t\" >&2; echo \"$t\"" changes nothing gives token as secret }
+            step "Wrap" on PLACE { shell "echo [{token}]" changes nothing gives header }
+            step "Use" on first(web) {
+              shell "touch {dir}/used" creates "{dir}/used" undo { shell "echo {header} | tr a-z A-Z > {dir}/undone" }
+            }
+            step "Fail" on first(web) { shell "echo {header} | tr a-z A-Z > {dir}/seen; false" changes nothing }"#;
+        let fixture = Fixture::with_lines("marked", &lines.replace("PLACE", place));
+        let sandbox = &fixture.sandbox;
+        sandbox.write("source", b"HUSH-1 'A' *\nHUSH-B");
+        let first = fixture.own("exec", &["-v", "--yes"]);
+        first.assert_stderr(2, &["got ********"]);
+        assert!(!first.stderr.contains("hush-"));
+        assert_eq!(fixture.text_of("seen"), "[HUSH-1 'A' *\nHUSH-B]\n");
+
+        std::fs::remove_file(sandbox.path().join("source")).unwrap();
+        sandbox
+            .runbook(&["resume", "last"])
+            .assert_stderr(6, &["didn't give it again"]);
+        sandbox.write("source", b"HUSH-2");
+        sandbox
+            .runbook(&["resume", "last"])
+            .assert_stderr(2, &["runs again"]);
+        sandbox.runbook(&["rollback", "last"]).assert_stderr(5, &[]);
+        assert_eq!(
+            fixture.text_of("seen") + &fixture.text_of("undone"),
+            "[HUSH-2]\n[HUSH-2]\n"
+        );
+        assert_not_stored(&fixture, "hush-");
     }
 }
 

@@ -880,6 +880,12 @@ pub static VERBS: &[VerbEntry] = &[
                 ArgumentType::WordOrText,
                 "a name for what the script prints, which the programs of later steps can use",
             )),
+            optional(labeled(
+                "as",
+                "as",
+                ArgumentType::Word(&["secret"]),
+                "declares that the value after `gives` must never be shown or stored",
+            )),
         ],
         effects: &[VerbEffect::Opaque],
         undo: None,

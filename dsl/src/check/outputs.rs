@@ -61,6 +61,20 @@ impl Checker<'_> {
                     "remove the `gives`",
                 );
             }
+            if let Some(word) = call.arguments.get("as")
+                && call.verb == Verb::Shell
+                && !call.arguments.contains_key("gives")
+            {
+                self.report(
+                    Diagnostic::new(
+                        Code::Misplaced,
+                        "`as secret` needs a value to hide",
+                        word.span,
+                    )
+                    .label("without `gives`")
+                    .help("write `gives NAME as secret`"),
+                );
+            }
             let may_be_skipped = ["creates", "check"]
                 .iter()
                 .any(|a| call.arguments.contains_key(a));

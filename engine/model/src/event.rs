@@ -113,6 +113,9 @@ pub enum Event {
         /// The name after `gives`, and the value.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         gave: Option<(String, String)>,
+        /// The name after `gives`, if the value is secret.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        withheld: Option<String>,
     },
     /// The outcomes of a host's part of a step.
     WorkEnded {

@@ -146,7 +146,7 @@ fn is_empty(value: &Json) -> bool {
 }
 
 /// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
-const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
+const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[crate::program_values::marks_secret_output, 
     patches_files,
     has_lease_evidence,
     records_consent,
@@ -167,7 +167,7 @@ fn has_lease_evidence(plan: &Plan) -> bool {
 
 /// Each entry says whether a plan's run may write a record or a field that journals of version 3
 /// lack.
-const NEW_IN_JOURNAL_4: &[fn(&Plan) -> bool] = &[];
+const NEW_IN_JOURNAL_4: &[fn(&Plan) -> bool] = &[crate::program_values::may_withhold_output];
 
 /// Whether a plan names a manifest or a data directory that a person has moved.
 fn uses_moved_files(plan: &Plan) -> bool {

@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::action::Action;
 use crate::host::HostName;
+use crate::plan::Plan;
 use crate::secret::{MASK, SecretText, SecretUse};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -10,6 +12,9 @@ use crate::secret::{MASK, SecretText, SecretUse};
 pub struct LateValues {
     /// The name under which the journal keeps the program's standard output.
     pub gives: Option<String>,
+    /// The output is secret, even if it contains no other secret. The journal only keeps its name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub gives_secret: bool,
     pub inputs: Vec<InputVariable>,
     pub secrets: Vec<SecretVariable>,
 }
@@ -54,7 +59,11 @@ impl LateValues {
                 i.variable, i.name, i.host
             )
         });
-        let gives = self.gives.iter().map(|name| format!("# gives {name}\n"));
+        let kind = if self.gives_secret { " as secret" } else { "" };
+        let gives = self
+            .gives
+            .iter()
+            .map(|name| format!("# gives {name}{kind}\n"));
         secrets.chain(inputs).chain(gives).collect()
     }
 }
@@ -67,15 +76,41 @@ pub struct ProgramReport {
     /// Both ends of what it printed, escaped and without its secrets.
     pub output: String,
     /// Its standard output, if it gives a value and that is text.
-    pub value: Option<String>,
+    pub value: Option<SecretText>,
+    /// The value must not be stored. It is None then if the connection was lost before it arrived.
+    pub is_secret: bool,
     /// Its `check` still fails, or what it `creates` doesn't exist.
     pub is_unmet: bool,
 }
 
 /// The value that a program gives with this standard output.
-pub fn given_value(output: &[u8]) -> Option<String> {
+pub fn given_value(output: &[u8]) -> Option<SecretText> {
     let text = std::str::from_utf8(output)
         .ok()
         .filter(|text| !text.contains('\0'))?;
-    Some(text.trim_end_matches(['\n', '\r']).to_owned())
+    Some(SecretText::new(
+        text.trim_end_matches(['\n', '\r']).to_owned(),
+    ))
+}
+
+impl Action {
+    pub const fn late_values(&self) -> Option<&LateValues> {
+        match self {
+            Self::Shell { late, .. } => Some(late),
+            _ => None,
+        }
+    }
+}
+
+pub(crate) fn marks_secret_output(plan: &Plan) -> bool {
+    plan.actions()
+        .filter_map(|planned| planned.action.late_values())
+        .any(|late| late.gives_secret)
+}
+
+/// Any output may turn out to contain a secret.
+pub(crate) fn may_withhold_output(plan: &Plan) -> bool {
+    plan.actions()
+        .filter_map(|planned| planned.action.late_values())
+        .any(|late| late.gives.is_some())
 }

@@ -49,6 +49,7 @@ pub(crate) fn script(
         .map(|node| program_text(scope, node, givers, &mut script))
         .transpose()?;
     script.late.gives = gives(call).and_then(given_name).map(str::to_owned);
+    script.late.gives_secret = call.arguments.contains_key("as");
     for (name, node) in &call.variables {
         if let Some(input) = input(scope, node, name, givers)? {
             script.late.inputs.push(input);

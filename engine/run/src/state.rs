@@ -84,11 +84,22 @@ pub struct HostProgress {
     pub outdated: u32,
     /// What its programs gave, by name.
     pub given: BTreeMap<String, String>,
+    /// The names of the secret values that its programs gave.
+    pub withheld: BTreeSet<String>,
     /// What each `restore-keys` has written, by the index of its action.
     pub written_keys: BTreeMap<usize, WrittenKeys>,
 }
 
 impl HostProgress {
+    /// A later attempt replaces the value of an earlier one.
+    fn note_output(&mut self, gave: &Option<(String, String)>, withheld: &Option<String>) {
+        if let Some((name, value)) = gave {
+            self.withheld.remove(name);
+            self.given.insert(name.clone(), value.clone());
+        }
+        self.withheld.extend(withheld.clone());
+    }
+
     /// The action with this index, or its undo, with what the journal knows of earlier attempts.
     pub fn with_written_keys(&self, index: usize, action: &Action) -> Action {
         let mut action = action.clone();
@@ -281,6 +292,7 @@ impl StepState {
         for host in self.hosts.values_mut() {
             host.skipped = None;
             host.given.clear();
+            host.withheld.clear();
             if host.is_done() {
                 host.outdated = host.forward.last();
             }
@@ -359,8 +371,12 @@ impl RunState {
                 written.insert(*action, revisions.clone());
             }
             Event::ProgramPrinted {
-                step, host, gave, ..
-            } => self.host_mut(*step, host).given.extend(gave.clone()),
+                step,
+                host,
+                gave,
+                withheld,
+                ..
+            } => self.host_mut(*step, host).note_output(gave, withheld),
             Event::QuorumSeen { quorum } => self.quorum = Some(*quorum),
             Event::Confirmed { .. } => {
                 if matches!(self.current_item(), Some(PlanItem::Confirm { .. })) {

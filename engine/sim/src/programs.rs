@@ -178,6 +178,11 @@ fn as_planned(action: &Action) -> Action {
     let mut action = action.clone();
     if let Action::Shell { env, late, .. } = &mut action {
         env.retain(|(name, _)| late.inputs.iter().all(|input| input.variable != *name));
+        late.secrets.retain(|secret| {
+            late.inputs
+                .iter()
+                .all(|input| input.variable != secret.variable)
+        });
     }
     action
 }

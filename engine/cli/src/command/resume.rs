@@ -15,6 +15,8 @@ pub struct ResumeArgs {
     #[command(flatten)]
     pub run: RunArgs,
     /// Repeat actions whose outcome the hosts can't report (as after a power failure)
+    ///
+    /// Also repeats a program whose secret output a later step needs.
     #[arg(long)]
     pub repeat_unknown: bool,
     /// Ask before each step; answering no stops the run again

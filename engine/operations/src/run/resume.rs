@@ -6,7 +6,7 @@ use runbook_model::plan::{Plan, PlanStep};
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_plan::supply_secrets;
 use runbook_report::rehearsal::{RehearsalTimes, rehearsal_times};
-use runbook_run::{RunState, steps_that_may_run};
+use runbook_run::{RunState, steps_that_may_run, with_secret_givers};
 
 use super::reconnect::Reconnection;
 use super::supervise::{Questions, Supervision, Work};
@@ -142,7 +142,7 @@ fn add_secrets(run: &mut OpenRun, request: &RunRequest, is_rollback: bool) -> Re
         return Ok(());
     };
     let (left, has_hooks) = (
-        steps_that_may_run(plan, &state, is_rollback),
+        with_secret_givers(plan, &state, steps_that_may_run(plan, &state, is_rollback)),
         !request.overrides.contains_key(WITHOUT_HOOKS),
     );
     let may_run =

@@ -203,7 +203,11 @@ impl Details {
 pub(super) fn printed_lines(event: &Event) -> impl Iterator<Item = String> {
     let mut lines = Vec::new();
     if let Event::ProgramPrinted {
-        host, output, gave, ..
+        host,
+        output,
+        gave,
+        withheld,
+        ..
     } = event
     {
         let host = escape(host.as_str());
@@ -211,6 +215,11 @@ pub(super) fn printed_lines(event: &Event) -> impl Iterator<Item = String> {
             output
                 .lines()
                 .map(|line| format!("{host}: | {}", one_line(line, MAX_WIDTH))),
+        );
+        lines.extend(
+            withheld
+                .iter()
+                .map(|name| format!("{host}: {} is secret, and isn't stored", escape(name))),
         );
         lines.extend(gave.iter().map(|(name, value)| {
             format!("{host}: {} = {}", escape(name), one_line(value, MAX_WIDTH))

@@ -15,6 +15,7 @@ mod programs;
 mod quorum_watch;
 mod reconcile;
 mod restarts;
+mod secret_inputs;
 mod snapshot_origin;
 mod step;
 mod undo;
@@ -273,6 +274,9 @@ struct Executor<W> {
     gate: Gate,
     /// The steps that have failed in this process. It doesn't try such a cleanup a second time.
     failed_steps: BTreeSet<usize>,
+    secret_outputs: secret_inputs::SecretOutputs,
+    /// By step: how many voters were healthy when this process began to undo it.
+    healthy_before_undo: BTreeMap<usize, usize>,
 }
 
 impl<W: World> Executor<W> {
@@ -289,6 +293,8 @@ impl<W: World> Executor<W> {
             copies: HostCopies::new(world.clone(), &plan, ledger.text()),
             claimed: BTreeSet::new(),
             has_urgent_records: false,
+            secret_outputs: BTreeMap::new(),
+            healthy_before_undo: BTreeMap::new(),
             world,
             ledger,
             plan: Arc::new(plan),

@@ -8,11 +8,12 @@ use runbook_model::program_values::InputVariable;
 
 use super::{Executor, RunError};
 use crate::failure::RunFailure;
+use crate::secret_outputs::{secret_giver, seems_masked};
 use crate::world::{Order, World};
 
 impl<W: World> Executor<W> {
     /// The records that go before the outcomes of an order.
-    pub(super) fn program_records(&self, host: &HostName, order: &Order) -> Vec<Event> {
+    pub(super) fn program_records(&mut self, host: &HostName, order: &Order) -> Vec<Event> {
         let (step, mut records) = (order.step, Vec::new());
         for report in self.world.take_reports(host, order) {
             let Some(Action::Shell {
@@ -24,13 +25,30 @@ impl<W: World> Executor<W> {
             else {
                 continue;
             };
-            let (output, gave) = (report.output, late.gives.clone().zip(report.value));
-            if !output.trim().is_empty() || gave.is_some() {
+            let (output, mut gave, mut withheld) = (report.output, None, None);
+            if let Some(name) = late.gives.clone() {
+                let key = (step, host.clone(), name.clone());
+                self.secret_outputs.remove(&key);
+                match report.value {
+                    Some(value)
+                        if report.is_secret
+                            || late.gives_secret
+                            || seems_masked(value.expose(), late) =>
+                    {
+                        self.secret_outputs.insert(key, value);
+                        withheld = Some(name);
+                    }
+                    Some(value) => gave = Some((name, value.expose().to_owned())),
+                    None => withheld = report.is_secret.then_some(name),
+                }
+            }
+            if !output.trim().is_empty() || gave.is_some() || withheld.is_some() {
                 records.push(Event::ProgramPrinted {
                     step,
                     host: host.clone(),
                     output,
                     gave,
+                    withheld,
                 });
             }
             if report.is_unmet {
@@ -65,30 +83,39 @@ impl<W: World> Executor<W> {
 
     pub(super) fn add_inputs(&self, action: &mut Action) {
         if let Action::Shell { env, late, .. } = action {
-            let known = |input: &InputVariable| {
-                Some((input.variable.clone(), self.value_of(input)?.clone()))
-            };
-            env.extend(late.inputs.iter().filter_map(known));
+            for input in &late.inputs {
+                if let Some(secret) = self.secret_variable(input) {
+                    late.secrets.push(secret);
+                } else if let Some(value) = self.value_of(input) {
+                    env.push((input.variable.clone(), value.clone()));
+                }
+            }
         }
     }
 
-    /// No program runs without one of its values. A cleanup then has nothing to take back.
-    pub(super) fn check_inputs(&mut self, step: &PlanStep) -> Result<Option<RunFailure>, RunError> {
-        for work in &step.work {
-            let Some(missing) = inputs(work).find(|input| self.value_of(input).is_none()) else {
-                continue;
-            };
-            let reason = match self
-                .plan
-                .all_steps()
-                .find(|giver| giver.number == missing.step && giver.skipped.is_none())
-            {
+    /// Why an earlier program has given no value that this work needs.
+    fn missing_input(&self, work: &HostWork) -> Option<String> {
+        let missing = inputs(work).find(|input| {
+            self.value_of(input).is_none() && secret_giver(&self.plan, &self.state, input).is_none()
+        })?;
+        let mut steps = self.plan.all_steps();
+        Some(
+            match steps.find(|giver| giver.number == missing.step && giver.skipped.is_none()) {
                 Some(giver) => format!(
                     "step {} gave no text for `{}`",
                     self.plan.shown_number(giver.number),
                     missing.name
                 ),
                 None => format!("the step that gives `{}` was skipped", missing.name),
+            },
+        )
+    }
+
+    /// No program runs without one of its values. A cleanup then has nothing to take back.
+    pub(super) fn check_inputs(&mut self, step: &PlanStep) -> Result<Option<RunFailure>, RunError> {
+        for work in &step.work {
+            let Some(reason) = self.missing_input(work) else {
+                continue;
             };
             if !step.role.is_cleanup() {
                 return Ok(Some(RunFailure::Failed(reason)));

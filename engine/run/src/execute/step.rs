@@ -340,6 +340,9 @@ impl<W: World> Executor<W> {
             };
         }
         self.read_new_snapshots(step, &hosts).await;
+        if let Some(failure) = Box::pin(self.regain_for_batch(step, &hosts, undo)).await? {
+            return Ok(Some(failure));
+        }
         let tasks = hosts.iter().filter_map(|h| self.task(step, h, undo));
         let tasks: Vec<_> = tasks.collect();
         let followed: BTreeSet<_> = tasks

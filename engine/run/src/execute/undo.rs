@@ -19,6 +19,9 @@ use crate::state::WorkPhase;
 use crate::undo::{hosts_to_undo, is_restart, undo_actions};
 use crate::world::World;
 
+/// How long the undo of a program waits for a spare member, if nothing shows that it stops one.
+const GUESS_WAIT_MS: u64 = 30_000;
+
 /// How long a member may take to serve again after its undo, besides the time to load its database.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
 const RESTART_POLL_MS: u64 = 200;
@@ -169,11 +172,13 @@ impl<W: World> Executor<W> {
         mut hosts: Vec<HostName>,
     ) -> Result<Option<RunFailure>, RunError> {
         let (mut restarts_member, mut restarts_any, mut runs_program) = (false, false, false);
+        let mut mentions_stop = false;
         for host in &hosts {
             let actions = undo_actions(&self.plan, step, host, &self.state);
             let change = self.plan.member_change(host, actions.iter());
             restarts_member |=
                 change.is_some_and(|change| change.stops_at.is_some() && change.runs_afterwards);
+            mentions_stop |= actions.iter().any(Action::mentions_stop);
             restarts_any |= actions.iter().any(is_restart);
             runs_program |= actions
                 .iter()
@@ -186,8 +191,10 @@ impl<W: World> Executor<W> {
         if is_paced && let Some(failure) = Box::pin(self.wait_for_undone(step)).await? {
             return Ok(Some(stuck(step, failure)));
         }
+        let is_guess = !restarts_member
+            && (step.is_paced_in_case() || runs_program && !restarts_any && !mentions_stop);
         if is_paced && step.work.len() > 1 || restarts_member {
-            match self.next_to_restart(step, hosts).await? {
+            match self.next_to_restart(step, hosts, is_guess).await? {
                 Ok(one) => hosts = one,
                 Err(failure) => return Ok(Some(stuck(step, failure))),
             }
@@ -224,11 +231,13 @@ impl<W: World> Executor<W> {
     }
 
     /// The next member to restart: one at a time, and only while the others have quorum, whatever
-    /// the step's order. A member that is down comes first.
+    /// the step's order. A member that is down comes first. If the restart is only a guess, the
+    /// undo goes on after a while, unless the cluster has lost a member since the step's undo began.
     async fn next_to_restart(
         &mut self,
         step: &PlanStep,
-        hosts: Vec<HostName>,
+        mut hosts: Vec<HostName>,
+        is_guess: bool,
     ) -> Result<Result<Vec<HostName>, RunFailure>, RunError> {
         let state = self.state.steps.get(&step.number);
         let in_flight = |host: &&HostName| {
@@ -245,17 +254,29 @@ impl<W: World> Executor<W> {
             leader_last: true,
             ..step.clone()
         };
+        let patience =
+            Instant::now() + Duration::from_millis(GUESS_WAIT_MS.min(step.timeout_ms / 2));
         let mut waiting = None;
         loop {
             let Some(view) = self.member_view().await? else {
                 return Ok(Err(RunFailure::Interrupted));
             };
+            let healthy = view.quorum().healthy;
+            let is_unharmed = healthy
+                >= *self
+                    .healthy_before_undo
+                    .entry(step.number)
+                    .or_insert(healthy);
             let why = match choose(&rolling, &hosts, &view) {
                 Batch::Hosts(mut batch) => {
                     batch.truncate(1);
                     return Ok(Ok(batch));
                 }
                 Batch::Done => return Ok(Ok(hosts)),
+                Batch::Wait(_) if is_guess && is_unharmed && Instant::now() >= patience => {
+                    hosts.truncate(1);
+                    return Ok(Ok(hosts));
+                }
                 Batch::Wait(why) => why,
             };
             if let BatchDecision::Failed(failure) =

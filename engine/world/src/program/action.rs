@@ -495,6 +495,7 @@ fn compile_script(
         secrets += &format!("${carrier}\n");
     }
     let runner = match (&late.gives, secrets.is_empty()) {
+        (Some(_), _) if late.gives_secret => "withholding_script",
         (Some(_), _) => "giving_script",
         (None, false) => "secret_script",
         (None, true) => "plain_script",

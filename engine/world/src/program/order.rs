@@ -229,7 +229,17 @@ pub fn detached(
         .iter()
         .map(|(at, action)| export_secrets(action).map_err(|e| (*at, e)));
     let secrets = secrets.collect::<Result<String, _>>()?;
-    let body = format!("{lock}{assignments}{key}{secrets}PROGRAM={program}\nlaunch");
+    let mut programs = actions
+        .iter()
+        .filter_map(|(_, action)| action.late_values());
+    let may_withhold = if programs.any(|late| late.gives.is_some()) {
+        "1"
+    } else {
+        ""
+    };
+    let body = format!(
+        "{lock}{assignments}{key}{secrets}MAY_WITHHOLD={may_withhold}\nPROGRAM={program}\nlaunch"
+    );
     Ok(wrap_program(&[LOCK, RUNNING, LAUNCH], &body))
 }
 

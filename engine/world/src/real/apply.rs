@@ -77,7 +77,7 @@ impl World for RealWorld {
 
     fn take_reports(&self, host: &HostName, order: &Order) -> Vec<ProgramReport> {
         let reports = self.state.reports.take(host, order).into_iter();
-        reports.map(|report| self.mask().report(report)).collect()
+        reports.map(|report| self.mask_report(report)).collect()
     }
 
     async fn receipt(

@@ -8,7 +8,7 @@ use std::process::{Output, Stdio};
 use runbook_model::action::{Action, Outcome};
 use runbook_model::program::OUTPUT_LIMIT;
 use runbook_model::program_values::{LateValues, ProgramReport, given_value};
-use runbook_model::secret::MASK;
+use runbook_model::secret::{MASK, SecretText};
 use runbook_run::world::Progress;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -67,7 +67,17 @@ impl OrderExecutor<'_> {
             .shell_here(&format!("{merge}{script}"), env, late)
             .await?;
         let mut printed = HeadTail::new(OUTPUT_LIMIT);
-        printed.push(masked(&String::from_utf8_lossy(&ended.stderr), late).as_bytes());
+        let value = late.gives.as_ref().and_then(|_| given_value(&ended.stdout));
+        let mut secrets: Vec<_> = late
+            .secrets
+            .iter()
+            .filter_map(|secret| secret.text.as_ref())
+            .collect();
+        let is_secret = value.as_ref().is_some_and(|value| {
+            late.gives_secret || masked(value.expose(), &secrets) != value.expose()
+        });
+        secrets.extend(value.as_ref().filter(|_| is_secret));
+        printed.push(masked(&String::from_utf8_lossy(&ended.stderr), &secrets).as_bytes());
         let (output, status) = (printed.escaped(), ended.status.code());
         for line in output.lines() {
             let _ = self.progress.send(Progress::Line(line.to_owned()));
@@ -85,7 +95,6 @@ impl OrderExecutor<'_> {
                             self.check_here(check.as_deref(), env, late).await,
                             Ok(Some(false)) | Err(_)
                         );
-                let value = given_value(&ended.stdout).map(|value| masked(&value, late));
                 self.world.state.reports.keep(
                     self.host,
                     self.order,
@@ -93,6 +102,7 @@ impl OrderExecutor<'_> {
                         action: at,
                         output,
                         value,
+                        is_secret,
                         is_unmet,
                     },
                 );
@@ -193,12 +203,9 @@ async fn read(stream: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn masked(text: &str, late: &LateValues) -> String {
-    let secrets = late
-        .secrets
-        .iter()
-        .filter_map(|secret| secret.text.as_ref());
+fn masked(text: &str, secrets: &[&SecretText]) -> String {
     let lines = secrets
+        .iter()
         .flat_map(|secret| secret.expose().lines())
         .filter(|line| !line.is_empty());
     lines.fold(text.to_owned(), |text, line| text.replace(line, MASK))

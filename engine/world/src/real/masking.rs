@@ -27,6 +27,22 @@ impl RealWorld {
             .extend(secrets);
     }
 
+    /// A value is never masked, because programs use it. If it contains a secret, it is one itself.
+    pub(super) fn mask_report(&self, mut report: ProgramReport) -> ProgramReport {
+        if let Some(value) = &report.value {
+            report.is_secret |= self
+                .mask()
+                .0
+                .iter()
+                .any(|secret| value.expose().contains(secret));
+            if report.is_secret {
+                self.hide(vec![value.clone()]);
+            }
+        }
+        self.mask().apply(&mut report.output);
+        report
+    }
+
     pub(super) fn mask(&self) -> Mask {
         let hidden = self
             .state
@@ -90,15 +106,5 @@ impl Mask {
             }
         }
         outcomes
-    }
-
-    /// A value with a secret is dropped: masked, it would mislead the programs that use it.
-    pub(super) fn report(&self, mut report: ProgramReport) -> ProgramReport {
-        self.apply(&mut report.output);
-        let has_secret = |value: &mut String| self.0.iter().any(|secret| value.contains(secret));
-        if report.value.take_if(has_secret).is_some() {
-            report.output += "\n(its value contains a secret, so it isn't kept)";
-        }
-        report
     }
 }

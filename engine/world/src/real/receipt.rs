@@ -58,6 +58,9 @@ pub struct HostReceipt {
     failure: Option<FailureReason>,
     /// What programs have given.
     values: BTreeMap<usize, Vec<u8>>,
+    /// Programs whose value is secret. It follows the receipt, but only for the connection that was
+    /// open when the program ended.
+    withheld: BTreeSet<usize>,
     /// The action whose value the current frame is.
     in_value: Option<usize>,
     /// Programs whose check fails or whose file is missing, although they have succeeded.
@@ -136,6 +139,7 @@ impl HostReceipt {
                 (self.current, self.in_value) = (None, number(1));
                 self.values.extend(number(1).map(|at| (at, Vec::new())));
             }
+            "withheld" => self.withheld.extend(number(1)),
             "unmet" => self.unmet.extend(number(1)),
             "never" => self.receipt_status = ReceiptStatus::NotStarted,
             "running" => self.receipt_status = ReceiptStatus::Running,
@@ -191,7 +195,13 @@ impl HostReceipt {
                 .get(&at)
                 .map(|output| self.output_text(at, output))
                 .unwrap_or_default(),
-            value: self.values.get(&at).and_then(|value| given_value(value)),
+            // A value that follows the receipt may have been cut off.
+            value: self
+                .values
+                .get(&at)
+                .filter(|_| self.complete || !self.withheld.contains(&at))
+                .and_then(|value| given_value(value)),
+            is_secret: self.withheld.contains(&at),
             is_unmet: self.unmet.contains(&at),
         })
     }

@@ -15,13 +15,15 @@ type OrderKey = (HostName, String, usize, u32, bool);
 pub(super) struct Reports(Mutex<BTreeMap<OrderKey, BTreeMap<usize, ProgramReport>>>);
 
 impl Reports {
-    /// A receipt that is read again replaces its earlier reports.
-    pub(super) fn keep(&self, host: &HostName, order: &Order, report: ProgramReport) {
+    /// A receipt that is read again replaces its earlier reports, but has no secret values.
+    pub(super) fn keep(&self, host: &HostName, order: &Order, mut report: ProgramReport) {
         if matches!(order.actions.get(report.action), Some(Action::Shell { .. })) {
             let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            all.entry(key(host, order))
-                .or_default()
-                .insert(report.action, report);
+            let reports = all.entry(key(host, order)).or_default();
+            report.value = report
+                .value
+                .or_else(|| reports.remove(&report.action)?.value);
+            reports.insert(report.action, report);
         }
     }
 

@@ -18,11 +18,13 @@ launch() {
       exit 0
     }
     [ -z "$fresh" ] || prune
-    setsid /bin/sh "$D/program.$$" outer "$S" "$D" </dev/null >/dev/null 2>&1 &
+    open_pipe
+    setsid /bin/sh "$D/program.$$" outer "$S" "$D" </dev/null >/dev/null 2>&1 9>&- &
     child=$!
     follow_live
     wait "$child"
   else
+    open_pipe
     follow_live
   fi
   await
@@ -32,7 +34,17 @@ launch() {
   [ ! -s "$D/exit" ] || read -r status <"$D/exit"
   frame receipt "${status:-dead}"
   cat "$D/live"
+  [ -z "$piped" ] || dd iflag=nonblock bs=65536 <&9 2>/dev/null
   frame end
+}
+
+# Secret outputs wait in a pipe, so that they never reach the disk.
+open_pipe() {
+  piped=
+  [ -n "$MAY_WITHHOLD" ] || return 0
+  [ -p "$D/secrets" ] || mkfifo -m 600 "$D/secrets" || return 0
+  exec 9<>"$D/secrets"
+  piped=1
 }
 
 # Streams the output while the program runs. This is only for display: the complete receipt follows

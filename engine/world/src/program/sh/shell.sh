@@ -15,9 +15,9 @@ run_script() {
   rm -f "$D/$I.sh"
   [ "$status" = 0 ] || fail "the script exited with status $status" "$status"
   [ -z "$1" ] || [ -e "$1" ] || [ -L "$1" ] || frame unmet "$I"
+  [ ! -e "$D/$I.long" ] || fail "the script gave more than $VALUE_LIMIT bytes: print only what later steps need"
+  [ ! -e "$D/$I.withheld" ] || frame withheld "$I"
   if [ -e "$D/$I.value" ]; then
-    [ "$(wc -c <"$D/$I.value")" -le "$VALUE_LIMIT" ] ||
-      fail "the script gave more than $VALUE_LIMIT bytes: print only what later steps need"
     frame value "$I"
     cat "$D/$I.value"
   fi
@@ -42,13 +42,41 @@ secret_script() {
 }
 
 giving_script() {
-  {
-    noting_status | without_secrets | {
-      head -c "$((VALUE_LIMIT + 1))" >"$D/$I.value"
-      cat >/dev/null
-    }
-  } 2>&1 | without_secrets
+  { read_output && give_output; } 2>&1 | without_secrets
   return "$(cat "$D/$I.own")"
+}
+
+# The script's messages may quote its secret output, so they wait until that is known.
+withholding_script() {
+  said=$({ read_output && withhold_output; printf '%s' "$N$value"; } 2>&1 | tail -c 16384)
+  # A line that was cut may begin with half of a secret.
+  [ "${#said}" -lt 12288 ] || said=$(printf '%s' "$said" | sed "1{/$N/!d;s/.*$N/$N/;}")
+  SECRETS="$SECRETS${said##*"$N"}"
+  printf '%s' "${said%"$N"*}" | without_secrets
+  return "$(cat "$D/$I.own")"
+}
+
+# Sets `value`. The shell would drop a NUL, so it becomes another byte that isn't text.
+read_output() {
+  value=$(noting_status | { head -c "$((VALUE_LIMIT + 1))" | tr '\000' '\377'; cat >/dev/null; }; echo .)
+  value=${value%.}
+  [ "${#value}" -gt "$VALUE_LIMIT" ] || return 0
+  : >"$D/$I.long"
+  return 1
+}
+
+give_output() {
+  if [ "$(printf '%s' "$value" | without_secrets)" = "$(printf '%s' "$value")" ]; then
+    printf '%s' "$value" >"$D/$I.value"
+  else
+    withhold_output
+  fi
+}
+
+# A secret output only goes to the pipe that the connection holds open. Without a connection, it's lost.
+withhold_output() {
+  : >"$D/$I.withheld"
+  [ ! -p "$D/secrets" ] || printf '\n%s value %s\n%s' "$N" "$I" "$value" 1<>"$D/secrets"
 }
 
 noting_status() {
