@@ -241,7 +241,7 @@ fn a_cluster_keeps_the_name_in_its_own_store() {
     // A CA that runbook made for another name says nothing, and neither do runs under that name.
     shell(
         &cluster,
-        "mkdir -p inventories/prod; grep -v '^etcd_cluster' 1.inv >inventories/prod/hosts; echo backup_store=$PWD/store >>inventories/prod/hosts",
+        "mkdir -p inventories/prod; sed \"/^etcd_cluster/d; s|=e1/|=$PWD/e1/|g; s|=pki|=$PWD/pki|\" 1.inv >inventories/prod/hosts; echo backup_store=$PWD/store >>inventories/prod/hosts",
     );
     for name in ["prod", "etcd"] {
         shell(&cluster, "rm -rf store; mkdir store");

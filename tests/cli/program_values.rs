@@ -102,7 +102,7 @@ fn an_output_with_a_secret_arrives_whole_and_is_never_stored() {
         };
         resume(&[]).assert_stderr(10, &["needs the secret `word`"]);
         resume(&["-e", "word=hush-hush"])
-            .assert_stderr(6, &["`address` is secret", "--repeat-unknown"]);
+            .assert_stderr(2, &["`address` is secret", "--repeat-unknown"]);
         assert_eq!(fixture.text_of("runs") + &fixture.text_of("h2"), "x\n");
         resume(&["-e", "word=hush-hush", "--repeat-unknown"]).assert_stderr(0, &[]);
         assert_eq!(
@@ -117,8 +117,8 @@ fn an_output_with_a_secret_arrives_whole_and_is_never_stored() {
 fn a_marked_output_is_fetched_again_for_a_resume_and_an_undo() {
     for place in PLACES {
         let lines = r#"
-            step "Fetch" on PLACE { shell "set -e; t=$(tr A-Z a-z < {dir}/source); echo \"got $t\" >&2; echo \"$t\"" changes nothing gives token as secret }
-            step "Wrap" on PLACE { shell "echo [{token}]" changes nothing gives header }
+            step "Fetch" on PLACE { shell "set -e; t=$(tr A-Z a-z < {dir}/source); echo \"got $t\" >&2; echo \"$t\"" changes nothing gives ticket as secret }
+            step "Wrap" on PLACE { shell "echo [{ticket}]" changes nothing gives header }
             step "Use" on first(web) {
               shell "touch {dir}/used" creates "{dir}/used" undo { shell "echo {header} | tr a-z A-Z > {dir}/undone" }
             }
@@ -134,7 +134,7 @@ fn a_marked_output_is_fetched_again_for_a_resume_and_an_undo() {
         std::fs::remove_file(sandbox.path().join("source")).unwrap();
         sandbox
             .runbook(&["resume", "last"])
-            .assert_stderr(6, &["didn't give it again"]);
+            .assert_stderr(2, &["didn't give it again"]);
         sandbox.write("source", b"HUSH-2");
         sandbox
             .runbook(&["resume", "last"])

@@ -115,7 +115,7 @@ fn are_only_refused_if_they_plainly_stop_a_member() {
         |program| format!("step \"Work\" on members {{ shell \"{program}\" creates \"/x\" }}");
     for program in [
         "journalctl -u etcd >/x",
-        "echo please run systemctl restart etcd",
+        "echo please run service etcd restart",
         "du -s {member.data_dir}; cp {member.config} /x",
         "last reboot; shutdown -c; command -v reboot",
         "systemctl restart agent && systemctl status etcd",
@@ -125,7 +125,7 @@ fn are_only_refused_if_they_plainly_stop_a_member() {
     }
     for program in [
         "sudo systemctl --no-block restart agent {member.unit}.service",
-        "sh -c 'sleep 5; /sbin/shutdown -r now' &",
+        "sh -c 'sleep 5; /sbin/reboot' &",
         "service etcd stop",
         "kill -9 $(pidof etcd)",
         "docker container restart etcd",
@@ -157,7 +157,7 @@ fn page_and_undo_after_a_member_has_failed() {
 #[test]
 fn do_not_wait_for_a_member_that_they_have_stopped() {
     simulate(
-        r#"step "Stop" on first(members) { shell "systemctl stop etcd" }
+        r#"step "Stop" on first(members) { shell "systemctl stop {member.unit}" }
         step "Copy" on members { shell "tar -cf /x {member.data_dir}" creates "/x" }"#,
         "when etcd1 is down after \"Stop\"\nexpect done",
     );

@@ -24,6 +24,9 @@ pub enum RunFailure {
     Unreachable(String),
     /// The outcome of something that was started is unknown.
     Unknown(String),
+    /// A secret output is needed, and can't be had again. A rollback would keep the operator from
+    /// resuming the run.
+    SecretLost(String),
     /// An undo failed.
     Stuck(String),
     /// The operator stopped it.
@@ -38,7 +41,9 @@ impl RunFailure {
             | RunFailure::WouldLoseData(_)
             | RunFailure::UndoWouldLoseData(_)
             | RunFailure::Locked(_) => StepEnd::Refused,
-            RunFailure::Failed(_) | RunFailure::Stuck(_) => StepEnd::Failed,
+            RunFailure::Failed(_) | RunFailure::SecretLost(_) | RunFailure::Stuck(_) => {
+                StepEnd::Failed
+            }
             RunFailure::NotEnsured(_) => StepEnd::NotEnsured,
             RunFailure::Unreachable(_) => StepEnd::Unreachable,
             RunFailure::Unknown(_) => StepEnd::Unknown,
@@ -74,7 +79,9 @@ pub fn after_failure(plan: &Plan, state: &RunState, failure: RunFailure) -> Poli
         RunFailure::WouldLoseData(reason) if state.points_of_no_return == 0 => {
             return Policy::Rollback(reason);
         }
-        RunFailure::WouldLoseData(reason) | RunFailure::UndoWouldLoseData(reason) => {
+        RunFailure::WouldLoseData(reason)
+        | RunFailure::UndoWouldLoseData(reason)
+        | RunFailure::SecretLost(reason) => {
             return Policy::End(RunEnd::Failed { reason });
         }
         RunFailure::Unreachable(reason) => RunEnd::Unreachable { reason },

@@ -46,8 +46,9 @@ impl<W: World> Executor<W> {
         let tasks = hosts.iter().filter_map(|host| self.task(step, host, undo));
         let actions: Vec<_> = tasks.flat_map(|task| task.order.actions).collect();
         Ok(match self.regain_inputs(&actions).await? {
-            // A rollback would keep the operator from following the advice.
-            Some(RunFailure::Failed(why)) if !step.role.may_fail => Some(RunFailure::Stuck(why)),
+            Some(RunFailure::Failed(why)) if !step.role.may_fail => {
+                Some(RunFailure::SecretLost(why))
+            }
             other => other,
         })
     }
