@@ -146,7 +146,8 @@ fn is_empty(value: &Json) -> bool {
 }
 
 /// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
-const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[crate::program_values::marks_secret_output, 
+const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
+    crate::program_values::marks_secret_output,
     patches_files,
     has_lease_evidence,
     records_consent,
