@@ -89,6 +89,25 @@ fn a_restore_names_a_newer_backup_and_is_not_asked_about_it_again() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn a_restore_names_the_last_backup_of_each_newer_timeline() {
+    let cluster = deployed(1, "");
+    ends_with(0, &cluster, "exec backup -e to=old.db");
+    put(&cluster, "first", 2);
+    ends_with(0, &cluster, "exec backup");
+    start_empty(&cluster, &[1]);
+    put(&cluster, "second", 9);
+    ends_with(0, &cluster, "exec backup");
+    let text = ends_with(
+        0,
+        &cluster,
+        &format!("plan restore -e snapshot=old.db {OVER_LIVE}"),
+    );
+    assert_has(&text, "Loses 9 new keys");
+    assert_has(&text, ": 2 new keys");
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn users_and_authentication_are_data() {
     let cluster = deployed(1, "");
     put(&cluster, "old", 2);

@@ -12,10 +12,13 @@ use crate::listing::Listing;
 use crate::manifest::Manifest;
 use crate::plain_snapshot::PlainSnapshot;
 use crate::store::Store;
+use crate::timeline::Timeline;
 use crate::witnesses::Witnesses;
 
 /// `prune` compares larger snapshots by their manifests alone.
 const UNPACKED_BYTES: u64 = 64 << 20;
+/// A plan reads one backup of each, perhaps during an outage.
+const NAMED_TIMELINES: usize = 4;
 
 impl Manifest {
     pub fn known(&self) -> KnownBackup {
@@ -64,6 +67,24 @@ impl Listing {
                 && gap(&later, &other.manifest.known()).is_some_and(|gap| !gap.is_unknown())
         });
         earlier.max_by_key(|other| other.manifest.revision)
+    }
+
+    /// The backups that a restore may leave behind, by their manifests alone: the ones that a recovery
+    /// considers, and the last one of each recent timeline.
+    pub fn into_named(self, keys: &BackupKeys) -> Vec<KnownBackup> {
+        let own: Vec<_> = self.backups.iter().collect();
+        let end = |timeline: &Timeline<'_>| KnownBackup {
+            ends_timeline: true,
+            ..timeline.last().known()
+        };
+        let mut ends: Vec<_> = Timeline::split(&own, |_, _| false)
+            .iter()
+            .take(NAMED_TIMELINES)
+            .map(end)
+            .collect();
+        let compared = self.into_compared(keys, |_| false);
+        ends.retain(|end| compared.iter().all(|known| known.id != end.id));
+        [compared, ends].concat()
     }
 
     /// The backups that a recovery has to consider: the latest one, and the one that it fell from.

@@ -118,6 +118,8 @@ pub struct KnownBackup {
     pub cas: Vec<String>,
     /// Whether `latest` chooses it.
     pub is_latest: bool,
+    /// It is only listed because a timeline ends with it. A restore of a later snapshot ignores it.
+    pub ends_timeline: bool,
     /// Its content, if that was read.
     pub database: Option<StoredDatabase>,
 }

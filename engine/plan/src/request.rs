@@ -59,7 +59,7 @@ pub trait Files {
         Vec::new()
     }
 
-    /// The same backups by their manifests alone, for a restore of a snapshot that is already chosen.
+    /// The backups that the restore of a chosen snapshot may leave behind. They aren't verified.
     fn backups_to_name(&self) -> Vec<KnownBackup> {
         Vec::new()
     }

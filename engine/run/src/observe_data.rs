@@ -18,6 +18,9 @@ use crate::world::{DatabasePair, Observe, SearchPlace};
 /// Asks nothing of a healthy cluster, unless there is a snapshot to compare it with.
 pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, needs: &Needs) {
     view.backups.clone_from(&needs.backups);
+    let source_s = view.snapshots.values().find_map(|facts| facts.taken_s);
+    view.backups
+        .retain(|backup| !backup.ends_timeline || backup.taken_s >= source_s);
     for (path, _) in view
         .snapshots
         .iter()

@@ -224,7 +224,7 @@ impl Files for LocalFiles {
                 .recv_timeout(LISTING_LIMIT)
                 .map_err(|_| format!("it gave no answer within {} s", LISTING_LIMIT.as_secs()))?;
             let listing = listing.map_err(|error| error.to_string())?;
-            Ok(listing.into_compared(&self.backup_keys(), |_| false))
+            Ok(listing.into_named(&self.backup_keys()))
         };
         self.compared.get_or_init(read).clone().unwrap_or_default()
     }
