@@ -106,7 +106,7 @@ class Containers(Lab):
         more = ("--yes", "--output", "plain") if words[0] in ("exec", "rehearse", "resume", "rollback") else ()
         r = self.runbook(*words, *more, *(("--yes", "-i", str(self.inventory)) if words[0] == "repair" else ()))
         r.text = " ".join(r.all.replace("│", " ").split())
-        is_right = r.returncode in (code if isinstance(code, tuple) else (code,)) and all(text in r.text for text in says)
+        is_right = r.returncode == code and all(text in r.text for text in says)
         fact(f"{' '.join(words)}: exits with {code}{''.join(f'; {text}' for text in says)} ({r.took:.0f} s)", is_right, f"{r.all}[{r.returncode}]")
         return r
 

@@ -13,8 +13,8 @@ from scenario import RUNBOOK, fact
 # Exit codes of runs that change nothing: refused by a guard, or bad input.
 REFUSED = 3, 10
 UNREACHABLE = 4
-# These may succeed instead: they don't change hosts, or have nothing to do.
-HARMLESS = "backup", "deploy", "maintain", "member-update", "recover-nospace", "scale-up", "upgrade", "downgrade"
+# These only use etcd's API or have nothing to do, so they must succeed.
+HARMLESS = "backup", "maintain", "recover-nospace", "scale-up", "downgrade"
 
 
 def runbooks(lab, kind, *also):
@@ -60,12 +60,11 @@ def refused(lab, about, reason, skipped=()):
         if runbook in skipped:
             continue
         r = lab.runbook("exec", f"{runbook}.etcdrb", "--yes", "--output", "plain", *words, inventory=lab.inventory_for(runbook))
-        is_refused = r.returncode in REFUSED and reason in unwrapped(r.all)
         if runbook in HARMLESS:
             is_done = r.returncode == 0 and (runbook != "backup" or has_saved(words))
-            fact(f"{about}, {runbook}: done, or refused: {reason}", is_done or is_refused, r.all)
+            fact(f"{about}, {runbook}: done", is_done, r.all)
         else:
-            fact(f"{about}, {runbook}: refused: {reason}", is_refused, r.all)
+            fact(f"{about}, {runbook}: refused: {reason}", r.returncode in REFUSED and reason in unwrapped(r.all), r.all)
     untouched(lab, about, before)
     fact(f"{about}: all members are healthy and have all keys", intact(lab))
 
