@@ -55,6 +55,7 @@ fn restores_from_a_bucket() {
     for (snapshot, pack) in [
         ("s3://lab/other.db", "true"),
         ("s3://lab/other.db.gz", "gzip other.db"),
+        ("s3://lab/all.tgz/other.db", "tar -czf all.tgz other.db*"),
         ("s3://lab/k3s.zip", "python3 -m zipfile -c k3s.zip other.db"),
         (
             zip.to_str().unwrap(),
