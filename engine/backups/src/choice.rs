@@ -98,7 +98,7 @@ impl Backups {
                     let mut others = listing.others.iter();
                     let newer = others.find(|other| fits(&other.id) && other.id > backup.id);
                     let newer_of_other = newer.map(|other| other.manifest.clone());
-                    let fell_from = listing.fell_from(&backup.manifest);
+                    let fell_from = listing.may_have_fallen_from(&backup.manifest);
                     return Ok(Chosen {
                         fell_from: fell_from.map(|earlier| earlier.manifest.clone()),
                         backup: backup.clone(),

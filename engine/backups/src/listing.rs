@@ -30,7 +30,7 @@ pub struct Listing {
     /// Backups of other clusters with the same name. They are only chosen or removed by name.
     pub others: Vec<Backup>,
     pub(crate) chain: Chain,
-    ownership: Ownership,
+    pub(crate) ownership: Ownership,
     /// Whether some backups may belong to other clusters.
     has_strangers: bool,
 }

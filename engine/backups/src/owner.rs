@@ -84,6 +84,12 @@ impl Cluster {
         if is_proven || machines.is_empty() || own.machines.is_empty() {
             found.of_machines = self.at_addresses(own);
         }
+        let began = own.backups[own.backups.len() - 1].manifest.position();
+        let ends = lines
+            .iter()
+            .map(Line::last)
+            .filter(|last| last.position() < began && self.has_inventory_of(last));
+        found.maybe_earlier = ends.map(Manifest::id).collect();
         let family = own.with_predecessors(&lines);
         found.restorable = family
             .iter()
@@ -167,6 +173,9 @@ pub(crate) struct Ownership {
     pub of_machines: BTreeSet<String>,
     /// Also the backups of the machines that it had before a disaster.
     pub restorable: BTreeSet<String>,
+    /// The last backups of other machines that had this inventory before. They may be of this cluster,
+    /// if it was deployed again after a disaster, so they are never chosen but can make `latest` suspect.
+    pub maybe_earlier: BTreeSet<String>,
     /// If several lines fit equally well: the last backup of each, with its addresses.
     pub choices: Vec<(String, Vec<String>)>,
     /// The hosts aren't needed to find its line.

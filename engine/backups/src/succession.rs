@@ -57,34 +57,51 @@ fn gap(later: &KnownBackup, earlier: &KnownBackup) -> Option<Gap> {
     gap.filter(|gap| gap.needs_consent)
 }
 
+fn highest_lost<'a>(
+    backups: impl Iterator<Item = &'a Backup>,
+    manifest: &Manifest,
+) -> Option<&'a Backup> {
+    let later = manifest.known();
+    let earlier = backups.filter(|other| {
+        other.manifest.position() < later.position
+            && gap(&later, &other.manifest.known()).is_some_and(|gap| !gap.is_unknown())
+    });
+    earlier.max_by_key(|other| other.manifest.revision)
+}
+
+/// The backups that a restore may leave behind, by their manifests alone: the ones that a recovery
+/// considers, and the last one of each recent timeline.
+pub fn into_named(self, keys: &BackupKeys) -> Vec<KnownBackup> {
+    let own: Vec<_> = self.backups.iter().collect();
+    let end = |timeline: &Timeline<'_>| KnownBackup {
+        ends_timeline: true,
+        ..timeline.last().known()
+    };
+    let mut ends: Vec<_> = Timeline::split(&own, |_, _| false)
+        .iter()
+        .take(NAMED_TIMELINES)
+        .map(end)
+        .collect();
+    let compared = self.into_compared(keys, |_| false);
+    ends.retain(|end| compared.iter().all(|known| known.id != end.id));
+    [compared, ends].concat()
+}
+
 impl Listing {
     /// The earlier backup with the highest revision, if the manifests show that this one lacks some
     /// of its writes.
     pub fn fell_from(&self, manifest: &Manifest) -> Option<&Backup> {
-        let later = manifest.known();
-        let earlier = self.backups.iter().rev().filter(|other| {
-            other.manifest.position() < later.position
-                && gap(&later, &other.manifest.known()).is_some_and(|gap| !gap.is_unknown())
-        });
-        earlier.max_by_key(|other| other.manifest.revision)
+        highest_lost(self.backups.iter().rev(), manifest)
     }
 
-    /// The backups that a restore may leave behind, by their manifests alone: the ones that a recovery
-    /// considers, and the last one of each recent timeline.
-    pub fn into_named(self, keys: &BackupKeys) -> Vec<KnownBackup> {
-        let own: Vec<_> = self.backups.iter().collect();
-        let end = |timeline: &Timeline<'_>| KnownBackup {
-            ends_timeline: true,
-            ..timeline.last().known()
-        };
-        let mut ends: Vec<_> = Timeline::split(&own, |_, _| false)
+    /// Like [`Self::fell_from`], but also considers machines that may have had this cluster before.
+    pub(crate) fn may_have_fallen_from(&self, manifest: &Manifest) -> Option<&Backup> {
+        let earlier = self
+            .others
             .iter()
-            .take(NAMED_TIMELINES)
-            .map(end)
-            .collect();
-        let compared = self.into_compared(keys, |_| false);
-        ends.retain(|end| compared.iter().all(|known| known.id != end.id));
-        [compared, ends].concat()
+            .filter(|other| self.ownership.maybe_earlier.contains(&other.id));
+        self.fell_from(manifest)
+            .or_else(|| highest_lost(earlier, manifest))
     }
 
     /// The backups that a recovery has to consider: the latest one, and the one that it fell from.

@@ -412,3 +412,16 @@ fn another_timeline_goes_only_by_its_name() {
     backups.remove_timelines(&ids[1..], false).unwrap();
     assert_eq!(stores.left(), [2]);
 }
+
+#[test]
+fn latest_is_suspect_after_an_empty_deploy_on_other_machines() {
+    let mut stores = Stores::new();
+    stores.run(0, &[Put(1), Backup(1)]);
+    stores.sites[1].cluster_id = 7;
+    stores.run(1, &[Backup(1)]);
+    let chosen = stores
+        .open(1)
+        .choose(&Wanted::Latest, stores.now())
+        .unwrap();
+    assert_eq!(chosen.fell_from.unwrap().id(), stores.saved[0].id);
+}

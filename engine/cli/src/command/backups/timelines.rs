@@ -20,8 +20,8 @@ pub(super) fn table(listing: &Listing) -> String {
         [
             escape(&timeline.id()),
             timeline.backups.len().to_string(),
-            timeline.first().id.clone(),
-            last.id.clone(),
+            escape(&timeline.first().manifest.taken_at),
+            escape(&last.manifest.taken_at),
             machines,
         ]
     };
