@@ -69,25 +69,25 @@ fn highest_lost<'a>(
     earlier.max_by_key(|other| other.manifest.revision)
 }
 
-/// The backups that a restore may leave behind, by their manifests alone: the ones that a recovery
-/// considers, and the last one of each recent timeline.
-pub fn into_named(self, keys: &BackupKeys) -> Vec<KnownBackup> {
-    let own: Vec<_> = self.backups.iter().collect();
-    let end = |timeline: &Timeline<'_>| KnownBackup {
-        ends_timeline: true,
-        ..timeline.last().known()
-    };
-    let mut ends: Vec<_> = Timeline::split(&own, |_, _| false)
-        .iter()
-        .take(NAMED_TIMELINES)
-        .map(end)
-        .collect();
-    let compared = self.into_compared(keys, |_| false);
-    ends.retain(|end| compared.iter().all(|known| known.id != end.id));
-    [compared, ends].concat()
-}
-
 impl Listing {
+    /// The backups that a restore may leave behind, by their manifests alone: the ones that a recovery
+    /// considers, and the last one of each recent timeline.
+    pub fn into_named(self, keys: &BackupKeys) -> Vec<KnownBackup> {
+        let own: Vec<_> = self.backups.iter().collect();
+        let end = |timeline: &Timeline<'_>| KnownBackup {
+            ends_timeline: true,
+            ..timeline.last().known()
+        };
+        let mut ends: Vec<_> = Timeline::split(&own, |_, _| false)
+            .iter()
+            .take(NAMED_TIMELINES)
+            .map(end)
+            .collect();
+        let compared = self.into_compared(keys, |_| false);
+        ends.retain(|end| compared.iter().all(|known| known.id != end.id));
+        [compared, ends].concat()
+    }
+
     /// The earlier backup with the highest revision, if the manifests show that this one lacks some
     /// of its writes.
     pub fn fell_from(&self, manifest: &Manifest) -> Option<&Backup> {
