@@ -15,6 +15,14 @@ use crate::context::{Context, Failure, exit};
 /// For each release, newest first: the steps that it has inserted into shipped runbooks. A script
 /// that was written before that release counts without them.
 const INSERTED_STEPS: &[&[(&str, &str)]] = &[
+    // 0.3.0
+    &[
+        ("recover-majority", "Check the hosts that are left out"),
+        ("restore", "Check the hosts that are left out"),
+        ("start", "Start API servers"),
+        ("start", "Start controller managers"),
+        ("start", "Start schedulers"),
+    ],
     // 9ea03302
     &[
         ("recover-majority", "Set up blank hosts"),
@@ -68,15 +76,21 @@ fn find<'p>(plan: &'p Plan, name: &str) -> Option<&'p PlanStep> {
 
 /// The furthest step that has had this number in an earlier release.
 fn former_step(plan: &Plan, number: usize) -> Option<&PlanStep> {
-    let runbook = plan
-        .sources
-        .first()?
-        .name
-        .strip_prefix("embedded:")?
-        .strip_suffix(".etcdrb")?;
+    let runbook = |source: usize| {
+        plan.sources
+            .get(source)?
+            .name
+            .strip_prefix("embedded:")?
+            .strip_suffix(".etcdrb")
+    };
+    // Users' runbooks can only `run` a shipped one since 9ea03302, the third entry from the end.
+    let too_early = if runbook(0).is_some() { 0 } else { 3 };
+    let releases = &INSERTED_STEPS[..INSERTED_STEPS.len() - too_early];
     let mut steps: Vec<_> = plan.steps().collect();
-    let meanings = INSERTED_STEPS.iter().filter_map(|inserted| {
-        steps.retain(|step| !inserted.contains(&(runbook, &step.title)));
+    let meanings = releases.iter().filter_map(|inserted| {
+        steps.retain(|step| {
+            runbook(step.place.source).is_none_or(|name| !inserted.contains(&(name, &step.title)))
+        });
         steps.get(number.checked_sub(1)?).copied()
     });
     meanings.max_by_key(|step| step.number)
@@ -89,7 +103,7 @@ fn renumbered(now: &PlanStep, former: &PlanStep) -> Failure {
         format!(
             "step {number} is `{now}`, but was `{former}` in an earlier release; nothing was changed"
         ),
-        format!("name the step by its title, as in `--start-at-step '{now}'`"),
+        format!("name the step by its title, as in `--start-at-step '{former}'`"),
     )
 }
 
