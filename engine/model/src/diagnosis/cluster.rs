@@ -7,7 +7,7 @@ use super::performance::WHY_ELECTIONS;
 use super::restored_alone::is_scattered;
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
-use crate::data::{DataCopy, Gap, Kept, Stake};
+use crate::data::{DataCopy, Gap, Kept, Source, Stake};
 use crate::guard::{
     alarm_text, certificates, expiry, hints, host_of, listed_member, member_text, quota_use,
 };
@@ -190,7 +190,12 @@ fn behind_backup(view: &View) -> Option<Finding> {
         "it is at revision {revision}; {} is at {}",
         backup.source, backup.database.revision
     );
-    let task = "if it was created anew on purpose, move the old backups out of its store";
+    let is_named = matches!(backup.source, Source::Backup(file) if file.id == file.path);
+    let task = if is_named {
+        "to keep the cluster's data, leave out `-e snapshot`"
+    } else {
+        "if it was created anew on purpose, move the old backups out of its store"
+    };
     Some(
         Finding::new(Cause::BehindBackup, summary)
             .shown_by([evidence])

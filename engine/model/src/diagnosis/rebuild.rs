@@ -58,6 +58,10 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
             out.needs_snapshot = true;
             out.task = Some(task.to_owned());
         }
+        [only] if only.is_blank() => {
+            out.needs_snapshot = true;
+            out.candidates.extend(from_copy(only, view));
+        }
         [only] => out.candidates.extend(from_copy(only, view)),
         several => {
             let each = several

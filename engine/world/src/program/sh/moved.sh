@@ -15,7 +15,8 @@ moved_manifests() {
   for place in /etc/kubernetes $PLACES; do
     for file in "$place"/*"$1"* "$place"/*/*"$1"* "$place"/*/."$1"* "$place"/*/manifests/"$1"*; do
       case $file in "$manifests"/[!.]* | *.runbook-* | *"$NL"*) continue ;; esac
-      [ -f "$file" ] && [ -n "$(find "$file" -type f -user root ! -perm -o+w -size -64k)" ] || continue
+      [ -f "$file" ] || continue
+      [ -n "$(find "$file" -type f -user root ! -perm -o+w -size -64k)" ] || continue
       if grep -qsx "  name: $1" "$file" && grep -qx 'kind: Pod' "$file" && grep -q hostPath "$file"; then printf '%s\n' "$file"; fi
     done
   done
@@ -66,7 +67,9 @@ nearby_dirs() {
     dir=${dir%/member}
     database=$dir/member/snap/db
     [ -f "$database" ] || database=$dir/snap/db
-    [ -f "$database" ] && [ ! "$database" -ef "$own/member/snap/db" ] || continue
+    [ -f "$database" ] || continue
+    # shellcheck disable=SC3013 # dash, bash and BusyBox all have it.
+    [ ! "$database" -ef "$own/member/snap/db" ] || continue
     # What a run has moved away has the run's ID in its name, and was given up with that run.
     case ${dir#"$above"} in *[0-9]T[0-9][0-9][0-9][0-9][0-9][0-9]Z-* | *.runbook-*) continue ;; esac
     ! is_locked "$dir" || continue
