@@ -18,7 +18,11 @@ pub(super) fn add(
     context: &Context,
 ) {
     let repair = || format!("runbook repair{}", examination.flags(context));
-    let keeps_all = advice.choices.iter().find(|choice| choice.remedy.keeps_all);
+    let keeps_all = match advice.choices.as_slice() {
+        // Its plan would need an override to lose a write.
+        [only] if only.overrides.is_empty() && advice.not_chosen.is_empty() => Some(only),
+        all => all.iter().find(|choice| choice.remedy.keeps_all),
+    };
     let command = advice
         .run
         .as_ref()

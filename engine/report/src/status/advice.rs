@@ -166,6 +166,9 @@ impl Advice {
             ));
             lines.extend(choice.description(style));
         }
+        if let Some(task) = self.task.as_ref().filter(|_| self.command.is_some()) {
+            lines.push(paragraph("to do: ", task, style));
+        }
         for found in &self.found {
             lines.push(format!("{} {}", style.bold("found:"), escape(&found.path)));
             lines.push(paragraph("  ", &found.description, style));
