@@ -147,7 +147,12 @@ fn is_zlib(head: &[u8]) -> bool {
 }
 
 fn text_format(head: &[u8]) -> Option<&'static str> {
-    let text = head.utf8_chunks().next()?.valid();
+    // A few bytes show nothing, and the message about the size says more.
+    let text = head
+        .utf8_chunks()
+        .next()
+        .filter(|_| head.len() > 4)?
+        .valid();
     // The head may end within a character.
     if text.len() + 3 < head.len() || text.contains(|c: char| c.is_control() && !c.is_whitespace())
     {

@@ -205,6 +205,7 @@ impl BackupError {
     }
 
     /// How to fix it.
+    #[allow(clippy::too_many_lines, reason = "a table with one arm for each error")]
     pub const fn help(&self) -> &'static str {
         match self {
             Self::File { .. } => {

@@ -535,7 +535,7 @@ pub struct DataDirOrigin {
     pub revision: i64,
     /// The copies that the restore gave up. Earlier releases didn't record them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub given_up: Option<crate::data::GivenUp>,
+    pub given_up: Option<Box<crate::data::GivenUp>>,
 }
 
 impl DataDirOrigin {

@@ -169,7 +169,7 @@ fn restored(reached: usize) -> View {
     let record = GivenUp::from_stake(&Stake { hosts, kept }, &before);
     let mut view = three(|view| stop(view, 3));
     let dir = facts(&mut view, 1).data_dirs.get_mut(DATA).unwrap();
-    dir.origin.as_mut().unwrap().given_up = Some(record);
+    dir.origin.as_mut().unwrap().given_up = Some(Box::new(record));
     view
 }
 

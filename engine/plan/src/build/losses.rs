@@ -43,7 +43,7 @@ fn record_consent(plan: &mut Plan, given_up: &GivenUp) {
         let PlanItem::Step(step) = item else { continue };
         for planned in step.work.iter_mut().flat_map(|work| &mut work.actions) {
             if let Action::RestoreDataDir { origin, .. } = &mut planned.action {
-                origin.given_up = Some(given_up.clone());
+                origin.given_up = Some(Box::new(given_up.clone()));
             }
         }
     }

@@ -61,16 +61,6 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             format!("as a new backup in {}", of_run.store.display()),
             format!("absent -> {size}, compressed{with}"),
         ),
-        None if HostPath::parse(&dest).is_some() => {
-            let why = format!("`{dest}` is on a host, but snapshots are saved on this machine");
-            return Err(PlanErrorKind::Expression { why }.into());
-        }
-        None if is_url(Path::new(&dest)) => {
-            return Err(PlanErrorKind::Expression {
-                why: format!("`{dest}` is an object: `to=new` saves a backup in `backup_store`"),
-            }
-            .into());
-        }
         None => (
             format!("to {dest}"),
             format!("absent -> {size}, and {dest}.json next to it"),
@@ -114,6 +104,16 @@ fn check_destination(context: &VerbContext<'_>, dest: &str) -> PlanResult<()> {
             ),
         }
         .into());
+    }
+    if PendingBackup::parse(Path::new(dest)).is_none() {
+        if HostPath::parse(dest).is_some() {
+            let why = format!("`{dest}` is on a host, but snapshots are saved on this machine");
+            return Err(PlanErrorKind::Expression { why }.into());
+        }
+        if is_url(Path::new(dest)) {
+            let why = format!("`{dest}` is an object: `to=new` saves a backup in `backup_store`");
+            return Err(PlanErrorKind::Expression { why }.into());
+        }
     }
     if context.call.run.files.exists(dest) {
         return Err(PlanErrorKind::WouldOverwrite {

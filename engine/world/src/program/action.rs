@@ -95,17 +95,11 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             check,
             read_only,
             late,
-        } => (
-            vec![SHELL],
-            compile_script(
-                script,
-                check.as_deref(),
-                env,
-                creates.as_deref(),
-                *read_only,
-                late,
-            )?,
-        ),
+        } => {
+            let (check, creates) = (check.as_deref(), creates.as_deref());
+            let body = compile_script(script, check, env, creates, *read_only, late)?;
+            (vec![SHELL], body)
+        }
         // INVARIANT: `parts` puts these into other parts.
         Action::Upload { .. }
         | Action::Reboot { .. }
