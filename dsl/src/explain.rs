@@ -406,11 +406,15 @@ pub fn catalogue_markdown() -> String {
 }
 
 fn write_verb_markdown(out: &mut String, entry: &VerbEntry) {
+    let mut usage = usage(entry);
+    // The manual has 100 columns.
+    if let Some(at) = usage.get(..97).and_then(|line| line.rfind(" [")) {
+        usage.insert_str(at, "\n       ");
+    }
     let _ = write!(
         out,
-        "\n### {}\n\n    {}\n\n{}.\n",
+        "\n### {}\n\n    {usage}\n\n{}.\n",
         entry.name,
-        usage(entry),
         capitalize(entry.doc)
     );
     if !entry.arguments.is_empty() {
