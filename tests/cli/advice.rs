@@ -15,7 +15,11 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 26] = [
+const FOREIGN_OPTIONS: [&str; 30] = [
+    "--backup",
+    "--config",
+    "--peer-urls",
+    "--pid",
     "--all-namespaces",
     "--for",
     "--patch-file",

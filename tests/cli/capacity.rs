@@ -121,7 +121,7 @@ fn refuses_bad_numbers() {
             "given twice",
         ),
         (vec!["--snapshot", "absent.db"], 10, "absent.db"),
-        (vec!["--snapshot", "no.db"], 10, "damaged"),
+        (vec!["--snapshot", "no.db"], 10, "it is text"),
         (vec!["--snapshot", "no.db", "--pods", "1"], 64, "--pods"),
     ] {
         sandbox
