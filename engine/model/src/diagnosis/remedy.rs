@@ -9,6 +9,7 @@ use super::restored_alone::is_scattered;
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
 use crate::data::{DataCopy, Kept, Stake};
+use crate::forecast::OpenAccess;
 use crate::guard::listed_member;
 use crate::host::HostName;
 use crate::plan::{Plan, PlannedGuard};
@@ -107,7 +108,7 @@ impl Remedy {
             Kept::Survivor { .. } => plan.quorum_before.holds(),
             _ => loses && stake.is_chosen(),
         });
-        if plan.forecast.open_access.is_some() {
+        if plan.forecast.open_access == Some(OpenAccess::WasEnabled) {
             needed.retain(|known| *known != DISCARD);
             needed.push(OPEN_ACCESS);
         } else if discards && !needed.contains(&DISCARD) {
