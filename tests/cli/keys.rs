@@ -235,7 +235,7 @@ fn files_and_arguments_that_are_wrong_are_named() {
     fs::create_dir(sandbox.path().join("taken")).unwrap();
     for (line, code, message) in [
         ("list --from missing.db", 10, "cannot open `missing.db`"),
-        ("list --from local.inv", 10, "no key of it can be read"),
+        ("list --from local.inv", 10, "it is text"),
         ("list --from new", 64, "`new` isn't a backup"),
         ("list -i local.inv", 10, "there is no backup"),
         (
