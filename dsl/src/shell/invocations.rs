@@ -31,6 +31,7 @@ fn collect(program: &[Item], depth: usize, found: &mut Vec<Vec<String>>) {
             Some(Source::Words(inner)) if is_one_of(words, &SHELLS) => {
                 collect(&joined(inner), depth + 1, found)
             }
+            _ if is_one_of(words, &["fi", "done", "esac", "}"]) => {}
             _ if is_one_of(words, &["eval"]) => collect(&joined(arguments), depth + 1, found),
             _ => found.push(
                 [program_name(words)]
