@@ -7,6 +7,7 @@ use runbook_model::event::Event;
 use runbook_model::guard::{Guard, all_queried, needs};
 use runbook_model::plan::PlannedGuard;
 use runbook_model::quorum::Quorum;
+use runbook_model::stored::DiskReading;
 use runbook_model::view::{Needs, View};
 use tokio::time::Instant;
 
@@ -74,6 +75,7 @@ impl<W: World> Executor<W> {
         let mut needs = needs(&Guard::QuorumLost { members }, &specs);
         // Only the hosts of members that don't answer are asked.
         needs.hosts.clear();
+        needs.disks = DiskReading::None;
         let is_electing = |view: &View| view.cluster.serving().any(|(_, s)| s.leader == 0);
         if let Some(view) = self.last_view(&needs).filter(|view| !is_electing(view)) {
             return self.record_quorum(view.quorum());
