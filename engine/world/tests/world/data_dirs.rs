@@ -506,8 +506,9 @@ async fn ignores_members_that_are_exiting() {
     let mut found = BTreeSet::new();
     for _ in 0..60 {
         let request = service_request(&lab);
+        // The machine may run other etcds, and gives them process ids that the loops had earlier.
+        std::fs::write(lab.path("etcd.pids"), "").unwrap();
         let facts = lab.world.probe(&lab.host, &request).await.unwrap();
-        // The machine may run other etcds.
         let pids = std::fs::read_to_string(lab.path("etcd.pids")).unwrap_or_default();
         let all = facts.etcd_processes.into_iter();
         let own = all.filter(|p| pids.lines().any(|pid| pid.parse() == Ok(p.pid)));
