@@ -96,10 +96,10 @@ impl Installation<'_> {
             self.hazard(
                 format!(
                     "{} sets `{flag}`: at its next start, the member throws all others out of the cluster",
-                    setting.source
+                    self.current_place(&setting.source)
                 ),
                 format!("remove `{flag}` from that file, and from `etcd_extra` if it is there; it is only for a single start"),
-            ).removed_by(turn_off(flag, &setting.source))
+            ).removed_by(turn_off(flag, &self.current_place(&setting.source)))
         });
         let mut found: Vec<_> = dangerous.collect();
         found.extend(match self.runtime {
@@ -198,6 +198,15 @@ impl Installation<'_> {
         unknown
             .map(|(flag, setting)| format!("`{flag}` ({})", setting.source))
             .collect()
+    }
+
+    /// A setting's source names the manifest in the kubelet's directory, even if it was moved away.
+    fn current_place(&self, source: &str) -> String {
+        if let Runtime::StaticPod(pod) = self.runtime {
+            source.replacen(&pod.manifest, &pod.path(), 1)
+        } else {
+            source.to_owned()
+        }
     }
 
     fn hazard(&self, what: String, help: impl Into<String>) -> Hazard {
