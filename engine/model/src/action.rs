@@ -5,7 +5,16 @@
 //! look up while it runs. Every action is idempotent: where the host is already in the wanted
 //! state, it changes nothing and says so.
 
+mod footprint;
+mod resource;
+
 use serde::{Deserialize, Serialize};
+
+pub use footprint::{Footprint, RunsOn};
+pub use resource::{
+    CertificateChange, DataDirChange, FileState, LocalUse, Resource, ScratchUse, SystemChange,
+    aside_within,
+};
 
 use crate::change::ClusterChange;
 use crate::container::{Container, JoiningTwin};
@@ -505,34 +514,6 @@ impl Action {
         }
     }
 
-    /// Whether it only touches a path that contains the run's id, which no one else uses.
-    pub fn is_scratch_work(&self, run: &str) -> bool {
-        match self {
-            Action::Directory { path, .. }
-            | Action::Upload { dest: path, .. }
-            | Action::RemoveUpload { path }
-            | Action::RemoveCreated { path, .. }
-            | Action::RemoveTrial { scratch: path }
-            | Action::TrialRestore { scratch: path, .. } => path.contains(run),
-            _ => false,
-        }
-    }
-
-    /// Whether it runs on the host itself: not on the control host, and not through etcd's API.
-    pub const fn is_on_host(&self) -> bool {
-        !matches!(
-            self,
-            Action::IssueCertificates { .. }
-                | Action::RotateCa { .. }
-                | Action::RestoreSecrets { .. }
-                | Action::ReinstateCertificates { .. }
-                | Action::SaveSnapshot { .. }
-                | Action::ChangeCluster { .. }
-                | Action::RestoreKeys { .. }
-                | Action::Download { .. }
-        )
-    }
-
     /// Whether it's a trial restore whose result stays.
     pub const fn is_kept_trial(&self) -> bool {
         matches!(
@@ -546,57 +527,6 @@ impl Action {
 
     pub const fn is_reboot(&self) -> bool {
         matches!(self, Action::Reboot { .. })
-    }
-
-    /// Whether there is nothing to undo after it.
-    pub const fn needs_no_undo(&self) -> bool {
-        match self {
-            Action::DaemonReload
-            | Action::Download { .. }
-            | Action::RemoveUpload { .. }
-            | Action::RemoveCreated { .. }
-            | Action::PutBack { .. }
-            | Action::MeasureDisk { .. }
-            | Action::TrialRestore { .. }
-            | Action::RemoveTrial { .. }
-            | Action::RehearseMember { .. }
-            | Action::ReinstateCertificates { .. }
-            | Action::ReinstateDataDir { .. } => true,
-            Action::RestoreKeys { restore, undo } => *undo || restore.keys.is_empty(),
-            Action::Package {
-                change: PackageChange::Refresh,
-                ..
-            } => true,
-            Action::Shell { read_only, .. } => *read_only,
-            Action::ChangeCluster { change, .. } => matches!(
-                change,
-                ClusterChange::MoveLeader { .. }
-                    | ClusterChange::Defragment { .. }
-                    | ClusterChange::CancelDowngrade
-            ),
-            Action::User { .. }
-            | Action::Directory { .. }
-            | Action::WriteFile { .. }
-            | Action::Line { .. }
-            | Action::RemoveFile { .. }
-            | Action::Sysctl { .. }
-            | Action::Package { .. }
-            | Action::Reboot { .. }
-            | Action::CopyFile { .. }
-            | Action::Upload { .. }
-            | Action::InstallPackages { .. }
-            | Action::InstallArchive { .. }
-            | Action::RestoreSecrets { .. }
-            | Action::IssueCertificates { .. }
-            | Action::RotateCa { .. }
-            | Action::Service { .. }
-            | Action::StaticPod { .. }
-            | Action::Container { .. }
-            | Action::MoveDataDir { .. }
-            | Action::ArchiveDataDir { .. }
-            | Action::RestoreDataDir { .. }
-            | Action::SaveSnapshot { .. } => false,
-        }
     }
 }
 

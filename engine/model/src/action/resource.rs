@@ -1,0 +1,205 @@
+//! The kinds of things that actions touch.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use super::{Access, DownloadSource, FileContent, ServiceState};
+use crate::auth::AuthChange;
+use crate::change::ClusterChange;
+use crate::facts::DataDirOrigin;
+use crate::key_restore::KeyRestore;
+use crate::package::PackageChange;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Resource<'a> {
+    /// A file, a link or a directory on the host.
+    File {
+        path: &'a str,
+        state: FileState<'a>,
+    },
+    /// A path on the host that only the run uses.
+    Scratch {
+        path: &'a str,
+        usage: ScratchUse,
+    },
+    /// A file or a directory on the control host.
+    LocalFile {
+        path: &'a str,
+        usage: LocalUse<'a>,
+    },
+    /// A unit, a plain process, a static pod or a container.
+    Service {
+        name: &'a str,
+        state: ServiceState,
+        /// Whether it starts at boot. None if that stays as it is.
+        at_boot: Option<bool>,
+        /// A static pod's manifest, and the directory that holds it while the pod is stopped.
+        manifest: Option<(&'a str, &'a str)>,
+    },
+    DataDir {
+        path: &'a str,
+        change: DataDirChange<'a>,
+        /// The name that is planned for its old content. The host may have to choose another place.
+        kept_as: Option<&'a str>,
+    },
+    System(SystemChange<'a>),
+    /// Any change through etcd's API, except for those of users and keys.
+    Cluster(&'a ClusterChange),
+    Auth(&'a AuthChange),
+    Keys {
+        restore: &'a KeyRestore,
+        is_undo: bool,
+    },
+    /// A program that may change anything.
+    Unknown,
+}
+
+/// What is at a path afterwards.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum FileState<'a> {
+    Directory(&'a Access),
+    Written {
+        content: &'a FileContent,
+        access: &'a Access,
+    },
+    /// See [`crate::line::with_line`].
+    Line {
+        line: Option<&'a str>,
+        pattern: Option<&'a str>,
+    },
+    Uploaded {
+        /// On the control host.
+        source: &'a str,
+        sha256: Option<&'a str>,
+        access: &'a Access,
+    },
+    Absent,
+    /// A copy of a file that the run replaces.
+    SafetyCopy,
+    /// What was there before the step.
+    AsBefore,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScratchUse {
+    /// A snapshot is restored there.
+    Trial,
+    /// A copy of a member runs there.
+    Rehearsal,
+    Removed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum LocalUse<'a> {
+    SavedBackup,
+    ReadBackup,
+    Downloaded(&'a DownloadSource),
+    /// The path is the directory with the CA.
+    Certificates(CertificateChange),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CertificateChange {
+    /// Missing ones are issued.
+    Issued,
+    Renewed,
+    NewCa,
+    FromBackup,
+    /// As before the run.
+    AsBefore,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum DataDirChange<'a> {
+    /// Its content is moved away.
+    Archived,
+    /// Its content is moved away, and the archived one comes back.
+    Reinstated,
+    /// It was empty, and gets the content of a snapshot.
+    Restored(&'a DataDirOrigin),
+    /// The member's data is copied to this directory.
+    MovedTo(&'a str),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum SystemChange<'a> {
+    /// A user is created.
+    User(&'a str),
+    Sysctl {
+        name: &'a str,
+        value: &'a str,
+    },
+    /// Packages other than etcd's.
+    Package {
+        name: &'a str,
+        change: &'a PackageChange,
+    },
+    /// etcd's programs are installed: from these packages, or else from an archive.
+    Etcd {
+        packages: &'a [(String, Option<String>)],
+    },
+    Reboot,
+}
+
+impl<'a> FileState<'a> {
+    /// The owner and the mode that the path gets, unless it keeps those that it has.
+    pub const fn access(self) -> Option<&'a Access> {
+        match self {
+            Self::Written {
+                content: FileContent::Link { .. },
+                ..
+            }
+            | Self::Line { .. }
+            | Self::Absent
+            | Self::SafetyCopy
+            | Self::AsBefore => None,
+            Self::Directory(access)
+            | Self::Written { access, .. }
+            | Self::Uploaded { access, .. } => Some(access),
+        }
+    }
+}
+
+impl<'a> Resource<'a> {
+    /// The path, if it is on the way of a transfer or a trial, and contains the run's id.
+    pub fn scratch_path(self, run: &str) -> Option<&'a str> {
+        let path = match self {
+            Self::File {
+                path,
+                state: FileState::Directory(_) | FileState::Uploaded { .. },
+            }
+            | Self::Scratch {
+                path,
+                usage: ScratchUse::Trial | ScratchUse::Removed,
+            } => path,
+            // Other files in the run's directories outlast it, and a rehearsal also starts a process.
+            Self::File { .. }
+            | Self::Scratch { .. }
+            | Self::LocalFile { .. }
+            | Self::Service { .. }
+            | Self::DataDir { .. }
+            | Self::System(_)
+            | Self::Cluster(_)
+            | Self::Auth(_)
+            | Self::Keys { .. }
+            | Self::Unknown => return None,
+        };
+        path.contains(run).then_some(path)
+    }
+
+    /// Whether a snapshot of the cluster is saved.
+    pub const fn is_backup(self) -> bool {
+        matches!(
+            self,
+            Self::LocalFile {
+                usage: LocalUse::SavedBackup,
+                ..
+            }
+        )
+    }
+}
+
+/// Where a host keeps the old content of a data directory that it can't rename, such as a mount point.
+pub fn aside_within(data_dir: &str, aside: &str) -> String {
+    let name = aside.rsplit('/').next().unwrap_or(aside);
+    format!("{data_dir}/.runbook-aside-{name}")
+}
