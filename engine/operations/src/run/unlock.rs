@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::action::Action;
+use runbook_model::action::{Resource, aside_within};
 use runbook_model::facts::HostError;
 use runbook_model::history::RunSummary;
 use runbook_model::host::HostName;
@@ -109,15 +109,25 @@ async fn break_locks(hosts: &InventoryHosts, summary: &RunSummary, plan: Option<
 }
 
 /// What the run would have removed from a host, or moved back.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn temporary_paths(plan: &Plan, host: &HostName) -> Vec<String> {
     let work = plan.steps().flat_map(|step| &step.work);
     let actions = work.filter(|w| w.host == *host).flat_map(|w| &w.actions);
-    let paths = actions.filter_map(|planned| match &planned.action {
-        Action::RemoveUpload { path }
-        | Action::TrialRestore { scratch: path, .. }
-        | Action::ArchiveDataDir { aside: path, .. }
-        | Action::RehearseMember { dir: path, .. } => Some(path.clone()),
-        _ => None,
+    let resources = actions.flat_map(|planned| planned.action.resources());
+    let paths = resources.flat_map(|resource| match resource {
+        Resource::Scratch { path, .. } => vec![path.to_owned()],
+        Resource::DataDir { path, kept_as, .. } => kept_as
+            .map(|aside| vec![aside.to_owned(), aside_within(path, aside)])
+            .unwrap_or_default(),
+        // These are meant to stay, or aren't files on the host.
+        Resource::File { .. }
+        | Resource::LocalFile { .. }
+        | Resource::Service { .. }
+        | Resource::System(_)
+        | Resource::Cluster(_)
+        | Resource::Auth(_)
+        | Resource::Keys { .. }
+        | Resource::Unknown => Vec::new(),
     });
     paths.collect()
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use runbook_model::action::Action;
+use runbook_model::action::{Action, CertificateChange, LocalUse, Resource};
 use runbook_model::plan::Plan;
 use runbook_pki::layout::Layout;
 use runbook_report::text::escape;
@@ -103,9 +103,8 @@ impl RunFiles<'_> {
     }
 }
 
-const fn makes_certificates(action: &Action) -> bool {
-    matches!(
-        action,
-        Action::IssueCertificates { .. } | Action::RotateCa { .. } | Action::RestoreSecrets { .. }
-    )
+fn makes_certificates(action: &Action) -> bool {
+    action.resources().any(|resource| {
+        matches!(resource, Resource::LocalFile { usage: LocalUse::Certificates(change), .. } if change != CertificateChange::AsBefore)
+    })
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::action::Action;
-use runbook_model::data::ReplayBase;
+use runbook_model::action::{Action, FileState, LocalUse, Resource};
 use runbook_model::host::HostName;
+use runbook_model::key_restore::WrittenKeys;
 use runbook_model::plan::{Plan, PlanItem, PlanStep};
 use runbook_plan::snapshot_paths;
 
@@ -107,47 +107,80 @@ impl RunFiles<'_> {
                     progress.is_done(),
                 );
                 for (action, is_needed, is_done) in undo.chain([forward]) {
-                    match action {
-                        Action::Upload {
-                            source,
-                            dest,
-                            sha256,
-                            ..
-                        } => {
-                            let usage = uses.entry(source.clone()).or_default();
-                            usage.is_uploaded = true;
-                            usage.is_needed |= is_needed;
-                            usage.sha256 = usage.sha256.take().or_else(|| sha256.clone());
-                            let on_host = is_done.then(|| (work.host.clone(), dest.clone()));
-                            usage.on_hosts.extend(on_host);
-                        }
-                        Action::Download { dest, .. } => {
-                            uses.entry(dest.clone()).or_default().is_saved_later |= is_pending
-                        }
-                        Action::RestoreKeys { restore, undo } => {
-                            let written = progress.written_keys.get(&index).filter(|_| *undo);
-                            let is_known = written.is_some_and(|w| w.knows_all(restore.keys.len()));
-                            let backup = uses.entry(restore.backup.clone()).or_default();
-                            backup.is_needed |= is_needed && restore.needs_backup();
-                            let source = uses.entry(restore.source.clone()).or_default();
-                            source.is_snapshot = true;
-                            source.is_needed |= is_needed && !is_known;
-                            source.sha256.clone_from(&restore.sha256);
-                        }
-                        Action::SaveSnapshot { dest, onto, .. } => {
-                            if let Some(ReplayBase::Backup { path }) = onto {
-                                let base = uses.entry(path.clone()).or_default();
-                                base.is_snapshot = true;
-                                base.is_needed |= is_needed;
-                            }
-                            let usage = uses.entry(dest.clone()).or_default();
-                            usage.is_snapshot = true;
-                            usage.is_saved_later |= is_pending;
-                        }
-                        _ => {}
+                    let turn = ActionTurn {
+                        host: &work.host,
+                        is_needed,
+                        is_pending,
+                        is_done,
+                        written_keys: progress.written_keys.get(&index),
+                    };
+                    for resource in action.resources() {
+                        turn.add_uses(resource, uses);
                     }
                 }
             }
+        }
+    }
+}
+
+/// How far a run is with one action on one host.
+struct ActionTurn<'a> {
+    host: &'a HostName,
+    /// The rest of the run, or its undo, carries the action out.
+    is_needed: bool,
+    /// The host's part of the step is still to be done.
+    is_pending: bool,
+    is_done: bool,
+    written_keys: Option<&'a WrittenKeys>,
+}
+
+impl ActionTurn<'_> {
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn add_uses(&self, resource: Resource<'_>, uses: &mut BTreeMap<String, FileUse>) {
+        match resource {
+            Resource::File {
+                path,
+                state: FileState::Uploaded { source, sha256, .. },
+            } => {
+                let usage = uses.entry(source.to_owned()).or_default();
+                usage.is_uploaded = true;
+                usage.is_needed |= self.is_needed;
+                usage.sha256 = usage.sha256.take().or(sha256.map(str::to_owned));
+                let on_host = self.is_done.then(|| (self.host.clone(), path.to_owned()));
+                usage.on_hosts.extend(on_host);
+            }
+            Resource::Keys { restore, is_undo } => {
+                let written = self.written_keys.filter(|_| is_undo);
+                let is_known = written.is_some_and(|keys| keys.knows_all(restore.keys.len()));
+                let backup = uses.entry(restore.backup.clone()).or_default();
+                backup.is_needed |= self.is_needed && restore.needs_backup();
+                let source = uses.entry(restore.source.clone()).or_default();
+                source.is_snapshot = true;
+                source.is_needed |= self.is_needed && !is_known;
+                source.sha256.clone_from(&restore.sha256);
+            }
+            Resource::LocalFile { path, usage } => {
+                let (is_snapshot, is_written) = match usage {
+                    LocalUse::SavedBackup => (true, true),
+                    LocalUse::ReadBackup => (true, false),
+                    LocalUse::Downloaded(_) => (false, true),
+                    // `certificates.rs` finds that directory.
+                    LocalUse::Certificates(_) => return,
+                };
+                let file = uses.entry(path.to_owned()).or_default();
+                file.is_snapshot |= is_snapshot;
+                file.is_saved_later |= is_written && self.is_pending;
+                file.is_needed |= !is_written && self.is_needed;
+            }
+            // These need no file on this machine.
+            Resource::File { .. }
+            | Resource::Scratch { .. }
+            | Resource::Service { .. }
+            | Resource::DataDir { .. }
+            | Resource::System(_)
+            | Resource::Cluster(_)
+            | Resource::Auth(_)
+            | Resource::Unknown => {}
         }
     }
 }
