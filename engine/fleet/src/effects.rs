@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_model::action::{Action, FileContent, ServiceState};
-use runbook_model::facts::{FileFacts, FileKind, FileQuery, HostFacts, ProbeRequest};
+use runbook_model::action::{
+    Access, FileContent, FileState, Resource, ScratchUse, ServiceState, SystemChange,
+};
+use runbook_model::facts::{FileFacts, FileKind, FileQuery, HostFacts, ProbeRequest, ServiceQuery};
 use runbook_model::guard::{Guard, Verdict, evaluate};
-use runbook_model::host::HostName;
+use runbook_model::host::{HostName, ServiceManager};
 use runbook_model::line::with_line;
 use runbook_model::package::{PackageChange, version_matches};
 use runbook_model::plan::{
@@ -16,6 +18,8 @@ use runbook_model::plan::{
 };
 use runbook_model::secret::MASK;
 use runbook_model::view::View;
+
+use crate::cluster_effects::ClusterEffects;
 
 /// Bytes of a file that are read to look for its lines.
 const CONTENT_LIMIT: u64 = 1 << 20;
@@ -25,12 +29,16 @@ const CONTENT_LIMIT: u64 = 1 << 20;
 pub struct Effects {
     /// The last `ensure version-runs`.
     version: Option<Guard>,
+    pub cluster: ClusterEffects,
     pub hosts: BTreeMap<HostName, HostEffects>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct HostEffects {
     files: BTreeMap<String, FileEffect>,
+    directories: BTreeMap<String, Access>,
+    /// Whether each unit starts at boot.
+    at_boot: BTreeMap<String, bool>,
     sysctls: BTreeMap<String, String>,
     packages: BTreeMap<String, PackageEffect>,
 }
@@ -69,6 +77,7 @@ impl Effects {
         for host in effects.hosts.values_mut() {
             // These are the run's temporary files and backups.
             host.files.retain(|path, _| !path.contains(&plan.run));
+            host.directories.retain(|path, _| !path.contains(&plan.run));
         }
         effects
     }
@@ -82,6 +91,12 @@ impl Effects {
             for planned in work.actions.iter().filter(|a| a.changes_host()) {
                 host.add(planned);
                 self.version = None;
+            }
+            for planned in work.actions.iter().filter(|a| a.may_change()) {
+                planned
+                    .action
+                    .resources()
+                    .for_each(|one| self.cluster.add(one));
             }
             if step.on_unreachable == OnUnreachable::Skip {
                 *host = HostEffects::default();
@@ -106,82 +121,116 @@ impl Effects {
 
 impl HostEffects {
     fn add(&mut self, planned: &PlannedAction) {
-        if let Some((path, effect)) = self.file_effect(planned) {
-            self.files.insert(path.clone(), effect);
-        }
-        match &planned.action {
-            Action::Sysctl { name, value } => {
-                self.sysctls.insert(name.clone(), value.clone());
-            }
-            Action::InstallPackages { packages }
-            | Action::Package {
-                change: PackageChange::Install(packages),
-                ..
-            } => {
-                for (name, version) in packages.iter().cloned() {
-                    self.packages
-                        .insert(name, PackageEffect::Installed(version));
-                }
-            }
-            Action::Package {
-                name,
-                change: PackageChange::Remove,
-            } => {
-                self.packages.insert(name.clone(), PackageEffect::Removed);
-            }
-            Action::StaticPod {
-                manifest,
-                aside,
-                state,
-                ..
-            } => self.move_manifest(manifest, aside, *state),
-            Action::Reboot { .. } => {
-                let volatile = ["/run/", "/var/run/", "/tmp/", "/dev/"];
-                self.files
-                    .retain(|path, _| !volatile.iter().any(|dir| path.starts_with(dir)));
-                self.sysctls.clear();
-            }
-            // The run itself may have changed any of its earlier work with this command.
-            Action::Shell {
-                read_only: false, ..
-            } => *self = Self::default(),
-            _ => {}
-        }
-    }
-
-    fn file_effect<'a>(&self, planned: &'a PlannedAction) -> Option<(&'a String, FileEffect)> {
-        let lines = |path: &str| match self.files.get(path) {
-            Some(FileEffect::Lines(lines)) => lines.clone(),
-            _ => Lines::default(),
-        };
         let diff = match &planned.change {
             Change::Changes { diff, .. } => diff.as_deref(),
             _ => None,
         };
-        Some(match &planned.action {
-            Action::WriteFile { path, content, .. } => match content {
-                FileContent::Text(text) | FileContent::Edited { text } => {
-                    (path, FileEffect::Lines(lines(path).written(text, diff)))
-                }
-                FileContent::Patched(_) => (path, FileEffect::Lines(lines(path).patched(diff?))),
-                FileContent::Link { target } => (path, FileEffect::Link(target.clone())),
-                FileContent::Secret(_) => (path, FileEffect::Present(None)),
-            },
-            Action::Line {
+        for resource in planned.action.resources() {
+            self.add_resource(resource, diff);
+        }
+    }
+
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn add_resource(&mut self, resource: Resource<'_>, diff: Option<&str>) {
+        match resource {
+            Resource::File { path, state } => self.add_file(path, state, diff),
+            Resource::Scratch {
                 path,
-                line,
-                pattern,
-                ..
+                usage: ScratchUse::Removed,
+            } => self.add_file(path, FileState::Absent, None),
+            Resource::System(change) => self.add_system_change(change),
+            // Whether a service runs isn't lasting: it may end by itself, or start with another one.
+            Resource::Service {
+                name,
+                state,
+                at_boot,
+                manifest,
             } => {
-                let edited = lines(path).edited(line.as_deref(), pattern.as_deref(), diff);
-                (path, FileEffect::Lines(edited))
+                self.at_boot
+                    .extend(at_boot.map(|starts| (name.to_owned(), starts)));
+                if let Some((manifest, aside)) = manifest {
+                    self.move_manifest(manifest, aside, state);
+                }
             }
-            Action::Upload { dest, sha256, .. } => (dest, FileEffect::Present(sha256.clone())),
-            Action::RemoveFile { path } | Action::RemoveUpload { path } => {
-                (path, FileEffect::Removed)
+            // Its successor has the owner and mode that etcd needs. The settings show where it is.
+            Resource::DataDir { path, .. } => drop(self.directories.remove(path)),
+            // The run itself may have changed any of its earlier work with this program.
+            Resource::Unknown => *self = Self::default(),
+            // These don't outlast the run, or aren't on the host.
+            Resource::Scratch { .. }
+            | Resource::LocalFile { .. }
+            | Resource::Cluster(_)
+            | Resource::Auth(_)
+            | Resource::Keys { .. } => {}
+        }
+    }
+
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn add_file(&mut self, path: &str, state: FileState<'_>, diff: Option<&str>) {
+        let lines = match self.files.get(path) {
+            Some(FileEffect::Lines(lines)) => lines.clone(),
+            _ => Lines::default(),
+        };
+        let effect = match state {
+            FileState::Directory(access) => {
+                self.directories.insert(path.to_owned(), access.clone());
+                return;
             }
-            _ => return None,
-        })
+            FileState::Written { content, .. } => match content {
+                FileContent::Text(text) | FileContent::Edited { text } => {
+                    FileEffect::Lines(lines.written(text, diff))
+                }
+                FileContent::Patched(_) => {
+                    FileEffect::Lines(lines.patched(diff.unwrap_or_default()))
+                }
+                FileContent::Link { target } => FileEffect::Link(target.clone()),
+                FileContent::Secret(_) => FileEffect::Present(None),
+            },
+            FileState::Line { line, pattern } => {
+                FileEffect::Lines(lines.edited(line, pattern, diff))
+            }
+            FileState::Uploaded { sha256, .. } => FileEffect::Present(sha256.map(str::to_owned)),
+            FileState::Absent => FileEffect::Removed,
+            // The operator may remove a copy, and only an undo puts a file back.
+            FileState::SafetyCopy | FileState::AsBefore => return,
+        };
+        self.files.insert(path.to_owned(), effect);
+    }
+
+    #[deny(clippy::wildcard_enum_match_arm)]
+    fn add_system_change(&mut self, change: SystemChange<'_>) {
+        match change {
+            SystemChange::Sysctl { name, value } => {
+                self.sysctls.insert(name.to_owned(), value.to_owned());
+            }
+            SystemChange::Etcd { packages } => self.add_packages(packages),
+            SystemChange::Package { name, change } => match change {
+                PackageChange::Install(packages) => self.add_packages(packages),
+                PackageChange::Remove => {
+                    self.packages
+                        .insert(name.to_owned(), PackageEffect::Removed);
+                }
+                // The plan doesn't know the versions that these lead to.
+                PackageChange::Upgrade { .. } | PackageChange::Refresh | PackageChange::Restore => {
+                }
+            },
+            SystemChange::Reboot => {
+                let volatile = ["/run/", "/var/run/", "/tmp/", "/dev/"];
+                let stays = |path: &str| !volatile.iter().any(|dir| path.starts_with(dir));
+                self.files.retain(|path, _| stays(path));
+                self.directories.retain(|path, _| stays(path));
+                self.sysctls.clear();
+            }
+            // The member's health shows whether its user is still there.
+            SystemChange::User(_) => {}
+        }
+    }
+
+    fn add_packages(&mut self, packages: &[(String, Option<String>)]) {
+        for (name, version) in packages.iter().cloned() {
+            self.packages
+                .insert(name, PackageEffect::Installed(version));
+        }
     }
 
     /// A run edits the manifest of a stopped pod outside of the kubelet's directory.
@@ -205,8 +254,15 @@ impl HostEffects {
                 _ => 0,
             },
         });
+        let services = self.at_boot.keys().map(|unit| ServiceQuery {
+            unit: unit.clone(),
+            manager: ServiceManager::Systemd,
+            run_dir: None,
+        });
         ProbeRequest {
             files: files.collect(),
+            dirs: self.directories.keys().cloned().collect(),
+            services: services.collect(),
             sysctls: self.sysctls.keys().cloned().collect(),
             packages: self.packages.keys().cloned().collect(),
             ..ProbeRequest::default()
@@ -238,7 +294,37 @@ impl HostEffects {
                 (_, None) => Some(format!("the package {name} isn't installed")),
             }
         });
-        files.chain(sysctls).chain(packages).next()
+        let others = sysctls.chain(packages).chain(self.other_starts(facts));
+        files
+            .chain(self.other_directories(facts))
+            .chain(others)
+            .next()
+    }
+
+    fn other_directories(&self, facts: &HostFacts) -> impl Iterator<Item = String> {
+        self.directories.iter().filter_map(|(path, access)| {
+            let found = facts.dirs.get(path)?;
+            let has_owner = access.owner.as_ref().is_none_or(|owner| {
+                // The host reports a name where the runbook may have a number.
+                *owner == found.owner || owner.parse::<u32>().is_ok()
+            });
+            if !found.exists {
+                return Some(format!("{path} is gone"));
+            }
+            (found.mode != access.mode || !has_owner).then(|| {
+                format!(
+                    "{path} has mode {:04o} and owner {}",
+                    found.mode, found.owner
+                )
+            })
+        })
+    }
+
+    fn other_starts(&self, facts: &HostFacts) -> impl Iterator<Item = String> {
+        self.at_boot.iter().filter_map(|(unit, starts)| {
+            let state = if *starts { "disabled" } else { "enabled" };
+            (facts.services.get(unit)?.enabled != *starts).then(|| format!("{unit} is {state}"))
+        })
     }
 }
 

@@ -8,6 +8,7 @@
 //! The crate does no I/O and reads no clock. A rollout stores nothing: what a process knows, it has
 //! learned from the clusters' hosts, as a [`Standing`]. So any process can continue for another.
 
+mod cluster_effects;
 mod effects;
 mod plan;
 mod progress;
@@ -16,6 +17,7 @@ mod scope;
 mod standing;
 mod waves;
 
+pub use cluster_effects::ClusterEffects;
 pub use effects::{Effects, HostEffects};
 pub use plan::{
     ClusterEntry, FleetFile, FleetFileError, FleetPlan, LeftOut, is_fleet_plan, write_fleet_plan,

@@ -125,6 +125,9 @@ impl ClusterRun {
         if let Some(what) = self.effects.other_version(view) {
             return Ok(Some(what));
         }
+        if let Some(what) = self.missing_in_cluster(world, view).await? {
+            return Ok(Some(what));
+        }
         let mut tasks = JoinSet::new();
         for (host, effects) in self.effects.hosts.clone() {
             let (world, request) = (world.clone(), effects.request());
@@ -138,6 +141,32 @@ impl ClusterRun {
         let answers: Result<Vec<_>, _> = tasks.join_all().await.into_iter().collect();
         let answers = answers.map_err(|error| host_failure(&error))?;
         Ok(answers.into_iter().flatten().min())
+    }
+
+    /// The same for members, users and roles. A cluster that doesn't answer counts as unhealthy anyway.
+    async fn missing_in_cluster(
+        &self,
+        world: &Arc<RealWorld>,
+        view: &View,
+    ) -> Result<Option<String>, Failure> {
+        let effects = &self.effects.cluster;
+        let listed = view.cluster.membership();
+        if let Some(what) = listed.and_then(|listed| effects.missing_member(listed)) {
+            return Ok(Some(what));
+        }
+        let mut serving = view.cluster.serving();
+        let voter = serving.find(|(_, status)| status.leader != 0 && !status.is_learner);
+        let voter = voter.and_then(|(host, _)| view.specs.get(host));
+        let Some(voter) = voter.filter(|_| effects.changes_users()) else {
+            return Ok(None);
+        };
+        match Box::pin(world.auth(voter, &Vec::new())).await {
+            Ok(found) => Ok(effects.missing_auth(&found.state)),
+            Err(why) => Err(Failure::input(
+                format!("its users can't be read: {why}"),
+                "log in as an etcd user with the role `root`".to_owned(),
+            )),
+        }
     }
 
     /// Hosts keep a line about each run for good, but only the latest journals.
