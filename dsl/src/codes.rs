@@ -1,5 +1,7 @@
 //! Every kind of diagnostic, in one table: name, severity, explanation.
 
+use runbook_text::template::{ANSIBLE_FILTERS, ANSIBLE_TESTS, PYTHON_METHODS};
+
 use crate::catalogue::{FUNCTIONS, Place, TYPES};
 
 /// Whether a diagnostic stops a runbook.
@@ -31,6 +33,11 @@ impl CodeEntry {
             }
             Code::UnknownType => ("The types", TYPES.iter().map(|e| e.name).collect()),
             Code::UnknownFunction => ("The functions", FUNCTIONS.iter().map(|e| e.name).collect()),
+            Code::UnknownFilter => {
+                let lists = [ANSIBLE_FILTERS, ANSIBLE_TESTS, PYTHON_METHODS].into_iter();
+                let names = lists.flat_map(|list| list.split(' '));
+                ("The filters, tests and methods besides minijinja's", names.collect())
+            }
             _ => return self.explanation.to_owned(),
         };
         format!("{} {title} are `{}`.", self.explanation, words.join("`, `"))
@@ -159,6 +166,8 @@ codes! {
         "The template isn't valid. Templates use Jinja syntax, as implemented by minijinja."
     Error TemplateUndefined "runbook::check::template_undefined"
         "The template uses a name that has no value. Templates can read parameters, lets, `run.id`, `cluster`, `host.*` and `member.*`. The member's environment file can also read `initial_cluster`, `token` and `state`."
+    Error UnknownFilter "runbook::check::unknown_filter"
+        "The template uses a filter, a test or a method that doesn't exist. Templates have minijinja's filters and tests, Ansible's common ones, and Python's methods that don't change their value."
     Error SecretExposed "runbook::check::secret_exposed"
         "A secret can be used only in a template whose file is readable by its owner alone (`mode 0600`). Others can see command lines, titles, questions, paths and world-readable files, and the journal records them."
     Error EmptyStep "runbook::check::empty_step"
@@ -240,6 +249,8 @@ codes! {
 
     Warning InnerShell "runbook::check::inner_shell"
         "`sh -c`, `eval`, `trap`, `ssh` and `su -c` read their text as a program, including the values in it. The plan refuses a value that the inner shell would change or run, such as one with a space or `$`. A value that is the whole inner program runs as code. To pass any value, make it an argument or the input of the inner program."
+    Warning UnknownFilterInBranch "runbook::check::unknown_filter_in_branch"
+        "A condition, a loop or a macro of the template uses a filter, a test or a method that doesn't exist. The plan fails if the template gets there."
     Warning OpaqueShell "runbook::check::opaque_shell"
         "It is unknown what the program changes, so the plan shows it as OPAQUE with its text, and the run asks first. Add `creates PATH`, `check \"PROGRAM\"` or `changes nothing`."
     Warning EvenMembers "runbook::check::even_members"

@@ -40,6 +40,7 @@ mod scope;
 mod shell;
 mod steps;
 mod substitution;
+mod template_calls;
 mod templates;
 mod test;
 mod top_level;

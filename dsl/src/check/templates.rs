@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::checker::Checker;
 use super::scope::SymbolKind;
+use super::template_calls::unknown_calls;
 use super::typing::{Evaluation, builtin_fields};
 use crate::catalogue::Type;
 use crate::codes::Code;
@@ -62,7 +63,11 @@ impl Checker<'_> {
         let mut environment = minijinja::Environment::new();
         environment.set_debug(true);
         let names: BTreeSet<String> = match environment.template_from_named_str(name, &text) {
-            Ok(template) => template.undeclared_variables(true).into_iter().collect(),
+            Ok(template) => {
+                let used_at = self.location(usage.span);
+                self.problems.extend(unknown_calls(&template, source, &used_at));
+                template.undeclared_variables(true).into_iter().collect()
+            }
             Err(error) => {
                 self.report_template_syntax(&error, source, &text, usage.span);
                 return;

@@ -379,11 +379,11 @@ const TEMPLATE_WORDS: &[Entry] = &[
     ),
     (
         "filters of Jinja",
-        "`abs`, `batch`, `capitalize`, `count`, `default`, `dictsort`, `escape`, `first`, `float`, `format`, `groupby`, `indent`, `int`, `items`, `join`, `last`, `length`, `list`, `lower`, `map`, `max`, `min`, `reject`, `rejectattr`, `replace`, `reverse`, `round`, `select`, `selectattr`, `slice`, `sort`, `string`, `sum`, `title`, `trim`, `unique` and `upper`; the tests for types, numbers and comparisons.",
+        "`abs`, `batch`, `capitalize`, `count`, `default`, `dictsort`, `escape`, `first`, `float`, `format`, `groupby`, `indent`, `int`, `items`, `join`, `last`, `length`, `list`, `lower`, `map`, `max`, `min`, `reject`, `rejectattr`, `replace`, `reverse`, `round`, `select`, `selectattr`, `slice`, `sort`, `string`, `sum`, `title`, `tojson`, `trim`, `unique` and `upper`; the tests for types, numbers and comparisons.",
     ),
     (
         "filters of Ansible",
-        "`b64decode`, `b64encode`, `basename`, `bool`, `checksum`, `combine`, `dict2items`, `difference`, `dirname`, `expanduser`, `extract`, `flatten`, `from_json`, `from_yaml`, `hash`, `intersect`, `items2dict`, `mandatory`, `md5`, `path_join`, `product`, `quote`, `regex_escape`, `regex_findall`, `regex_replace`, `regex_search`, `sha1`, `split`, `ternary`, `to_json`, `union` and `zip`; the tests `contains`, `falsy`, `match`, `regex`, `search`, `truthy` and `version`.",
+        "`b64decode`, `b64encode`, `basename`, `bool`, `checksum`, `combine`, `comment`, `dict2items`, `difference`, `dirname`, `expanduser`, `extract`, `flatten`, `from_json`, `from_yaml`, `hash`, `intersect`, `items2dict`, `mandatory`, `md5`, `path_join`, `product`, `quote`, `regex_escape`, `regex_findall`, `regex_replace`, `regex_search`, `sha1`, `split`, `ternary`, `to_json`, `to_nice_json`, `to_nice_yaml`, `to_yaml`, `union` and `zip`; the tests `contains`, `falsy`, `match`, `regex`, `search`, `truthy` and `version`.",
     ),
     (
         "methods",

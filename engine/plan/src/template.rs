@@ -13,6 +13,7 @@ use runbook_model::action::FileContent;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::secret::{SIZE_LIMIT, SecretFile, SecretText};
 use runbook_model::view::View;
+use runbook_text::template::ENV_FILTER;
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
@@ -248,7 +249,8 @@ fn render_text(
         .build()?;
     env.set_syntax(syntax);
     env.set_fuel(Some(FUEL));
-    env.add_filter("env", |value: String| environment_file::quote(&value));
+    runbook_inventory::add_ansible_to(&mut env);
+    env.add_filter(ENV_FILTER, |value: String| environment_file::quote(&value));
     env.template_from_named_str(name, text)?
         .render(minijinja::Value::from(Serde(values)))
 }
@@ -301,6 +303,66 @@ mod tests {
         assert!(missing.to_string().contains("undefined"), "{missing}");
         let text = "{% for a in range(9999) %}{% for b in range(9999) %}{% endfor %}{% endfor %}";
         assert!(render_with(text, serde_json::json!({})).is_err());
+    }
+
+    #[test]
+    fn has_the_filters_of_ansible_and_the_methods_of_python() {
+        let values = json!({"url": "https://a:2379", "names": ["b", "a"], "m": {"k": [1, true]}});
+        for (expression, expected) in [
+            ("['false', 'No', 'off', '0', '', 0] | map('bool') | select | list | length", "0"),
+            ("['true', 'yes', 'on', '1', 'a', 2] | map('bool') | reject | list | length", "0"),
+            (r"url | regex_replace('^.*//(.*):.*$', '\\1')", "a"),
+            ("names | map('regex_replace', '$', ':1') | join(',')", "b:1,a:1"),
+            ("m | to_json", r#"{"k": [1, true]}"#),
+            ("m | to_nice_json(indent=1)", "{\n \"k\": [\n  1,\n  true\n ]\n}"),
+            ("['<'] | tojson", r#"["\u003c"]"#),
+            ("m | to_yaml", "k: [1, true]\n"),
+            ("[{'a': 'no', 'b': {'c': [url]}}] | to_nice_yaml", "-   a: 'no'\n    b:\n        c:\n        - https://a:2379\n"),
+            ("'a\n\nb' | comment", "#\n# a\n#\n# b\n#"),
+            ("url.split(':')[-1]", "2379"),
+            ("url.startswith(('ftp', 'http')) | ternary('y', 'n')", "y"),
+            ("m.get('other', 7)", "7"),
+            ("m.items() | map('first') | join", "k"),
+            ("names | select('match', 'a') | join", "a"),
+            ("'y' if '3.10' is version('3.9', '>') else 'n'", "y"),
+            ("m.other | b64encode | default('unset')", "unset"),
+        ] {
+            let text = render_with(&format!("{{{{ {expression} }}}}"), values.clone());
+            assert_eq!(text.unwrap(), expected, "{expression}");
+        }
+        for wrong in [
+            "m.other | to_json",
+            "m.other | mandatory | default(1)",
+            "m.other is match('a')",
+            "names.append('c')",
+            "url | regex_replace('(')",
+        ] {
+            let text = render_with(&format!("{{{{ {wrong} }}}}"), values.clone());
+            assert!(text.unwrap_err().to_string().contains("line 1"), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn has_every_name_that_check_accepts() {
+        use runbook_text::template::{ANSIBLE_FILTERS, ANSIBLE_TESTS, PYTHON_METHODS};
+        let is_known = |expression: String| {
+            let result = render_with(&format!("{{{{ {expression} }}}}"), json!({}));
+            !result.is_err_and(|error| {
+                let error = error.to_string();
+                error.contains("unknown") || error.contains("no method")
+            })
+        };
+        assert!(!is_known("'a' | other".to_owned()) && !is_known("'a'.other()".to_owned()));
+        for name in ANSIBLE_FILTERS.split(' ') {
+            assert!(is_known(format!("'a' | {name}")), "{name}");
+        }
+        for name in ANSIBLE_TESTS.split(' ') {
+            assert!(is_known(format!("'a' is {name}")), "{name}");
+        }
+        for name in PYTHON_METHODS.split(' ') {
+            let mut owners = ["'a'", "dict()"].into_iter();
+            assert!(owners.any(|owner| is_known(format!("{owner}.{name}()"))), "{name}");
+        }
     }
 
     #[test]

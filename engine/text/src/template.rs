@@ -1,5 +1,24 @@
-//! Limits for Jinja templates. Their compiler calls itself for each operator and each `elif`, so a
-//! long chain of either would overflow the stack.
+//! What the checker and the planner both know about Jinja templates: the names that they can call,
+//! and their limits. The compiler calls itself for each operator and each `elif`, so a long chain of
+//! either would overflow the stack.
+
+/// The filter that quotes a value for systemd's environment files.
+pub const ENV_FILTER: &str = "env";
+
+/// The filters of Ansible and Jinja that a runbook's template has besides minijinja's.
+pub const ANSIBLE_FILTERS: &str = "b64decode b64encode basename checksum combine comment \
+    dict2items difference dirname extract flatten from_json from_yaml hash intersect items2dict \
+    mandatory md5 path_join product quote regex_escape regex_findall regex_replace regex_search \
+    sha1 ternary to_json to_nice_json to_nice_yaml to_yaml tojson union";
+
+/// The same for tests, as in `name is match("etcd")`.
+pub const ANSIBLE_TESTS: &str = "contains falsy match regex search truthy version version_compare";
+
+/// Python's methods of texts, lists and mappings, except for those that change their owner.
+pub const PYTHON_METHODS: &str = "capitalize center count endswith find format get index isalnum \
+    isalpha isascii isdecimal isdigit islower isnumeric isspace isupper items join keys ljust \
+    lower lstrip partition removeprefix removesuffix replace rfind rindex rjust rpartition rsplit \
+    rstrip split splitlines startswith strip title upper values zfill";
 
 /// Operators, dots and brackets in one tag.
 const MAX_OPERATORS: usize = 300;

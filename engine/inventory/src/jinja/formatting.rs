@@ -81,19 +81,23 @@ pub fn json_key(key: &Value) -> Outcome<String> {
 
 /// Python's `json.dumps`. The value must be settled.
 pub fn json(value: &Value, sorts_keys: bool) -> Outcome<String> {
-    let inner = |item: &Value| json(item, sorts_keys);
+    indented_json(value, sorts_keys, None)
+}
+
+/// With an `indent`, each item has a line of its own.
+pub fn indented_json(value: &Value, sorts_keys: bool, indent: Option<usize>) -> Outcome<String> {
+    let inner = |item: &Value| indented_json(item, sorts_keys, indent);
+    let joined = |items: Vec<String>| match indent {
+        Some(width) if !items.is_empty() => {
+            let line = format!("\n{}", " ".repeat(width));
+            format!("{line}{}\n", items.join(",\n").replace('\n', &line))
+        }
+        _ => items.join(", "),
+    };
     Ok(match value {
         Value::Float(number) => float_text(*number),
         Value::List(_) | Value::Tuple(_) | Value::Range(_) => {
-            format!(
-                "[{}]",
-                value
-                    .items()?
-                    .iter()
-                    .map(inner)
-                    .collect::<Outcome<Vec<_>>>()?
-                    .join(", ")
-            )
+            format!("[{}]", joined(value.items()?.iter().map(inner).collect::<Outcome<_>>()?))
         }
         Value::Map(_) => {
             let entries = value.entries()?;
@@ -103,14 +107,7 @@ pub fn json(value: &Value, sorts_keys: bool) -> Outcome<String> {
                 entries
             };
             let entry = |(k, v): &_| Ok(format!("{}: {}", inner(&json_key(k)?.into())?, inner(v)?));
-            format!(
-                "{{{}}}",
-                entries
-                    .iter()
-                    .map(entry)
-                    .collect::<Outcome<Vec<_>>>()?
-                    .join(", ")
-            )
+            format!("{{{}}}", joined(entries.iter().map(entry).collect::<Outcome<_>>()?))
         }
         other => {
             let mut out = String::new();

@@ -9,6 +9,7 @@ mod budget;
 mod delegated;
 mod expressions;
 mod filters;
+mod for_minijinja;
 mod formatting;
 mod macros;
 mod methods;
@@ -19,11 +20,13 @@ mod source;
 mod statements;
 mod text_methods;
 mod value;
+mod yaml_text;
 
 use std::rc::Rc;
 
 pub use arguments::Arguments;
 pub use budget::Budget;
+pub use for_minijinja::add_ansible_to;
 pub use statements::render;
 pub use value::{Names, Value};
 

@@ -6,5 +6,5 @@ pub mod lines;
 pub mod python_literal;
 pub mod words;
 pub mod yaml;
-mod yaml_scalar;
+pub mod yaml_scalar;
 mod yaml_size;

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::Digest as _;
 
 use super::{Call, Filter};
-use crate::jinja::{Outcome, Value, formatting, invalid, regexes, text_methods, unsupported};
+use crate::jinja::{Outcome, Value, formatting, invalid, regexes, text_methods, unsupported, yaml_text};
 use crate::syntax::yaml::{self, Data, YamlNode};
 
 pub fn named(name: &str) -> Option<Filter> {
@@ -50,19 +50,64 @@ pub fn named(name: &str) -> Option<Filter> {
         "from_yaml" => from_yaml,
         "b64encode" => |v, _| Ok(BASE64.encode(v.printed()?).into()),
         "b64decode" => b64decode,
-        "to_json" => |v, c| {
-            let sorts_keys = c
-                .arguments
-                .keyword("sort_keys")
-                .map_or(Ok(false), |flag| flag.is_true())?;
-            Ok(formatting::json(&v.settled()?, sorts_keys)?.into())
+        "to_json" => |v, c| to_json(v, c, false, None).map(Value::from),
+        "to_nice_json" => |v, c| to_json(v, c, true, Some(4)).map(Value::from),
+        "tojson" => |v, c| {
+            let for_html = |text: String, c: char| text.replace(c, &format!("\\u{:04x}", u32::from(c)));
+            Ok("<>&'".chars().fold(to_json(v, c, true, None)?, for_html).into())
         },
+        "to_yaml" => |v, c| to_yaml(v, c, 2, true),
+        "to_nice_yaml" => |v, c| to_yaml(v, c, 4, false),
+        "comment" => comment,
         "from_json" => |v, _| match serde_json::from_str::<serde_json::Value>(v.text()?) {
             Ok(json) => Ok((&json).into()),
             Err(_) => invalid("a text isn't JSON"),
         },
         _ => return None,
     })
+}
+
+/// The arguments after `call` are the defaults of the options.
+fn to_json(value: &Value, call: &mut Call<'_>, sorts_keys: bool, indent: Option<usize>) -> Outcome<String> {
+    let sorts_keys = call.arguments.keyword("sort_keys").map_or(Ok(sorts_keys), |flag| flag.is_true())?;
+    let indent = match call.arguments.keyword("indent") {
+        None => indent,
+        Some(Value::None) => None,
+        Some(width) => Some(width.count()?),
+    };
+    if indent > Some(16) {
+        return unsupported("an `indent` above 16");
+    }
+    formatting::indented_json(&value.settled()?, sorts_keys, indent)
+}
+
+fn to_yaml(value: &Value, call: &mut Call<'_>, indent: usize, has_brackets: bool) -> Outcome {
+    let mut option = |name, default: Value| call.arguments.keyword(name).unwrap_or(default);
+    let style = yaml_text::Style {
+        indent: option("indent", indent.into()).count()?,
+        width: option("width", 80_usize.into()).count()?,
+        sorts_keys: option("sort_keys", true.into()).is_true()?,
+        has_brackets,
+    };
+    if !(2..=9).contains(&style.indent) {
+        return unsupported("an `indent` below 2 or above 9");
+    }
+    yaml_text::write(&value.settled()?, style).map(Value::from)
+}
+
+/// Only the styles that mark each line.
+fn comment(value: &Value, call: &mut Call<'_>) -> Outcome {
+    let mark = match call.arguments.or("style", "plain").text()? {
+        "plain" => "#",
+        "erlang" => "%",
+        "c" => "//",
+        _ => return unsupported("a comment other than plain, c and erlang"),
+    };
+    let lines = value.text()?.split('\n').map(|line| match line {
+        "" => format!("{mark}\n"),
+        line => format!("{mark} {line}\n"),
+    });
+    Ok(format!("{mark}\n{}{mark}", lines.collect::<String>()).into())
 }
 
 fn replace(value: &Value, call: &mut Call<'_>) -> Outcome {
