@@ -96,9 +96,9 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["register"],
-        advice: "read a program's output above the steps; it runs while planning, so it must not change anything",
+        advice: "`gives` names a program's output for the programs of later steps; `output` reads a value while planning, so it must not change anything",
         place: Place::Runbook,
-        example: "let kernel = output(\"uname -r\")",
+        example: "let kernel = output(\"uname -r\")\nstep \"Open a ticket\" on here {\n  shell \"ticket open\" leaves etcd gives ticket\n}",
     },
     Habit {
         words: &["notify", "handlers", "listen"],
@@ -119,12 +119,17 @@ pub static HABITS: &[Habit] = &[
             "import_tasks",
             "include_role",
             "import_role",
-            "import_playbook",
             "roles",
         ],
         advice: "import a file of procedures at the top, then call them by name",
         place: Place::File,
         example: "import \"lib/members.etcdrb\"",
+    },
+    Habit {
+        words: &["import_playbook"],
+        advice: "`run` does what another runbook does",
+        place: Place::Runbook,
+        example: "run \"backup.etcdrb\"",
     },
     Habit {
         words: &[
@@ -151,10 +156,16 @@ pub static HABITS: &[Habit] = &[
         example: "rolling 1 leader last",
     },
     Habit {
-        words: &["run_once", "delegate_to"],
+        words: &["run_once"],
         advice: "give the step the hosts that it should run on",
         place: Place::Runbook,
         example: "step \"Only once\" on first(members) {\n  directory \"/srv/reports\"\n}",
+    },
+    Habit {
+        words: &["delegate_to", "local_action", "connection"],
+        advice: "give the step the hosts that it should run on; `here` is this machine",
+        place: Place::Runbook,
+        example: "for m in members {\n  step \"Drain {m.name}\" on here {\n    shell \"kubectl drain {m.name}\" leaves etcd\n  }\n}",
     },
     Habit {
         words: &["retries", "delay"],
@@ -176,12 +187,18 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["ignore_errors"],
-        advice: "a failure always stops the run; let a program succeed if its result doesn't matter",
-        place: Place::Step,
-        example: "shell \"chronyc tracking || true\" changes nothing",
+        advice: "add this to the step's first line, and the run goes on with a warning",
+        place: Place::StepOption,
+        example: "on failure warn",
     },
     Habit {
-        words: &["rescue", "always", "any_errors_fatal"],
+        words: &["always"],
+        advice: "the steps in `finally` run however the work ends; write it right below the step that it cleans up after",
+        place: Place::Runbook,
+        example: "finally {\n  step \"End the silence\" on here {\n    shell \"silence end\" leaves etcd\n  }\n}",
+    },
+    Habit {
+        words: &["rescue", "any_errors_fatal"],
         advice: "a failure stops the run on all hosts; say once what happens then",
         place: Place::Runbook,
         example: "on failure { rollback }",
