@@ -29,8 +29,8 @@ impl Format {
         subject: "its plan's format",
         newest: 4,
     };
-    /// The document around a saved plan.
-    pub const SAVED_PLAN: Self = Self::of_file(2);
+    /// The document around a saved plan. Only one that records scripts needs version 3.
+    pub const SAVED_PLAN: Self = Self::of_file(3);
     /// A plan for several clusters, which contains a saved plan for each.
     pub const FLEET_PLAN: Self = Self::of_file(1);
     /// [`journal_version`] says which version a journal gets.

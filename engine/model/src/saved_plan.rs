@@ -16,6 +16,9 @@ use crate::plan::Plan;
 /// The value of the `kind` field, the first in a plan file.
 pub const SAVED_PLAN_KIND: &str = "runbook plan";
 
+/// What comes before the path of a script in [`Facts::control`].
+pub const LOCAL_SCRIPT: &str = "script ";
+
 /// Properties of one resource: `mode` -> `0644`.
 pub type Properties = BTreeMap<String, String>;
 
@@ -112,6 +115,9 @@ pub struct Login {
 impl SavedPlan {
     /// The oldest version that can express it.
     pub fn version(&self) -> u32 {
+        if self.facts.control.keys().any(|name| name.starts_with(LOCAL_SCRIPT)) {
+            return 3;
+        }
         let login = &self.asked.login;
         let texts = [&login.become_user, &login.transport, &login.directory];
         let needs_2 = texts.iter().any(|text| text.is_some())
@@ -125,7 +131,7 @@ impl SavedPlan {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Facts {
-    /// On the control host: the resolved inventory, snapshots, files to upload.
+    /// On the control host: the resolved inventory, snapshots, files to upload, scripts.
     pub control: Resources,
     /// The cluster as a whole: its member list.
     pub cluster: Resources,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use runbook_model::saved_plan::{PlanRequest, SavedPlan};
-use runbook_plan::{Files as _, collect_facts, saved_arguments, write_plan_file};
+use runbook_plan::{Files as _, collect_facts, local_scripts, saved_arguments, write_plan_file};
 use runbook_report::review::Footer;
 use runbook_text::file::replace;
 
@@ -74,6 +74,9 @@ pub fn saved_plan(
         &planned.plan.parameters,
         &*inputs.files,
     );
+    let connections = &planned.access.cluster.connections;
+    let mut facts = collect_facts(&planned.view, &planned.plan, connections);
+    facts.control.extend(local_scripts(&planned.plan, &*inputs.files));
     SavedPlan {
         made_s,
         expires_s: made_s.saturating_add(valid_s),
@@ -89,11 +92,7 @@ pub fn saved_plan(
             login: login_flags(request, &planned.access),
             variables: inputs.extra.variables.clone(),
         },
-        facts: collect_facts(
-            &planned.view,
-            &planned.plan,
-            &planned.access.cluster.connections,
-        ),
+        facts,
         plan: planned.plan.clone(),
     }
 }

@@ -10,7 +10,7 @@ use runbook_plan::{
     Drift, DriftLocation, Files as _, Observer, PlannedCluster, PlanningError, PreparedRequest,
     collect_facts, control_facts, detect_drift, detect_drift_across_versions, diff_facts,
     diff_inventory, diff_resources, diff_sources, keep_earlier_choices, plan_cluster, source_file,
-    source_text_diff, supply_secrets, upload_digests,
+    recorded_scripts, source_text_diff, supply_secrets, upload_digests,
 };
 use runbook_report::text::{escape, escape_lines};
 use runbook_run::world::Observe as _;
@@ -110,7 +110,8 @@ impl DriftCheck<'_> {
             }
         };
         let access = hosts.real.into_access()?;
-        let seen = collect_facts(&view, &saved.plan, &access.cluster.connections);
+        let mut seen = collect_facts(&view, &saved.plan, &access.cluster.connections);
+        seen.control.extend(recorded_scripts(&saved.facts.control, &*inputs.files));
         let mut now = match now {
             Ok(now) => now,
             Err(errors) => {
@@ -162,7 +163,7 @@ impl DriftCheck<'_> {
         })
     }
 
-    /// Inventory, snapshots and files to upload.
+    /// Inventory, snapshots, files to upload, and scripts.
     async fn local_drift(
         &self,
         inputs: &Inputs,
@@ -186,7 +187,8 @@ impl DriftCheck<'_> {
         // Members that were only observed as a precaution aren't part of the plan.
         let mut members = access.cluster.members.clone();
         members.retain(|_, _| !saved.plan.members.is_empty());
-        let now = control_facts(&snapshots, &sent, &members, &access.cluster.connections);
+        let mut now = control_facts(&snapshots, &sent, &members, &access.cluster.connections);
+        now.extend(recorded_scripts(&saved.facts.control, &*inputs.files));
         let mut found = diff_resources(&DriftLocation::Control, &saved.facts.control, &now);
         found.extend(diff_inventory(
             &saved.facts,
