@@ -294,7 +294,21 @@ pub enum StepLine {
     Ensure(Ensure),
     Call(Call),
     /// `for NAME in LIST`.
-    For(Node<String>, Node<Expr>, Block<Call>),
+    For(Node<String>, Node<Expr>, Block<StepLine>),
+}
+
+impl Block<StepLine> {
+    /// Its lines, and those in its loops.
+    pub fn all_lines(&self) -> Vec<&Node<StepLine>> {
+        let mut all = Vec::new();
+        for line in &self.lines {
+            all.push(line);
+            if let StepLine::For(.., inner) = &line.value {
+                all.extend(inner.all_lines());
+            }
+        }
+        all
+    }
 }
 
 /// A verb with its arguments; labels are parsed as names.

@@ -395,12 +395,13 @@ pub struct Call {
     pub verb: Verb,
     /// Arguments, by their names in the catalogue. Words are `Expr::Name`.
     pub arguments: BTreeMap<&'static str, Node<Expr>>,
-    /// `with NAME = VALUE`: variables of a `shell` program.
+    /// For `shell`, the variables after `with`. For a template, the values that it reads under other
+    /// names than the runbook's: those of loops and procedures. `m.name` is a field of `m`.
     pub variables: Vec<(String, Node<Expr>)>,
     /// The author's `undo { ... }`. It replaces the verb's built-in undo.
     pub undo: Option<Vec<Call>>,
-    /// The loop around it in its step. None after [`CheckedRunbook::unrolled`].
-    pub repeated: Option<Box<Loop>>,
+    /// The loops around it in its step, the outermost first. Empty after [`CheckedRunbook::unrolled`].
+    pub repeated: Vec<Loop>,
     pub span: Span,
 }
 
@@ -409,6 +410,10 @@ pub struct Call {
 pub struct Loop {
     pub name: String,
     pub list: Node<Expr>,
+    /// How many loops are around it.
+    pub depth: usize,
+    /// Whether it repeats verbs, and not steps.
+    pub is_in_step: bool,
     /// Whether its values are hosts.
     pub is_over_hosts: bool,
     /// `leader last`.

@@ -36,7 +36,10 @@ impl CodeEntry {
             Code::UnknownFilter => {
                 let lists = [ANSIBLE_FILTERS, ANSIBLE_TESTS, PYTHON_METHODS].into_iter();
                 let names = lists.flat_map(|list| list.split(' '));
-                ("The filters, tests and methods besides minijinja's", names.collect())
+                (
+                    "The filters, tests and methods besides minijinja's",
+                    names.collect(),
+                )
             }
             _ => return self.explanation.to_owned(),
         };
@@ -165,7 +168,7 @@ codes! {
     Error TemplateSyntax "runbook::check::template_syntax"
         "The template isn't valid. Templates use Jinja syntax, as implemented by minijinja."
     Error TemplateUndefined "runbook::check::template_undefined"
-        "The template uses a name that has no value. Templates can read parameters, lets, `run.id`, `cluster`, `host.*` and `member.*`. The member's environment file can also read `initial_cluster`, `token` and `state`."
+        "The template uses a name that has no value. Templates can read parameters, lets, the values of loops, `run.id`, `cluster`, `host.*` and `member.*`. The member's environment file can also read `initial_cluster`, `token` and `state`."
     Error UnknownFilter "runbook::check::unknown_filter"
         "The template uses a filter, a test or a method that doesn't exist. Templates have minijinja's filters and tests, Ansible's common ones, and Python's methods that don't change their value."
     Error SecretExposed "runbook::check::secret_exposed"
@@ -251,6 +254,8 @@ codes! {
         "`sh -c`, `eval`, `trap`, `ssh` and `su -c` read their text as a program, including the values in it. The plan refuses a value that the inner shell would change or run, such as one with a space or `$`. A value that is the whole inner program runs as code. To pass any value, make it an argument or the input of the inner program."
     Warning UnknownFilterInBranch "runbook::check::unknown_filter_in_branch"
         "A condition, a loop or a macro of the template uses a filter, a test or a method that doesn't exist. The plan fails if the template gets there."
+    Warning NothingBefore "runbook::check::nothing_before"
+        "`if changed` asks about the earlier lines of its own step, on the same host, and there are none. To depend on another step, write `when changed(\"TITLE\")` in the step's first line."
     Warning OpaqueShell "runbook::check::opaque_shell"
         "It is unknown what the program changes, so the plan shows it as OPAQUE with its text, and the run asks first. Add `creates PATH`, `check \"PROGRAM\"` or `changes nothing`."
     Warning EvenMembers "runbook::check::even_members"

@@ -102,7 +102,7 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["notify", "handlers", "listen"],
-        advice: "restart the service in the step that changes its files",
+        advice: "write `if changed` after `service` or `shell`, in the step that changes the files; a later step can have `when changed(\"TITLE\")`",
         place: Place::Step,
         example: "upload \"chrony.conf\" to \"/etc/chrony/chrony.conf\"\nservice chrony restarted if changed",
     },
@@ -162,7 +162,7 @@ pub static HABITS: &[Habit] = &[
         example: "step \"Only once\" on first(members) {\n  directory \"/srv/reports\"\n}",
     },
     Habit {
-        words: &["delegate_to", "local_action", "connection"],
+        words: &["delegate_to", "local_action"],
         advice: "give the step the hosts that it should run on; `here` is this machine",
         place: Place::Runbook,
         example: "for m in members {\n  step \"Drain {m.name}\" on here {\n    shell \"kubectl drain {m.name}\" leaves etcd\n  }\n}",
@@ -195,7 +195,7 @@ pub static HABITS: &[Habit] = &[
         words: &["always"],
         advice: "the steps in `finally` run however the work ends; write it right below the step that it cleans up after",
         place: Place::Runbook,
-        example: "finally {\n  step \"End the silence\" on here {\n    shell \"silence end\" leaves etcd\n  }\n}",
+        example: "step \"Silence the alerts\" on here {\n  shell \"silence begin\" leaves etcd\n}\nfinally {\n  step \"End the silence\" on here {\n    shell \"silence end\" leaves etcd\n  }\n}",
     },
     Habit {
         words: &["rescue", "any_errors_fatal"],

@@ -1,7 +1,7 @@
 //! Functions select hosts, read a file, or run a program.
 
 use super::arguments::{PATH, PROGRAM, TEXT, VERSION, positional};
-use super::{Argument, ArgumentType, Type};
+use super::{Argument, ArgumentType, SimpleType, Type};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Function {
@@ -39,6 +39,8 @@ pub enum Function {
     ClientUrls,
     /// `number(TEXT)`
     Number,
+    /// `lookup(MAP, NAME)`
+    Lookup,
     /// `version-path(TARGET, VERSION)`
     VersionPath,
     /// `snapshot.inspect(PATH)`
@@ -242,6 +244,23 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         may_be_empty: false,
         doc: "the versions of etcd to install one after the other, one minor version at a time: the newest ones for which `etcd_archive` has an archive, or else the newest that this version of runbook knows",
         example: "let path = version-path(members, version)",
+    },
+    FunctionEntry {
+        function: Function::Lookup,
+        name: "lookup",
+        arguments: &[
+            positional(
+                "map",
+                ArgumentType::Value(&[SimpleType::Map]),
+                "a parameter of type `map`",
+            ),
+            positional("name", TEXT, "the name of one of its values"),
+        ],
+        // The checker takes the type from the map.
+        result: || Type::Text,
+        may_be_empty: false,
+        doc: "the value of this name in a map, such as the password of one user. It has the type of the map's values. The plan refuses a name that the map lacks",
+        example: "let password = lookup(passwords, \"app\")",
     },
     FunctionEntry {
         function: Function::SnapshotInspect,

@@ -73,6 +73,8 @@ pub enum GuardName {
     InventoryMatches,
     /// `chosen(bool)`
     Chosen,
+    /// `changed(title)`
+    Changed,
     /// `all-serving(members)`
     AllServing,
     /// `no-corruption(members)`
@@ -466,6 +468,13 @@ pub static GUARDS: &[GuardEntry] = &[
         CHOICE,
         "the value is true. Use it for steps that the operator turns on with a parameter",
         "warn chosen(bump > 0)",
+    ),
+    entry(
+        GuardName::Changed,
+        "changed",
+        &[positional("step", TEXT, "the title of an earlier step")],
+        "the plan shows a change, or a possible one, for that step on any host. Only for a step's `when`. Within one step, write `if changed` after `service`, `shell` or `reboot`",
+        "step \"Restart the readers\" on members when changed(\"Seed the key\") { ... }",
     ),
     entry(
         GuardName::AllServing,

@@ -377,7 +377,7 @@ pub static KEYWORDS: &[KeywordEntry] = &[
         name: "for",
         places: &[Place::Runbook, Place::Step],
         form: "for NAME in LIST | HOSTS [leader last] { ... }",
-        doc: "Repeats steps, or verbs in a step, for each value of a list, in its order. The plan shows every line with its values. The list is a list in brackets, a parameter of type `list(...)`, or a function such as `version-path`. A loop over hosts does several steps for one host before the next: write `on NAME`, `NAME.name` and `NAME.address`. Loops can't be nested, and templates don't see NAME.",
+        doc: "Repeats steps, or verbs in a step, for each value of a list, in its order. The plan shows every line with its values. The list is a list in brackets, a parameter of type `list(...)` or `map(...)`, or a function such as `version-path`. A loop over hosts does several steps for one host before the next: write `on NAME`. NAME has the fields of `member`, but `NAME.name` and `NAME.address` are the host's. Loops can be nested, and templates see NAME.",
         example: "for dir in [\"/srv/a\", \"/srv/b\"] {\n  step \"Create {dir}\" on members parallel {\n    directory dir mode 0750\n  }\n}",
     },
     KeywordEntry {
@@ -391,7 +391,7 @@ pub static KEYWORDS: &[KeywordEntry] = &[
         name: "procedure",
         places: &[Place::File],
         form: "procedure NAME(PARAMETER: TYPE [= DEFAULT], ...) [around run | outage] [\"what it does\"] { ... }",
-        doc: "Names a group of runbook lines so that they can be reused. Call it with `NAME(ARGUMENT, ...)` on a line of a runbook, an outage or another procedure. Parameters have the same types as `param`, except `secret`, plus `target` for hosts (`target?` if it can be empty). A call can leave out the last arguments if they have defaults. A procedure sees only its own parameters and the names of the language, not those of the runbook that calls it. Guards above its first step are checked before the run begins. Calls are inlined: `runbook check` applies the same safety rules as if the lines were written in the runbook. With `around`, it is a hook: nothing calls it, its steps come before every run or outage, and its `finally` comes after. The inventory names the files with a site's hooks in `etcd_hooks`.",
+        doc: "Names a group of runbook lines so that they can be reused. Call it with `NAME(ARGUMENT, ...)` on a line of a runbook, an outage or another procedure. Parameters have the same types as `param`, plus `target` for hosts (`target?` if it can be empty). A call can leave out the last arguments if they have defaults. A procedure sees only its own parameters and the names of the language, not those of the runbook that calls it. Guards above its first step are checked before the run begins. Calls are inlined: `runbook check` applies the same safety rules as if the lines were written in the runbook. With `around`, it is a hook: nothing calls it, its steps come before every run or outage, and its `finally` comes after. The inventory names the files with a site's hooks in `etcd_hooks`.",
         example: "procedure prove(members: target, patience: duration) \"The members agree.\" {\n  ensure same-hash(members) within patience\n}",
     },
     KeywordEntry {

@@ -83,6 +83,8 @@ pub enum SimpleType {
     Versions,
     /// The result of `snapshot.inspect`.
     Snapshot,
+    /// Any `map(...)`.
+    Map,
     /// `secret`
     Secret,
 }
@@ -101,6 +103,7 @@ impl SimpleType {
             SimpleType::Version => "version",
             SimpleType::Versions => "list(version)",
             SimpleType::Snapshot => "snapshot",
+            SimpleType::Map => "map",
             SimpleType::Secret => "secret",
         }
     }

@@ -34,6 +34,8 @@ pub enum Type {
     /// One of these words.
     Enum(Vec<String>),
     List(Box<Type>),
+    /// Values by name.
+    Map(Box<Type>),
     /// Never shown.
     Secret,
     /// May be unset.
@@ -54,10 +56,10 @@ impl Type {
         matches!(self.item(), Self::RevisionOf(_)) || *self.item() == Self::leases()
     }
 
-    /// The type of a single value: without `?` and `list`.
+    /// The type of a single value: without `?`, `list` and `map`.
     pub fn item(&self) -> &Type {
         match self {
-            Type::Optional(of) | Type::List(of) => of.item(),
+            Type::Optional(of) | Type::List(of) | Type::Map(of) => of.item(),
             other => other,
         }
     }
@@ -156,6 +158,11 @@ pub static TYPES: &[TypeEntry] = &[
         example: "param new: list(host(etcd))?",
     },
     TypeEntry {
+        name: "map",
+        doc: "values of one type by name, from a mapping in the inventory or in `-e @FILE`. A loop goes through the names, and `lookup` gives a value",
+        example: "param passwords: map(secret)",
+    },
+    TypeEntry {
         name: "secret",
         doc: "text that never appears in plans, logs, command lines or the journal",
         example: "param password: secret",
@@ -181,6 +188,7 @@ impl fmt::Display for Type {
             Type::Sha256 => f.write_str("sha256"),
             Type::Enum(words) => write!(f, "enum({})", words.join(", ")),
             Type::List(of) => write!(f, "list({of})"),
+            Type::Map(of) => write!(f, "map({of})"),
             Type::Secret => f.write_str("secret"),
             Type::Optional(of) => write!(f, "{of}?"),
             Type::Target => f.write_str("target"),

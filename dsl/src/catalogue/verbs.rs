@@ -875,6 +875,12 @@ pub static VERBS: &[VerbEntry] = &[
                 "declares that the script stops no member, so that it can run on all of them at once",
             )),
             optional(labeled(
+                "if",
+                "if",
+                ArgumentType::Word(&["changed"]),
+                "run only if an earlier line of this step changed something on the host",
+            )),
+            optional(labeled(
                 "gives",
                 "gives",
                 ArgumentType::WordOrText,

@@ -351,6 +351,7 @@ fn accepts(wanted: SimpleType, found: &Type, value: &Node<Expr>) -> bool {
         }
         SimpleType::Versions => *found == Type::List(Box::new(Type::Version)),
         SimpleType::Snapshot => *found == Type::Snapshot,
+        SimpleType::Map => matches!(found, Type::Map(_)),
         SimpleType::Secret => *found == Type::Secret,
     }
 }

@@ -44,7 +44,7 @@ impl Checker<'_> {
                 .replace(&format!("${{{name}}}"), &value);
         }
         // A backslash at the end of a line continues the command.
-        let text = text.replace("\\\n", " ");
+        let text = with_member_as_owner(&text.replace("\\\n", " "));
         for command in text.split(['\n', ';', '|', '&']) {
             let words: Vec<&str> = command
                 .split(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '(' | ')'))
@@ -68,6 +68,19 @@ impl Checker<'_> {
             return;
         }
     }
+}
+
+/// Turns `{m.data_dir}` into `{member.data_dir}`: only hosts have this field.
+fn with_member_as_owner(text: &str) -> String {
+    let parts = text
+        .split_inclusive('{')
+        .map(|part| match part.split_once(".data_dir}") {
+            Some((owner, rest)) if !owner.contains([' ', '}']) => {
+                format!("member.data_dir}}{rest}")
+            }
+            _ => part.to_owned(),
+        });
+    parts.collect()
 }
 
 /// The program's text, with expressions as written.

@@ -97,7 +97,7 @@ fn run_checker(
         inlining: Inlining::default(),
         procedure_requires: Vec::new(),
         step_hosts: None,
-        loop_name: None,
+        loop_names: Vec::new(),
         host_values: BTreeSet::new(),
         shell_texts: BTreeSet::new(),
         in_undo: false,
@@ -163,8 +163,8 @@ pub(super) struct Checker<'a> {
     pub procedure_requires: Vec<GuardUse>,
     /// Hosts of the current step.
     pub step_hosts: Option<Expr>,
-    /// Name of the current loop's value.
-    pub loop_name: Option<String>,
+    /// The names of the current loops' values, the outermost first.
+    pub loop_names: Vec<String>,
     /// See [`Self::track_host_values`].
     pub host_values: BTreeSet<String>,
     /// The text of all shell programs, split at the values in them.
@@ -212,12 +212,13 @@ impl<'a> Checker<'a> {
         // A call that couldn't be inlined may contain the missing guard.
         if !self.inlining.incomplete {
             // The lines for the second value run after those for the first one.
-            let unrolled = checked.has_loop().then(|| checked.with_rounds(2));
+            let depth = checked.loop_depth();
+            let unrolled = (depth > 0).then(|| checked.with_rounds(depth));
             self.stops = check_rules(unrolled.as_ref().unwrap_or(&checked), &mut self.problems);
-            if checked.has_loop() {
+            for empty_from in 0..depth {
                 // A list may be empty. A warning that a line is missing would be wrong, though.
                 let known = self.problems.len();
-                check_rules(&checked.with_rounds(0), &mut self.problems);
+                check_rules(&checked.with_rounds(empty_from), &mut self.problems);
                 let added = self.problems.split_off(known).into_iter();
                 let errors = added.filter(|d| d.severity() == Severity::Error);
                 self.problems.extend(errors);

@@ -48,7 +48,7 @@ impl Checker<'_> {
             ),
             "list" if arguments.len() == 1 => {
                 let of = self.resolve_type(&arguments[0])?;
-                if matches!(of, Type::List(_) | Type::Optional(_)) {
+                if matches!(of, Type::List(_) | Type::Map(_) | Type::Optional(_)) {
                     self.report_unknown_type(
                         type_ref,
                         "a list can hold only plain values: `list(host)`",
@@ -57,6 +57,7 @@ impl Checker<'_> {
                 }
                 Type::List(Box::new(of))
             }
+            "map" => self.resolve_map(type_ref)?,
             "enum" => {
                 return self.report_unknown_type(
                     type_ref,
@@ -78,12 +79,12 @@ impl Checker<'_> {
         };
         let takes_arguments = matches!(
             ty,
-            Type::Enum(_) | Type::List(_) | Type::HostOf(_) | Type::RevisionOf(_)
+            Type::Enum(_) | Type::List(_) | Type::Map(_) | Type::HostOf(_) | Type::RevisionOf(_)
         );
         if !arguments.is_empty() && !takes_arguments {
             return self.report_unknown_type(
                 type_ref,
-                "only `enum`, `host`, `list` and `revision` take arguments in parentheses",
+                "only `enum`, `host`, `list`, `map` and `revision` take arguments in parentheses",
             );
         }
         Some(if type_ref.value.optional {
@@ -91,6 +92,26 @@ impl Checker<'_> {
         } else {
             ty
         })
+    }
+
+    /// Hosts and files aren't among its values: they are resolved before any `lookup`.
+    fn resolve_map(&mut self, type_ref: &Node<TypeRef>) -> Option<Type> {
+        let [of] = type_ref.value.arguments.as_slice() else {
+            return self.report_unknown_type(type_ref, "add the type of its values: `map(secret)`");
+        };
+        match self.resolve_type(of)? {
+            Type::List(_)
+            | Type::Map(_)
+            | Type::Optional(_)
+            | Type::Path
+            | Type::Backup
+            | Type::Host
+            | Type::HostOf(_) => self.report_unknown_type(
+                type_ref,
+                "a map can hold only plain values, and no hosts or local files: `map(string)`",
+            ),
+            of => Some(Type::Map(Box::new(of))),
+        }
     }
 
     fn resolve_revision(&mut self, type_ref: &Node<TypeRef>) -> Option<Type> {

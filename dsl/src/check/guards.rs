@@ -14,7 +14,15 @@ use crate::suggest;
 impl Checker<'_> {
     /// Reports an error and returns `None` if the guard is unknown.
     pub(super) fn check_guard(&mut self, guard: &Node<ast::Guard>) -> Option<GuardUse> {
-        self.check_guard_with(guard, Evaluation::Once)
+        let checked = self.check_guard_with(guard, Evaluation::Once)?;
+        if checked.name == GuardName::Changed {
+            self.report(
+                Diagnostic::new(Code::Misplaced, "`changed` can only choose a step", guard.span)
+                    .label("not after `when`")
+                    .help("write it in a step's first line: `step \"...\" on HOSTS when changed(\"TITLE\")`"),
+            );
+        }
+        Some(checked)
     }
 
     /// Checks a step's `when`, where each host can decide for itself.

@@ -35,7 +35,7 @@ const MAX_SUGGESTIONS: usize = 200;
 /// How deep the current call is nested, and what is left of the limits.
 #[derive(Debug)]
 pub(super) struct Inlining {
-    depth: usize,
+    pub depth: usize,
     lines_left: usize,
     bytes_left: usize,
     parts_left: usize,
@@ -264,7 +264,7 @@ impl<'a> Checker<'a> {
             }
             other => other,
         };
-        if *inner == Type::Secret {
+        if *inner.item() == Type::Secret && *ty.item() != Type::Secret {
             self.report_secret(
                 value.span,
                 &format!("the argument `{}`", parameter.name.value),
@@ -387,14 +387,14 @@ impl<'a> Checker<'a> {
         if self.inlining.parts_left == 0 {
             self.report_limit(span, "its arguments make it too large".to_owned());
         }
-        if let Some(name) = self.loop_name.clone() {
+        for name in self.loop_names.clone() {
             let other = Node::new(Expr::Name(String::new()), span);
-            let bindings = Bindings::from([(name, other)]);
+            let bindings = Bindings::from([(name.clone(), other)]);
             for guard in &requires {
                 let mut changed = guard.clone();
                 Substitution::of_loop(&bindings).guards(std::slice::from_mut(&mut changed));
                 if !changed.is_same_as(guard) {
-                    self.report_guard_in_loop(guard.span, span);
+                    self.report_guard_in_loop(&name, guard.span, span);
                     return None;
                 }
             }

@@ -343,7 +343,7 @@ impl Checker<'_> {
 
     /// Reports a line that isn't allowed in an outage or a loop.
     fn report_misplaced(&mut self, item: &ast::Item, span: Span) {
-        let place = match self.loop_name {
+        let place = match self.loop_names.last() {
             Some(_) => "a loop",
             None => "an outage",
         };

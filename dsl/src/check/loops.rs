@@ -15,6 +15,9 @@ use crate::span::{Node, Span};
 /// Added to the name of a procedure's loop, so that it is unique: no name can end in it.
 const RENAMED: char = '\'';
 
+/// The safety rules are checked with two rounds of each loop, so each level doubles their work.
+const MAX_DEPTH: usize = 4;
+
 /// The name, the list and the lines.
 type LoopParts<'a, T> = (&'a Node<String>, &'a Node<Expr>, &'a ast::Block<T>);
 
@@ -52,15 +55,27 @@ impl Checker<'_> {
     /// Checks a loop around verbs.
     pub(super) fn check_step_loop(
         &mut self,
-        parts: LoopParts<'_, ast::Call>,
+        parts: LoopParts<'_, ast::StepLine>,
         span: Span,
     ) -> Vec<Call> {
         let mut calls = Vec::new();
-        let head = self.check_loop_with(parts, span, |checker, line| {
-            calls.extend(checker.check_verb_call(&line.value, line.span));
+        let head = self.check_loop_with(parts, span, |checker, line| match &line.value {
+            ast::StepLine::Call(call) => calls.extend(checker.check_verb_call(call, line.span)),
+            ast::StepLine::For(name, list, block) => {
+                calls.extend(checker.check_step_loop((name, list, block), line.span));
+            }
+            ast::StepLine::Require(_) | ast::StepLine::Ensure(_) => checker.report(
+                Diagnostic::new(
+                    Code::Misplaced,
+                    "a loop in a step can only repeat verbs",
+                    line.span,
+                )
+                .label("a guard")
+                .help("move the guard out of the loop, or put the loop around the step"),
+            ),
         });
         for call in &mut calls {
-            call.repeated = head.clone().map(Box::new);
+            call.repeated.splice(0..0, head.clone());
         }
         calls
     }
@@ -75,11 +90,16 @@ impl Checker<'_> {
             end: list.span.end,
             ..span
         };
-        if self.loop_name.is_some() {
+        let depth = self.loop_names.len();
+        if depth == MAX_DEPTH {
             self.report(
-                Diagnostic::new(Code::Misplaced, "loops can't be nested", head)
-                    .label("inside another loop")
-                    .help("repeat the lines for one list, with all its values"),
+                Diagnostic::new(
+                    Code::TooManyItems,
+                    format!("loops nest more than {MAX_DEPTH} deep"),
+                    head,
+                )
+                .label("one too many")
+                .help("repeat the lines for one list, with all its values"),
             );
             return None;
         }
@@ -93,17 +113,18 @@ impl Checker<'_> {
         }
         let mut unique = name.value.clone();
         if let Some(bindings) = &mut self.scope.bindings {
-            // The arguments of the procedure's call may mean something else by this name.
-            unique.push(RENAMED);
+            // The arguments of the procedure's call may mean something else by this name, such as
+            // the value of a loop in the calling procedure.
+            unique.extend(std::iter::repeat_n(RENAMED, self.inlining.depth + 1));
             let renamed = Node::new(Expr::Name(unique.clone()), name.span);
             bindings.insert(name.value.clone(), renamed);
         }
-        self.loop_name = Some(unique.clone());
+        self.loop_names.push(unique.clone());
         for line in &block.lines {
             check_line(self, line);
         }
         self.scope.end_outputs_after(span.start);
-        self.loop_name = None;
+        self.loop_names.pop();
         let is_used = self.scope.end(&name.value);
         if block.lines.is_empty() {
             self.report(
@@ -125,6 +146,8 @@ impl Checker<'_> {
         Some(Loop {
             name: unique,
             list: list.clone(),
+            depth,
+            is_in_step: self.step_hosts.is_some(),
             is_over_hosts,
             leader_last: false,
             span: head,
@@ -135,20 +158,14 @@ impl Checker<'_> {
     fn type_of_values(&mut self, list: &Node<Expr>) -> Option<Type> {
         let ty = self.type_of(list, Evaluation::Once)?;
         let (of, help) = match ty {
-            Type::List(of) if *of == Type::Secret => {
-                self.report_secret(list.span, "a loop");
-                return None;
-            }
+            Type::Map(_) => return Some(Type::Text),
             Type::List(of) => return Some(*of),
-            Type::Optional(of) if matches!(*of, Type::List(_)) => {
+            Type::Optional(of) if matches!(*of, Type::List(_) | Type::Map(_)) => {
                 self.report_maybe_unset(list);
                 return None;
             }
-            Type::Target if self.step_hosts.is_none() => return Some(Type::Host),
-            of if is_hosts(&of) => (
-                of,
-                "a step already works on each of its hosts: `step \"...\" on members rolling 1`",
-            ),
+            Type::Target => return Some(Type::Host),
+            of if is_hosts(&of) => (of, "this is a single host: write the loop's lines once"),
             of => (of, "write a list, such as `[\"/srv/a\", \"/srv/b\"]`"),
         };
         self.report(
@@ -163,9 +180,8 @@ impl Checker<'_> {
         None
     }
 
-    /// Refuses what is checked before the run begins, but depends on the current loop.
-    pub(super) fn report_guard_in_loop(&mut self, guard: Span, call: Span) {
-        let name = self.loop_name.as_deref().unwrap_or_default();
+    /// Refuses what is checked before the run begins, but depends on the value of a loop.
+    pub(super) fn report_guard_in_loop(&mut self, name: &str, guard: Span, call: Span) {
         let name = name.trim_end_matches(RENAMED);
         self.report(
             Diagnostic::new(
@@ -197,8 +213,8 @@ impl CheckedRunbook {
         })
     }
 
-    /// The runbook with this many rounds of each loop.
-    pub(super) fn with_rounds(&self, count: usize) -> Self {
+    /// The runbook with two rounds of each loop, and none of the loops from this depth on.
+    pub(super) fn with_rounds(&self, empty_from: usize) -> Self {
         let mut targets = self.targets.clone();
         let values = |head: &Loop| {
             let mut name = head.name.clone();
@@ -217,31 +233,29 @@ impl CheckedRunbook {
                 });
             }
             let same = Expr::Name(name);
+            let count = if head.depth < empty_from { 2 } else { 0 };
             Ok::<_, std::convert::Infallible>(Some(vec![same; count]))
         };
         let Ok(runbook) = self.unrolled(values);
         Self { targets, ..runbook }
     }
 
-    pub(super) fn has_loop(&self) -> bool {
-        has_loop(&self.body)
+    /// How many loops are inside each other at most.
+    pub(super) fn loop_depth(&self) -> usize {
+        let heads = Item::flatten(&self.body)
+            .into_iter()
+            .flat_map(|item| match item {
+                Item::For { head, .. } => vec![head],
+                Item::Step(step) => step.calls.iter().flat_map(|call| &call.repeated).collect(),
+                _ => Vec::new(),
+            });
+        heads.map(|head| head.depth + 1).max().unwrap_or(0)
     }
 }
 
 /// Whether a target stands for the current host of a loop.
 pub(super) fn is_loop_host(target: &str) -> bool {
     target.contains(RENAMED)
-}
-
-fn has_loop(items: &[Item]) -> bool {
-    items.iter().any(|item| match item {
-        Item::For { .. } => true,
-        Item::Step(step) => step.calls.iter().any(|call| call.repeated.is_some()),
-        Item::Outage { items, .. }
-        | Item::Block { items, .. }
-        | Item::ProcedureCall { items, .. } => has_loop(items),
-        _ => false,
-    })
 }
 
 fn unroll<E>(
@@ -256,7 +270,7 @@ fn unroll<E>(
                 for bindings in rounds(head, values)? {
                     let mut round = items.clone();
                     Substitution::of_loop(&bindings).items(&mut round);
-                    out.append(&mut round);
+                    out.extend(unroll(&round, values)?);
                 }
                 continue;
             }
@@ -277,18 +291,20 @@ fn unroll_calls<E>(
     calls: &[Call],
     values: &mut impl FnMut(&Loop) -> Result<Option<Vec<Expr>>, E>,
 ) -> Result<Vec<Call>, E> {
-    let loop_of = |call: &Call| call.repeated.as_ref().map(|head| head.span);
+    let loop_of = |call: &Call| call.repeated.first().map(|head| head.span);
     let mut out = Vec::new();
     for lines in calls.chunk_by(|a, b| loop_of(a) == loop_of(b)) {
-        let Some(head) = &lines[0].repeated else {
+        let Some(head) = lines[0].repeated.first() else {
             out.extend_from_slice(lines);
             continue;
         };
         for bindings in rounds(head, values)? {
             let mut round = lines.to_vec();
-            round.iter_mut().for_each(|call| call.repeated = None);
+            for call in &mut round {
+                call.repeated.remove(0);
+            }
             Substitution::of_loop(&bindings).calls(&mut round);
-            out.append(&mut round);
+            out.extend(unroll_calls(&round, values)?);
         }
     }
     Ok(out)

@@ -54,5 +54,5 @@ pub use arguments::signature;
 pub use checker::{analyze, check, check_file, check_with_hooks};
 pub use loader::{Loader, LoaderError};
 pub use scope::{BUILTIN_NAMES, is_ordinary_name};
-pub use typing::{SNAPSHOT_FIELDS, builtin_fields};
+pub use typing::{SNAPSHOT_FIELDS, builtin_fields, type_of_member_field};
 pub use verbs::usage;

@@ -75,7 +75,7 @@ impl Checker<'_> {
                     .help("write `gives NAME as secret`"),
                 );
             }
-            let may_be_skipped = ["creates", "check"]
+            let may_be_skipped = ["creates", "check", "if"]
                 .iter()
                 .any(|a| call.arguments.contains_key(a));
             let Some(Node { value, span }) = call.arguments.get_mut("gives") else {
@@ -93,9 +93,9 @@ impl Checker<'_> {
                 self.report_bad_gives(
                     *span,
                     "a program that may be skipped can't give a value",
-                    "write `leaves etcd` or `changes nothing` instead of `creates` or `check`",
+                    "write `leaves etcd` or `changes nothing` instead of `creates`, `check` or `if changed`",
                 );
-            } else if call.repeated.is_some() {
+            } else if !call.repeated.is_empty() {
                 self.report_bad_gives(
                     *span,
                     "a line that is repeated would give several values",

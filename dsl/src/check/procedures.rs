@@ -137,10 +137,8 @@ impl<'a> Checker<'a> {
                 type_ref.value.name.value == "target" && type_ref.value.arguments.is_empty();
             let ty = if hosts {
                 Some(Type::Target)
-            } else if procedure.around.is_some() {
-                self.resolve_type(type_ref)
             } else {
-                self.resolve_parameter_type(type_ref)
+                self.resolve_type(type_ref)
             };
             let may_be_empty = hosts && type_ref.value.optional;
             self.declare(name, symbol_kind(ty.as_ref()), ty.clone(), may_be_empty);
@@ -182,24 +180,6 @@ impl<'a> Checker<'a> {
                 .help("move the parameters with defaults to the end"),
             );
         }
-    }
-
-    /// The type of a parameter that isn't a target.
-    fn resolve_parameter_type(&mut self, type_ref: &Node<ast::TypeRef>) -> Option<Type> {
-        let ty = self.resolve_type(type_ref)?;
-        if !contains_secret(&ty) {
-            return Some(ty);
-        }
-        self.report(
-            Diagnostic::new(
-                Code::UnknownType,
-                "a secret can't be passed to a procedure",
-                type_ref.span,
-            )
-            .label("not allowed for a procedure's parameter")
-            .help("use the secret in a template, which can read the runbook's own parameters"),
-        );
-        None
     }
 
     /// Checks a procedure's lines on their own, without the arguments of a call.
@@ -345,14 +325,6 @@ impl<'a> Checker<'a> {
     }
 }
 
-fn contains_secret(ty: &Type) -> bool {
-    match ty {
-        Type::Secret => true,
-        Type::Optional(inner) | Type::List(inner) => contains_secret(inner),
-        _ => false,
-    }
-}
-
 fn symbol_kind(ty: Option<&Type>) -> SymbolKind {
     match ty {
         Some(Type::Target) => SymbolKind::Target,
@@ -395,11 +367,8 @@ fn count_lines(block: &Block<ast::Item>) -> usize {
             1 + count_lines(inner)
         }
         ast::Item::Step(step) => {
-            let step_lines = step.block.lines.iter().map(|l| match &l.value {
+            let step_lines = step.block.all_lines().into_iter().map(|l| match &l.value {
                 ast::StepLine::Call(call) => of_call(call),
-                ast::StepLine::For(_, _, inner) => {
-                    1 + inner.lines.iter().map(|l| of_call(&l.value)).sum::<usize>()
-                }
                 _ => 1,
             });
             1 + step_lines.sum::<usize>()

@@ -72,37 +72,29 @@ impl Checker<'_> {
         }
     }
 
-    /// Returns whether the value is a secret, which `with` passes on without storing it.
-    fn check_secret_variable(&mut self, value: &Node<Expr>) -> bool {
-        let Expr::Name(name) = &value.value else {
-            return false;
-        };
-        if self
-            .scope
-            .get(name)
-            .is_none_or(|symbol| symbol.ty != Some(Type::Secret))
-        {
-            return false;
+    /// `with` passes a secret on without storing it. Any other value is shown in the plan.
+    fn check_variable_value(&mut self, value: &Node<Expr>) {
+        match self.type_of(value, Evaluation::PerHost) {
+            Some(Type::Secret) if self.in_undo => {
+                let name = self.source_text(value.span);
+                let message = format!(
+                    "the secret `{name}` can't be used in an undo: a rollback doesn't have it"
+                );
+                self.report(
+                    Diagnostic::new(Code::SecretExposed, message, value.span)
+                        .label("secret")
+                        .help("move the program into a step in `finally`"),
+                );
+            }
+            Some(Type::Secret) | None => {}
+            Some(ty) => self.check_printable_type(value, ty, "the plan"),
         }
-        self.record_use(name, value.span);
-        if self.in_undo {
-            let message =
-                format!("the secret `{name}` can't be used in an undo: a rollback doesn't have it");
-            self.report(
-                Diagnostic::new(Code::SecretExposed, message, value.span)
-                    .label("secret")
-                    .help("move the program into a step in `finally`"),
-            );
-        }
-        true
     }
 
     pub(super) fn check_variables(&mut self, verb: Verb, call: &ast::Call) -> Vec<Variable> {
         let mut checked = Vec::new();
         for (at, (name, value)) in call.variables.iter().enumerate() {
-            if !self.check_secret_variable(value) {
-                self.check_printable(value, "the plan", Evaluation::PerHost);
-            }
+            self.check_variable_value(value);
             let same = call.variables[..=at]
                 .iter()
                 .filter(|(other, _)| other == name);

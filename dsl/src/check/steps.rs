@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::checker::Checker;
 use super::typing::{Evaluation, is_hosts, with_article};
-use super::verbs::is_etcd;
+use super::verbs::{is_etcd, may_be_etcd};
 use crate::ast::{self, StepOption};
 use crate::catalogue::Verb;
 use crate::checked::{Call, GuardUse, HERE, OnUnreachable, Step, Strategy};
@@ -54,6 +54,7 @@ impl Checker<'_> {
         }
         self.step_hosts = None;
         self.check_line_order(step);
+        self.check_first_call(&out);
         if out.calls.iter().any(works_on_member) {
             self.mark_as_members(&step.on);
         }
@@ -224,6 +225,25 @@ Diagnostic::new(Code::HostNameOutsideStep, format!("`{name}` has no value on `he
                         .help(help),
                 );
             }
+        }
+    }
+
+    /// `if changed` doesn't look at earlier steps. A member's restart and a reboot have other reasons, too.
+    fn check_first_call(&mut self, step: &Step) {
+        let first = step.calls.first();
+        let first = first.filter(|call| matches!(call.verb, Verb::Shell | Verb::Service));
+        let first = first.filter(|call| {
+            !call
+                .arguments
+                .get("name")
+                .is_some_and(|name| may_be_etcd(&name.value))
+        });
+        if let Some(word) = first.and_then(|call| call.arguments.get("if")) {
+            self.report(
+                Diagnostic::new(Code::NothingBefore, "no line of this step comes before `if changed`", word.span)
+                    .label("never true")
+                    .help("move the line below the one that may change something, or write `when changed(\"TITLE\")` in the step's first line"),
+            );
         }
     }
 

@@ -103,7 +103,7 @@ impl<'a> Substitution<'a> {
             for (_, value) in &mut call.variables {
                 self.expr(value);
             }
-            if let Some(head) = &mut call.repeated {
+            for head in &mut call.repeated {
                 self.expr(&mut head.list);
             }
             if let Some(undo) = &mut call.undo {

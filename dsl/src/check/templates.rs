@@ -1,15 +1,17 @@
 //! Checks the syntax of templates and the names that they use.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::checker::Checker;
-use super::scope::SymbolKind;
+use super::scope::{Symbol, SymbolKind};
+use super::shell::Variable;
 use super::template_calls::unknown_calls;
-use super::typing::{Evaluation, builtin_fields};
+use super::typing::{Evaluation, builtin_fields, member_fields};
 use crate::catalogue::Type;
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
-use crate::span::Span;
+use crate::expr::Expr;
+use crate::span::{Node, Span};
 use crate::suggest;
 
 /// Built-in names of the template engine.
@@ -39,7 +41,8 @@ pub(super) struct TemplateUse {
 }
 
 impl Checker<'_> {
-    pub(super) fn check_template(&mut self, name: &str, usage: TemplateUse) {
+    /// Returns the values that the template reads, unless the plan knows them by the same names.
+    pub(super) fn check_template(&mut self, name: &str, usage: TemplateUse) -> Vec<Variable> {
         let source = match self.load_template(name) {
             Ok(source) => source,
             Err(error) => {
@@ -52,30 +55,51 @@ impl Checker<'_> {
                     .label("no such template")
                     .help("put templates in `templates/` next to the runbook"),
                 );
-                return;
+                return Vec::new();
             }
         };
         let text = self.sources[source].text.clone();
         if let Err(why) = runbook_text::template::check_size(&text) {
             let error = minijinja::Error::new(minijinja::ErrorKind::SyntaxError, why);
-            return self.report_template_syntax(&error, source, &text, usage.span);
+            self.report_template_syntax(&error, source, &text, usage.span);
+            return Vec::new();
         }
         let mut environment = minijinja::Environment::new();
         environment.set_debug(true);
         let names: BTreeSet<String> = match environment.template_from_named_str(name, &text) {
             Ok(template) => {
                 let used_at = self.location(usage.span);
-                self.problems.extend(unknown_calls(&template, source, &used_at));
+                self.problems
+                    .extend(unknown_calls(&template, source, &used_at));
                 template.undeclared_variables(true).into_iter().collect()
             }
             Err(error) => {
                 self.report_template_syntax(&error, source, &text, usage.span);
-                return;
+                return Vec::new();
             }
         };
+        let mut variables = BTreeMap::new();
         for path in names {
             self.check_template_name(&path, source, &text, usage);
+            variables.extend(self.local_value(&path, usage.span));
         }
+        variables.into_iter().collect()
+    }
+
+    /// The value of a loop, of a procedure's parameter, or of a name that a `run` line has replaced.
+    fn local_value(&self, path: &str, span: Span) -> Option<Variable> {
+        let mut parts = path.split('.');
+        let name = parts
+            .next()
+            .filter(|name| builtin_fields(name).is_empty())?;
+        let symbol = self.scope.peek(name)?;
+        let value = Node::new(Expr::Name(name.to_owned()), span);
+        if has_member_fields(symbol) {
+            let field = parts.next()?;
+            let value = Expr::Field(Box::new(value), Node::new(field.to_owned(), span));
+            return Some((format!("{name}.{field}"), Node::new(value, span)));
+        }
+        (is_local(symbol) || self.scope.is_renamed(name)).then(|| (name.to_owned(), value))
     }
 
     /// The template next to the current file. The runbook's own templates replace a library's.
@@ -150,26 +174,30 @@ impl Checker<'_> {
             self.use_host_value(name, usage.span, Evaluation::PerHost);
         }
         // In templates, `member` is always the host's member, even if a parameter has that name.
-        if let Some((kind, ty)) = self
+        if let Some((kind, ty, is_host)) = self
             .scope
             .get(name)
             .filter(|_| fields.is_empty())
-            .map(|s| (s.kind, s.ty.clone()))
+            .map(|s| (s.kind, s.ty.clone(), has_member_fields(s)))
         {
             self.record_use(name, find_word(text, source, name));
-            let secret = ty.is_some_and(|ty| *ty.item() == Type::Secret);
+            let secret = ty.as_ref().is_some_and(|ty| *ty.item() == Type::Secret);
+            let is_single =
+                |ty: &Type| *ty == Type::Secret || *ty == Type::Optional(Box::new(Type::Secret));
+            let fields = format!("write one of its fields: {}", member_fields().join(", "));
             let help = match kind {
-                SymbolKind::ProcedureParameter => {
-                    Some("templates can't read a procedure's parameters")
-                }
-                SymbolKind::Target if self.scope.in_procedure => {
-                    Some("templates can't read a procedure's parameters")
-                }
                 SymbolKind::Target => Some("templates can't read targets"),
-                SymbolKind::Output => Some("templates are rendered before the run, so they can't read an output"),
-SymbolKind::Loop => Some("templates can't read the value of a `for` line"),
-                SymbolKind::Param | SymbolKind::Let => self.scope.is_renamed(name).then_some(
-"the runbook that runs this one has the value under another name: use the same name in both, and for nothing else"),
+                SymbolKind::Output => {
+                    Some("templates are rendered before the run, so they can't read an output")
+                }
+                _ if is_host && !member_fields().contains(&field) => Some(fields.as_str()),
+                _ if secret && !ty.as_ref().is_some_and(is_single) => Some(
+                    "a template reads one secret at a time: take it from a loop, or name it with `let NAME = lookup(MAP, \"KEY\")`",
+                ),
+                SymbolKind::Param
+                | SymbolKind::Let
+                | SymbolKind::Loop
+                | SymbolKind::ProcedureParameter => None,
             };
             if let Some(help) = help {
                 let place = find_word(text, source, name);
@@ -203,7 +231,7 @@ SymbolKind::Loop => Some("templates can't read the value of a `for` line"),
                 format!("declare it with its default instead: `param {name}: TYPE = VALUE`")
             }
             None if self.scope.in_procedure => {
-                "templates used in a procedure can read `run.id`, `cluster`, `host.*` and `member.*`"
+                "templates used in a procedure can read its parameters, `run.id`, `cluster`, `host.*` and `member.*`"
                     .to_owned()
             }
             None => "templates can read parameters, lets, `run.id`, `cluster`, `host.*` and `member.*`"
@@ -262,6 +290,18 @@ SymbolKind::Loop => Some("templates can't read the value of a `for` line"),
         let (line, column) = crate::diagnostic::line_column(&source.text, span.start);
         format!("{}:{line}:{column}", source.name)
     }
+}
+
+fn is_local(symbol: &Symbol) -> bool {
+    matches!(
+        symbol.kind,
+        SymbolKind::Loop | SymbolKind::ProcedureParameter
+    )
+}
+
+/// A runbook's parameter of type `host` is plain text for a template.
+fn has_member_fields(symbol: &Symbol) -> bool {
+    is_local(symbol) && matches!(symbol.ty, Some(Type::Host | Type::HostOf(_)))
 }
 
 /// The first occurrence of a name in a template, as a whole word.

@@ -38,6 +38,23 @@ const MEMBER_TEXTS: &[&str] = &[
     "binary",
 ];
 
+/// The type of a field of `member`, or of a host such as a loop's value.
+pub fn type_of_member_field(field: &str) -> Option<Type> {
+    match field {
+        "quota_bytes" => Some(Type::Optional(Box::new(Type::Bytes))),
+        "db_size" | "db_size_in_use" => Some(Type::Bytes),
+        "extra" => Some(Type::List(Box::new(Type::Text))),
+        text => MEMBER_TEXTS.contains(&text).then_some(Type::Text),
+    }
+}
+
+/// The fields of `member` that an expression can use.
+pub(super) fn member_fields() -> Vec<&'static str> {
+    let all = builtin_fields("member").iter().copied();
+    all.filter(|field| type_of_member_field(field).is_some())
+        .collect()
+}
+
 /// Fields of a built-in name, including those that only templates can use.
 pub fn builtin_fields(name: &str) -> &'static [&'static str] {
     match name {
@@ -143,13 +160,16 @@ impl Checker<'_> {
         place: &str,
         evaluation: Evaluation,
     ) {
-        let Some(ty) = self.type_of(expr, evaluation) else {
-            return;
-        };
+        if let Some(ty) = self.type_of(expr, evaluation) {
+            self.check_printable_type(expr, ty, place);
+        }
+    }
+
+    pub(super) fn check_printable_type(&mut self, expr: &Node<Expr>, ty: Type, place: &str) {
         match &ty {
             ty if *ty.item() == Type::Secret => self.report_secret(expr.span, place),
             Type::Optional(_) => self.report_maybe_unset(expr),
-            Type::Target | Type::Snapshot | Type::List(_) => {
+            Type::Target | Type::Snapshot | Type::List(_) | Type::Map(_) => {
                 let help = match ty {
                     Type::Snapshot => "use one of its fields, such as `{snap.revision}`",
                     Type::Target => "describe the hosts in words; the plan lists them",
@@ -264,7 +284,7 @@ impl Checker<'_> {
         let known: &[&str] = if ty == Type::Snapshot {
             SNAPSHOT_FIELDS
         } else if matches!(ty, Type::Host | Type::HostOf(_)) {
-            &["name", "address"]
+            &member_fields()
         } else {
             &[]
         };
@@ -272,10 +292,8 @@ impl Checker<'_> {
             (Type::Snapshot, "size") => Some(Type::Bytes),
             (Type::Snapshot, "revision" | "hash" | "total-keys") => Some(Type::Int),
             (Type::Snapshot, "sha256") => Some(Type::Sha256),
-            (Type::Host | Type::HostOf(_), "name" | "address")
-                if of.value != Expr::Name("member".to_owned()) =>
-            {
-                Some(Type::Text)
+            (Type::Host | Type::HostOf(_), name) if of.value != Expr::Name("member".to_owned()) => {
+                type_of_member_field(name)
             }
             _ => None,
         };
@@ -303,10 +321,9 @@ impl Checker<'_> {
         }
         match (name, field.value.as_str()) {
             ("run", "id") | ("host", "name" | "address") => Some(Type::Text),
-            ("member", "quota_bytes") => Some(Type::Optional(Box::new(Type::Bytes))),
-            ("member", "db_size" | "db_size_in_use") => Some(Type::Bytes),
-            ("member", "extra") => Some(Type::List(Box::new(Type::Text))),
-            ("member", text) if MEMBER_TEXTS.contains(&text) => Some(Type::Text),
+            ("member", field) if type_of_member_field(field).is_some() => {
+                type_of_member_field(field)
+            }
             _ => {
                 self.report_unknown_field(&format!("`{name}`"), field, builtin_fields(name));
                 None
@@ -370,7 +387,16 @@ impl Checker<'_> {
             return None;
         }
         let entry = function.entry();
-        self.check_positional(entry.name, entry.arguments, arguments, span, evaluation);
+        let checked =
+            self.check_positional(entry.name, entry.arguments, arguments, span, evaluation);
+        if function == Function::Lookup {
+            // No expression makes a map, so this only looks up a name again.
+            return Some(
+                self.type_of(checked.get("map")?, evaluation)?
+                    .item()
+                    .clone(),
+            );
+        }
         Some((entry.result)())
     }
 
@@ -393,7 +419,7 @@ impl Checker<'_> {
                 self.report_maybe_unset(side);
                 return None;
             }
-            if *ty == Type::Secret {
+            if *ty == Type::Secret || matches!(ty, Type::Map(of) if **of == Type::Secret) {
                 self.report_secret(side.span, "an expression");
                 return None;
             }

@@ -43,8 +43,9 @@ impl Checker<'_> {
         self.in_undo = in_undo;
         let entry = self.resolve_verb(&call.verb)?.entry();
         let mut arguments = self.check_verb_arguments(entry, call);
-        let variables = self.check_variables(entry.verb, call);
-        self.check_templates_and_programs(entry, &arguments, &variables, span);
+        let mut variables = self.check_variables(entry.verb, call);
+        let of_template = self.check_templates_and_programs(entry, &arguments, &variables, span);
+        variables.extend(of_template);
         // Two libraries may have templates of the same name.
         if let Some(template) = arguments.get_mut("template")
             && let Some(found) =
@@ -67,7 +68,7 @@ impl Checker<'_> {
             arguments,
             variables,
             undo,
-            repeated: None,
+            repeated: Vec::new(),
             span: span_without_undo(call),
         })
     }
@@ -295,14 +296,14 @@ impl Checker<'_> {
         }
     }
 
-    /// Checks templates and shell programs.
+    /// Checks templates and shell programs. Returns the values to pass to a template.
     fn check_templates_and_programs(
         &mut self,
         entry: &VerbEntry,
         arguments: &NamedArguments,
         variables: &[Variable],
         span: Span,
-    ) {
+    ) -> Vec<Variable> {
         match entry.verb {
             Verb::Template => {
                 if let Some(template) = arguments.get("template") {
@@ -316,7 +317,7 @@ impl Checker<'_> {
                         dest: arguments.get("dest").map(|dest| dest.span),
                         environment_file: false,
                     };
-                    self.check_template(&name, template_use);
+                    return self.check_template(&name, template_use);
                 }
             }
             Verb::Configure => {
@@ -326,12 +327,13 @@ impl Checker<'_> {
                     dest: None,
                     environment_file: true,
                 };
-                self.check_template("etcd.conf.j2", template_use);
+                return self.check_template("etcd.conf.j2", template_use);
             }
             Verb::Service => self.check_reload(arguments),
             Verb::Shell => self.check_shell(arguments, variables, span),
             _ => {}
         }
+        Vec::new()
     }
 
     fn check_reload(&mut self, arguments: &NamedArguments) {
@@ -430,11 +432,10 @@ pub(super) fn is_etcd(name: &Expr) -> bool {
         Expr::Name(word) => word == "etcd",
         Expr::Text(parts) => match parts.as_slice() {
             [TextPart::Literal(text)] => text == "etcd" || text == "etcd.service",
-            [TextPart::Expr(expr), ..] => matches!(
-                &expr.value,
-                Expr::Field(of, field)
-                    if field.value == "unit" && of.value == Expr::Name("member".to_owned())
-            ),
+            // Only `member` and hosts have this field.
+            [TextPart::Expr(expr), ..] => {
+                matches!(&expr.value, Expr::Field(_, field) if field.value == "unit")
+            }
             _ => false,
         },
         _ => false,

@@ -139,7 +139,7 @@ impl AstBuilder {
                 Rule::bad_step => self.bad_block::<StepLine>(part, Rule::only_step_head),
                 Rule::bad_outage => self.bad_block::<Item>(part, Rule::only_outage_head),
                 Rule::bad_for => self.bad_block::<Item>(part, Rule::only_for_head),
-                Rule::bad_for_verbs => self.bad_block::<Call>(part, Rule::only_for_head),
+                Rule::bad_for_verbs => self.bad_block::<StepLine>(part, Rule::only_for_head),
                 Rule::bad_item => {
                     self.report(syntax_errors::invalid_line(part.as_str(), span, T::KIND));
                 }

@@ -119,7 +119,7 @@ pub(super) fn invalid_line(text: &str, span: Span, kind: LineKind) -> Diagnostic
         // The line is valid by itself, so it's a kind of line that isn't allowed here.
         Ok(_) => Diagnostic::new(Code::Syntax, "this isn't allowed here", span)
             .label("not a verb")
-            .help("in a step, `undo` and `for` can contain only verbs"),
+            .help("`undo` can contain only verbs"),
     }
 }
 

@@ -186,7 +186,7 @@ fn the_overview_lists_every_word() {
 /// A runbook with these lines. It declares the names that the examples use.
 fn runbook_with(lines: &str) -> String {
     format!(
-        "runbook example {{\n  about \"x\"\n  edition 1\n  param snapshot: path\n  param prefix: string\n  param sha256: sha256?\n  param bump: int\n  param to: path\n  param leaving: list(host)\n  param version: version\n  param joining: list(host)\n  param chosen: host\n  target members = group(etcd)\n  target dead = gone(members)   expect any\n  let snap = snapshot.inspect(snapshot)\n{lines}\n}}\n"
+        "runbook example {{\n  about \"x\"\n  edition 1\n  param snapshot: path\n  param prefix: string\n  param sha256: sha256?\n  param bump: int\n  param to: path\n  param leaving: list(host)\n  param version: version\n  param joining: list(host)\n  param chosen: host\n  param passwords: map(secret)\n  target members = group(etcd)\n  target dead = gone(members)   expect any\n  let snap = snapshot.inspect(snapshot)\n{lines}\n}}\n"
     )
 }
 

@@ -7,13 +7,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use crate::action::Action;
+use crate::action::{Action, FileContent};
 use crate::backup_name::EarlierRevision;
 use crate::change::ClusterChange;
 use crate::event::Event;
 use crate::guard::Guard;
 use crate::package::PackageChange;
 use crate::plan::Plan;
+use crate::secret::SecretUse;
 
 /// A stored format, and the newest version of it that this release knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,7 +153,30 @@ const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
     has_lease_evidence,
     records_consent,
     uses_moved_files,
+    crate::program_values::has_conditional_program,
+    uses_secret_item,
 ];
+
+fn uses_secret_item(plan: &Plan) -> bool {
+    plan.actions().any(|planned| match &planned.action {
+        Action::WriteFile {
+            content: FileContent::Secret(file),
+            ..
+        } => file.secrets.values().any(SecretUse::is_item),
+        Action::Shell { late, .. } => late
+            .secrets
+            .iter()
+            .any(|variable| variable.secret.is_item()),
+        Action::ChangeCluster {
+            change: ClusterChange::Auth { auth },
+            ..
+        } => auth
+            .clone()
+            .password_mut()
+            .is_some_and(|password| password.secret.is_item()),
+        _ => false,
+    })
+}
 
 fn has_lease_evidence(plan: &Plan) -> bool {
     plan.actions().any(|planned| {

@@ -1,8 +1,9 @@
-//! The values of a `shell` program that a plan can't contain: secrets, and outputs of other programs.
+//! The values of a `shell` program that a plan can't contain: secrets, outputs of other programs, and
+//! whether the lines before it have changed anything.
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::Action;
+use crate::action::{Action, Outcome};
 use crate::host::HostName;
 use crate::plan::Plan;
 use crate::secret::{MASK, SecretText, SecretUse};
@@ -17,6 +18,12 @@ pub struct LateValues {
     pub gives_secret: bool,
     pub inputs: Vec<InputVariable>,
     pub secrets: Vec<SecretVariable>,
+    /// It only runs if an earlier action of its step has changed something on the host.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub if_changed: bool,
+    /// Not part of the plan: an earlier attempt of the step has changed something, or may have.
+    #[serde(skip)]
+    pub follows_change: bool,
 }
 
 /// A variable with what an earlier program gave.
@@ -64,7 +71,14 @@ impl LateValues {
             .gives
             .iter()
             .map(|name| format!("# gives {name}{kind}\n"));
-        secrets.chain(inputs).chain(gives).collect()
+        let condition = self
+            .if_changed
+            .then(|| "# only if an earlier line changes something\n".to_owned());
+        secrets
+            .chain(inputs)
+            .chain(gives)
+            .chain(condition)
+            .collect()
     }
 }
 
@@ -100,6 +114,20 @@ impl Action {
             _ => None,
         }
     }
+
+    /// Whether it's a program with `if changed` that has no reason to run, after these outcomes of the
+    /// same attempt.
+    pub fn is_needless_after(&self, earlier: &[Outcome]) -> bool {
+        self.late_values()
+            .is_some_and(|late| late.if_changed && !late.follows_change)
+            && !earlier.contains(&Outcome::Done { changed: true })
+    }
+}
+
+pub(crate) fn has_conditional_program(plan: &Plan) -> bool {
+    plan.actions()
+        .filter_map(|planned| planned.action.late_values())
+        .any(|late| late.if_changed)
 }
 
 pub(crate) fn marks_secret_output(plan: &Plan) -> bool {

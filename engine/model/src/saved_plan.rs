@@ -115,7 +115,12 @@ pub struct Login {
 impl SavedPlan {
     /// The oldest version that can express it.
     pub fn version(&self) -> u32 {
-        if self.facts.control.keys().any(|name| name.starts_with(LOCAL_SCRIPT)) {
+        if self
+            .facts
+            .control
+            .keys()
+            .any(|name| name.starts_with(LOCAL_SCRIPT))
+        {
             return 3;
         }
         let login = &self.asked.login;

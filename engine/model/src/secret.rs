@@ -49,9 +49,17 @@ pub struct SecretFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SecretUse {
+    /// For an item of a list or a map, its number or name follows in brackets.
     pub parameter: String,
     /// 16 bits of a slow hash: enough to notice another value, too few to identify this one.
     pub fingerprint: String,
+}
+
+impl SecretUse {
+    /// Whether it's one of several secrets of a parameter, as in `passwords[app]`.
+    pub fn is_item(&self) -> bool {
+        self.parameter.ends_with(']')
+    }
 }
 
 type Ask = dyn Fn(&str) -> Option<SecretText> + Send + Sync;

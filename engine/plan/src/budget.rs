@@ -71,6 +71,7 @@ impl Budget {
             Value::List(items) => {
                 self.nested(|| items.iter().try_for_each(|item| self.pay_for(item)))
             }
+            Value::Map(entries) => entries.values().try_for_each(|item| self.pay_for(item)),
             _ => Ok(()),
         }
     }

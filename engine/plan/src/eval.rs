@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::{Function, HostFact};
-use runbook_dsl::checked::{Let, Target};
+use runbook_dsl::checked::{CheckedRunbook, Let, Target};
 use runbook_dsl::expr::{Expr, Op, TextPart};
 use runbook_dsl::span::Node;
 use runbook_inventory::{Inventory, Overrides};
@@ -11,16 +11,17 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 
 use crate::budget::{Budget, LargeTexts};
-use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted};
+use crate::error::{PlanErrorKind, PlanResult, SpannedError, closest_match, quoted};
 use crate::request::{Files, Request};
 use crate::secret::Secret;
 use crate::value::Value;
 use crate::version_path::version_path;
-use crate::{host_values, hosts, member, select};
+use crate::{host_values, hosts, member, select, walk};
 
 /// What the names in an expression refer to.
 #[derive(Clone, Copy)]
 pub(crate) struct EvalScope<'a> {
+    pub(crate) runbook: &'a CheckedRunbook,
     /// Parameters, lets and targets.
     pub(crate) values: &'a BTreeMap<String, Value>,
     pub(crate) run: &'a str,
@@ -50,6 +51,7 @@ impl<'a> EvalScope<'a> {
     /// The scope before hosts are probed, outside any host's context.
     pub(crate) fn new(request: &Request<'a>, values: &'a BTreeMap<String, Value>) -> Self {
         Self {
+            runbook: request.checked,
             values,
             run: request.run,
             cluster: "",
@@ -184,19 +186,52 @@ fn eval_field(scope: &EvalScope<'_>, base: &Node<Expr>, name: &str) -> PlanResul
     match eval(scope, base)? {
         Value::Snapshot(path) => Ok(snapshot_field(scope, &path, name)),
         // Only the name of a host has fields.
-        Value::Text(host) => host_field(
-            &EvalScope {
-                host: Some(&HostName::new(host)),
-                ..*scope
-            },
-            name,
-        ),
+        Value::Text(host) => field_of_host(scope, &HostName::new(host), name),
         unknown @ Value::Unknown(_) => Ok(unknown),
         other => Err(expression_error(format!(
             "{} has no field `{name}`",
             other.kind()
         ))),
     }
+}
+
+/// Whether a host's field of this name belongs to its member. The other two are the host's own.
+pub(crate) fn is_of_member(field: &str) -> bool {
+    !matches!(field, "name" | "address")
+        && runbook_dsl::check::type_of_member_field(field).is_some()
+}
+
+fn field_of_host(scope: &EvalScope<'_>, host: &HostName, name: &str) -> PlanResult<Value> {
+    let scope = EvalScope {
+        host: Some(host),
+        ..*scope
+    };
+    if !is_of_member(name) {
+        return host_field(&scope, name);
+    }
+    let member = match scope.view.and_then(|view| view.specs.get(host)) {
+        Some(member) => Some(member.clone()),
+        // Until the hosts are probed, only the inventory describes members.
+        None => {
+            let group = scope
+                .inventory
+                .resolve_group(walk::member_group(scope.runbook).unwrap_or("etcd"));
+            let found = hosts::members(
+                scope.inventory,
+                group,
+                std::slice::from_ref(host),
+                scope.connection,
+            );
+            found.map_err(|mut problems| problems.remove(0))?.pop()
+        }
+    };
+    member_field(
+        &EvalScope {
+            member: member.as_ref(),
+            ..scope
+        },
+        name,
+    )
 }
 
 fn member_field(scope: &EvalScope<'_>, name: &str) -> PlanResult<Value> {
@@ -268,6 +303,9 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
     if name == Function::VersionPath.as_str() {
         return version_path(scope, arguments);
     }
+    if let (Some(Function::Lookup), [values, key]) = (Function::parse(name), arguments) {
+        return lookup(scope, values, key);
+    }
     let Some(first) = arguments.first() else {
         return Err(expression_error(format!("`{name}` needs an argument")));
     };
@@ -296,6 +334,44 @@ fn eval_call(scope: &EvalScope<'_>, name: &str, arguments: &[Node<Expr>]) -> Pla
         ))),
     }
     .map_err(|p| p.at(first.span))
+}
+
+/// A runbook can only look into a map. Loops also use this for the secrets in a list, by their index.
+fn lookup(scope: &EvalScope<'_>, values: &Node<Expr>, key: &Node<Expr>) -> PlanResult<Value> {
+    let (found, why) = match (eval(scope, values)?, eval(scope, key)?) {
+        (unknown @ Value::Unknown(_), _) | (_, unknown @ Value::Unknown(_)) => return Ok(unknown),
+        (Value::List(items), Value::Int(at)) => (
+            usize::try_from(at)
+                .ok()
+                .and_then(|at| items.get(at).cloned()),
+            None,
+        ),
+        (Value::Map(entries), Value::Text(name)) => {
+            let near = || closest_match(&name, entries.keys().map(String::as_str));
+            let found = entries.get(&name).cloned();
+            let why = found.is_none().then(|| (quoted(&name), near()));
+            (found, why)
+        }
+        _ => (None, None),
+    };
+    found.ok_or_else(|| {
+        let Some((name, near)) = why else {
+            return expression_error("this has no such value");
+        };
+        let map = match &values.value {
+            Expr::Name(map) => format!("`{map}`"),
+            _ => "the map".to_owned(),
+        };
+        let help = near.map_or_else(
+            || format!("add it where {map} is set"),
+            |near| format!("did you mean {}?", quoted(&near)),
+        );
+        PlanErrorKind::Verb {
+            why: format!("{map} has no value for {name}"),
+            help,
+        }
+        .into()
+    })
 }
 
 pub(crate) fn to_number(value: Value) -> PlanResult<Value> {

@@ -262,6 +262,8 @@ impl GuardArguments<'_> {
             GuardName::Chosen => Guard::Chosen {
                 value: self.bool_value()?,
             },
+            // Only the builder knows the earlier steps, and replaces the verdict.
+            GuardName::Changed => Guard::Chosen { value: true },
             GuardName::AllServing => Guard::AllServing { members },
             GuardName::NoCorruption => Guard::NoCorruption { members },
             GuardName::VersionRuns => Guard::VersionRuns {

@@ -13,17 +13,33 @@ use crate::request::Files;
 
 /// Programs whose first argument is a script. A version may follow the name.
 const INTERPRETERS: [&str; 12] = [
-    ".", "source", "sh", "bash", "dash", "ksh", "zsh", "python", "perl", "ruby", "node", "ansible-playbook",
+    ".",
+    "source",
+    "sh",
+    "bash",
+    "dash",
+    "ksh",
+    "zsh",
+    "python",
+    "perl",
+    "ruby",
+    "node",
+    "ansible-playbook",
 ];
 const EXTENSIONS: [&str; 7] = ["sh", "bash", "py", "pl", "rb", "js", "awk"];
 
 /// Each script by its path as the program names it, so that another checkout has the same ones.
 pub fn local_scripts(plan: &Plan, files: &dyn Files) -> Resources {
     let work = plan.all_steps().flat_map(|step| &step.work);
-    let planned = work.filter(|work| work.host.is_here()).flat_map(|work| &work.actions);
+    let planned = work
+        .filter(|work| work.host.is_here())
+        .flat_map(|work| &work.actions);
     let mut paths = BTreeSet::new();
     for action in planned.flat_map(|planned| planned.undo.iter().chain([&planned.action])) {
-        if let Action::Shell { script, check, env, .. } = action {
+        if let Action::Shell {
+            script, check, env, ..
+        } = action
+        {
             for program in check.iter().chain([script]) {
                 paths.extend(scripts_of(program, env, |path| files.text(path)));
             }
@@ -34,22 +50,34 @@ pub fn local_scripts(plan: &Plan, files: &dyn Files) -> Resources {
 
 /// The scripts that a saved plan has recorded, as they are now. Earlier releases recorded none.
 pub fn recorded_scripts(recorded: &Resources, files: &dyn Files) -> Resources {
-    let paths = recorded.keys().filter_map(|name| name.strip_prefix(LOCAL_SCRIPT));
+    let paths = recorded
+        .keys()
+        .filter_map(|name| name.strip_prefix(LOCAL_SCRIPT));
     paths.map(|path| resource(path, files)).collect()
 }
 
 fn resource(path: &str, files: &dyn Files) -> (String, Properties) {
-    let digest = files.digest(path).map_or_else(|why| why, |found| found.sha256);
-    (format!("{LOCAL_SCRIPT}{path}"), Properties::from([("sha256".to_owned(), digest)]))
+    let digest = files
+        .digest(path)
+        .map_or_else(|why| why, |found| found.sha256);
+    (
+        format!("{LOCAL_SCRIPT}{path}"),
+        Properties::from([("sha256".to_owned(), digest)]),
+    )
 }
 
 /// The text files that a program runs, or that it names and that look like scripts. Other files don't
 /// count: binaries differ between machines, and logs change all the time.
-fn scripts_of(program: &str, env: &[(String, String)], read: impl Fn(&str) -> Option<String>) -> BTreeSet<String> {
+fn scripts_of(
+    program: &str,
+    env: &[(String, String)],
+    read: impl Fn(&str) -> Option<String>,
+) -> BTreeSet<String> {
     let commands = invocations(program, env);
     let first_argument = |is_wanted: fn(&str) -> bool| {
         let wanted = commands.iter().filter(|words| is_wanted(&words[0]));
-        let first = wanted.filter_map(|words| words[1..].iter().find(|word| !word.starts_with('-')));
+        let first =
+            wanted.filter_map(|words| words[1..].iter().find(|word| !word.starts_with('-')));
         first.map(String::as_str).collect::<Vec<_>>()
     };
     let interpreted = first_argument(|name| {
@@ -70,7 +98,10 @@ fn scripts_of(program: &str, env: &[(String, String)], read: impl Fn(&str) -> Op
         let extension = word.rsplit_once('.').map_or("", |(_, extension)| extension);
         let is_run = is_command || interpreted.contains(&word) || EXTENSIONS.contains(&extension);
         let is_script = |text: String| !text.contains('\0') && (is_run || text.starts_with("#!"));
-        let paths = directories.iter().chain([&""]).map(|dir| Path::new(dir).join(word));
+        let paths = directories
+            .iter()
+            .chain([&""])
+            .map(|dir| Path::new(dir).join(word));
         let paths = paths.map(|path| path.display().to_string());
         found.extend(paths.filter(|path| read(path).is_some_and(is_script)));
     }
@@ -80,7 +111,8 @@ fn scripts_of(program: &str, env: &[(String, String)], read: impl Fn(&str) -> Op
 /// The program's text with its variables filled in, and without quotation marks.
 fn with_values(program: &str, env: &[(String, String)]) -> String {
     let fill = |text: String, (name, value): &(String, String)| {
-        text.replace(&format!("${{{name}}}"), value).replace(&format!("${name}"), value)
+        text.replace(&format!("${{{name}}}"), value)
+            .replace(&format!("${name}"), value)
     };
     env.iter().fold(program.replace(['"', '\''], ""), fill)
 }
@@ -92,7 +124,9 @@ mod tests {
     #[test]
     fn finds_scripts_but_no_binaries_or_data() {
         let read = |path: &str| match path {
-            "./drain" | "bin/drain" | "my dir/a.sh" | "job" | "a.py" | "./log" => Some("true".to_owned()),
+            "./drain" | "bin/drain" | "my dir/a.sh" | "job" | "a.py" | "./log" => {
+                Some("true".to_owned())
+            }
             "notify" => Some("#!/bin/sh".to_owned()),
             "/usr/bin/curl" => Some("ELF\0".to_owned()),
             _ => None,

@@ -1,14 +1,20 @@
 //! Replaces the runbook's loops by their lines, once for each value.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use runbook_dsl::catalogue::Function;
 use runbook_dsl::checked::{CheckedRunbook, Loop};
 use runbook_dsl::expr::{Expr, TextPart};
+use runbook_dsl::span::Node;
 use runbook_model::host::HostName;
 
-use crate::error::{PlanErrorKind, PlanResult};
+use crate::error::{PlanErrorKind, PlanResult, SpannedError};
 use crate::eval::{EvalScope, eval, to_hosts};
 use crate::value::Value;
+
+/// Nested lists multiply, so short ones could make a plan that never ends.
+const MAX_INNER_ROUNDS: usize = 10_000;
 
 /// Returns the runbook without loops. If a loop's values aren't known yet, its lines are kept once,
 /// and its name is added to the values as unknown.
@@ -17,33 +23,61 @@ pub(crate) fn unroll(
     scope: &EvalScope<'_>,
     is_allowed: impl Fn(&HostName) -> bool,
 ) -> PlanResult<(CheckedRunbook, BTreeMap<String, Value>)> {
-    let mut unknown = BTreeMap::new();
-    let runbook = runbook.unrolled(|head| match values(head, scope, &is_allowed)? {
-        Value::List(values) => values
-            .iter()
-            .map(literal)
-            .collect::<PlanResult<_>>()
-            .map(Some),
-        other => {
-            let why = match other {
-                Value::Unknown(why) => why,
-                other => format!("{} isn't a list", other.kind()),
-            };
-            unknown.insert(head.name.clone(), Value::Unknown(why));
-            Ok(None)
+    let (mut unknown, mut inner_rounds) = (BTreeMap::new(), 0);
+    // The list of an inner loop may depend on an unknown value.
+    let mut known = Cow::Borrowed(scope.values);
+    let runbook = runbook.unrolled(|head| {
+        let scope = EvalScope {
+            values: &known,
+            ..*scope
+        };
+        match values(head, &scope, &is_allowed)? {
+            Value::List(values) => {
+                inner_rounds += if head.depth > 0 {
+                    values.len().max(1)
+                } else {
+                    0
+                };
+                if inner_rounds > MAX_INNER_ROUNDS {
+                    let why = format!(
+                        "the inner loops have more than {MAX_INNER_ROUNDS} rounds together"
+                    );
+                    let help = "use shorter lists, or split the work into several runs".to_owned();
+                    return Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(head.span));
+                }
+                items(&head.list, &values).map(Some)
+            }
+            other => {
+                let why = match other {
+                    Value::Unknown(why) => why,
+                    other => format!("{} isn't a list", other.kind()),
+                };
+                known
+                    .to_mut()
+                    .insert(head.name.clone(), Value::Unknown(why.clone()));
+                unknown.insert(head.name.clone(), Value::Unknown(why));
+                Ok(None)
+            }
         }
     })?;
     Ok((runbook, unknown))
 }
 
-/// Hosts become a list of their names. Those outside of `--limit` get no round.
+/// Hosts and maps become lists of their names. A host outside of `--limit` gets no round of steps. In a
+/// step, it's only a value.
 fn values(
     head: &Loop,
     scope: &EvalScope<'_>,
     is_allowed: impl Fn(&HostName) -> bool,
 ) -> PlanResult<Value> {
     let mut hosts = match eval(scope, &head.list)? {
+        Value::Hosts(hosts) if head.is_in_step => hosts,
         Value::Hosts(hosts) => hosts.into_iter().filter(is_allowed).collect(),
+        Value::Map(entries) => {
+            return Ok(Value::List(
+                entries.keys().cloned().map(Value::Text).collect(),
+            ));
+        }
         list @ Value::List(_) if head.leader_last => to_hosts(scope, list)?,
         other => return Ok(other),
     };
@@ -59,17 +93,26 @@ fn values(
     ))
 }
 
-fn literal(value: &Value) -> PlanResult<Expr> {
-    Ok(match value {
-        Value::Bool(b) => Expr::Bool(*b),
-        Value::Int(n) => Expr::Int(*n),
-        Value::Mode(bits) => Expr::Mode(*bits),
-        Value::Bytes(n) => Expr::Bytes(*n),
-        Value::Duration(ms) => Expr::Duration(*ms),
-        Value::Text(text) => Expr::Text(vec![TextPart::Literal(text.clone())]),
-        other => {
-            let why = format!("a loop can't have {} as a value", other.kind());
-            return Err(PlanErrorKind::Expression { why }.into());
-        }
-    })
+/// An expression for each value of a list.
+fn items(list: &Node<Expr>, values: &[Value]) -> PlanResult<Vec<Expr>> {
+    let item = |(at, value): (i64, &Value)| {
+        Ok(match value {
+            Value::Bool(b) => Expr::Bool(*b),
+            Value::Int(n) => Expr::Int(*n),
+            Value::Mode(bits) => Expr::Mode(*bits),
+            Value::Bytes(n) => Expr::Bytes(*n),
+            Value::Duration(ms) => Expr::Duration(*ms),
+            Value::Text(text) => Expr::Text(vec![TextPart::Literal(text.clone())]),
+            // These can't be written down, so the expression only says where they are.
+            Value::Secret(_) | Value::List(_) | Value::Map(_) => Expr::Call(
+                Node::new(Function::Lookup.as_str().to_owned(), list.span),
+                vec![list.clone(), Node::new(Expr::Int(at), list.span)],
+            ),
+            Value::Unset | Value::Unknown(_) | Value::Hosts(_) | Value::Snapshot(_) => {
+                let why = format!("a loop can't have {} as a value", value.kind());
+                return Err(SpannedError::from(PlanErrorKind::Expression { why }).at(list.span));
+            }
+        })
+    };
+    (0..).zip(values).map(item).collect()
 }

@@ -307,11 +307,7 @@ fn bad_value(parameter: &Parameter, raw: &Json, from: &str) -> PlanErrorKind {
 }
 
 fn is_secret(ty: &Type) -> bool {
-    match ty {
-        Type::Secret => true,
-        Type::Optional(of) | Type::List(of) => is_secret(of),
-        _ => false,
-    }
+    *ty.item() == Type::Secret
 }
 
 /// A host parameter must name a host, and one of its group if the type has one.

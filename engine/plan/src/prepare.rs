@@ -24,7 +24,7 @@ use crate::select::{API_SERVERS, CONTROL_PLANE_GROUPS};
 use crate::targets::{self, join_names};
 use crate::value::Value;
 use crate::verbs::{self, RunContext};
-use crate::{data_needs, guards, host_values, hosts, loops, walk};
+use crate::{data_needs, guards, host_values, hosts, loops, template, walk};
 
 /// A request with resolved parameters, targets and members.
 pub struct PreparedRequest<'a> {
@@ -571,6 +571,7 @@ fn read_calls<T>(
                 host: &member.host,
                 member: Some(member),
                 arguments: &eval_arguments(&scope, call).ok()?,
+                locals: &BTreeMap::new(),
             })
         });
     found.collect()
@@ -677,6 +678,7 @@ fn step_needs(
                 host,
                 member: prepared.member(host),
                 arguments: &arguments,
+                locals: &template::locals(&scope, call)?,
             })
         });
         match request {

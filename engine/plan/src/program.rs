@@ -53,7 +53,7 @@ pub(crate) fn script(
     for (name, node) in &call.variables {
         if let Some(input) = input(scope, node, name, givers)? {
             script.late.inputs.push(input);
-        } else if let Expr::Name(_) = node.value
+        } else if let Expr::Name(_) | Expr::Call(..) = node.value
             && let Value::Secret(secret) = eval(scope, node)?
         {
             script.late.secrets.push(SecretVariable {

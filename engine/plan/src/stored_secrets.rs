@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 use crate::prepare::PreparedRequest;
 use crate::secret::Secret;
 use crate::template;
-use crate::value::{Value, read_value};
+use crate::value::{SEVERAL_SECRETS, Value, read_value};
 
 #[derive(Debug, thiserror::Error, miette::Diagnostic)]
 pub enum SecretError {
@@ -99,15 +99,8 @@ impl PreparedRequest<'_> {
             .values()
             .chain([&self.parameters.common])
             .flat_map(BTreeMap::values);
-        let single = all.flat_map(|value| match value {
-            Value::List(items) => &items[..],
-            one => std::slice::from_ref(one),
-        });
-        single
-            .filter_map(|value| match value {
-                Value::Secret(secret) => Some(secret.text.clone()),
-                _ => None,
-            })
+        all.flat_map(Value::secrets)
+            .map(|secret| secret.text.clone())
             .collect()
     }
 }
@@ -118,21 +111,36 @@ pub fn secrets_at_hand(
     arguments: &BTreeMap<String, Json>,
     inventory: &Inventory,
 ) -> Vec<SecretText> {
-    let mut source = SecretSource {
+    let source = SecretSource {
         cluster: &plan.cluster,
         arguments,
         inventory,
         known: Vec::new(),
         hosts: Vec::new(),
     };
+    let mut found = Vec::new();
     let here = HostName::here();
     for parameter in plan.parameters.iter().filter(|p| p.value.starts_with(MASK)) {
         for host in plan.targets.values().flatten().chain([&here]) {
             // `supply_secrets` reports a missing secret, if a step needs it.
-            let _ = source.find(&parameter.name, host);
+            found.extend(
+                source
+                    .read(
+                        &parameter.name,
+                        parameter.value[MASK.len()..].starts_with(SEVERAL_SECRETS),
+                        host,
+                    )
+                    .unwrap_or_default(),
+            );
         }
     }
-    source.known.into_iter().map(|secret| secret.text).collect()
+    let mut texts = Vec::new();
+    for secret in found {
+        if !texts.contains(&secret.text) {
+            texts.push(secret.text);
+        }
+    }
+    texts
 }
 
 struct SecretSource<'a> {
@@ -172,7 +180,14 @@ impl SecretSource<'_> {
         }
     }
 
-    fn find(&mut self, name: &str, host: &HostName) -> Result<Secret, SecretError> {
+    /// The secrets in a parameter's value. A stored plan only shows whether there are several, so these
+    /// are read as a list and as a map.
+    fn read(
+        &self,
+        name: &str,
+        are_several: bool,
+        host: &HostName,
+    ) -> Result<Vec<Secret>, SecretError> {
         let raw = match self.arguments.get(name) {
             Some(raw) => Some(raw.clone()),
             None => {
@@ -184,8 +199,28 @@ impl SecretSource<'_> {
                 var.map(|var| var.written().clone())
             }
         };
-        let Some(Value::Secret(secret)) = raw.and_then(|raw| read_value(name, &raw, &Type::Secret))
-        else {
+        let of = || Box::new(Type::Secret);
+        let types = if are_several {
+            vec![Type::List(of()), Type::Map(of())]
+        } else {
+            vec![Type::Secret]
+        };
+        let values = types
+            .iter()
+            .filter_map(|ty| read_value(name, raw.as_ref()?, ty));
+        Ok(values
+            .flat_map(|value| value.secrets().cloned().collect::<Vec<_>>())
+            .collect())
+    }
+
+    /// `item` is a parameter, or one of its values.
+    fn find(&mut self, item: &str, host: &HostName) -> Result<Secret, SecretError> {
+        let name = item.split('[').next().unwrap_or(item);
+        let all = self.read(name, name != item, host)?;
+        let Some(secret) = all.iter().find(|secret| secret.name == item).cloned() else {
+            if name != item && !all.is_empty() {
+                return Err(SecretError::Different(item.to_owned()));
+            }
             return Err(match self.inventory.closed_vault(host) {
                 Some(vault) => SecretError::InVault {
                     name: name.to_owned(),

@@ -2,12 +2,13 @@
 //! never rendered again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior};
-use runbook_dsl::catalogue::{HostFact, Type};
-use runbook_dsl::checked::CheckedRunbook;
+use runbook_dsl::catalogue::{HostFact, Type, Verb};
+use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_etcd::environment_file;
 use runbook_model::action::FileContent;
 use runbook_model::host::{HostName, MemberSpec};
@@ -17,7 +18,7 @@ use runbook_text::template::ENV_FILTER;
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
-use crate::eval::EvalScope;
+use crate::eval::{EvalScope, eval};
 use crate::secret::Secret;
 use crate::value::Value;
 use crate::{host_values, hosts, member};
@@ -56,6 +57,8 @@ pub(crate) struct TemplateHost<'a> {
     pub(crate) scope: &'a EvalScope<'a>,
     pub(crate) view: &'a View,
     pub(crate) members: &'a [MemberSpec],
+    /// The values of loops and procedures. They hide the runbook's own.
+    pub(crate) locals: &'a BTreeMap<String, Value>,
 }
 
 impl Context {
@@ -66,12 +69,16 @@ impl Context {
         let mut secrets = BTreeMap::new();
         let used = used_names(text);
         let mut own = BTreeMap::new();
-        for name in &used {
+        for name in used.iter().filter(|name| !on.locals.contains_key(*name)) {
             if let Some(binding) = host_values::host_let(scope, name) {
                 own.insert(name.clone(), host_values::eval_let(scope, binding)?);
             }
         }
-        for (name, value) in scope.values.iter().chain(&own) {
+        let outer = scope.values.iter().chain(&own);
+        for (name, value) in outer
+            .filter(|(name, _)| !on.locals.contains_key(*name))
+            .chain(on.locals)
+        {
             if let Value::Secret(secret) = value {
                 if used.contains(name) {
                     secrets.insert(name.clone(), secret.clone());
@@ -158,7 +165,26 @@ fn used_names(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Whether a template reads a secret, even one that isn't set.
+/// Evaluates what a call passes to its template. `m.name` becomes an entry of the map `m`.
+pub(crate) fn locals(scope: &EvalScope<'_>, call: &Call) -> PlanResult<BTreeMap<String, Value>> {
+    let mut locals = BTreeMap::new();
+    for (name, node) in call.variables.iter().filter(|_| call.verb != Verb::Shell) {
+        let value = eval(scope, node)?;
+        let Some((owner, field)) = name.split_once('.') else {
+            locals.insert(name.clone(), value);
+            continue;
+        };
+        if let Value::Map(fields) = locals
+            .entry(owner.to_owned())
+            .or_insert_with(|| Value::Map(Arc::default()))
+        {
+            Arc::make_mut(fields).insert(field.to_owned(), value);
+        }
+    }
+    Ok(locals)
+}
+
+/// Whether a template reads a secret of the runbook, even one that isn't set.
 pub(crate) fn uses_secret(runbook: &CheckedRunbook, text: &str) -> bool {
     let parameters = runbook.parameters().iter().map(|p| (&p.name, &p.ty));
     let mut all = parameters.chain(runbook.lets().iter().map(|l| (&l.name, &l.ty)));
@@ -309,15 +335,30 @@ mod tests {
     fn has_the_filters_of_ansible_and_the_methods_of_python() {
         let values = json!({"url": "https://a:2379", "names": ["b", "a"], "m": {"k": [1, true]}});
         for (expression, expected) in [
-            ("['false', 'No', 'off', '0', '', 0] | map('bool') | select | list | length", "0"),
-            ("['true', 'yes', 'on', '1', 'a', 2] | map('bool') | reject | list | length", "0"),
+            (
+                "['false', 'No', 'off', '0', '', 0] | map('bool') | select | list | length",
+                "0",
+            ),
+            (
+                "['true', 'yes', 'on', '1', 'a', 2] | map('bool') | reject | list | length",
+                "0",
+            ),
             (r"url | regex_replace('^.*//(.*):.*$', '\\1')", "a"),
-            ("names | map('regex_replace', '$', ':1') | join(',')", "b:1,a:1"),
+            (
+                "names | map('regex_replace', '$', ':1') | join(',')",
+                "b:1,a:1",
+            ),
             ("m | to_json", r#"{"k": [1, true]}"#),
-            ("m | to_nice_json(indent=1)", "{\n \"k\": [\n  1,\n  true\n ]\n}"),
+            (
+                "m | to_nice_json(indent=1)",
+                "{\n \"k\": [\n  1,\n  true\n ]\n}",
+            ),
             ("['<'] | tojson", r#"["\u003c"]"#),
             ("m | to_yaml", "k: [1, true]\n"),
-            ("[{'a': 'no', 'b': {'c': [url]}}] | to_nice_yaml", "-   a: 'no'\n    b:\n        c:\n        - https://a:2379\n"),
+            (
+                "[{'a': 'no', 'b': {'c': [url]}}] | to_nice_yaml",
+                "-   a: 'no'\n    b:\n        c:\n        - https://a:2379\n",
+            ),
             ("'a\n\nb' | comment", "#\n# a\n#\n# b\n#"),
             ("url.split(':')[-1]", "2379"),
             ("url.startswith(('ftp', 'http')) | ternary('y', 'n')", "y"),
@@ -361,7 +402,10 @@ mod tests {
         }
         for name in PYTHON_METHODS.split(' ') {
             let mut owners = ["'a'", "dict()"].into_iter();
-            assert!(owners.any(|owner| is_known(format!("{owner}.{name}()"))), "{name}");
+            assert!(
+                owners.any(|owner| is_known(format!("{owner}.{name}()"))),
+                "{name}"
+            );
         }
     }
 

@@ -3,13 +3,18 @@
 use std::fmt;
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use runbook_dsl::catalogue::Type;
 use runbook_model::backup_name::Wanted;
 use runbook_model::host::HostName;
+use runbook_model::secret::MASK;
 use runbook_text::literal;
 use serde_json::Value as Json;
 
 use crate::secret::Secret;
+
+/// Follows the mask of a list or a map of secrets.
+pub(crate) const SEVERAL_SECRETS: &str = ", ...";
 
 /// A value. `Debug` and `Display` never show a secret.
 #[derive(Clone, PartialEq)]
@@ -29,6 +34,8 @@ pub(crate) enum Value {
     Secret(Secret),
     /// Shared: every step of a loop over it gets its own copy of all values.
     List(Arc<[Value]>),
+    /// By name, in the order in which they are written.
+    Map(Arc<IndexMap<String, Value>>),
     Hosts(Vec<HostName>),
     /// The result of `snapshot.inspect`: the file's path.
     Snapshot(String),
@@ -68,6 +75,11 @@ impl Value {
                 .map(Value::text)
                 .collect::<Option<Vec<_>>>()?
                 .join(","),
+            Value::Map(entries) => entries
+                .iter()
+                .map(|(name, value)| Some(format!("{name}={}", value.text()?)))
+                .collect::<Option<Vec<_>>>()?
+                .join(","),
             Value::Hosts(hosts) => hosts
                 .iter()
                 .map(HostName::as_str)
@@ -75,6 +87,19 @@ impl Value {
                 .join(","),
             Value::Snapshot(path) => path.clone(),
             Value::Unset | Value::Secret(_) | Value::Unknown(_) => return None,
+        })
+    }
+
+    /// The secret that it is, or those in it.
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = &Secret> {
+        let values: Vec<_> = match self {
+            Value::List(items) => items.iter().collect(),
+            Value::Map(entries) => entries.values().collect(),
+            one => vec![one],
+        };
+        values.into_iter().filter_map(|value| match value {
+            Value::Secret(secret) => Some(secret),
+            _ => None,
         })
     }
 
@@ -90,6 +115,7 @@ impl Value {
             Value::Text(_) => "text",
             Value::Secret(_) => "a secret",
             Value::List(_) => "a list",
+            Value::Map(_) => "a map",
             Value::Hosts(_) => "hosts",
             Value::Snapshot(_) => "a snapshot",
             Value::Unknown(_) => "unknown",
@@ -109,6 +135,12 @@ impl Value {
                     .map(Value::to_json)
                     .collect::<Option<Vec<_>>>()?,
             ),
+            Value::Map(entries) => Json::Object(
+                entries
+                    .iter()
+                    .map(|(name, value)| Some((name.clone(), value.to_json()?)))
+                    .collect::<Option<_>>()?,
+            ),
             Value::Hosts(hosts) => hosts.iter().map(HostName::as_str).collect(),
             Value::Secret(_) | Value::Unknown(_) => return None,
             other => Json::from(other.text()?),
@@ -120,7 +152,8 @@ impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Value::Unset => f.write_str("unset"),
-            Value::Secret(_) => f.write_str("********"),
+            Value::Secret(_) => f.write_str(MASK),
+            _ if self.secrets().next().is_some() => write!(f, "{MASK}{SEVERAL_SECRETS}"),
             Value::Unknown(_) => f.write_str("known during the run"),
             Value::Bytes(n) => f.write_str(&runbook_model::units::bytes(*n)),
             other => f.write_str(&other.text().unwrap_or_default()),
@@ -174,6 +207,7 @@ pub(crate) fn describe_type(ty: &Type) -> String {
             Type::HostOf(group) => format!("a list of hosts of the group `{group}`"),
             of => format!("a list, each {}", describe_type(of)),
         },
+        Type::Map(of) => format!("a mapping, each of its values {}", describe_type(of)),
         Type::Optional(of) => describe_type(of),
         Type::Target => "hosts".to_owned(),
         Type::Snapshot => "a snapshot".to_owned(),
@@ -197,6 +231,7 @@ pub(crate) fn placeholder(ty: &Type) -> String {
         Type::Sha256 => "HEX".to_owned(),
         Type::Enum(words) => words.join("|"),
         Type::List(of) => format!("{0}[,{0}]", placeholder(of)),
+        Type::Map(of) => format!("'{{NAME: {}}}'", placeholder(of)),
         Type::Optional(of) => placeholder(of),
     }
 }
@@ -207,10 +242,16 @@ pub(crate) fn read_value(name: &str, raw: &Json, ty: &Type) -> Option<Value> {
     match (ty, raw) {
         (Type::Optional(_), Json::Null) => Some(Value::Unset),
         (Type::Optional(of), raw) => read_value(name, raw, of),
+        (Type::Map(of), Json::Object(entries)) => entries
+            .iter()
+            .map(|(key, item)| Some((key.clone(), read_value(&item_name(name, key), item, of)?)))
+            .collect::<Option<_>>()
+            .map(|entries| Value::Map(Arc::new(entries))),
         (_, Json::Null | Json::Object(_)) => None,
         (Type::List(of), Json::Array(items)) => items
             .iter()
-            .map(|item| read_value(name, item, of))
+            .enumerate()
+            .map(|(at, item)| read_value(&item_name(name, at + 1), item, of))
             .collect::<Option<Arc<_>>>()
             .filter(|items| is_allowed_list(of, items))
             .map(Value::List),
@@ -218,6 +259,11 @@ pub(crate) fn read_value(name: &str, raw: &Json, ty: &Type) -> Option<Value> {
         (ty, Json::String(text)) => parse(name, text, ty),
         (ty, written) => parse(name, &written.to_string(), ty),
     }
+}
+
+/// What plans call one of a parameter's secrets. See [`runbook_model::secret::SecretUse::is_item`].
+fn item_name(parameter: &str, key: impl fmt::Display) -> String {
+    format!("{parameter}[{key}]")
 }
 
 /// An empty list of hosts is refused: it comes from an empty variable, and would skip every step.
@@ -261,10 +307,18 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
             .split(',')
             .map(str::trim)
             .filter(|part| !part.is_empty())
-            .map(|part| parse(name, part, of))
+            .enumerate()
+            .map(|(at, part)| parse(&item_name(name, at + 1), part, of))
             .collect::<Option<Arc<_>>>()
             .filter(|items| is_allowed_list(of, items))
             .map(Value::List),
+        Type::Map(_) => read_value(
+            name,
+            &runbook_inventory::parse_yaml(text)
+                .ok()
+                .filter(Json::is_object)?,
+            ty,
+        ),
         Type::Optional(of) => parse(name, text, of),
         Type::Target | Type::Snapshot => None,
     }
@@ -348,6 +402,23 @@ mod tests {
         let secret = parsed("hunter2", &Type::Secret).unwrap();
         assert_eq!(format!("{secret:?} {secret}"), "******** ********");
         assert_eq!(secret.text(), None);
+    }
+
+    #[test]
+    fn each_secret_of_a_parameter_has_its_own_name() {
+        let of = || Box::new(Type::Secret);
+        for (text, ty, names) in [
+            ("x,y", Type::List(of()), ["p[1]", "p[2]"]),
+            ("{b: x, a: y}", Type::Map(of()), ["p[b]", "p[a]"]),
+        ] {
+            let value = parsed(text, &ty).unwrap();
+            assert!(value.secrets().map(|secret| &secret.name).eq(names));
+            assert_eq!(
+                (value.to_string(), value.to_json()),
+                ("********, ...".to_owned(), None)
+            );
+        }
+        assert_eq!(parsed("x", &Type::Map(of())), None);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use runbook_dsl::checked::{BlockKind, Call, CheckedRunbook, GuardUse, Item, Step
 use runbook_dsl::expr::{Expr, TextPart};
 use runbook_dsl::span::Node;
 
+use crate::eval::is_of_member;
 use crate::{template, verbs};
 
 /// Every step, in order.
@@ -80,23 +81,40 @@ pub(crate) fn member_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
         out.extend(step.calls.iter().filter_map(|c| c.arguments.get("of")));
     }
     out.extend(arguments_of(runbook, Function::ClientUrls));
+    out.extend(
+        parts(runbook)
+            .into_iter()
+            .filter_map(|node| match &node.value {
+                Expr::Field(host, field)
+                    if is_of_member(&field.value)
+                        && host.value != Expr::Name("member".to_owned()) =>
+                {
+                    Some(&**host)
+                }
+                _ => None,
+            }),
+    );
     out
 }
 
 /// The first argument of each call of a function.
 pub(crate) fn arguments_of(runbook: &CheckedRunbook, function: Function) -> Vec<&Node<Expr>> {
+    let calls = parts(runbook)
+        .into_iter()
+        .filter_map(|node| match &node.value {
+            Expr::Call(name, arguments) if name.value == function.as_str() => arguments.first(),
+            _ => None,
+        });
+    calls.collect()
+}
+
+/// The [`expressions`], and all expressions in them.
+fn parts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     let (mut open, mut found) = (expressions(runbook), Vec::new());
     while let Some(node) = open.pop() {
+        found.push(node);
         match &node.value {
-            Expr::Call(name, arguments) => {
-                found.extend(
-                    arguments
-                        .first()
-                        .filter(|_| name.value == function.as_str()),
-                );
-                open.extend(arguments);
-            }
-            Expr::List(items) => open.extend(items),
+            Expr::Call(_, items) | Expr::List(items) => open.extend(items),
             Expr::Text(parts) => {
                 for part in parts {
                     if let TextPart::Expr(inner) = part {
@@ -112,7 +130,7 @@ pub(crate) fn arguments_of(runbook: &CheckedRunbook, function: Function) -> Vec<
     found
 }
 
-/// The expressions that choose hosts, or that give values to verbs and guards.
+/// The expressions that choose hosts, or that give values to verbs, guards and titles.
 fn expressions(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     let mut all = Vec::from_iter(runbook.targets().iter().map(|target| &target.hosts));
     all.extend(runbook.lets().iter().map(|binding| &binding.value));
@@ -122,12 +140,23 @@ fn expressions(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
             .flat_map(|guard| guard.arguments.values()),
     );
     for item in Item::flatten(runbook.body()) {
-        if let Item::For { head, .. } = item {
-            all.push(&head.list);
+        match item {
+            Item::For { head, .. } => all.push(&head.list),
+            Item::Confirm { prompt: text, .. }
+            | Item::Irreversible { prompt: text, .. }
+            | Item::Outage { reason: text, .. } => all.push(text),
+            Item::Step(step) => all.push(&step.title),
+            Item::Ensure(_) | Item::Block { .. } | Item::ProcedureCall { .. } => {}
         }
     }
     for step in all_steps(runbook) {
         all.push(&step.on);
+        all.extend(
+            step.when
+                .iter()
+                .filter(|guard| guard.per_host)
+                .flat_map(|guard| guard.arguments.values()),
+        );
         for call in step
             .calls
             .iter()
@@ -235,10 +264,9 @@ fn is_member_unit(name: &Expr) -> bool {
         Expr::Name(word) => word == "etcd",
         Expr::Text(parts) => match parts.as_slice() {
             [TextPart::Literal(text)] => matches!(text.as_str(), "etcd" | "etcd.service"),
-            [TextPart::Expr(node), ..] => matches!(
-                &node.value,
-                Expr::Field(of, field) if field.value == "unit" && of.value == Expr::Name("member".to_owned())
-            ),
+            [TextPart::Expr(node), ..] => {
+                matches!(&node.value, Expr::Field(_, field) if field.value == "unit")
+            }
             _ => false,
         },
         _ => false,

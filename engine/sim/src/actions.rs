@@ -27,13 +27,14 @@ const ACTION_DELAY_MS: u64 = 10;
 /// Whether the action changed anything, or why it failed.
 pub(crate) type ActionResult = Result<bool, String>;
 
+/// Carries out the action that follows those with these outcomes.
 pub(crate) async fn carry_out(
     world: &SimWorld,
     order_context: &OrderContext,
     order: &Order,
-    index: usize,
+    earlier: &[Outcome],
 ) -> Outcome {
-    let host = &order_context.host;
+    let (host, index) = (&order_context.host, earlier.len());
     let Some(action) = order.actions.get(index) else {
         return Outcome::NotStarted;
     };
@@ -59,6 +60,7 @@ pub(crate) async fn carry_out(
         return outcome;
     }
     let change = match action {
+        _ if action.is_needless_after(earlier) => Ok(false),
         Action::Service { unit, .. } => {
             let is_running = || world.with(|model| service::is_running(model, host, unit));
             let was_running = is_running();

@@ -177,6 +177,7 @@ pub(crate) fn reports(host: &SimHost, order: &Order) -> Vec<ProgramReport> {
 fn as_planned(action: &Action) -> Action {
     let mut action = action.clone();
     if let Action::Shell { env, late, .. } = &mut action {
+        late.follows_change = false;
         env.retain(|(name, _)| late.inputs.iter().all(|input| input.variable != *name));
         late.secrets.retain(|secret| {
             late.inputs

@@ -265,6 +265,7 @@ impl SimWorld {
         if let Some(Fault::Slow { ms }) = fault {
             sleep(Duration::from_millis(ms)).await;
         }
+        let mut earlier = Vec::new();
         for index in 0..order.actions.len() {
             if fault == Some(Fault::PowerOff { action: index }) {
                 self.edit(|model| model.power_off(&host));
@@ -275,8 +276,9 @@ impl SimWorld {
             let outcome = if fault == Some(Fault::Fails { action: index }) {
                 failed("failure injected by the simulation")
             } else {
-                carry_out(&self, &context, &order, index).await
+                carry_out(&self, &context, &order, &earlier).await
             };
+            earlier.push(outcome.clone());
             if order.actions[index].is_reboot() && outcome == (Outcome::Done { changed: true }) {
                 boot += 1;
             }

@@ -234,11 +234,11 @@ fn refuses_a_plan_that_was_not_approved() {
         "a.plan",
         text.replace(
             "\"version\": 1,\n  \"sha256\"",
-            "\"version\": 3,\n  \"sha256\"",
+            "\"version\": 4,\n  \"sha256\"",
         )
         .as_bytes(),
     );
-    fixture.exec(&[]).assert_stderr(10, &["format is 3"]);
+    fixture.exec(&[]).assert_stderr(10, &["format is 4"]);
 }
 
 #[test]

@@ -97,7 +97,10 @@ pub fn indented_json(value: &Value, sorts_keys: bool, indent: Option<usize>) -> 
     Ok(match value {
         Value::Float(number) => float_text(*number),
         Value::List(_) | Value::Tuple(_) | Value::Range(_) => {
-            format!("[{}]", joined(value.items()?.iter().map(inner).collect::<Outcome<_>>()?))
+            format!(
+                "[{}]",
+                joined(value.items()?.iter().map(inner).collect::<Outcome<_>>()?)
+            )
         }
         Value::Map(_) => {
             let entries = value.entries()?;
@@ -107,7 +110,10 @@ pub fn indented_json(value: &Value, sorts_keys: bool, indent: Option<usize>) -> 
                 entries
             };
             let entry = |(k, v): &_| Ok(format!("{}: {}", inner(&json_key(k)?.into())?, inner(v)?));
-            format!("{{{}}}", joined(entries.iter().map(entry).collect::<Outcome<_>>()?))
+            format!(
+                "{{{}}}",
+                joined(entries.iter().map(entry).collect::<Outcome<_>>()?)
+            )
         }
         other => {
             let mut out = String::new();

@@ -27,7 +27,8 @@ pub fn write(value: &Value, style: Style) -> Outcome<String> {
     let may_fold = |line: &String| {
         let content = line.trim_start_matches(['-', ' ']);
         let value = content.split_once(": ").map_or(content, |(_, value)| value);
-        line.chars().count() > style.width && (value.contains(' ') || content.starts_with(['[', '{']))
+        line.chars().count() > style.width
+            && (value.contains(' ') || content.starts_with(['[', '{']))
     };
     if lines.iter().any(may_fold) {
         return unsupported("YAML with a line longer than its `width`");
@@ -41,7 +42,10 @@ fn is_collection(value: &Value) -> bool {
 
 fn entries(map: &Value, style: Style) -> Outcome<Vec<(Value, Value)>> {
     let entries = map.entries()?;
-    if entries.iter().any(|(key, _)| key.text().is_ok_and(|key| key.is_empty() || key.len() > 120)) {
+    if entries.iter().any(|(key, _)| {
+        key.text()
+            .is_ok_and(|key| key.is_empty() || key.len() > 120)
+    }) {
         return unsupported("YAML with an empty or very long key");
     }
     if style.sorts_keys {
@@ -58,18 +62,35 @@ fn inline(value: &Value, style: Style) -> Outcome<Option<String>> {
     }
     let (brackets, items) = if value.is_mapping() {
         let entries = entries(value, style)?.into_iter();
-        (["{", "}"], entries.map(|(key, item)| (Some(key), item)).collect::<Vec<_>>())
+        (
+            ["{", "}"],
+            entries
+                .map(|(key, item)| (Some(key), item))
+                .collect::<Vec<_>>(),
+        )
     } else {
-        (["[", "]"], value.items()?.into_iter().map(|item| (None, item)).collect())
+        (
+            ["[", "]"],
+            value
+                .items()?
+                .into_iter()
+                .map(|item| (None, item))
+                .collect(),
+        )
     };
-    if items.iter().any(|(_, item)| !style.has_brackets || is_collection(item)) {
+    if items
+        .iter()
+        .any(|(_, item)| !style.has_brackets || is_collection(item))
+    {
         return Ok(None);
     }
     let texts = items.iter().map(|(key, item)| match key {
         Some(key) => Ok(format!("{}: {}", scalar(key, true)?, scalar(item, true)?)),
         None => scalar(item, true),
     });
-    Ok(Some(brackets.join(&texts.collect::<Outcome<Vec<_>>>()?.join(", "))))
+    Ok(Some(
+        brackets.join(&texts.collect::<Outcome<Vec<_>>>()?.join(", ")),
+    ))
 }
 
 fn block(value: &Value, style: Style) -> Outcome<Vec<String>> {
@@ -84,7 +105,11 @@ fn block(value: &Value, style: Style) -> Outcome<Vec<String>> {
             }
             lines.push(format!("{key}:"));
             let margin = if item.is_mapping() { &margin } else { "" };
-            lines.extend(block(&item, style)?.iter().map(|line| format!("{margin}{line}")));
+            lines.extend(
+                block(&item, style)?
+                    .iter()
+                    .map(|line| format!("{margin}{line}")),
+            );
         }
         return Ok(lines);
     }
@@ -128,11 +153,16 @@ fn needs_quotes(text: &str, in_brackets: bool) -> bool {
     let spaced = format!("{text} ");
     is_date
         || yaml_scalar::plain(text).as_str() != Some(text)
-        || matches!(&*text.trim_start_matches(['+', '-']).to_lowercase(), ".inf" | ".nan")
+        || matches!(
+            &*text.trim_start_matches(['+', '-']).to_lowercase(),
+            ".inf" | ".nan"
+        )
         || matches!(text, "=" | "<<")
         || text.starts_with(|c| " #,[]{}&*!|>'\"%@`".contains(c))
         || text.ends_with(' ')
-        || ["- ", "? ", "---", "..."].iter().any(|start| spaced.starts_with(start))
+        || ["- ", "? ", "---", "..."]
+            .iter()
+            .any(|start| spaced.starts_with(start))
         || spaced.contains(": ")
         || text.contains(" #")
         || in_brackets && text.contains(|c| ",?[]{}:".contains(c))

@@ -76,7 +76,9 @@ pub fn saved_plan(
     );
     let connections = &planned.access.cluster.connections;
     let mut facts = collect_facts(&planned.view, &planned.plan, connections);
-    facts.control.extend(local_scripts(&planned.plan, &*inputs.files));
+    facts
+        .control
+        .extend(local_scripts(&planned.plan, &*inputs.files));
     SavedPlan {
         made_s,
         expires_s: made_s.saturating_add(valid_s),

@@ -9,8 +9,8 @@ use runbook_model::view::View;
 use runbook_plan::{
     Drift, DriftLocation, Files as _, Observer, PlannedCluster, PlanningError, PreparedRequest,
     collect_facts, control_facts, detect_drift, detect_drift_across_versions, diff_facts,
-    diff_inventory, diff_resources, diff_sources, keep_earlier_choices, plan_cluster, source_file,
-    recorded_scripts, source_text_diff, supply_secrets, upload_digests,
+    diff_inventory, diff_resources, diff_sources, keep_earlier_choices, plan_cluster,
+    recorded_scripts, source_file, source_text_diff, supply_secrets, upload_digests,
 };
 use runbook_report::text::{escape, escape_lines};
 use runbook_run::world::Observe as _;
@@ -111,7 +111,8 @@ impl DriftCheck<'_> {
         };
         let access = hosts.real.into_access()?;
         let mut seen = collect_facts(&view, &saved.plan, &access.cluster.connections);
-        seen.control.extend(recorded_scripts(&saved.facts.control, &*inputs.files));
+        seen.control
+            .extend(recorded_scripts(&saved.facts.control, &*inputs.files));
         let mut now = match now {
             Ok(now) => now,
             Err(errors) => {

@@ -1,6 +1,7 @@
 //! The second half of planning: goes through the runbook on a prediction of the cluster's state.
 
 mod blocks;
+mod changed_steps;
 mod forecast;
 mod host_values;
 mod later_programs;

@@ -25,7 +25,7 @@ use crate::prepare::eval_arguments;
 use crate::program;
 use crate::value::Value;
 use crate::verbs::{self, PackageLists, VerbContext, Work};
-use crate::{guards, targets, walk};
+use crate::{guards, targets, template, walk};
 
 /// Default time limit for one host's part of a step, in milliseconds: every wait has a limit.
 pub(super) const DEFAULT_TIMEOUT_MS: u64 = 300_000;
@@ -66,7 +66,13 @@ impl<'a> PlanBuilder<'a> {
             .when
             .iter()
             .filter(|g| !g.per_host)
-            .map(|g| guards::plan_guard(request, &scope, g, batch, view))
+            .map(|g| {
+                self.decide_changed(
+                    step,
+                    g,
+                    guards::plan_guard(request, &scope, g, batch, view)?,
+                )
+            })
             .collect::<PlanResult<Vec<_>>>()?;
         let requires = step
             .requires
@@ -217,6 +223,9 @@ impl<'a> PlanBuilder<'a> {
                     host,
                     step_hosts: hosts,
                     changed: actions.iter().any(|a| !changes_nothing(&a.change)),
+                    surely_changed: actions
+                        .iter()
+                        .any(|a| matches!(a.change, Change::Changes { .. })),
                 };
                 let work = self.plan_call(step, call, turn)?;
                 for guard in work.requires {
@@ -397,6 +406,7 @@ impl<'a> PlanBuilder<'a> {
         let mut out = Vec::new();
         let turn = HostTurn {
             changed: true,
+            surely_changed: true,
             ..turn
         };
         for call in calls {
@@ -435,6 +445,7 @@ impl<'a> PlanBuilder<'a> {
                 host,
                 member,
                 arguments: &arguments,
+                locals: &template::locals(&scope, call)?,
             },
             facts,
             view: &self.prediction.view,
@@ -442,6 +453,7 @@ impl<'a> PlanBuilder<'a> {
             scope,
             step_hosts: turn.step_hosts,
             changed: turn.changed,
+            surely_changed: turn.surely_changed,
             restarts: restarts_after(step, call),
             timeout_ms: self.timeout_ms(step),
             script: script.as_ref(),
@@ -483,8 +495,9 @@ struct HostTurn<'t> {
     host: &'t HostName,
     /// All hosts of the step.
     step_hosts: &'t [HostName],
-    /// Whether an earlier verb of the step changes something on the host.
+    /// As in [`VerbContext`].
     changed: bool,
+    surely_changed: bool,
 }
 
 /// Notes of verbs, and the hosts that they are about.

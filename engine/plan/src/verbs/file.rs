@@ -50,7 +50,11 @@ pub(super) fn directory(context: &VerbContext<'_>) -> PlanResult<Work> {
 pub(super) fn template_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let mut request = file_needs(call.text("dest")?)?;
     let text = template::find(call.run.checked, &call.required_text("template")?)?;
-    if template::uses_secret(call.run.checked, text) {
+    let has_local_secret = call
+        .locals
+        .values()
+        .any(|value| value.secrets().next().is_some());
+    if has_local_secret || template::uses_secret(call.run.checked, text) {
         for file in &mut request.files {
             file.content_limit = 0;
             request.secret_files.push(file.path.clone());

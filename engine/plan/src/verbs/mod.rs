@@ -159,6 +159,8 @@ pub(crate) struct VerbCall<'a> {
     pub(crate) member: Option<&'a MemberSpec>,
     /// Arguments by the catalogue's names.
     pub(crate) arguments: &'a BTreeMap<&'static str, Value>,
+    /// The values of loops and procedures that its template reads.
+    pub(crate) locals: &'a BTreeMap<String, Value>,
 }
 
 /// Everything that planning a verb on a host can use.
@@ -175,8 +177,10 @@ pub(crate) struct VerbContext<'a> {
     pub(crate) scope: EvalScope<'a>,
     /// The step's hosts with work to do, in order.
     pub(crate) step_hosts: &'a [HostName],
-    /// Whether an earlier verb of the step changes something on the host.
+    /// Whether an earlier verb of the step changes something on the host, or may do so.
     pub(crate) changed: bool,
+    /// Whether that is known before the run.
+    pub(crate) surely_changed: bool,
     /// Whether a later verb of the step restarts the member, or the service that this verb names.
     pub(crate) restarts: bool,
     /// The time limit of the step.
@@ -193,6 +197,7 @@ impl VerbContext<'_> {
             scope: &self.scope,
             view: self.view,
             members: self.call.run.members,
+            locals: self.call.locals,
         }
     }
 

@@ -38,7 +38,12 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
-    let script = context.script.cloned().unwrap_or_default();
+    let mut script = context.script.cloned().unwrap_or_default();
+    let is_conditional = call.arguments.contains_key("if");
+    if is_conditional && !context.changed {
+        return Ok(Work::default());
+    }
+    script.late.if_changed = is_conditional && !context.surely_changed;
     let creates = call.text("creates")?;
     if let Some(path) = &creates {
         paths::check_absolute(path)?;
@@ -48,9 +53,14 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         .as_ref()
         .and_then(|path| context.facts.files.get(path))
         .map(|found| found.kind != FileKind::Absent);
+    let is_declared =
+        creates.is_some() || script.check.is_some() || call.arguments.contains_key("leaves");
     let change = match (&creates, exists) {
         _ if read_only => Change::Reads,
         (Some(path), Some(true)) => unchanged(format!("{path} exists")),
+        _ if script.late.if_changed && is_declared => Change::Unknown {
+            why: "runs only if an earlier line changes something".to_owned(),
+        },
         (Some(path), Some(false)) => changes(format!("creates {path}")),
         (Some(path), None) if call.host.is_here() => Change::Unknown {
             why: format!("runs unless {path} exists"),
@@ -59,7 +69,12 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             why: "runs unless its check succeeds".to_owned(),
         },
         _ if call.arguments.contains_key("leaves") => Change::Unknown {
-            why: "runs every time".to_owned(),
+            why: if is_conditional {
+                "runs because an earlier line changes something"
+            } else {
+                "runs every time"
+            }
+            .to_owned(),
         },
         _ => Change::Opaque,
     };

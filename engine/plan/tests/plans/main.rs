@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod certificates;
+mod combinations;
 mod format_version;
 mod host_settings;
 mod invariants;

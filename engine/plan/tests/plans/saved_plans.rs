@@ -475,7 +475,7 @@ fn refuses_unknown_fields_and_versions() {
     assert_invalid(&|json| json["more"] = json!(1));
     assert_invalid(&|json| json["version"] = json!(2));
     assert!(matches!(
-        read_changed(&|json| json["version"] = json!(3)),
+        read_changed(&|json| json["version"] = json!(4)),
         Err(PlanFileError::Newer(_))
     ));
 }

@@ -12,7 +12,7 @@ use tokio::task::{JoinError, JoinSet};
 
 use super::deliver::{Mode, OrderEnd, OrderResult, deliver, unknown_outcomes};
 use super::{Executor, RunError};
-use crate::state::WorkPhase;
+use crate::state::{Impact, WorkPhase};
 use crate::stop::Stop;
 use crate::undo::undo_actions;
 use crate::world::{JournalUpdate, Order, World};
@@ -49,9 +49,15 @@ impl<W: World> Executor<W> {
                 .map(|(index, action)| state.with_written_keys(index, &action))
                 .collect()
         };
-        actions
-            .iter_mut()
-            .for_each(|action| self.add_inputs(action));
+        for (index, action) in actions.iter_mut().enumerate() {
+            self.add_inputs(action);
+            if let Action::Shell { late, .. } = action {
+                // This attempt won't change again what an earlier one has changed.
+                let has_changed =
+                    |earlier| state.forward.impact_after(state.undone, earlier) != Impact::None;
+                late.follows_change = late.if_changed && (0..index).any(has_changed);
+            }
+        }
         let load_ms = self.plan.load_ms;
         let mut timeout_ms = step.timeout_ms.saturating_add(load_ms);
         for action in &mut actions {

@@ -48,6 +48,10 @@ pub fn parts(actions: &[Action]) -> Vec<OrderPart> {
                 }
             }
             _ if is_upload => parts.push(OrderPart::Uploads(at..at + 1)),
+            // Whether it runs depends on the outcomes of the parts before it.
+            (Action::Shell { late, .. }, _) if late.if_changed => {
+                parts.push(OrderPart::Detached(at..at + 1))
+            }
             (_, Some(OrderPart::Detached(range))) => range.end = at + 1,
             (_, _) => parts.push(OrderPart::Detached(at..at + 1)),
         }

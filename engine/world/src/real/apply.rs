@@ -6,7 +6,7 @@ use std::time::Duration;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::program_values::ProgramReport;
+use runbook_model::program_values::{LateValues, ProgramReport};
 use runbook_run::world::{JournalUpdate, Order, Progress, World};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
@@ -186,7 +186,7 @@ impl OrderExecutor<'_> {
         for (number, part) in program::parts(actions).into_iter().enumerate() {
             let key = self.part_key(number);
             let part_outcomes = match part {
-                OrderPart::Detached(range) => self.run_detached(&key, range).await,
+                OrderPart::Detached(range) => self.run_detached(&key, range, &outcomes).await,
                 OrderPart::Uploads(range) => self.upload(&key, range).await,
                 OrderPart::Reboot(at, wait_s) => self.reboot(&key, at, wait_s).await,
                 OrderPart::Control(at) => self
@@ -255,11 +255,24 @@ impl OrderExecutor<'_> {
         &self,
         key: &PartKey,
         range: Range<usize>,
+        earlier: &[Outcome],
     ) -> Result<Vec<Outcome>, HostError> {
         let nonce = self.nonce()?;
+        // It stands in for a program that is left out, so that the receipt has an outcome for it.
+        let nothing = Action::Shell {
+            script: ":".to_owned(),
+            env: Vec::new(),
+            creates: None,
+            check: None,
+            read_only: true,
+            late: LateValues::default(),
+        };
         let numbered: Vec<(usize, &Action)> = range
             .clone()
-            .map(|at| (at, &self.order.actions[at]))
+            .map(|at| match &self.order.actions[at] {
+                action if action.is_needless_after(earlier) => (at, &nothing),
+                action => (at, action),
+            })
             .collect();
         let limit_ms = self
             .deadline

@@ -23,9 +23,13 @@ const STREAM_LIMIT: u64 = 16 << 20;
 impl OrderExecutor<'_> {
     pub(super) async fn run_here(&self) -> Vec<Outcome> {
         let mut outcomes = vec![Outcome::NotStarted; self.order.actions.len()];
-        for (at, outcome) in outcomes.iter_mut().enumerate() {
+        for (at, action) in self.order.actions.iter().enumerate() {
             let _ = self.progress.send(Progress::Started(at));
-            *outcome = self
+            if action.is_needless_after(&outcomes[..at]) {
+                outcomes[at] = Outcome::Done { changed: false };
+                continue;
+            }
+            outcomes[at] = self
                 .run_action_here(at)
                 .await
                 .unwrap_or_else(|error| Outcome::Failed {
@@ -33,7 +37,7 @@ impl OrderExecutor<'_> {
                     reason: error.to_string(),
                     output: String::new(),
                 });
-            if !matches!(outcome, Outcome::Done { .. }) {
+            if !matches!(outcomes[at], Outcome::Done { .. }) {
                 break;
             }
         }

@@ -5,7 +5,9 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use sha2::Digest as _;
 
 use super::{Call, Filter};
-use crate::jinja::{Outcome, Value, formatting, invalid, regexes, text_methods, unsupported, yaml_text};
+use crate::jinja::{
+    Outcome, Value, formatting, invalid, regexes, text_methods, unsupported, yaml_text,
+};
 use crate::syntax::yaml::{self, Data, YamlNode};
 
 pub fn named(name: &str) -> Option<Filter> {
@@ -53,8 +55,12 @@ pub fn named(name: &str) -> Option<Filter> {
         "to_json" => |v, c| to_json(v, c, false, None).map(Value::from),
         "to_nice_json" => |v, c| to_json(v, c, true, Some(4)).map(Value::from),
         "tojson" => |v, c| {
-            let for_html = |text: String, c: char| text.replace(c, &format!("\\u{:04x}", u32::from(c)));
-            Ok("<>&'".chars().fold(to_json(v, c, true, None)?, for_html).into())
+            let for_html =
+                |text: String, c: char| text.replace(c, &format!("\\u{:04x}", u32::from(c)));
+            Ok("<>&'"
+                .chars()
+                .fold(to_json(v, c, true, None)?, for_html)
+                .into())
         },
         "to_yaml" => |v, c| to_yaml(v, c, 2, true),
         "to_nice_yaml" => |v, c| to_yaml(v, c, 4, false),
@@ -68,8 +74,16 @@ pub fn named(name: &str) -> Option<Filter> {
 }
 
 /// The arguments after `call` are the defaults of the options.
-fn to_json(value: &Value, call: &mut Call<'_>, sorts_keys: bool, indent: Option<usize>) -> Outcome<String> {
-    let sorts_keys = call.arguments.keyword("sort_keys").map_or(Ok(sorts_keys), |flag| flag.is_true())?;
+fn to_json(
+    value: &Value,
+    call: &mut Call<'_>,
+    sorts_keys: bool,
+    indent: Option<usize>,
+) -> Outcome<String> {
+    let sorts_keys = call
+        .arguments
+        .keyword("sort_keys")
+        .map_or(Ok(sorts_keys), |flag| flag.is_true())?;
     let indent = match call.arguments.keyword("indent") {
         None => indent,
         Some(Value::None) => None,
