@@ -23,7 +23,7 @@ pub use copy::{DataCopy, ReplayBase, Source};
 pub use directories::{DirectoryReading, HostDirectory};
 pub use evidence::{ComparedCopies, CopyId, KeyEvidence, KeyState};
 pub use loss::{Gap, Loss, Mark};
-pub use stake::{DataEffect, Kept, Stake};
+pub use stake::{DataEffect, Kept, Stage, Stake};
 pub use users::{Checksums, StoredUsers, UserLoss};
 
 /// The override that accepts a loss which the operator didn't ask for.

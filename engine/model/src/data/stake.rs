@@ -1,6 +1,7 @@
 //! Which copies a plan gives up, and which one stays. This follows from its actions alone.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +12,7 @@ use crate::guard::{MEMBER_TIMEOUT_MS, running_probe};
 use crate::host::{HostName, MemberSpec};
 use crate::plan::Plan;
 use crate::stored::DiskReading;
-use crate::view::Needs;
+use crate::view::{Needs, View};
 
 /// What an action does to a member's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,13 +105,69 @@ pub enum Kept {
     Elected,
 }
 
+/// Some steps of a plan, with their stake. A plan has several stages if it starts members and then
+/// moves data away: the members that it has started by then keep their data for the others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stage {
+    /// The numbers of its steps.
+    pub steps: Range<usize>,
+    pub stake: Stake,
+}
+
+impl Stage {
+    /// Only the stages that have a stake, in order.
+    pub fn all(plan: &Plan) -> Vec<Self> {
+        let mut starts = vec![0];
+        let mut after_start = None;
+        // A restore replaces the data of all stages.
+        let is_restore = restored_on_host(plan).is_some();
+        for step in plan.steps().filter(|_| !is_restore) {
+            let effects = step.work.iter().flat_map(|work| {
+                let changes = work.actions.iter().filter(|planned| planned.may_change());
+                changes.filter_map(|a| a.action.data_effect(plan.members.get(&work.host)))
+            });
+            let effects: Vec<_> = effects.collect();
+            if effects.contains(&DataEffect::Moves) {
+                starts.extend(after_start.take());
+            }
+            if effects.contains(&DataEffect::Starts) {
+                after_start = Some(step.number + 1);
+            }
+        }
+        let ends = starts.iter().skip(1).chain([&usize::MAX]);
+        let stages = starts.iter().zip(ends).filter_map(|(start, end)| {
+            let steps = *start..*end;
+            let stake = Stake::of_steps(plan, &steps)?;
+            Some(Self { steps, stake })
+        });
+        stages.collect()
+    }
+
+    /// What the cluster shows of the stake before the run. The members that an earlier stage starts
+    /// get all that a replica has, so only other copies are at risk in a later stage.
+    pub fn stake_before_run(&self, view: &View) -> Stake {
+        let mut stake = self.stake.clone();
+        if self.steps.start > 0 && stake.kept == Kept::Others {
+            stake.hosts.retain(|host| !view.is_replica(host));
+        }
+        stake
+    }
+}
+
 impl Stake {
-    /// None if the plan neither moves data away nor starts a member that it found stopped.
+    /// The first stake that moves data away, or else that of the members that the plan starts. None
+    /// if it neither moves data away nor starts a member that it found stopped.
     pub fn of(plan: &Plan) -> Option<Self> {
+        let stakes = Stage::all(plan).into_iter().map(|stage| stage.stake);
+        stakes.min_by_key(|stake| stake.kept == Kept::Elected)
+    }
+
+    fn of_steps(plan: &Plan, numbers: &Range<usize>) -> Option<Self> {
         let (mut moved, mut started) = (Vec::new(), Vec::new());
         for (host, spec) in &plan.members {
-            let work = plan.all_steps().flat_map(|step| &step.work);
-            let actions = work
+            let steps = plan.all_steps().filter(|s| numbers.contains(&s.number));
+            let actions = steps
+                .flat_map(|step| &step.work)
                 .filter(|work| work.host == *host)
                 .flat_map(|work| &work.actions);
             let actions: Vec<_> = actions.collect();
@@ -175,12 +232,17 @@ impl Stake {
     }
 }
 
-fn restored(plan: &Plan) -> Option<Kept> {
-    let actions = || plan.actions().map(|planned| &planned.action);
-    let on_host = actions().find_map(|action| match action {
+/// The path of the snapshot on the hosts that the plan restores.
+fn restored_on_host(plan: &Plan) -> Option<&String> {
+    plan.actions().find_map(|planned| match &planned.action {
         Action::RestoreDataDir { snapshot, .. } => Some(snapshot),
         _ => None,
-    })?;
+    })
+}
+
+fn restored(plan: &Plan) -> Option<Kept> {
+    let actions = || plan.actions().map(|planned| &planned.action);
+    let on_host = restored_on_host(plan)?;
     let path = actions().find_map(|action| match action {
         Action::Upload { source, dest, .. } if dest == on_host => Some(source.clone()),
         _ => None,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::Action;
-use runbook_model::data::{DISCARD_DATA, DataCopy, Gap, GivenUp, Kept, Loss, Mark, Stake};
+use runbook_model::data::{DISCARD_DATA, DataCopy, Gap, GivenUp, Kept, Loss, Mark, Stage, Stake};
 use runbook_model::forecast::OpenAccess;
 use runbook_model::guard::{Guard, verdict_on_gaps};
 use runbook_model::host::HostName;
@@ -13,20 +13,19 @@ use runbook_model::view::View;
 use crate::guards::implied_guard;
 
 pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, String>) {
-    let Some(stake) = Stake::of(plan) else {
-        return;
-    };
+    for stage in Stage::all(plan) {
+        add_stake(plan, stage.stake_before_run(view), view, overrides);
+    }
+}
+
+fn add_stake(plan: &mut Plan, stake: Stake, view: &View, overrides: &BTreeMap<String, String>) {
     let gaps = stake.gaps(view);
     let is_open = |gap: &Gap| gap.needs_consent && !has_other_consent(gap, &stake, plan, view);
     let (open, settled): (Vec<_>, Vec<_>) = gaps.iter().cloned().partition(is_open);
     plan.warnings.extend(warnings(&settled, view));
-    plan.losses = losses(
-        plan,
-        &stake,
-        &gaps,
-        view,
-        overrides.contains_key(DISCARD_DATA),
-    );
+    let discards = overrides.contains_key(DISCARD_DATA);
+    let mut losses = losses(plan, &stake, &gaps, view, discards);
+    plan.losses.append(&mut losses);
     if stake.snapshot().is_some() {
         record_consent(plan, &GivenUp::from_stake(&stake, view));
         announce_open_access(plan, &stake, view);

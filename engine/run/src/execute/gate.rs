@@ -3,15 +3,16 @@
 //! It looks before the first stop, and again before the data moves, when nothing can write anymore.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::cluster::MemberProbe;
-use runbook_model::data::{DISCARD_DATA, DataEffect, Gap, Kept, Stake};
+use runbook_model::data::{DISCARD_DATA, DataEffect, Gap, Kept, Stage, Stake};
 use runbook_model::event::Event;
 use runbook_model::guard::{Verdict, verdict_on_gaps};
 use runbook_model::host::HostName;
-use runbook_model::plan::{PlanStep, PlannedGuard};
+use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
 use runbook_model::stored::DiskReading;
 use runbook_model::view::View;
 
@@ -37,6 +38,8 @@ pub(super) enum Look {
 #[derive(Debug, Default)]
 pub(super) struct Gate {
     pub(super) forward: Look,
+    /// The first step of the stage that `forward` is about.
+    stage: usize,
     pub(super) undo: Look,
     /// The members that a look has found running.
     running: BTreeSet<HostName>,
@@ -89,6 +92,10 @@ impl<W: World> Executor<W> {
         step: &PlanStep,
         hosts: &[HostName],
     ) -> Result<Option<RunFailure>, RunError> {
+        // The setups and cleanups around an undo don't lead to what the plan would give up.
+        if self.state.rollback.is_some() {
+            return Ok(None);
+        }
         let work = step.work.iter().filter(|work| hosts.contains(&work.host));
         let effects = work.flat_map(|work| {
             let member = self.plan.members.get(&work.host);
@@ -114,8 +121,13 @@ impl<W: World> Executor<W> {
         step: Option<usize>,
         effects: &[DataEffect],
     ) -> Result<Option<RunFailure>, RunError> {
+        let stage = self.stage_at(step);
+        let first = stage.as_ref().map_or(0, |stage| stage.steps.start);
+        if std::mem::replace(&mut self.gate.stage, first) != first {
+            self.gate.forward = Look::None;
+        }
         if self.gate.forward.is_due(effects)
-            && let Some(stake) = self.open_stake()
+            && let Some(stake) = stage.and_then(|stage| self.open_stake(stage))
             && let Some(failure) = Box::pin(self.look_at(&stake, step, effects)).await?
         {
             return Ok(Some(failure));
@@ -133,23 +145,39 @@ impl<W: World> Executor<W> {
         Ok(None)
     }
 
-    /// The plan's stake, without the data that has been moved, or that may go whatever it has.
-    fn open_stake(&self) -> Option<Stake> {
-        let mut stake = Stake::of(&self.plan)?;
+    /// The stage of this step, or else of the run's next step.
+    fn stage_at(&self, step: Option<usize>) -> Option<Stage> {
+        let mut left = self.plan.items.iter().skip(self.state.cursor);
+        let next = left.find_map(|item| match item {
+            PlanItem::Step(step) => Some(step.number),
+            _ => None,
+        });
+        let number = step.or(next).unwrap_or(usize::MAX - 1);
+        let mut stages = Stage::all(&self.plan).into_iter();
+        stages.find(|stage| stage.steps.contains(&number))
+    }
+
+    /// A stage's stake, without the data that has been moved, or that may go whatever it has.
+    fn open_stake(&self, Stage { steps, mut stake }: Stage) -> Option<Stake> {
         let is_bounded = |host: &HostName| {
             let mut losses = self.plan.losses.iter();
             !losses.any(|loss| loss.host == *host && loss.until.is_none())
         };
         stake
             .hosts
-            .retain(|host| is_bounded(host) && !self.has_moved(host));
+            .retain(|host| is_bounded(host) && !self.has_moved_in(&steps, host));
         let is_over_live = stake.is_chosen() && self.reasons().any(|guard| self.is_waived(guard));
         (!stake.hosts.is_empty() && !is_over_live).then_some(stake)
     }
 
     /// Whether the run has moved the host's data away, or has sent the order to.
     fn has_moved(&self, host: &HostName) -> bool {
-        self.plan.all_steps().any(|step| {
+        self.has_moved_in(&(0..usize::MAX), host)
+    }
+
+    fn has_moved_in(&self, steps: &Range<usize>, host: &HostName) -> bool {
+        let mut all = self.plan.all_steps().filter(|s| steps.contains(&s.number));
+        all.any(|step| {
             let work = step.work.iter().filter(|work| work.host == *host);
             let mut effects = work
                 .flat_map(|work| &work.actions)
@@ -245,7 +273,9 @@ impl<W: World> Executor<W> {
     }
 
     fn lost_reason(&self, stake: &Stake, view: &View) -> Option<RunFailure> {
-        if self.gate.forward != Look::None || stake.kept == Kept::Elected {
+        // The reasons describe the cluster before the run, which an earlier stage has changed.
+        let is_later = self.gate.forward != Look::None || self.gate.stage > 0;
+        if is_later || stake.kept == Kept::Elected {
             return None;
         }
         self.reasons()
