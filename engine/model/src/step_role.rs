@@ -7,6 +7,9 @@ use crate::plan::Plan;
 /// The override that leaves all hooks out.
 pub const WITHOUT_HOOKS: &str = "without-hooks";
 
+/// The override that lets a rollback undo work without repeating the setup steps around it.
+pub const WITHOUT_SETUP: &str = "without-setup";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StepRole {

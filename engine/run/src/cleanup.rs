@@ -2,10 +2,11 @@
 
 use runbook_model::plan::{Plan, PlanItem, PlanStep};
 
+use crate::blocks::Block;
 use crate::state::{RunState, StepState, WorkPhase};
 use crate::trials::{is_repeatable_trial, trials_to_repeat};
 
-/// The cleanups whose work has begun and that haven't run since, the innermost first.
+/// The cleanups whose work has begun and that haven't succeeded since, the innermost first.
 pub fn due_cleanups<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
     let has_begun = |step: &StepState| {
         let mut attempts = step.hosts.values().map(|host| &host.forward);
@@ -18,7 +19,10 @@ pub fn due_cleanups<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
             .unwrap_or(usize::MAX)
             .min(step.number);
         step.skipped.is_none()
-            && !state.is_passed(step.number)
+            && !state
+                .steps
+                .get(&step.number)
+                .is_some_and(StepState::has_succeeded)
             && state
                 .steps
                 .range(from..step.number)
@@ -60,8 +64,15 @@ pub fn steps_that_may_run(plan: &Plan, state: &RunState, is_rollback: bool) -> V
         .filter(|_| !is_rollback)
         .map(number);
     if is_rollback || state.rollback.is_some() {
-        return due_cleanups(plan, state)
-            .into_iter()
+        let blocks = Block::around_rollback(plan, state);
+        let is_repeated = |block: &Block<'_>, step: &PlanStep| {
+            block.is_closed(state) || !state.is_passed(step.number)
+        };
+        let repeated = blocks
+            .iter()
+            .flat_map(|block| block.steps().filter(move |step| is_repeated(block, step)));
+        return repeated
+            .chain(due_cleanups(plan, state))
             .map(number)
             .chain(after_failure)
             .collect();
@@ -80,6 +91,7 @@ pub fn steps_that_may_run(plan: &Plan, state: &RunState, is_rollback: bool) -> V
     });
     set_ups
         .chain(trials_to_repeat(plan, state))
+        .chain(due_cleanups(plan, state))
         .map(number)
         .chain(left.clone())
         .chain(after_failure)

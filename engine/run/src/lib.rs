@@ -16,6 +16,7 @@
 //! 7. [`change_cluster`]: how worlds make a planned change of the cluster, through a [`ClusterApi`].
 
 mod batch;
+mod blocks;
 mod cleanup;
 mod cluster_change;
 mod evidence;

@@ -4,6 +4,7 @@ use runbook_model::event::RunEnd;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlanItem, PlanStep, PlannedGuard};
 
+use crate::blocks::Block;
 use crate::state::RunState;
 use crate::undo::hosts_to_undo;
 
@@ -56,11 +57,16 @@ pub fn next<'p>(plan: &'p Plan, state: &RunState) -> Next<'p> {
     }
 }
 
-/// The last step that has something left to undo.
+/// The last step that has something left to undo. A setup stays while another undo needs its block.
 fn next_undo<'p>(plan: &'p Plan, state: &RunState) -> Option<Next<'p>> {
     let steps: Vec<_> = plan.steps().collect();
     steps.into_iter().rev().find_map(|step| {
         let hosts = hosts_to_undo(plan, step, state);
-        (!hosts.is_empty()).then_some(Next::Undo(step, hosts))
+        let is_needed = || {
+            let mut blocks = Block::around_rollback(plan, state).into_iter();
+            blocks.any(|block| block.has_step(step.number))
+        };
+        let stays = hosts.is_empty() || step.role.taken_back_by.is_some() && is_needed();
+        (!stays).then_some(Next::Undo(step, hosts))
     })
 }

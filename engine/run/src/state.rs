@@ -287,6 +287,14 @@ impl StepState {
         (self.end, self.is_passed, self.is_reopened) = (None, false, false);
     }
 
+    /// Unlike [`Self::is_passed`], this is false after a failure that only warns.
+    pub const fn has_succeeded(&self) -> bool {
+        matches!(
+            self.end,
+            Some(StepEnd::Unchanged | StepEnd::Changed | StepEnd::Skipped)
+        )
+    }
+
     fn reopen(&mut self) {
         (self.end, self.is_passed, self.is_reopened) = (None, false, true);
         for host in self.hosts.values_mut() {

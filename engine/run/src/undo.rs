@@ -18,13 +18,36 @@ pub fn undo_actions(
     host: &HostName,
     state: &RunState,
 ) -> Vec<Action> {
+    let actions = undo_with_steps(plan, step, host, state).into_iter();
+    actions.map(|(action, _)| action).collect()
+}
+
+/// The numbers of the steps whose work the undo takes back or repeats: this one, and later ones
+/// that restarted something with its changes.
+pub(crate) fn steps_behind_undo(
+    plan: &Plan,
+    step: &PlanStep,
+    host: &HostName,
+    state: &RunState,
+) -> BTreeSet<usize> {
+    let actions = undo_with_steps(plan, step, host, state).into_iter();
+    actions.map(|(_, number)| number).collect()
+}
+
+/// [`undo_actions`], each with the number of the step that it comes from.
+fn undo_with_steps(
+    plan: &Plan,
+    step: &PlanStep,
+    host: &HostName,
+    state: &RunState,
+) -> Vec<(Action, usize)> {
     let progress = state.steps.get(&step.number).map(|s| s.host(host));
     let progress = progress.unwrap_or_default();
     let own = effective_actions(step, host, state, progress.undone);
     let mut actions = Vec::new();
     for (action, _, index) in own.iter().rev() {
         let undo = action.undo.iter().filter(|a| !is_restart(a));
-        actions.extend(undo.map(|undo| progress.with_written_keys(*index, undo)));
+        actions.extend(undo.map(|undo| (progress.with_written_keys(*index, undo), step.number)));
     }
     let changes_host = |(action, ..): &(&PlannedAction, Impact, usize)| {
         action.action.is_on_host() && action.undo.iter().any(|a| !is_restart(a))
@@ -32,15 +55,19 @@ pub fn undo_actions(
     if own.iter().any(changes_host) {
         let later = plan.steps().filter(|later| later.number > step.number);
         // Undone or not: they restarted services with this step's changes.
-        let later = later.flat_map(|later| effective_actions(later, host, state, 0));
+        let later = later.flat_map(|later| {
+            let actions = effective_actions(later, host, state, 0).into_iter();
+            actions.map(|(action, ..)| (action, later.number))
+        });
         let after = own
             .iter()
-            .copied()
             .skip_while(|a| !changes_host(a))
-            .chain(later);
+            .map(|(action, ..)| (*action, step.number))
+            .chain(later)
+            .flat_map(|(action, number)| action.undo.iter().map(move |undo| (undo, number)));
         // The first later action for the service shows whether it ran with the change at all.
         let mut seen = BTreeSet::new();
-        for action in after.flat_map(|(action, ..)| &action.undo) {
+        for (action, number) in after {
             let unit = action.service_state().map(|(unit, _)| unit);
             if unit.is_none() && !action.is_reboot() {
                 continue;
@@ -51,7 +78,7 @@ pub fn undo_actions(
                 false => seen.insert(unit),
             };
             if is_first && is_restart(action) {
-                actions.push(action.clone());
+                actions.push((action.clone(), number));
             }
         }
     } else {
@@ -61,7 +88,8 @@ pub fn undo_actions(
             .iter()
             .filter(|(_, impact, _)| *impact == Impact::Possible);
         let restarts = failed.flat_map(|(action, ..)| &action.undo);
-        actions.extend(restarts.filter(|a| is_restart(a)).map(as_start));
+        let starts = restarts.filter(|a| is_restart(a)).map(as_start);
+        actions.extend(starts.map(|start| (start, step.number)));
     }
     actions
 }

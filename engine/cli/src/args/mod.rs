@@ -305,6 +305,8 @@ pub enum RunOverride {
     RestoreOverLive,
     /// Skip the steps of all hooks
     WithoutHooks,
+    /// Roll back without repeating the setup steps around the work, such as a drain
+    WithoutSetup,
 }
 
 /// Arguments of `resume`, `rollback` and `unlock`.

@@ -3,7 +3,7 @@
 use runbook_inventory::inline_pairs;
 use runbook_model::event::{Event, RunEnd};
 use runbook_model::plan::{Plan, PlanStep};
-use runbook_model::step_role::WITHOUT_HOOKS;
+use runbook_model::step_role::{WITHOUT_HOOKS, WITHOUT_SETUP};
 use runbook_plan::supply_secrets;
 use runbook_report::rehearsal::{RehearsalTimes, rehearsal_times};
 use runbook_run::{RunState, steps_that_may_run, with_secret_givers};
@@ -145,8 +145,12 @@ fn add_secrets(run: &mut OpenRun, request: &RunRequest, is_rollback: bool) -> Re
         with_secret_givers(plan, &state, steps_that_may_run(plan, &state, is_rollback)),
         !request.overrides.contains_key(WITHOUT_HOOKS),
     );
-    let may_run =
-        |step: &PlanStep| left.contains(&step.number) && (has_hooks || step.role.hook.is_none());
+    let skips_set_ups = is_rollback && request.overrides.contains_key(WITHOUT_SETUP);
+    let may_run = |step: &PlanStep| {
+        left.contains(&step.number)
+            && (has_hooks || step.role.hook.is_none())
+            && !(skips_set_ups && step.role.taken_back_by.is_some())
+    };
     supply_secrets(plan, may_run, &run.hosts.arguments, &run.hosts.inventory)
         .map_err(|error| Failure::new(exit::BAD_INPUT, error))
 }

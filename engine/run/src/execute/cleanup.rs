@@ -15,12 +15,20 @@ impl<W: World> Executor<W> {
         match end {
             RunEnd::Locked { .. } | RunEnd::LockLost { .. } => return Ok(()),
             RunEnd::Interrupted => {}
-            _ => self.run_due_cleanups().await?,
+            _ => {
+                // The undo may have brought back what a cleanup has missed.
+                if self.state.rollback.is_some() {
+                    self.failed_steps.clear();
+                }
+                self.run_due_cleanups().await?;
+            }
         }
         let plan = self.plan.clone();
         let commands = match (&self.state.rollback, self.state.points_of_no_return) {
             (Some(_), _) => "`runbook rollback`",
-            (None, 0) => "`runbook resume` or `runbook rollback`",
+            (None, 0) if !matches!(end, RunEnd::Done { .. }) => {
+                "`runbook resume` or `runbook rollback`"
+            }
             (None, _) => "`runbook resume`",
         };
         for step in due_cleanups(&plan, &self.state) {
@@ -42,15 +50,20 @@ impl<W: World> Executor<W> {
 
     async fn run_due_cleanups(&mut self) -> Result<(), RunError> {
         let plan = self.plan.clone();
-        for step in due_cleanups(&plan, &self.state) {
-            if !self.failed_steps.contains(&step.number)
-                && !self.stop_requested()?
-                && self.confirm_step(step).await?
-            {
+        self.run_cleanups(&due_cleanups(&plan, &self.state)).await
+    }
+
+    pub(super) async fn run_cleanups(&mut self, steps: &[&PlanStep]) -> Result<(), RunError> {
+        for step in steps {
+            if !self.has_failed(step) && !self.stop_requested()? && self.confirm_step(step).await? {
                 Box::pin(self.run_step(step)).await?;
             }
         }
         Ok(())
+    }
+
+    pub(super) fn has_failed(&self, step: &PlanStep) -> bool {
+        self.failed_steps.contains(&step.number)
     }
 
     pub(super) fn is_left_out(&self, step: &PlanStep) -> bool {

@@ -15,6 +15,7 @@ mod programs;
 mod quorum_watch;
 mod reconcile;
 mod restarts;
+mod rollback;
 mod secret_inputs;
 mod snapshot_origin;
 mod step;
@@ -160,7 +161,9 @@ pub async fn resume<W: World>(
     let state = RunState::fold(records);
     let plan = *state.plan.clone().ok_or(RunError::Empty)?;
     let is_final = |end: &&RunEnd| match end {
-        RunEnd::Done { .. } | RunEnd::RolledBack { .. } => true,
+        RunEnd::Done { .. } | RunEnd::RolledBack { .. } => {
+            crate::cleanup::due_cleanups(&plan, &state).is_empty()
+        }
         // A saved plan that was blocked by a lock never started, and is no longer what was
         // reviewed: whoever held the lock changed things.
         RunEnd::Locked { .. } => state.plan_digest.is_some() && state.locked.is_empty(),
@@ -272,7 +275,8 @@ struct Executor<W> {
     /// None once the run has sent an order or has waited.
     last_view: Option<LastView>,
     gate: Gate,
-    /// The steps that have failed in this process. It doesn't try such a cleanup a second time.
+    /// The steps that have failed in this process. Only after a rollback does it try such a cleanup
+    /// a second time.
     failed_steps: BTreeSet<usize>,
     secret_outputs: secret_inputs::SecretOutputs,
     /// By step: how many voters were healthy when this process began to undo it.
@@ -451,7 +455,7 @@ impl<W: World> Executor<W> {
                     let ahead = self.needs_ahead(self.next_ensures(self.state.cursor));
                     self.wait_for_guard(None, guard, &ahead).await?.into()
                 }
-                Next::Undo(step, hosts) => self.undo_step(step, hosts).await?.into(),
+                Next::Undo(step, hosts) => Box::pin(self.roll_back_step(step, hosts)).await?.into(),
                 Next::End(end) => Flow::End(end),
             };
             match flow {

@@ -147,7 +147,8 @@ impl<W: World> Executor<W> {
         // `rollback` has no option to repeat work, and the control machine keeps no receipts.
         let is_later_rollback = self.started_ms.is_some() && self.state.rollback.is_some();
         self.options.repeat_unknown
-            || step.role.is_cleanup() && (is_later_rollback || work.host.is_here())
+            || step.role.is_beside_work() && is_later_rollback
+            || step.role.is_cleanup() && work.host.is_here()
             || work.host.is_here() && is_idempotent
     }
 }

@@ -114,8 +114,12 @@ impl<W: World> Executor<W> {
             if self.stop_requested()? {
                 return Ok(Some(RunFailure::Interrupted));
             }
-            if let Some(failure) = self.undo_step(step, left).await? {
-                return Ok(Some(failure));
+            let failure = match self.next_undo_batch(step, left).await? {
+                Ok(batch) => self.undo_batch(step, batch).await?,
+                Err(failure) => Some(failure),
+            };
+            if failure.is_some() {
+                return Ok(failure);
             }
         }
         let limit = RESTART_TIMEOUT + Duration::from_millis(self.plan.load_ms);
@@ -165,12 +169,12 @@ impl<W: World> Executor<W> {
         self.fresh_view(&[], needs).await
     }
 
-    /// Undoes a step on hosts, as many at a time as the step itself worked on.
-    pub(super) async fn undo_step(
+    /// The hosts to undo next: as many at a time as the step itself worked on.
+    pub(super) async fn next_undo_batch(
         &mut self,
         step: &PlanStep,
         mut hosts: Vec<HostName>,
-    ) -> Result<Option<RunFailure>, RunError> {
+    ) -> Result<Result<Vec<HostName>, RunFailure>, RunError> {
         let (mut restarts_member, mut restarts_any, mut runs_program) = (false, false, false);
         let mut mentions_stop = false;
         for host in &hosts {
@@ -189,14 +193,14 @@ impl<W: World> Executor<W> {
             && step.quorum_after.can_lose() > 0
             && (runs_program || !step.is_paced_in_case());
         if is_paced && let Some(failure) = Box::pin(self.wait_for_undone(step)).await? {
-            return Ok(Some(stuck(step, failure)));
+            return Ok(Err(stuck(step, failure)));
         }
         let is_guess = !restarts_member
             && (step.is_paced_in_case() || runs_program && !restarts_any && !mentions_stop);
         if is_paced && step.work.len() > 1 || restarts_member {
             match self.next_to_restart(step, hosts, is_guess).await? {
                 Ok(one) => hosts = one,
-                Err(failure) => return Ok(Some(stuck(step, failure))),
+                Err(failure) => return Ok(Err(stuck(step, failure))),
             }
         } else if restarts_any {
             hosts.truncate(1);
@@ -206,6 +210,14 @@ impl<W: World> Executor<W> {
             Strategy::Rolling { batch } => batch.max(1),
             Strategy::RollingQuorumSafe => 1,
         });
+        Ok(Ok(hosts))
+    }
+
+    pub(super) async fn undo_batch(
+        &mut self,
+        step: &PlanStep,
+        hosts: Vec<HostName>,
+    ) -> Result<Option<RunFailure>, RunError> {
         let failure = match Box::pin(self.gate_undo(step, &hosts)).await? {
             None => self.run_batch(step, hosts, true).await?,
             refusal => refusal,

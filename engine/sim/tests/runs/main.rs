@@ -6,7 +6,9 @@
 )]
 
 mod basics;
+mod blocks;
 mod campaign;
+mod commands;
 mod crash;
 mod discovery;
 mod faults;

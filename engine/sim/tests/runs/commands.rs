@@ -1,0 +1,130 @@
+//! Plans and runs runbooks on a simulated cluster, like an operator's commands.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+
+use runbook_dsl::checked::{CheckedRunbook, SourceText};
+use runbook_inventory::{Inventory, Overrides};
+use runbook_model::plan::Plan;
+use runbook_plan::{BackupProblem, FileDigest, Files, PlanError, Request, Wanted, plan, prepare};
+use runbook_run::{observe, refusal};
+use runbook_sim::{ControlFile, SimWorld};
+use serde_json::Value as Json;
+
+use crate::refusals::exec::Playbooks;
+
+pub const STORE: &str = "/backups";
+
+/// A runbook with these lines, and the hooks in these procedures.
+pub fn check_lines(lines: &str, hooks: &str) -> Result<CheckedRunbook, String> {
+    let source = |name: &str, text| SourceText {
+        name: name.to_owned(),
+        text,
+    };
+    let own = format!("runbook own {{\nabout \"A test.\"\nedition 1\n{lines}\n}}\n");
+    let hooks = (!hooks.is_empty()).then(|| source("site", format!("edition 1\n{hooks}")));
+    match runbook_dsl::check_with_hooks(source("own", own), hooks.as_slice(), &Playbooks) {
+        Ok((checked, _)) => Ok(checked),
+        Err(problems) => Err(join(&problems)),
+    }
+}
+
+fn join(problems: &[impl ToString]) -> String {
+    let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
+    texts.join("; ")
+}
+
+/// `runbook exec`, up to the plan.
+pub struct Command<'a> {
+    pub checked: &'a CheckedRunbook,
+    pub inventory: &'a Inventory,
+    pub arguments: BTreeMap<String, Json>,
+    pub overrides: BTreeMap<String, String>,
+    pub run: &'a str,
+}
+
+impl<'a> Command<'a> {
+    pub const fn new(checked: &'a CheckedRunbook, inventory: &'a Inventory) -> Self {
+        Self {
+            checked,
+            inventory,
+            arguments: BTreeMap::new(),
+            overrides: BTreeMap::new(),
+            run: crate::plans::RUN,
+        }
+    }
+
+    /// The plan, or why the run doesn't start.
+    pub async fn plan(&self, world: &SimWorld) -> Result<Plan, String> {
+        let request = Request {
+            checked: self.checked,
+            inventory: self.inventory,
+            connection: &Overrides::default(),
+            arguments: &self.arguments,
+            limit: None,
+            overrides: &self.overrides,
+            run: self.run,
+            tool: "0.0.0",
+            files: &ControlFiles(world.model().control),
+            now: 1_767_225_600,
+        };
+        let bad_input = |errors: Vec<PlanError>| join(&errors);
+        let prepared = prepare(&request).map_err(bad_input)?;
+        let specs = prepared.members().iter();
+        let specs = specs.map(|m| (m.host.clone(), m.clone())).collect();
+        let view = observe(&Arc::new(world.clone()), prepared.needs(), &specs, 50).await;
+        let plan = plan(&prepared, &view).map_err(bad_input)?;
+        if refusal(&plan, &view).is_some() {
+            let refusing = plan.requires.iter().filter(|guard| guard.refuses());
+            let texts = refusing.map(|g| format!("{}: {}", g.text, g.verdict.headline()));
+            return Err(join(&texts.collect::<Vec<_>>()));
+        }
+        world.edit(|model| model.declare_undos(&plan));
+        Ok(plan)
+    }
+}
+
+/// The simulated control host's files.
+struct ControlFiles(BTreeMap<String, ControlFile>);
+
+impl Files for ControlFiles {
+    fn digest(&self, path: &str) -> Result<FileDigest, String> {
+        let file = self.0.get(path).ok_or("No such file")?;
+        Ok(FileDigest {
+            size: file.size,
+            sha256: file.sha256.clone(),
+        })
+    }
+
+    fn exists(&self, path: &str) -> bool {
+        self.0.contains_key(path)
+    }
+
+    fn text(&self, _: &str) -> Option<String> {
+        None
+    }
+
+    fn matching(&self, pattern: &str) -> Vec<String> {
+        let paths = self.0.keys().filter(|path| path.starts_with(pattern));
+        paths.cloned().collect()
+    }
+
+    fn backup(&self, wanted: &Wanted, run: &str) -> Result<String, BackupProblem> {
+        match wanted {
+            Wanted::New => Ok(format!("{STORE}/run={run}")),
+            _ => self.matching(STORE).pop().ok_or_else(|| BackupProblem {
+                why: "there is no backup".to_owned(),
+                help: "take one".to_owned(),
+            }),
+        }
+    }
+
+    fn is_chosen_backup(&self, path: &str) -> bool {
+        path.starts_with(STORE)
+    }
+
+    fn absolute(&self, path: &str) -> String {
+        Path::new("/home/ops").join(path).display().to_string()
+    }
+}
