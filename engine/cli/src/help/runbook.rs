@@ -1,6 +1,6 @@
 //! The help of one runbook: its parameters and overrides.
 
-use runbook_dsl::catalogue::IMPLIED_GUARDS;
+use runbook_dsl::catalogue::{IMPLIED_GUARDS, Type};
 use runbook_dsl::checked::{CheckedFile, CheckedRunbook, GuardUse, Parameter};
 use runbook_operations::context::Environment;
 use runbook_operations::inputs::command_line::quoted;
@@ -57,7 +57,7 @@ fn parameter(parameter: &Parameter, runbook: &CheckedRunbook) -> (String, String
             .get(value.span.start..value.span.end)
     });
     let default = match written {
-        Some(_) if ty.starts_with("secret") => "has a default".to_owned(),
+        Some(_) if *parameter.ty.item() == Type::Secret => "has a default".to_owned(),
         Some(text) => format!("default: {}", text.trim()),
         None if ty.ends_with('?') => "optional".to_owned(),
         None => "required".to_owned(),

@@ -104,7 +104,7 @@ fn without_secrets(given: &str, is_secret: impl Fn(&str) -> bool, context: &Cont
 /// Whether the plan masks this parameter.
 pub fn is_secret(name: &str, plan: &Plan) -> bool {
     let mut all = plan.parameters.iter();
-    all.any(|p| p.name == name.trim() && p.value == MASK)
+    all.any(|p| p.name == name.trim() && p.value.starts_with(MASK))
 }
 
 /// Flags that make another command work on the same cluster.
