@@ -65,6 +65,14 @@ fn bad_input_names_its_line_and_its_fix() {
         ("auth enabled", "etcd-user root"),
         ("auth enabled undo { auth disabled }", "remove it"),
         ("delete-keys \"/a\" backup \"b.db\"", "save-snapshot"),
+        ("put-key \"/a\"", "needs one value"),
+        ("put-key \"/a\" from \"none.json\"", "none.json"),
+        ("put-key \"/{host.name}\" value 1", "from a loop"),
+        ("put-key \"/registry/pods/a\" value 1", "kubectl apply"),
+        (
+            "for n in [1, 2] { put-key \"/a\" value n }",
+            "only write a key once",
+        ),
         ("serve-tls", "install-certificates"),
         ("directory \"/srv/{number(host.name)}\"", "whole number"),
     ] {
@@ -207,6 +215,206 @@ fn deleted_keys_are_counted_and_come_back_in_a_rollback() {
         .runbook(&["rollback", "last", "--yes"])
         .assert_stderr(5, &[]);
     assert_eq!(keys(), before);
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_key_is_put_once_resumed_and_rolled_back() {
+    let cluster = LocalCluster::new(1, 1);
+    let sandbox = &cluster.sandbox;
+    cluster.etcdctl(&["put", "/old", "hush-0"]);
+    cluster.etcdctl(&["put", "/older", "stays"]);
+    sandbox.write("value.json", b"{\"a\": 1}");
+    let keys = || {
+        cluster
+            .etcdctl(&["get", "/", "--prefix"])
+            .replace('\n', " ")
+    };
+    let before = keys();
+    let secrets = ["-e", r#"{"passwords": {"ann": "hush-1"}}"#];
+    let lines = format!(
+        r#"param passwords: map(secret)
+        {FAIL}
+        step "Put" on members {{
+          put-key "/old" from "value.json"
+          put-key "/older" value "never" if absent
+          for user in passwords {{ put-key "/users/{{user}}" value lookup(passwords, user) }}
+        }}
+        step "Tell" on here when changed("Put") {{ shell "echo >> told" leaves etcd }}"#
+    );
+    let first = exec(&cluster, &lines, &secrets);
+    assert_says(&first, 2, "absent -> secret value");
+    assert!(!first.stdout.contains("hush"));
+    sandbox.write("go", b"");
+    cluster.succeeds(&[&["resume", "last"][..], &secrets].concat());
+    assert_eq!(keys(), r#"/old {"a": 1} /older stays /users/ann hush-1 "#);
+    for (path, content) in sandbox.tree() {
+        assert!(
+            path.contains("/e1/data/") || !String::from_utf8_lossy(&content).contains("hush"),
+            "{path}"
+        );
+    }
+    sandbox
+        .runbook(&["rollback", "last", "--yes"])
+        .assert_stderr(5, &[]);
+    assert_eq!(keys(), before);
+
+    exec(&cluster, &lines, &secrets).assert_stderr(0, &[]);
+    assert_says(
+        &exec(&cluster, &lines, &secrets),
+        0,
+        "no changes were needed",
+    );
+    assert_eq!(fs::read(sandbox.path().join("told")).unwrap(), b"\n\n");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn only_a_backup_undoes_a_put_after_a_compaction() {
+    let cluster = LocalCluster::new(1, 1);
+    let roll_back_after_compaction = |lines: &str| {
+        exec(&cluster, lines, &[]).assert_stderr(0, &[]);
+        let put: serde_json::Value =
+            serde_json::from_str(&cluster.etcdctl(&["put", "/other", "1", "-w", "json"])).unwrap();
+        cluster.etcdctl(&["compact", &put["header"]["revision"].to_string()]);
+        cluster.sandbox.runbook(&["rollback", "last", "--yes"])
+    };
+    cluster.etcdctl(&["put", "/a", "old"]);
+    let with_backup = r#"param to: backup = new
+        step "Save" on members { save-snapshot to to }
+        ensure snapshot-verified(to)
+        step "Put" on members { put-key "/a" value "new" backup to }"#;
+    roll_back_after_compaction(with_backup).assert_stderr(5, &[]);
+    assert_eq!(cluster.etcdctl(&["get", "/a"]), "/a\nold\n");
+    let output =
+        roll_back_after_compaction(r#"step "Put" on members { put-key "/a" value "new" }"#);
+    assert_says(&output, 9, "the history was compacted");
+    assert_eq!(cluster.etcdctl(&["get", "/a"]), "/a\nnew\n");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn keys_with_a_lease_are_only_deleted_on_request_and_stay_deleted() {
+    let cluster = LocalCluster::new(1, 1);
+    let granted = cluster.etcdctl(&["lease", "grant", "3600"]);
+    cluster.etcdctl(&[
+        "put",
+        "/pg/leader",
+        "a",
+        "--lease",
+        granted.split(' ').nth(1).unwrap(),
+    ]);
+    cluster.etcdctl(&["put", "/pg/config", "b"]);
+    let keys = || cluster.etcdctl(&["get", "/", "--prefix"]);
+    let delete = |leases: &str| {
+        let lines = format!(
+            r#"param to: backup = new
+            step "Save" on members {{ save-snapshot to to }}
+            ensure snapshot-verified(to)
+            step "Delete" on members {{ delete-keys "/pg/" backup to {leases} }}"#
+        );
+        exec(&cluster, &lines, &[])
+    };
+    let roll_back = || {
+        cluster
+            .sandbox
+            .runbook(&["rollback", "last", "--yes"])
+            .assert_stderr(5, &[])
+    };
+    assert_says(&delete(""), 0, "leases delete` also deletes");
+    assert_eq!(keys(), "/pg/leader\na\n");
+    roll_back();
+    assert_says(
+        &delete("leases delete"),
+        0,
+        "no undo puts a key with a lease back",
+    );
+    assert_eq!(keys(), "");
+    roll_back();
+    assert_eq!(keys(), "/pg/config\nb\n");
+}
+
+#[test]
+fn a_program_with_if_changed_runs_once_after_a_change_even_if_that_was_in_another_attempt() {
+    for hosts in ["first(web)", "here"] {
+        let fixture = Fixture::with_lines(
+            "if-changed",
+            &format!(
+                r#"step "Set up" on {hosts} {{
+                  shell "touch {{dir}}/made" check "test -e {{dir}}/made" leaves etcd
+                  shell "test -e {{dir}}/go" changes nothing
+                  shell "echo >> {{dir}}/told" leaves etcd if changed
+                }}
+                ensure reachable(web)"#
+            ),
+        );
+        fixture.own("exec", &[]).assert_stderr(2, &[]);
+        assert!(fixture.has_file("made") && !fixture.has_file("told"));
+        fixture.sandbox.write("go", b"");
+        fixture
+            .sandbox
+            .runbook(&["resume", "last"])
+            .assert_stderr(0, &[]);
+        fixture.own("exec", &[]).assert_stderr(0, &[]);
+        assert_eq!(fixture.text_of("told"), "\n");
+        fs::remove_file(fixture.sandbox.path().join("made")).unwrap();
+        fixture.own("exec", &[]).assert_stderr(0, &[]);
+        assert_eq!(fixture.text_of("told"), "\n\n");
+    }
+}
+
+#[test]
+fn a_saved_plan_notices_a_changed_script() {
+    let fixture = Fixture::with_lines(
+        "script",
+        r#"step "Drain" on here { shell "sh drain >> {dir}/log" leaves etcd }
+        ensure reachable(web)"#,
+    );
+    let sandbox = &fixture.sandbox;
+    sandbox.write("drain", b"echo reviewed");
+    sandbox.write("log", b"");
+    fixture.own("plan", &["-o", "a.plan"]).assert_stderr(0, &[]);
+    sandbox.write("drain", b"echo other");
+    sandbox
+        .runbook(&["exec", "a.plan", "--yes"])
+        .assert_stderr(8, &["script drain"]);
+    sandbox.write("drain", b"echo reviewed");
+    sandbox.write("log", b"earlier\n");
+    sandbox
+        .runbook(&["exec", "a.plan", "--yes"])
+        .assert_stderr(0, &[]);
+    assert_eq!(fixture.text_of("log"), "earlier\nreviewed\n");
+}
+
+#[test]
+fn file_changes_only_the_mode_and_a_rollback_brings_it_back() {
+    let fixture = Fixture::with_lines(
+        "access",
+        r#"step "Close" on first(web) {
+          file "{dir}/key" mode 0000
+          file "{dir}/templates" mode 0700
+        }"#,
+    );
+    fixture.sandbox.write("key", b"text");
+    let paths = ["key", "templates"].map(|name| fixture.sandbox.path().join(name));
+    for (path, mode) in paths.iter().zip([0o664, 0o2755]) {
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+    }
+    let modes = || {
+        paths
+            .each_ref()
+            .map(|path| path.metadata().unwrap().permissions().mode() & 0o7777)
+    };
+    assert_says(&fixture.own("exec", &[]), 0, "mode 0664 -> 0000");
+    assert_eq!(modes(), [0, 0o700]);
+    fixture
+        .sandbox
+        .runbook(&["rollback", "last", "--yes"])
+        .assert_stderr(5, &[]);
+    assert_eq!(
+        (modes(), fixture.text_of("key")),
+        ([0o664, 0o2755], "text".to_owned())
+    );
 }
 
 #[runbook_test::needs(server)]

@@ -243,7 +243,7 @@ pub static HABITS: &[Habit] = &[
         words: &["file"],
         advice: "each state has a verb of its own",
         place: Place::Step,
-        example: "directory \"/srv/app\" mode 0750 owner etcd\nlink \"/srv/current\" to \"/srv/app\"\nfile \"/srv/old.conf\" absent",
+        example: "directory \"/srv/app\" mode 0750 owner etcd\nlink \"/srv/current\" to \"/srv/app\"\nfile \"/srv/app.key\" mode 0600\nfile \"/srv/old.conf\" absent",
     },
     Habit {
         words: &["lineinfile", "blockinfile", "replace"],

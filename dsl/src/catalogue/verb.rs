@@ -64,8 +64,10 @@ pub enum Verb {
     SaveSnapshot,
     /// `restore-keys PREFIX from PATH changed WHAT extra WHAT backup PATH`
     RestoreKeys,
-    /// `delete-keys PREFIX backup PATH`
+    /// `delete-keys PREFIX backup PATH leases WHAT`
     DeleteKeys,
+    /// `put-key KEY value TEXT | from PATH | using TEMPLATE`
+    PutKey,
     /// `etcd-role NAME read PREFIX`
     EtcdRole,
     /// `etcd-user NAME password SECRET role ROLE`

@@ -94,7 +94,10 @@ impl<'a> Visitor<'a> for MembershipCheck<'a> {
             if has(VerbEffect::DropsHistory) {
                 self.check_compact(call);
             }
-            if has(VerbEffect::WritesKeys) {
+            // Without `backup`, a single key is undone from the history.
+            if has(VerbEffect::WritesKeys)
+                && (call.verb != Verb::PutKey || call.arguments.contains_key("backup"))
+            {
                 self.check_keys(call);
             }
             if has(VerbEffect::ClearsAlarm) && is_word(call, "alarm", "nospace") {

@@ -81,6 +81,7 @@ impl Checker<'_> {
                 verb,
                 Verb::Move
                     | Verb::DeleteKeys
+                    | Verb::PutKey
                     | Verb::EtcdRole
                     | Verb::EtcdUser
                     | Verb::Auth
@@ -179,7 +180,37 @@ impl Checker<'_> {
             seen.push("text");
         }
         self.report_missing_arguments(entry, call, &seen);
+        self.check_alternatives(entry, call, &seen);
         arguments
+    }
+
+    /// Checks the arguments that are optional, but depend on each other.
+    fn check_alternatives(&mut self, entry: &VerbEntry, call: &ast::Call, seen: &[&str]) {
+        let count = |names: &[&str]| names.iter().filter(|name| seen.contains(name)).count();
+        let (given, needs, help) = match entry.verb {
+            Verb::PutKey => (
+                count(&["value", "source", "template"]),
+                "one value",
+                "write one of `value \"TEXT\"`, `from \"FILE\"` and `using \"TEMPLATE\"`",
+            ),
+            Verb::File => (
+                count(&["state"]) + count(&["mode", "owner", "group"]).min(1),
+                "either `absent`, or a mode or an owner",
+                "write `file PATH absent`, or `file PATH mode 0600 owner NAME`",
+            ),
+            _ => return,
+        };
+        let (code, label) = match given {
+            0 => (Code::MissingArgument, "has none"),
+            1 => return,
+            _ => (Code::ExtraArgument, "has more than one"),
+        };
+        let message = format!("`{}` needs {needs}", entry.name);
+        self.report(
+            Diagnostic::new(code, message, span_without_undo(call))
+                .label(label)
+                .help(help),
+        );
     }
 
     /// The argument that has this word as its label.
@@ -328,6 +359,20 @@ impl Checker<'_> {
                     environment_file: true,
                 };
                 return self.check_template("etcd.conf.j2", template_use);
+            }
+            Verb::PutKey => {
+                if let Some(template) = arguments.get("template") {
+                    let template_use = TemplateUse {
+                        span: template.span,
+                        private: true,
+                        dest: None,
+                        environment_file: false,
+                    };
+                    return self.check_template(
+                        &crate::parse::plain(template).unwrap_or_default(),
+                        template_use,
+                    );
+                }
             }
             Verb::Service => self.check_reload(arguments),
             Verb::Shell => self.check_shell(arguments, variables, span),

@@ -37,6 +37,8 @@ pub struct Effects {
 pub struct HostEffects {
     files: BTreeMap<String, FileEffect>,
     directories: BTreeMap<String, Access>,
+    /// Files and directories that only got another mode or owner.
+    accesses: BTreeMap<String, Access>,
     /// Whether each unit starts at boot.
     at_boot: BTreeMap<String, bool>,
     sysctls: BTreeMap<String, String>,
@@ -78,6 +80,7 @@ impl Effects {
             // These are the run's temporary files and backups.
             host.files.retain(|path, _| !path.contains(&plan.run));
             host.directories.retain(|path, _| !path.contains(&plan.run));
+            host.accesses.retain(|path, _| !path.contains(&plan.run));
         }
         effects
     }
@@ -153,7 +156,10 @@ impl HostEffects {
                 }
             }
             // Its successor has the owner and mode that etcd needs. The settings show where it is.
-            Resource::DataDir { path, .. } => drop(self.directories.remove(path)),
+            Resource::DataDir { path, .. } => {
+                self.directories.remove(path);
+                self.accesses.remove(path);
+            }
             // The run itself may have changed any of its earlier work with this program.
             Resource::Unknown => *self = Self::default(),
             // These don't outlast the run, or aren't on the host.
@@ -171,6 +177,9 @@ impl HostEffects {
             Some(FileEffect::Lines(lines)) => lines.clone(),
             _ => Lines::default(),
         };
+        if !matches!(state, FileState::Line { .. }) {
+            self.accesses.remove(path);
+        }
         let effect = match state {
             FileState::Directory(access) => {
                 self.directories.insert(path.to_owned(), access.clone());
@@ -190,6 +199,12 @@ impl HostEffects {
                 FileEffect::Lines(lines.edited(line, pattern, diff))
             }
             FileState::Uploaded { sha256, .. } => FileEffect::Present(sha256.map(str::to_owned)),
+            FileState::NewAccess(access) => {
+                self.directories.remove(path);
+                self.accesses
+                    .extend(access.map(|access| (path.to_owned(), access.clone())));
+                return;
+            }
             FileState::Absent => FileEffect::Removed,
             // The operator may remove a copy, and only an undo puts a file back.
             FileState::SafetyCopy | FileState::AsBefore => return,
@@ -219,6 +234,7 @@ impl HostEffects {
                 let stays = |path: &str| !volatile.iter().any(|dir| path.starts_with(dir));
                 self.files.retain(|path, _| stays(path));
                 self.directories.retain(|path, _| stays(path));
+                self.accesses.retain(|path, _| stays(path));
                 self.sysctls.clear();
             }
             // The member's health shows whether its user is still there.
@@ -261,6 +277,7 @@ impl HostEffects {
         });
         ProbeRequest {
             files: files.collect(),
+            unread_files: self.accesses.keys().cloned().collect(),
             dirs: self.directories.keys().cloned().collect(),
             services: services.collect(),
             sysctls: self.sysctls.keys().cloned().collect(),
@@ -295,29 +312,38 @@ impl HostEffects {
             }
         });
         let others = sysctls.chain(packages).chain(self.other_starts(facts));
-        files
-            .chain(self.other_directories(facts))
-            .chain(others)
-            .next()
+        files.chain(self.other_accesses(facts)).chain(others).next()
     }
 
-    fn other_directories(&self, facts: &HostFacts) -> impl Iterator<Item = String> {
-        self.directories.iter().filter_map(|(path, access)| {
+    fn other_accesses(&self, facts: &HostFacts) -> impl Iterator<Item = String> {
+        let directories = self.directories.iter().filter_map(|(path, access)| {
             let found = facts.dirs.get(path)?;
-            let has_owner = access.owner.as_ref().is_none_or(|owner| {
+            Some((path, access, found.exists, found.mode, &found.owner))
+        });
+        let others = self.accesses.iter().filter_map(|(path, access)| {
+            let found = facts.files.get(path)?;
+            Some((
+                path,
+                access,
+                found.kind != FileKind::Absent,
+                found.mode,
+                &found.owner,
+            ))
+        });
+        directories
+            .chain(others)
+            .filter_map(|(path, access, exists, mode, owner)| {
                 // The host reports a name where the runbook may have a number.
-                *owner == found.owner || owner.parse::<u32>().is_ok()
-            });
-            if !found.exists {
-                return Some(format!("{path} is gone"));
-            }
-            (found.mode != access.mode || !has_owner).then(|| {
-                format!(
-                    "{path} has mode {:04o} and owner {}",
-                    found.mode, found.owner
-                )
+                let has_owner = access
+                    .owner
+                    .as_ref()
+                    .is_none_or(|wanted| wanted == owner || wanted.parse::<u32>().is_ok());
+                if !exists {
+                    return Some(format!("{path} is gone"));
+                }
+                (mode != access.mode || !has_owner)
+                    .then(|| format!("{path} has mode {mode:04o} and owner {owner}"))
             })
-        })
     }
 
     fn other_starts(&self, facts: &HostFacts) -> impl Iterator<Item = String> {

@@ -42,6 +42,25 @@ pub struct Access {
     pub group: Option<String>,
 }
 
+/// A change of some of the parts of an [`Access`]. The others stay as they are.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct AccessChange {
+    pub mode: Option<u32>,
+    pub owner: Option<String>,
+    pub group: Option<String>,
+}
+
+impl AccessChange {
+    pub fn applied_to(&self, before: &Access) -> Access {
+        Access {
+            mode: self.mode.unwrap_or(before.mode),
+            owner: self.owner.clone().or_else(|| before.owner.clone()),
+            group: self.group.clone().or_else(|| before.group.clone()),
+        }
+    }
+}
+
 /// What a written file is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -164,6 +183,14 @@ pub enum Action {
     RemoveFile {
         /// Absolute path.
         path: String,
+    },
+    /// Changes the mode, owner or group of a file or a directory that exists.
+    SetAccess {
+        /// Absolute path.
+        path: String,
+        change: AccessChange,
+        /// What the path has afterwards. None if it doesn't exist before the run.
+        result: Option<Access>,
     },
     /// A setting of the running kernel has this value.
     Sysctl { name: String, value: String },

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use runbook_etcd::{Format, NextStart, SettingsFile};
 
-use crate::action::{Access, Action, FileContent, ServiceState};
+use crate::action::{Access, AccessChange, Action, FileContent, ServiceState};
 use crate::facts::{
     DataDirFacts, DataDirOrigin, DirFacts, FileFacts, FileKind, HostFacts, ServiceFacts,
     StaticPodFacts,
@@ -49,6 +49,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
             };
             write_file(host, dest, access, file);
         }
+        Action::SetAccess { path, change, .. } => set_access(host, path, change),
         Action::CopyFile { path, copy } => copy_file(host, path, copy),
         Action::Line {
             path,
@@ -110,6 +111,27 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
 
 fn owner(host: &HostFacts, access: &Access) -> String {
     access.owner.clone().unwrap_or_else(|| host.user.clone())
+}
+
+fn set_access(host: &mut HostFacts, path: &str, change: &AccessChange) {
+    let file = host
+        .files
+        .get_mut(path)
+        .filter(|file| file.kind != FileKind::Absent);
+    let file = file.map(|file| (&mut file.mode, &mut file.owner, &mut file.group));
+    let dir = host.dirs.get_mut(path).filter(|dir| dir.exists);
+    let dir = dir.map(|dir| (&mut dir.mode, &mut dir.owner, &mut dir.group));
+    for (mode, owner, group) in file.into_iter().chain(dir) {
+        *mode = change.mode.unwrap_or(*mode);
+        for (name, new) in [(owner, &change.owner), (group, &change.group)] {
+            if let Some(new) = new {
+                name.clone_from(new);
+            }
+        }
+    }
+    if let (Some(data), Some(owner)) = (host.data_dirs.get_mut(path), &change.owner) {
+        data.owner.clone_from(owner);
+    }
 }
 
 fn create_directory(host: &mut HostFacts, path: &str, access: &Access) {

@@ -76,6 +76,9 @@ pub struct HostFacts {
     pub ports: BTreeMap<u16, Option<Listener>>,
     /// By name: whether the user exists.
     pub users: BTreeMap<String, bool>,
+    /// Those of the requested groups that exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
     /// By path: PEM text of certificates (no entry for absent files).
     pub certificates: BTreeMap<String, String>,
     /// By path of a certificate file: when it expires, seconds since the epoch; if it has several

@@ -155,7 +155,14 @@ const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
     uses_moved_files,
     crate::program_values::has_conditional_program,
     uses_secret_item,
+    has_action_of_4,
+    |plan| plan.all_steps().any(|step| step.role.reacts_to.is_some()),
 ];
+
+fn has_action_of_4(plan: &Plan) -> bool {
+    plan.actions()
+        .any(|planned| planned.action.footprint().plan_format == 4)
+}
 
 fn uses_secret_item(plan: &Plan) -> bool {
     plan.actions().any(|planned| match &planned.action {

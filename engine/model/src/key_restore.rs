@@ -1,11 +1,12 @@
-//! Putting single keys back into a running cluster: what is observed for it, and what is planned.
-//! Neither has any value in it.
+//! Writing single keys in a running cluster: what is observed for it, and what is planned. Neither has
+//! any value from a cluster or a snapshot in it.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::action::FileContent;
 use crate::cluster::DEFAULT_QUOTA;
 use crate::host::HostName;
 use crate::keys::KeyName;
@@ -23,6 +24,8 @@ const MAX_REQUEST: u64 = 3 << 19;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyQuery {
     pub prefix: KeyName,
+    /// Only the key that is the prefix itself is wanted.
+    pub is_exact: bool,
     /// A path on the control host; none for the history of the running cluster.
     pub snapshot: Option<String>,
     /// None for the snapshot's last one.
@@ -90,17 +93,18 @@ pub enum KeysProblem {
     NoAnswer(String),
 }
 
-/// Writes keys of a snapshot to the running cluster.
+/// Writes keys of a snapshot to the running cluster, deletes keys, or puts a single one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyRestore {
-    /// The snapshot with the values to write, on the control host.
+    /// The snapshot with the values to write, on the control host. Empty for `put-key`.
     pub source: String,
     /// Its SHA-256; none if the run saves it.
     pub sha256: Option<String>,
-    /// The revision of the snapshot that has the values; 0 for `delete-keys`, which needs none.
+    /// The revision of the snapshot that has the values; 0 for `delete-keys` and `put-key`.
     pub revision: i64,
-    /// A snapshot that the run saves first. The undo takes its values from there.
+    /// A snapshot that the run saves first. The undo takes its values from there. If it's empty, the
+    /// undo of `put-key` reads the cluster's history.
     pub backup: String,
     /// Hexadecimal: any other cluster is left alone.
     pub cluster_id: Option<String>,
@@ -108,9 +112,31 @@ pub struct KeyRestore {
     pub through: Vec<HostName>,
     /// In ascending order.
     pub keys: Vec<PlannedKey>,
+    /// The value of the only key, for `put-key`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub put: Option<KeyPut>,
     /// Not part of the plan: the executor fills it in from the journal.
     #[serde(skip)]
     pub written: WrittenKeys,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct KeyPut {
+    /// A text, or a template with secrets.
+    pub value: FileContent,
+    /// A client may create the key first. Otherwise that is a failure.
+    pub if_absent: bool,
+}
+
+impl KeyPut {
+    /// None for a secret in a stored plan.
+    pub fn text(&self) -> Option<&str> {
+        match &self.value {
+            FileContent::Secret(secret) => secret.text.as_ref().map(|text| text.expose()),
+            plain => plain.text(),
+        }
+    }
 }
 
 /// For each planned key, the revision at which the run wrote it, or 0 if it didn't. That is unknown
@@ -200,12 +226,34 @@ pub fn check_room(view: &View, size: u64) -> Result<(), NoRoom> {
 
 impl KeyRestore {
     pub const fn only_deletes(&self) -> bool {
-        self.revision == 0
+        !self.has_source() && self.put.is_none()
     }
 
-    /// Whether an undo needs old values. For new keys, it doesn't.
+    /// Whether the values come from a snapshot.
+    pub const fn has_source(&self) -> bool {
+        self.revision != 0
+    }
+
+    /// Whether the run reads old values from the backup. New keys have none.
     pub fn needs_backup(&self) -> bool {
-        self.keys.iter().any(|key| key.write != KeyWrite::Create)
+        let uses_history = self.put.is_some() && self.backup.is_empty();
+        !uses_history && self.keys.iter().any(|key| key.write != KeyWrite::Create)
+    }
+
+    /// Whether an undo has anything to take back.
+    pub fn can_be_undone(&self) -> bool {
+        self.keys
+            .iter()
+            .any(|key| key.write != KeyWrite::DeleteLeased)
+    }
+
+    /// Whether plans of version 3 can't express it.
+    pub fn needs_plan_4(&self) -> bool {
+        self.put.is_some()
+            || self
+                .keys
+                .iter()
+                .any(|key| key.write == KeyWrite::DeleteLeased)
     }
 }
 
@@ -222,9 +270,17 @@ pub struct PlannedKey {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub enum KeyWrite {
     Create,
     Overwrite,
     Delete,
+    /// Deletes a key with a lease. No undo puts it back: another client may hold the lock by then.
+    DeleteLeased,
+}
+
+impl KeyWrite {
+    pub const fn is_deletion(self) -> bool {
+        matches!(self, Self::Delete | Self::DeleteLeased)
+    }
 }

@@ -29,6 +29,7 @@ macro_rules! service_fields {
             | Action::WriteFile { .. }
             | Action::Line { .. }
             | Action::RemoveFile { .. }
+            | Action::SetAccess { .. }
             | Action::Sysctl { .. }
             | Action::Package { .. }
             | Action::Reboot { .. }

@@ -26,6 +26,10 @@ pub struct StepRole {
     /// The run goes on if the step fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_fail: bool,
+    /// For a step with `when changed`: the first step whose change it reacts to. A rollback undoes
+    /// that step first, and then repeats this one's restarts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reacts_to: Option<usize>,
 }
 
 impl StepRole {
@@ -55,6 +59,9 @@ impl StepRole {
             )
         });
         let may_fail = self.may_fail.then(|| "only warns if it fails".to_owned());
-        [hook, cleanup, may_fail].into_iter().flatten()
+        let reaction = self
+            .reacts_to
+            .map(|number| format!("undone after step {}", plan.shown_number(number)));
+        [hook, cleanup, may_fail, reaction].into_iter().flatten()
     }
 }

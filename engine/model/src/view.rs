@@ -11,7 +11,7 @@ use crate::data::{ComparedCopies, DirectoryReading, HostDirectory};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
-use crate::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
+use crate::key_restore::{ComparedKeys, KeyQuery, KeyRestore, KeysProblem};
 use crate::leases::{LeaseEvidence, LeaseRemoval, Leases};
 use crate::peer_tls::RefusedCertificate;
 use crate::program::Program;
@@ -158,6 +158,9 @@ pub struct View {
     /// Keys in snapshots and in the cluster, or why they couldn't be read.
     #[serde(skip)]
     pub keys: BTreeMap<KeyQuery, Result<Arc<ComparedKeys>, KeysProblem>>,
+    /// The keys that earlier steps write, which [`View::keys`] doesn't show. Only in predictions.
+    #[serde(skip)]
+    pub key_writes: Vec<Arc<KeyRestore>>,
     /// The users and roles if they were needed, or why they couldn't be read.
     #[serde(skip)]
     pub auth: Option<Result<AuthFacts, String>>,

@@ -61,8 +61,8 @@ pub(crate) fn refusal(
 /// Changes of the membership aren't among these: a StatefulSet decides which members exist.
 fn works_through_api(call: &Call) -> bool {
     use Verb::{
-        Auth, Compact, Defragment, DeleteKeys, Disarm, EtcdRole, EtcdUser, MoveLeader, RestoreKeys,
-        SaveSnapshot,
+        Auth, Compact, Defragment, DeleteKeys, Disarm, EtcdRole, EtcdUser, MoveLeader, PutKey,
+        RestoreKeys, SaveSnapshot,
     };
     match call.verb {
         SaveSnapshot => !call.arguments.contains_key("from"),
@@ -75,6 +75,7 @@ fn works_through_api(call: &Call) -> bool {
                 | EtcdRole
                 | EtcdUser
                 | MoveLeader
+                | PutKey
                 | RestoreKeys
         ),
     }
@@ -82,7 +83,7 @@ fn works_through_api(call: &Call) -> bool {
 
 const fn asks_only_api(guard: GuardName) -> bool {
     use GuardName::{
-        AllServing, AllUnlisted, AnyServing, BelowQuota, CertsValid, ClusterHealthy,
+        AllServing, AllUnlisted, AnyServing, BelowQuota, CertsValid, Changed, ClusterHealthy,
         InventoryMatches, MembershipSettled, NoAlarm, NoCorruption, QuorumSafe, Reachable,
         RevisionAtLeast, SameHash, SameVersion, VersionRuns, Writable,
     };
@@ -93,6 +94,7 @@ const fn asks_only_api(guard: GuardName) -> bool {
             | AnyServing
             | BelowQuota
             | CertsValid
+            | Changed
             | ClusterHealthy
             | InventoryMatches
             | MembershipSettled

@@ -566,11 +566,14 @@ fn read_calls<T>(
         .filter(|call| wanted.contains(&call.verb))
         .filter_map(|call| {
             let member = prepared.members.first()?;
+            // A key's value may depend on the host, and isn't needed here.
+            let mut call = call.clone();
+            call.arguments.remove("value");
             read(&verbs::VerbCall {
                 run: prepared.run_context(),
                 host: &member.host,
                 member: Some(member),
-                arguments: &eval_arguments(&scope, call).ok()?,
+                arguments: &eval_arguments(&scope, &call).ok()?,
                 locals: &BTreeMap::new(),
             })
         });
@@ -587,6 +590,10 @@ fn add_content_needs(prepared: &PreparedRequest<'_>, all: &mut Needs) {
         }
         all.keys.insert(query);
     }
+    all.keys
+        .extend(read_calls(prepared, &[Verb::PutKey], |call| {
+            verbs::put_key::query(call).ok()
+        }));
     if [Verb::EtcdRole, Verb::EtcdUser, Verb::Auth]
         .into_iter()
         .any(|verb| walk::uses(&prepared.runbook, verb))

@@ -196,7 +196,7 @@ pub fn keep_earlier_choices(view: &mut View, saved: &SavedPlan) {
     view.earlier_source = snapshot_source;
 }
 
-/// The host through which a plan changes users, or takes a partial snapshot.
+/// The host through which a plan changes users, puts keys, or takes a partial snapshot.
 fn only_host(saved: &SavedPlan) -> Option<HostName> {
     let is_once = |action: &Action| {
         matches!(
@@ -207,7 +207,7 @@ fn only_host(saved: &SavedPlan) -> Option<HostName> {
             } | Action::Download {
                 source: DownloadSource::SnapshotWithout(_),
                 ..
-            }
+            } | Action::RestoreKeys { .. }
         )
     };
     let mut work = saved.plan.steps().flat_map(|step| &step.work);

@@ -7,6 +7,7 @@ use runbook_inventory::Inventory;
 use runbook_model::action::{Action, FileContent};
 use runbook_model::change::ClusterChange;
 use runbook_model::host::HostName;
+use runbook_model::key_restore::KeyPut;
 use runbook_model::plan::{Plan, PlanItem, PlanStep};
 use runbook_model::secret::{MASK, SecretFile, SecretText, SecretUse};
 use serde_json::Value as Json;
@@ -71,6 +72,22 @@ pub fn supply_secrets(
                 } = &mut planned.action
                 {
                     file.text = Some(source.render(path, file, &work.host)?);
+                } else if let Action::RestoreKeys { restore, .. } = &mut planned.action
+                    && let Some(KeyPut {
+                        value: FileContent::Secret(file),
+                        ..
+                    }) = &mut restore.put
+                {
+                    file.text = Some(source.render("the key's value", file, &work.host)?);
+                    // After a lost answer, the undo knows the run's write only by its value.
+                    for undo in &mut planned.undo {
+                        if let Action::RestoreKeys {
+                            restore: undone, ..
+                        } = undo
+                        {
+                            undone.put.clone_from(&restore.put);
+                        }
+                    }
                 } else if let Action::Shell { late, .. } = &mut planned.action {
                     for variable in &mut late.secrets {
                         variable.text =

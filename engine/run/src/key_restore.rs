@@ -4,6 +4,8 @@
 //! transaction that fails if any of them has changed since the read. The undo knows the run's
 //! writes by their revisions. After a lost answer or a kill, it knows them by value and version.
 
+mod put;
+
 use std::future::Future;
 use std::time::Duration;
 
@@ -36,6 +38,14 @@ pub trait KeyApi: Sync {
         host: &HostName,
         keys: &[&KeyName],
     ) -> impl Future<Output = Result<(u64, Vec<Option<StoredKey>>), FailedCall>> + Send;
+
+    /// A key as it was at an earlier revision.
+    fn read_at(
+        &self,
+        host: &HostName,
+        key: &KeyName,
+        revision: i64,
+    ) -> impl Future<Output = Result<Option<StoredKey>, FailedCall>> + Send;
 
     /// Makes all writes, and returns the revision of each. Makes none if any key isn't as expected.
     fn write(
@@ -115,11 +125,14 @@ pub async fn restore_keys(api: &impl KeyApi, job: &KeyJob<'_>) -> KeyReport {
         },
         Err(why) => Outcome::Failed {
             status: None,
-            reason: format!(
-                "after {} of {} keys: {why}",
-                writer.done,
-                job.restore.keys.len()
-            ),
+            reason: match job.restore.put {
+                Some(_) => why,
+                None => format!(
+                    "after {} of {} keys: {why}",
+                    writer.done,
+                    job.restore.keys.len()
+                ),
+            },
             output: String::new(),
         },
     };
@@ -248,7 +261,11 @@ impl<'a, A: KeyApi> KeyWriter<'a, A> {
         let (mut writes, mut left_alone, mut count, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
         let mut indices = Vec::new();
         for (index, (planned, now)) in (self.done..).zip(batch.zip(&found)) {
-            match self.decide(index, now.as_ref())? {
+            let decision = match &restore.put {
+                Some(put) => self.decide_put(host, put, planned, now.as_ref()).await?,
+                None => self.decide(index, now.as_ref())?,
+            };
+            match decision {
                 Decision::Write(value) => {
                     // The key is in the comparison, too.
                     bytes += 2 * planned.key.0.len() + value.as_ref().map_or(0, Vec::len);
@@ -336,8 +353,11 @@ impl KeyJob<'_> {
     /// The value that the run writes. None for a deletion, and in an undo without the source.
     fn wanted(&self, planned: &PlannedKey) -> Result<Option<Vec<u8>>, String> {
         let missing = || format!("the snapshot doesn't have `{}`", planned.key);
+        if let Some(put) = &self.restore.put {
+            return Ok(put.text().map(Vec::from));
+        }
         match self.source {
-            _ if planned.write == KeyWrite::Delete => Ok(None),
+            _ if planned.write.is_deletion() => Ok(None),
             Some(source) => Ok(Some(source.get(&planned.key)?.ok_or_else(missing)?.value)),
             None if self.undo => Ok(None),
             None => Err(missing()),
@@ -398,7 +418,8 @@ impl KeyState<'_> {
         let old = self.before.as_ref().map(|before| &before.value);
         // A key that changed before the backup was never written.
         let is_saved = mod_revision(self.before.as_ref()) == self.planned.found;
-        if !is_saved || self.written == Some(0) || self.value() == old {
+        let had_lease = self.planned.write == KeyWrite::DeleteLeased;
+        if had_lease || !is_saved || self.written == Some(0) || self.value() == old {
             return Decision::Nothing;
         }
         match self.is_ours() {
@@ -410,7 +431,7 @@ impl KeyState<'_> {
     /// Whether the key's last write is the run's: it's the only write since the plan, and has the
     /// planned value and the recorded revision, as far as these are known.
     fn is_ours(&self) -> bool {
-        let is_deletion = self.planned.write == KeyWrite::Delete;
+        let is_deletion = self.planned.write.is_deletion();
         let Some(now) = self.now else {
             return is_deletion;
         };

@@ -81,6 +81,13 @@ fn undo_with_steps(
                 actions.push((action.clone(), number));
             }
         }
+    } else if step.role.reacts_to.is_some() && state.rollback.is_some() {
+        // What they have loaded is undone by now.
+        let restarts = own
+            .iter()
+            .flat_map(|(action, ..)| &action.undo)
+            .filter(|a| is_restart(a));
+        actions.extend(restarts.map(|restart| (restart.clone(), step.number)));
     } else {
         // No changed configuration to load, but a service that didn't come up again is started,
         // and a host that didn't is rebooted.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use runbook_model::action::{Access, Action, FileContent, Outcome, ServiceState};
+use runbook_model::action::{Access, AccessChange, Action, FileContent, Outcome, ServiceState};
 use runbook_model::facts::Tool;
 use runbook_model::host::HostName;
 use runbook_model::line::with_line;
@@ -130,10 +130,7 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
     let host = model.hosts.get_mut(name).ok_or("no such host")?;
     match action {
         Action::User { name, .. } => Ok(host.users.insert(name.clone())),
-        Action::Directory { path, access } => {
-            let owner = access.owner.clone().unwrap_or_else(|| "root".to_owned());
-            Ok(host.dirs.insert(path.clone(), owner.clone()) != Some(owner))
-        }
+        Action::Directory { path, access } => Ok(make_dir(host, path, access)),
         Action::WriteFile {
             path,
             content,
@@ -152,6 +149,7 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             (line.as_deref(), pattern.as_deref()),
             access,
         )),
+        Action::SetAccess { path, change, .. } => set_access(host, path, change),
         Action::RemoveFile { path } => {
             back_up(host, order, path);
             Ok(host.files.remove(path).is_some())
@@ -210,6 +208,11 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
     }
 }
 
+fn make_dir(host: &mut SimHost, path: &str, access: &Access) -> bool {
+    let owner = access.owner.clone().unwrap_or_else(|| "root".to_owned());
+    host.dirs.insert(path.to_owned(), owner.clone()) != Some(owner)
+}
+
 fn write_file(
     host: &mut SimHost,
     order: &Order,
@@ -229,6 +232,28 @@ fn write_file(
     let owner = access.owner.clone().unwrap_or_else(|| "root".to_owned());
     let file = written_file(content, access.mode, &owner);
     Ok(host.files.insert(path.to_owned(), file.clone()) != Some(file))
+}
+
+/// Simulated files have no group of their own, and directories no mode.
+fn set_access(host: &mut SimHost, path: &str, change: &AccessChange) -> ActionResult {
+    let (owner, mode) = match (
+        host.files.get_mut(path),
+        host.data.get_mut(path),
+        host.dirs.get_mut(path),
+    ) {
+        (Some(file), ..) => (&mut file.owner, Some(&mut file.mode)),
+        (_, Some(data), _) => (&mut data.owner, None),
+        (_, _, Some(owner)) => (owner, None),
+        _ => return Err(format!("{path}: no such file")),
+    };
+    let has_new_mode = mode
+        .zip(change.mode)
+        .is_some_and(|(mode, new)| std::mem::replace(mode, new) != new);
+    let has_new_owner = change
+        .owner
+        .as_ref()
+        .is_some_and(|new| std::mem::replace(owner, new.clone()) != *new);
+    Ok(has_new_mode || has_new_owner)
 }
 
 fn copy_file(host: &mut SimHost, path: &str, copy: &str) -> ActionResult {

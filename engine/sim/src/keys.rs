@@ -71,17 +71,18 @@ impl Model {
         }
         Ok(ComparedKeys {
             revision,
-            saved: keys_under(saved, &query.prefix, revision),
-            live: keys_under(live, &query.prefix, live.revision),
+            saved: keys_of(saved, query, revision),
+            live: keys_of(live, query, live.revision),
         })
     }
 }
 
-fn keys_under(store: &Store, prefix: &KeyName, revision: i64) -> BTreeMap<KeyName, KeyFacts> {
+fn keys_of(store: &Store, query: &KeyQuery, revision: i64) -> BTreeMap<KeyName, KeyFacts> {
     let keys = store
         .known_keys()
         .into_iter()
-        .filter(|key| key.as_bytes().starts_with(&prefix.0));
+        .filter(|key| key.as_bytes().starts_with(&query.prefix.0))
+        .filter(|key| !query.is_exact || key.len() == query.prefix.0.len());
     keys.filter_map(|key| {
         Some((
             KeyName(key.into()),
@@ -116,7 +117,11 @@ impl SimulatedKeys<'_> {
             true => read(&restore.backup),
             false => Ok(Store::empty()),
         };
-        let (source, backup) = match (read(&restore.source), backup) {
+        let source = match restore.put {
+            Some(_) => Ok(Store::empty()),
+            None => read(&restore.source),
+        };
+        let (source, backup) = match (source, backup) {
             (Ok(source), Ok(backup)) => {
                 (StoreAt(source, restore.revision), StoreAt(backup, i64::MAX))
             }
@@ -153,6 +158,23 @@ impl KeyApi for SimulatedKeys<'_> {
                 .iter()
                 .map(|key| data.store.stored_at(&text(&key.0), i64::MAX));
             Ok((data.cluster_id, found.collect()))
+        })
+    }
+
+    async fn read_at(
+        &self,
+        host: &HostName,
+        key: &KeyName,
+        revision: i64,
+    ) -> Result<Option<StoredKey>, FailedCall> {
+        self.world.with(|model| {
+            let store = &model.current_data(host).map_err(failed_call)?.store;
+            if revision < store.compacted {
+                return Err(FailedCall::Refused(
+                    "mvcc: required revision has been compacted".to_owned(),
+                ));
+            }
+            Ok(store.stored_at(&text(&key.0), revision))
         })
     }
 

@@ -15,6 +15,33 @@ use crate::model::{DataDir, File, Model, RunningEtcd, Service, SimHost};
 /// The kubelet's directory.
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
 
+fn add_files(host: &SimHost, request: &ProbeRequest, facts: &mut HostFacts) {
+    for query in &request.files {
+        facts
+            .files
+            .insert(query.path.clone(), host.file_facts(&query.path));
+    }
+    for path in &request.unread_files {
+        let dir = host.dir_facts(path);
+        let found = if dir.exists {
+            FileFacts {
+                kind: FileKind::Dir,
+                mode: dir.mode,
+                owner: dir.owner,
+                group: dir.group,
+                ..FileFacts::default()
+            }
+        } else {
+            FileFacts {
+                sha256: None,
+                content: None,
+                ..host.file_facts(path)
+            }
+        };
+        facts.files.entry(path.clone()).or_insert(found);
+    }
+}
+
 impl Model {
     pub(crate) fn facts(&self, name: &HostName, request: &ProbeRequest) -> Option<HostFacts> {
         let host = self.hosts.get(name)?;
@@ -38,11 +65,13 @@ impl Model {
             tools: host.tools.clone(),
             ..HostFacts::default()
         };
-        for query in &request.files {
-            facts
-                .files
-                .insert(query.path.clone(), host.file_facts(&query.path));
-        }
+        add_files(host, request, &mut facts);
+        // Each simulated user has a group of the same name.
+        let groups = request
+            .groups
+            .iter()
+            .filter(|group| *group == "root" || host.users.contains(*group));
+        facts.groups = groups.cloned().collect();
         for path in &request.dirs {
             facts.dirs.insert(path.clone(), host.dir_facts(path));
         }

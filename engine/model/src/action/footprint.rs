@@ -81,6 +81,12 @@ impl Action {
                 (Host, 1, true, file(path, FileState::Line { line, pattern }))
             }
             Action::RemoveFile { path } => (Host, 1, true, file(path, FileState::Absent)),
+            Action::SetAccess { path, result, .. } => (
+                Host,
+                4,
+                true,
+                file(path, FileState::NewAccess(result.as_ref())),
+            ),
             Action::CopyFile { copy, .. } => (Host, 1, true, file(copy, FileState::SafetyCopy)),
             Action::PutBack { path } => (Host, 1, false, file(path, FileState::AsBefore)),
             Action::Upload {
@@ -197,7 +203,10 @@ impl Action {
             Action::Shell {
                 read_only, late, ..
             } => {
-                let format = newest([(3, !late.is_empty()), (4, late.gives_secret)]);
+                let format = newest([
+                    (3, !late.is_empty()),
+                    (4, late.gives_secret || late.if_changed),
+                ]);
                 let resources = (!read_only).then_some(Resource::Unknown);
                 (Host, format, !read_only, resources.into_iter().collect())
             }
@@ -252,7 +261,11 @@ impl Action {
                 (EtcdApi, format, needs_undo, vec![resource])
             }
             Action::RestoreKeys { restore, undo } => {
-                let format = if restore.only_deletes() { 3 } else { 2 };
+                let format = newest([
+                    (2, true),
+                    (3, restore.only_deletes()),
+                    (4, restore.needs_plan_4()),
+                ]);
                 let needs_undo = !undo && !restore.keys.is_empty();
                 let resource = Resource::Keys {
                     restore,

@@ -72,6 +72,8 @@ pub enum FileState<'a> {
         sha256: Option<&'a str>,
         access: &'a Access,
     },
+    /// The same file or directory, with this owner and mode if the plan knows them.
+    NewAccess(Option<&'a Access>),
     Absent,
     /// A copy of a file that the run replaces.
     SafetyCopy,
@@ -155,6 +157,7 @@ impl<'a> FileState<'a> {
             Self::Directory(access)
             | Self::Written { access, .. }
             | Self::Uploaded { access, .. } => Some(access),
+            Self::NewAccess(access) => access,
         }
     }
 }

@@ -55,6 +55,7 @@ impl Action {
             | Action::WriteFile { .. }
             | Action::Line { .. }
             | Action::RemoveFile { .. }
+| Action::SetAccess { .. }
             | Action::Sysctl { .. }
             | Action::Download { .. }
             | Action::Package { .. }

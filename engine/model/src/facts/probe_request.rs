@@ -10,6 +10,9 @@ pub struct ProbeRequest {
     /// Paths to report kind, mode, owner and size of; content up to `content_limit` for regular
     /// files.
     pub files: Vec<FileQuery>,
+    /// Paths that are reported like `files`, but not read: they may be large, and may keep changing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unread_files: Vec<String>,
     /// Directories to look into: existence, owner, entries, bytes used.
     pub dirs: Vec<String>,
     /// Paths to report free disk space for (of the nearest existing parent).
@@ -34,6 +37,9 @@ pub struct ProbeRequest {
     pub etcdutl_version: bool,
     /// Users to check for.
     pub users: Vec<String>,
+    /// Groups to check for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
     /// Certificate files to report as PEM (public material only).
     pub certificates: Vec<String>,
     /// Members' data dirs: fills [`super::HostFacts::data_dirs`].
@@ -120,6 +126,8 @@ impl ProbeRequest {
             }
         }
         add(&mut self.files, &other.files);
+        add(&mut self.unread_files, &other.unread_files);
+        add(&mut self.groups, &other.groups);
         add(&mut self.dirs, &other.dirs);
         add(&mut self.disks, &other.disks);
         add(&mut self.ports, &other.ports);

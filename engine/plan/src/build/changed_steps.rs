@@ -1,9 +1,10 @@
-//! Decides `when changed("TITLE")` from the steps that are planned so far.
+//! `when changed("TITLE")`: whether a step runs, and when it's undone.
 
 use runbook_dsl::catalogue::GuardName;
 use runbook_dsl::checked::{GuardUse, Step};
+use runbook_model::action::{Action, Resource, ServiceState, SystemChange};
 use runbook_model::guard::Verdict;
-use runbook_model::plan::{Change, PlanItem, PlanStep, PlannedGuard};
+use runbook_model::plan::{Change, PlanItem, PlanStep, PlannedAction, PlannedGuard};
 
 use super::PlanBuilder;
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, closest_match, quoted, to_place};
@@ -17,45 +18,10 @@ impl PlanBuilder<'_> {
         used: &GuardUse,
         planned: PlannedGuard,
     ) -> PlanResult<PlannedGuard> {
-        let (GuardName::Changed, Some(written)) = (used.name, used.arguments.get("step")) else {
+        if used.name != GuardName::Changed {
             return Ok(planned);
-        };
-        let title = self.eval_text(written)?;
-        let earlier: Vec<&PlanStep> = (self.items.iter())
-            .filter_map(|item| match item {
-                PlanItem::Step(step) => Some(step.as_ref()),
-                _ => None,
-            })
-            .collect();
-        // A loop repeats titles. Those that this step has seen in an earlier round don't count.
-        let from_last = earlier
-            .iter()
-            .rev()
-            .skip_while(|other| other.title != title);
-        let since_own_turn = from_last.take_while(|other| other.place != to_place(step.span));
-        let named: Vec<_> = since_own_turn
-            .filter(|other| other.title == title)
-            .collect();
-        // A loop without values, or a runbook with nothing to do, leaves its steps out.
-        let above = walk::all_steps(self.prepared.request.checked).into_iter();
-        let is_left_out = above
-            .take_while(|other| other.span != step.span)
-            .any(|other| other.title == *written);
-        if named.is_empty() && !is_left_out {
-            let why = format!("no earlier step has the title {}", quoted(&title));
-            let help = match closest_match(&title, earlier.iter().map(|other| other.title.as_str()))
-            {
-                Some(near) => format!("did you mean {}?", quoted(&near)),
-                None => "write the title of a step above this one, as the plan shows it".to_owned(),
-            };
-            return Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(written.span));
         }
-        let mut actions = named
-            .iter()
-            .flat_map(|other| &other.work)
-            .flat_map(|work| &work.actions);
-        let changes =
-            actions.any(|action| !matches!(action.change, Change::None { .. } | Change::Reads));
+        let changes = !self.changed_steps(step, used)?.is_empty();
         let observed = format!(
             "that step {}",
             if changes {
@@ -74,4 +40,108 @@ impl PlanBuilder<'_> {
         };
         Ok(PlannedGuard { verdict, ..planned })
     }
+
+    /// The step that a rollback has to undo before this one, so that the readers of a change see the
+    /// old state again.
+    pub(super) fn cause_of(&self, step: &Step, planned: &PlanStep) -> PlanResult<Option<usize>> {
+        let mut causes = Vec::new();
+        for used in step
+            .when
+            .iter()
+            .filter(|used| used.name == GuardName::Changed && !used.negated)
+        {
+            causes.extend(self.changed_steps(step, used)?);
+        }
+        causes.retain(|cause| actions(cause).any(|action| !action.undo.is_empty()));
+        let first = causes.iter().map(|cause| cause.number).min();
+        // Two changes of the same file have to be undone in reverse order.
+        let paths = |step: &PlanStep| -> Vec<_> {
+            let of_host = step.work.iter().flat_map(|work| {
+                let undo = work.actions.iter().flat_map(|action| &action.undo);
+                undo.filter_map(restored_item)
+                    .map(|item| (work.host.clone(), item.to_owned()))
+            });
+            of_host.collect()
+        };
+        let own = paths(planned);
+        let mut between = self
+            .earlier_steps()
+            .filter(|other| first.is_some_and(|first| other.number >= first));
+        let collides = between.any(|other| paths(other).iter().any(|path| own.contains(path)));
+        let has_undo = actions(planned).any(|action| !action.undo.is_empty());
+        Ok(first.filter(|_| has_undo && !collides && !self.is_beside_work))
+    }
+
+    fn earlier_steps(&self) -> impl DoubleEndedIterator<Item = &PlanStep> {
+        self.items.iter().filter_map(|item| match item {
+            PlanItem::Step(step) => Some(step.as_ref()),
+            _ => None,
+        })
+    }
+
+    /// Those of the steps that a guard names that may change something.
+    fn changed_steps(&self, step: &Step, used: &GuardUse) -> PlanResult<Vec<&PlanStep>> {
+        let Some(written) = used.arguments.get("step") else {
+            return Ok(Vec::new());
+        };
+        let title = self.eval_text(written)?;
+        // A loop repeats titles. Those that this step has seen in an earlier round don't count.
+        let from_last = self
+            .earlier_steps()
+            .rev()
+            .skip_while(|other| other.title != title);
+        let since_own_turn = from_last.take_while(|other| other.place != to_place(step.span));
+        let mut named: Vec<_> = since_own_turn
+            .filter(|other| other.title == title)
+            .collect();
+        // A loop without values, or a runbook with nothing to do, leaves its steps out.
+        let above = walk::all_steps(self.prepared.request.checked).into_iter();
+        let is_left_out = above
+            .take_while(|other| other.span != step.span)
+            .any(|other| other.title == *written);
+        if named.is_empty() && !is_left_out {
+            let why = format!("no earlier step has the title {}", quoted(&title));
+            let help = match closest_match(
+                &title,
+                self.earlier_steps().map(|other| other.title.as_str()),
+            ) {
+                Some(near) => format!("did you mean {}?", quoted(&near)),
+                None => "write the title of a step above this one, as the plan shows it".to_owned(),
+            };
+            return Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(written.span));
+        }
+        named.retain(|other| {
+            actions(other)
+                .any(|action| !matches!(action.change, Change::None { .. } | Change::Reads))
+        });
+        Ok(named)
+    }
+}
+
+fn actions(step: &PlanStep) -> impl Iterator<Item = &PlannedAction> {
+    step.work.iter().flat_map(|work| &work.actions)
+}
+
+/// The file, setting, package or service whose earlier state an undo brings back. A restart has none.
+fn restored_item(undo: &Action) -> Option<&str> {
+    undo.resources().find_map(|resource| match resource {
+        Resource::Service {
+            state: ServiceState::Restarted | ServiceState::Reloaded,
+            at_boot: None,
+            ..
+        } => None,
+        Resource::File { path: name, .. }
+        | Resource::DataDir { path: name, .. }
+        | Resource::Service { name, .. }
+        | Resource::System(
+            SystemChange::Sysctl { name, .. } | SystemChange::Package { name, .. },
+        ) => Some(name),
+        Resource::System(_)
+        | Resource::Scratch { .. }
+        | Resource::LocalFile { .. }
+        | Resource::Cluster(_)
+        | Resource::Auth(_)
+        | Resource::Keys { .. }
+        | Resource::Unknown => None,
+    })
 }

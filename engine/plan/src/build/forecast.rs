@@ -48,7 +48,7 @@ fn restored_backup(plan: &Plan, view: &View, now_s: i64) -> Option<RestoredBacku
         Action::Upload { source, .. } if Some(source) == restored.as_ref() => {
             planned.action.lease_removal()
         }
-        Action::RestoreKeys { restore, .. } if restored.is_none() => {
+        Action::RestoreKeys { restore, .. } if restored.is_none() && restore.put.is_none() => {
             Some((&restore.source, LeaseRemoval::default()))
         }
         _ => None,

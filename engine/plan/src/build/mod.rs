@@ -357,7 +357,8 @@ impl<'a> PlanBuilder<'a> {
         for item in items {
             match item {
                 Item::Step(step) => {
-                    let planned = self.plan_step(step)?;
+                    let mut planned = self.plan_step(step)?;
+                    planned.role.reacts_to = self.cause_of(step, &planned)?;
                     self.items.push(PlanItem::Step(Box::new(planned)));
                 }
                 Item::Outage { reason, items, .. } => {

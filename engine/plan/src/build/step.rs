@@ -454,6 +454,7 @@ impl<'a> PlanBuilder<'a> {
             step_hosts: turn.step_hosts,
             changed: turn.changed,
             surely_changed: turn.surely_changed,
+            follows_program: self.has_own_program,
             restarts: restarts_after(step, call),
             timeout_ms: self.timeout_ms(step),
             script: script.as_ref(),

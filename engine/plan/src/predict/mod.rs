@@ -75,6 +75,9 @@ impl Prediction {
                     self.change_service(host, action, unit, state);
                 }
             }
+            Action::RestoreKeys { restore, .. } => {
+                self.view.key_writes.push(restore.clone().into())
+            }
             Action::MoveDataDir { to, .. } => self.move_data(host, action, to),
             Action::Reboot { .. } => self.reboot(host, action),
             Action::Upload { dest, sha256, .. } => {
@@ -111,6 +114,7 @@ impl Prediction {
             | Action::WriteFile { .. }
             | Action::Line { .. }
             | Action::RemoveFile { .. }
+            | Action::SetAccess { .. }
             | Action::Sysctl { .. }
             | Action::Package { .. }
             | Action::CopyFile { .. }
@@ -125,7 +129,6 @@ impl Prediction {
             | Action::ReinstateDataDir { .. }
             | Action::RehearseMember { .. }
             | Action::ReinstateCertificates { .. }
-            | Action::RestoreKeys { .. }
             | Action::Shell { .. } => self.apply_to_host(host, action),
         }
     }

@@ -38,6 +38,7 @@ impl Fate {
             Self::Write(KeyWrite::Create) => ('+', "to create"),
             Self::Write(KeyWrite::Overwrite) => ('~', "to overwrite"),
             Self::Write(KeyWrite::Delete) => ('-', "to delete"),
+            Self::Write(KeyWrite::DeleteLeased) => ('-', "with a lease, to delete for good"),
             Self::Changed => ('=', "changed since, left alone"),
             Self::Extra => ('=', "new since, left alone"),
             Self::Leased => ('=', "with a lease, left alone"),
@@ -62,6 +63,7 @@ pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
     if !call.arguments.contains_key("from") {
         return Ok(KeyQuery {
             prefix,
+            is_exact: false,
             snapshot: None,
             revision: None,
         });
@@ -76,6 +78,7 @@ pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
     }
     Ok(KeyQuery {
         prefix,
+        is_exact: false,
         snapshot: (snapshot != LIVE).then(|| snapshot.to_owned()),
         revision,
     })
@@ -84,6 +87,7 @@ pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
 struct Choices {
     overwrites: bool,
     deletes: bool,
+    deletes_leased: bool,
 }
 
 impl Choices {
@@ -99,6 +103,7 @@ impl Choices {
         Ok(Self {
             overwrites: is_chosen("changed", "overwrite")?,
             deletes: is_chosen("extra", "delete")?,
+            deletes_leased: is_chosen("leases", "delete")?,
         })
     }
 
@@ -106,6 +111,9 @@ impl Choices {
     fn fate(&self, saved: Option<&KeyFacts>, live: Option<&KeyFacts>) -> Fate {
         match (saved, live) {
             (Some(saved), Some(live)) if saved.sha256 == live.sha256 => Fate::Same,
+            (None, Some(live)) if live.has_lease && self.deletes_leased => {
+                Fate::Write(KeyWrite::DeleteLeased)
+            }
             _ if saved.iter().chain(&live).any(|key| key.has_lease) => Fate::Leased,
             (_, None) => Fate::Write(KeyWrite::Create),
             (Some(_), _) if self.overwrites => Fate::Write(KeyWrite::Overwrite),
@@ -134,6 +142,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let (query, backup) = (query(call)?, call.required_text("backup")?);
     context.check_single_host("write the same keys")?;
+    check_no_earlier_put(context, &query)?;
     let keys = match context.observed.keys.get(&query) {
         Some(Ok(keys)) => keys,
         Some(Err(problem)) => return without_keys(context, &query, problem),
@@ -167,6 +176,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
         cluster_id: cluster::cluster_id(context),
         through: cluster::members_to_call(context, &[]),
         keys: planned_keys(&fates, keys),
+        put: None,
         written: WrittenKeys::default(),
     };
     let size = written_bytes(&restore, &keys.saved);
@@ -188,6 +198,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
 pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
     let (query, backup) = (query(&context.call)?, context.call.required_text("backup")?);
     context.check_single_host("delete the same keys")?;
+    check_no_earlier_put(context, &query)?;
     if context.is_new_cluster() {
         return refuse(
             "an earlier step replaces the cluster's data, so its keys can't be listed",
@@ -214,8 +225,8 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
         )));
     }
     let fates = Choices {
-        overwrites: false,
         deletes: true,
+        ..Choices::read(&context.call)?
     }
     .fates(&keys);
     let restore = KeyRestore {
@@ -226,11 +237,15 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
         cluster_id: cluster::cluster_id(context),
         through: cluster::members_to_call(context, &[]),
         keys: planned_keys(&fates, &keys),
+        put: None,
         written: WrittenKeys::default(),
     };
     check_backup(context, &restore)?;
     let mut notes = notes(&fates, restore.keys.len() <= ATOMIC_KEYS);
     notes.extend(undo_note(context, &restore, &keys));
+    if fates.contains_key(&Fate::Leased) {
+        notes.push("`delete-keys ... leases delete` also deletes the keys with a lease".to_owned());
+    }
     let summary = format!("delete the keys under `{}`", query.prefix);
     Ok(Work {
         notes,
@@ -238,7 +253,29 @@ pub(super) fn delete(context: &VerbContext<'_>) -> PlanResult<Work> {
     })
 }
 
-fn draft(summary: String, restore: &KeyRestore, change: Change) -> ActionDraft {
+/// The keys were read before the run, so they don't show what it puts.
+fn check_no_earlier_put(context: &VerbContext<'_>, query: &KeyQuery) -> PlanResult<()> {
+    let puts = context
+        .view
+        .key_writes
+        .iter()
+        .filter(|write| write.put.is_some());
+    match puts
+        .flat_map(|put| &put.keys)
+        .find(|planned| planned.key.0.starts_with(&query.prefix.0))
+    {
+        Some(planned) => refuse(
+            format!(
+                "an earlier line puts `{}`, and a run can only write a key once",
+                planned.key
+            ),
+            "choose a prefix that doesn't include it, or do this in another run",
+        ),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn draft(summary: String, restore: &KeyRestore, change: Change) -> ActionDraft {
     let action = |undo| Action::RestoreKeys {
         restore: Box::new(restore.clone()),
         undo,
@@ -246,17 +283,21 @@ fn draft(summary: String, restore: &KeyRestore, change: Change) -> ActionDraft {
     ActionDraft {
         summary,
         change,
-        undo: Vec::from_iter((!restore.keys.is_empty()).then(|| action(true))),
+        undo: Vec::from_iter(restore.can_be_undone().then(|| action(true))),
         action: action(false),
     }
 }
 
-fn without_keys(
+pub(super) fn without_keys(
     context: &VerbContext<'_>,
     query: &KeyQuery,
     problem: &KeysProblem,
 ) -> PlanResult<Work> {
     match problem {
+        KeysProblem::Kubernetes(key) if query.is_exact => refuse(
+            format!("`{key}` belongs to Kubernetes, and must not be written behind the API server"),
+            "use `kubectl apply`",
+        ),
         KeysProblem::Kubernetes(key) if query.is_listing() => refuse(
             format!(
                 "`{key}` holds an object of Kubernetes, which must not be deleted behind the API server"
@@ -306,7 +347,7 @@ fn written_bytes(restore: &KeyRestore, values: &BTreeMap<KeyName, KeyFacts>) -> 
     restore.keys.iter().map(size).sum()
 }
 
-fn check_backup(context: &VerbContext<'_>, restore: &KeyRestore) -> PlanResult<()> {
+pub(super) fn check_backup(context: &VerbContext<'_>, restore: &KeyRestore) -> PlanResult<()> {
     let backup = &restore.backup;
     let is_read = restore.needs_backup() || restore.source == *backup;
     if is_read
@@ -362,6 +403,9 @@ fn change(fates: &BTreeMap<Fate, Vec<&KeyName>>) -> Change {
     let lines = differing.flat_map(|(fate, keys)| {
         keys.iter().map(move |key| match fate.describe() {
             ('=', why) => format!("= {key}  ({why})\n"),
+            _ if *fate == Fate::Write(KeyWrite::DeleteLeased) => {
+                format!("- {key}  (with a lease)\n")
+            }
             (sign, _) => format!("{sign} {key}\n"),
         })
     });
@@ -401,6 +445,10 @@ fn notes(fates: &BTreeMap<Fate, Vec<&KeyName>>, is_atomic: bool) -> Vec<String> 
         (
             fates.contains_key(&Fate::Leased),
             "keys with a lease are left to their owners: without the lease, they would never expire",
+        ),
+        (
+            fates.contains_key(&Fate::Write(KeyWrite::DeleteLeased)),
+            "no undo puts a key with a lease back: its owner has to create it again",
         ),
         (
             !is_atomic,

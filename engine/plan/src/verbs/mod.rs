@@ -1,6 +1,7 @@
 //! Turns verbs into actions, one file per family of verbs. Each verb has two functions: `needs`
 //! lists what must be observed on a host, and `work` plans what the verb does there.
 
+mod access;
 pub(crate) mod api_setting;
 pub(crate) mod auth;
 mod bump;
@@ -16,6 +17,7 @@ mod line;
 mod member;
 mod package;
 pub(crate) mod programs;
+pub(crate) mod put_key;
 mod reboot;
 mod restore_version;
 mod restored_start;
@@ -71,7 +73,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::Template => (file::template_needs, file::template, false),
         Verb::Upload => (file::upload_needs, leases::upload, false),
         Verb::Link => (file::path_needs, file::link, false),
-        Verb::File => (file::path_needs, file::absent, false),
+        Verb::File => (access::needs, access::work, false),
         Verb::Line => (line::needs, line::work, false),
         Verb::Sysctl => (sysctl::needs, sysctl::work, false),
         Verb::Package => (package::needs, package::work, false),
@@ -96,6 +98,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::Move => (member::move_data::needs, member::move_data::work, true),
         Verb::Download => (no_needs, download::file, false),
         Verb::DeleteKeys => (keys::needs, keys::delete, true),
+        Verb::PutKey => (put_key::needs, put_key::work, true),
         Verb::EtcdRole => (no_needs, auth::role, true),
         Verb::EtcdUser => (no_needs, auth::user, true),
         Verb::Auth => (no_needs, auth::switch, true),
@@ -181,6 +184,8 @@ pub(crate) struct VerbContext<'a> {
     pub(crate) changed: bool,
     /// Whether that is known before the run.
     pub(crate) surely_changed: bool,
+    /// Whether an earlier program of the runbook may have changed anything.
+    pub(crate) follows_program: bool,
     /// Whether a later verb of the step restarts the member, or the service that this verb names.
     pub(crate) restarts: bool,
     /// The time limit of the step.

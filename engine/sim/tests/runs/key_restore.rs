@@ -7,7 +7,9 @@ use std::time::Duration;
 use proptest::prelude::*;
 use runbook_model::action::Outcome;
 use runbook_model::host::HostName;
-use runbook_model::key_restore::{KeyRestore, KeyWrite, PlannedKey, StoredKey, WrittenKeys};
+use runbook_model::key_restore::{
+    KeyPut, KeyRestore, KeyWrite, PlannedKey, StoredKey, WrittenKeys,
+};
 use runbook_model::keys::KeyName;
 use runbook_model::view::View;
 use runbook_run::{FailedCall, GuardedWrite, KeyApi, KeyJob, KeyReport, SavedKeys, restore_keys};
@@ -85,6 +87,19 @@ impl KeyApi for Member {
         })
     }
 
+    async fn read_at(
+        &self,
+        _: &HostName,
+        key: &KeyName,
+        revision: i64,
+    ) -> Result<Option<StoredKey>, FailedCall> {
+        Ok(self
+            .store
+            .lock()
+            .unwrap()
+            .stored_at(&key.to_string(), revision))
+    }
+
     async fn write(
         &self,
         _: &HostName,
@@ -149,6 +164,7 @@ impl Case {
                 cluster_id: Some(format!("{CLUSTER:x}")),
                 through: vec![HostName::new("etcd1")],
                 keys,
+                put: None,
                 written: WrittenKeys::default(),
             },
             source: Saved(source),
@@ -159,6 +175,19 @@ impl Case {
                 written_by_clients: Mutex::default(),
             },
         }
+    }
+
+    /// Only puts `key00`, which is new, or `key01`, which exists.
+    fn of_put(script: Vec<(Option<usize>, Fault)>, number: usize, has_backup: bool) -> Self {
+        let mut case = Self::new(script);
+        case.restore.keys = vec![case.restore.keys.swap_remove(number)];
+        case.restore.put = Some(KeyPut {
+            value: "put".into(),
+            if_absent: false,
+        });
+        case.restore.backup = if has_backup { "backup.db" } else { "" }.to_owned();
+        case.restore.written = WrittenKeys::none_of(1);
+        case
     }
 
     fn run(&self, undo: bool) -> KeyReport {
@@ -193,6 +222,25 @@ fn script() -> impl Strategy<Value = Vec<(Option<usize>, Fault)>> {
 
 proptest! {
     #[test]
+    fn a_put_and_its_undo_keep_every_write_of_a_client(script in script(), number in 0..2_usize, has_backup: bool, is_recorded: bool) {
+        let mut case = Case::of_put(script, number, has_backup);
+        let with_clients = |case: &Case, mut keys: BTreeMap<String, String>| {
+            keys.extend(case.member.written_by_clients.lock().unwrap().clone());
+            keys
+        };
+        let is_done = |report: &KeyReport| matches!(report.outcome, Outcome::Done { .. });
+        let report = case.run(false);
+        if is_done(&report) {
+            let mut expected = case.backup.0.keys.clone();
+            expected.insert(name(number), "put".to_owned());
+            prop_assert_eq!(case.keys(), with_clients(&case, expected));
+        }
+        case.restore.written = if is_recorded { report.written } else { WrittenKeys::default() };
+        prop_assert!((0..=30).any(|_| is_done(&case.run(true))));
+        prop_assert_eq!(case.keys(), with_clients(&case, case.backup.0.keys.clone()));
+    }
+
+    #[test]
     fn an_undo_takes_back_only_the_recorded_writes(script in script(), again in 0..KEYS) {
         let mut case = Case::new(script);
         case.restore.written = WrittenKeys::none_of(KEYS);
@@ -220,6 +268,24 @@ proptest! {
         expected.extend(case.member.written_by_clients.lock().unwrap().clone());
         prop_assert_eq!(case.keys(), expected);
     }
+}
+
+#[test]
+fn a_put_fails_after_a_client_but_not_after_its_own_undo() {
+    let late = Case::of_put(vec![(Some(1), Fault::None)], 1, false)
+        .run(false)
+        .outcome;
+    assert!(
+        matches!(&late, Outcome::Failed { reason, .. } if reason.contains("has changed since the plan")),
+        "{late:?}"
+    );
+    let mut case = Case::of_put(Vec::new(), 1, false);
+    case.restore.written = case.run(false).written;
+    case.run(true);
+    assert_eq!(case.keys()["key01"], "live");
+    case.restore.written = WrittenKeys::none_of(1);
+    assert_eq!(case.run(false).outcome, Outcome::Done { changed: true });
+    assert_eq!(case.keys()["key01"], "put");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use etcd_client::{
 };
 use runbook_model::auth::KeyRange;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::key_restore::StoredKey;
+use runbook_model::key_restore::{KeyQuery, StoredKey};
 use runbook_model::keys::KeyName;
 use runbook_run::{FailedCall, GuardedWrite, KeyApi};
 use runbook_snapshot::put_digest;
@@ -74,18 +74,24 @@ impl<'a, F: Forward> MemberKeys<'a, F> {
         Ok(answer)
     }
 
-    /// Passes the keys under a prefix to `visit`, all as of one revision: this one, or the current.
+    /// Passes the keys of a query to `visit`, all as of one revision: this one, or the current.
     pub(crate) async fn range<E>(
         &self,
         host: &HostName,
-        prefix: &KeyName,
+        query: &KeyQuery,
         mut revision: Option<i64>,
         mut visit: impl FnMut(KeyName, &StoredKey) -> Result<(), E>,
     ) -> Result<(), RangeError<E>> {
+        let prefix = &query.prefix;
         let (mut first, wanted) = (prefix.0.clone(), revision);
+        let end = if query.is_exact {
+            [&prefix.0[..], b"\0"].concat()
+        } else {
+            KeyRange::of_prefix(&prefix.0).end.0
+        };
         loop {
             let options = GetOptions::new()
-                .with_range(KeyRange::of_prefix(&prefix.0).end.0)
+                .with_range(end.clone())
                 .with_limit(PAGE_SIZE);
             let options = options.with_revision(revision.unwrap_or(0));
             let get = |mut client: KvClient| {
@@ -231,6 +237,23 @@ impl<F: Forward> KeyApi for MemberKeys<'_, F> {
             answer.header().map_or(0, |header| header.cluster_id()),
             found.collect(),
         ))
+    }
+
+    async fn read_at(
+        &self,
+        host: &HostName,
+        key: &KeyName,
+        revision: i64,
+    ) -> Result<Option<StoredKey>, FailedCall> {
+        let get = |mut client: KvClient| async move {
+            client
+                .get(
+                    key.0.clone(),
+                    Some(GetOptions::new().with_revision(revision)),
+                )
+                .await
+        };
+        Ok(self.call(host, "get", get).await?.kvs().first().map(stored))
     }
 
     async fn write(

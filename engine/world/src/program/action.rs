@@ -54,6 +54,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
         | Action::WriteFile { .. }
         | Action::CopyFile { .. }
         | Action::RemoveFile { .. }
+        | Action::SetAccess { .. }
         | Action::RemoveUpload { .. }
         | Action::RemoveCreated { .. }
         | Action::PutBack { .. } => (vec![FILES], compile_file_action(action)?),
@@ -232,6 +233,26 @@ pub(super) fn compile_file_action(action: &Action) -> Result<String, BadValue> {
                 ),
                 None => call("remove_lines", [path, pattern]),
             }
+        }
+        Action::SetAccess { path, change, .. } => {
+            let name = |who: &Option<String>| {
+                who.as_deref()
+                    .map_or(Ok(""), |who| check_name("owner", who))
+                    .map(str::to_owned)
+            };
+            let mode = change
+                .mode
+                .map(|mode| format!("{mode:o}"))
+                .unwrap_or_default();
+            call(
+                "set_access",
+                [
+                    normalize_path(path)?,
+                    mode,
+                    name(&change.owner)?,
+                    name(&change.group)?,
+                ],
+            )
         }
         Action::RemoveFile { path: file } => call("remove_file", [normalize_path(file)?]),
         Action::RemoveUpload { path: file } => call("remove_upload", [normalize_path(file)?]),

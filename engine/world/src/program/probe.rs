@@ -97,23 +97,7 @@ pub fn probe(
         // First, and in the background, because running the tools takes longest.
         calls.push_str(&compile_tools(request, known_tools)?);
     }
-    let all_paths = normalize_paths(
-        request
-            .files
-            .iter()
-            .map(|f| &f.path)
-            .chain(&request.dirs)
-            .chain(&request.data_dirs),
-    );
-    call(&mut calls, "stats", &all_paths)?;
-    let files = normalize_paths(request.files.iter().map(|f| &f.path));
-    call(&mut calls, "targets", &files)?;
-    call(&mut calls, "hashes", &files)?;
-    compile_contents(&mut calls, request)?;
-    if !request.files.is_empty() {
-        calls.push_str("written\n");
-        call(&mut calls, "unlisted", &files)?;
-    }
+    compile_files(&mut calls, request)?;
     call_indexed(&mut calls, "names", &request.dirs)?;
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     call_indexed(&mut calls, "data_dir", &request.data_dirs)?;
@@ -136,6 +120,11 @@ pub fn probe(
     }
     compile_services(&mut calls, &request.services)?;
     call(&mut calls, "users", &valid_names("user", &request.users))?;
+    call(
+        &mut calls,
+        "user_groups",
+        &valid_names("group", &request.groups),
+    )?;
     compile_packages(&mut calls, request)?;
     let sysctls = request
         .sysctls
@@ -164,6 +153,29 @@ pub fn probe(
     ];
     libraries.extend(request.fresh_packages.then_some(FRESH_LISTS));
     Ok(wrap_program(&libraries, &(context.assignments()? + &calls)))
+}
+
+fn compile_files(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {
+    let all_paths = normalize_paths(
+        request
+            .files
+            .iter()
+            .map(|f| &f.path)
+            .chain(&request.unread_files)
+            .chain(&request.dirs)
+            .chain(&request.data_dirs),
+    );
+    call(calls, "stats", &all_paths)?;
+    let files = normalize_paths(request.files.iter().map(|f| &f.path));
+    let links = [files.clone(), normalize_paths(&request.unread_files)].concat();
+    call(calls, "targets", &links)?;
+    call(calls, "hashes", &files)?;
+    compile_contents(calls, request)?;
+    if !request.files.is_empty() {
+        calls.push_str("written\n");
+        call(calls, "unlisted", &files)?;
+    }
+    Ok(())
 }
 
 /// Reads the running etcds, the member's container, and its logs.

@@ -113,13 +113,11 @@ impl RealWorld {
             }
             None if query.is_listing() => (0, KeyList::new()),
             None => {
-                let saved = self
-                    .cluster_keys(&query.prefix, query.revision, members)
-                    .await?;
+                let saved = self.cluster_keys(query, query.revision, members).await?;
                 (query.revision.unwrap_or_default(), saved)
             }
         };
-        let live = self.cluster_keys(&query.prefix, None, members).await?;
+        let live = self.cluster_keys(query, None, members).await?;
         Ok(ComparedKeys {
             revision,
             saved,
@@ -129,7 +127,7 @@ impl RealWorld {
 
     async fn cluster_keys(
         &self,
-        prefix: &KeyName,
+        query: &KeyQuery,
         revision: Option<i64>,
         members: &[MemberSpec],
     ) -> Result<KeyList, KeysProblem> {
@@ -142,7 +140,7 @@ impl RealWorld {
         for spec in members {
             let mut list = KeyList::new();
             match api
-                .range(&spec.host, prefix, revision, |key, found| {
+                .range(&spec.host, query, revision, |key, found| {
                     add(&mut list, key, found)
                 })
                 .await
@@ -257,7 +255,7 @@ impl RealWorld {
             return Ok(None);
         }
         let (sha256, revision) = (restore.sha256.as_deref(), Some(restore.revision));
-        let source = if restore.only_deletes() {
+        let source = if !restore.has_source() {
             None
         } else {
             match self
@@ -315,7 +313,7 @@ impl RealWorld {
     /// Whether the cluster was compacted between the plan and the backup that has the values. Then
     /// no key was written.
     async fn was_compacted(&self, restore: &KeyRestore) -> bool {
-        if restore.source != restore.backup || restore.only_deletes() {
+        if restore.source != restore.backup || !restore.has_source() {
             return false;
         }
         let keys = self.snapshot_keys(&restore.source, None, |_| false).await;

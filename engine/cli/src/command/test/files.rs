@@ -99,6 +99,10 @@ impl runbook_plan::Files for SimulatedFiles {
         None
     }
 
+    fn required_text(&self, path: &str) -> Result<String, String> {
+        self.digest(path).map(|digest| digest.sha256)
+    }
+
     fn matching(&self, pattern: &str) -> Vec<String> {
         vec![pattern.to_owned()]
     }

@@ -152,8 +152,13 @@ impl ActionTurn<'_> {
             Resource::Keys { restore, is_undo } => {
                 let written = self.written_keys.filter(|_| is_undo);
                 let is_known = written.is_some_and(|keys| keys.knows_all(restore.keys.len()));
-                let backup = uses.entry(restore.backup.clone()).or_default();
-                backup.is_needed |= self.is_needed && restore.needs_backup();
+                if !restore.backup.is_empty() {
+                    let backup = uses.entry(restore.backup.clone()).or_default();
+                    backup.is_needed |= self.is_needed && restore.needs_backup();
+                }
+                if restore.put.is_some() {
+                    return;
+                }
                 let source = uses.entry(restore.source.clone()).or_default();
                 source.is_snapshot = true;
                 source.is_needed |= self.is_needed && !is_known;

@@ -77,6 +77,7 @@ fn is_preparation(action: &Action) -> bool {
         | Action::WriteFile { .. }
         | Action::Line { .. }
         | Action::RemoveFile { .. }
+        | Action::SetAccess { .. }
         | Action::Sysctl { .. }
         | Action::Package { .. }
         | Action::Upload { .. }

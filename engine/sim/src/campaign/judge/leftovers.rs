@@ -92,6 +92,7 @@ fn changed_item(action: &Action) -> Option<&str> {
         | Action::Directory { path, .. }
         | Action::Line { path, .. }
         | Action::RemoveFile { path }
+        | Action::SetAccess { path, .. }
         | Action::RemoveUpload { path }
         | Action::RemoveCreated { path, .. }
         | Action::PutBack { path } => Some(path),

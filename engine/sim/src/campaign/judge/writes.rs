@@ -79,8 +79,15 @@ fn unrestored_keys(
             let found = newest
                 .get(&cluster)
                 .and_then(|store| value(store, i64::MAX));
-            if is_done && found != source.and_then(|store| value(store, restore.revision)) {
-                missing.push(format!("{key} isn't as in the snapshot"));
+            let (wanted, origin) = match &restore.put {
+                Some(put) => (put.text().map(Vec::from), "plan"),
+                None => (
+                    source.and_then(|store| value(store, restore.revision)),
+                    "snapshot",
+                ),
+            };
+            if is_done && found != wanted {
+                missing.push(format!("{key} isn't as in the {origin}"));
             }
         }
     }

@@ -158,6 +158,7 @@ impl<'a> ProbeAnswers<'a> {
             "addresses" => self.facts.addresses = parse_addresses(&frame.text()),
             "kubelet" => self.facts.static_pod_dir = Some(frame.text()),
             "users" => self.read_users(&frame.payload),
+            "groups" => self.facts.groups = frame.text().lines().map(str::to_owned).collect(),
             "packages" => self.read_packages(&frame.text()),
             "upgrades" => self.read_upgrades(&frame.text()),
             "sysctl" => self.read_sysctl(frame),

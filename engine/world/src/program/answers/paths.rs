@@ -221,6 +221,22 @@ impl ProbeAnswers<'_> {
             };
             self.facts.files.insert(query.path.clone(), facts);
         }
+        for requested in &self.request.unread_files {
+            let path = normalize_path(requested).unwrap_or_default();
+            let stat = self.stats.get(&path).cloned().unwrap_or_default();
+            self.facts
+                .files
+                .entry(requested.clone())
+                .or_insert(FileFacts {
+                    kind: stat.kind,
+                    mode: stat.mode,
+                    owner: stat.owner,
+                    group: stat.group,
+                    size: stat.size,
+                    target: self.targets.get(&path).cloned(),
+                    ..FileFacts::default()
+                });
+        }
     }
 
     pub(super) fn add_dirs(&mut self) {

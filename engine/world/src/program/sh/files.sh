@@ -145,6 +145,17 @@ access() {
   fi
 }
 
+# set_access PATH MODE OWNER GROUP: changes an existing path. An empty value means no change.
+set_access() {
+  [ ! -L "$1" ] || fail "\`$1\` is a symbolic link"
+  before=$(stat -c '%a %u %g' -- "$1" 2>/dev/null) || fail "\`$1\` doesn't exist"
+  [ -z "$3$4" ] || must chown -h -- "$3${4:+:$4}" "$1"
+  # A new owner may clear permission bits. With five digits, chmod clears those of a directory, too.
+  mode=${2:-${before%% *}}
+  [ "$(stat -c %a -- "$1")" = "$mode" ] || must chmod -- "$(printf %05o "0$mode")" "$1"
+  [ "$(stat -c '%a %u %g' -- "$1")" = "$before" ] || changed
+}
+
 # Creates a directory and its missing parents. Records them, because a run may only remove
 # directories that it created.
 make_dir() {

@@ -531,6 +531,13 @@ users() {
   for user; do id -u -- "$user" >/dev/null 2>&1 && printf '%s\0' "$user"; done
 }
 
+user_groups() {
+  frame groups
+  for group; do
+    if getent group "$group" >/dev/null 2>&1 || cut -d: -f1 /etc/group | grep -qxF -- "$group"; then printf '%s\n' "$group"; fi
+  done
+}
+
 # certificate INDEX PATH: prints only the certificates, whatever else the file contains.
 certificate() {
   tell_denied "$2"

@@ -1,0 +1,212 @@
+//! `file` with a mode, an owner or a group.
+
+use runbook_model::action::{Access, AccessChange, Action};
+use runbook_model::facts::{FileFacts, FileKind, HostFacts, ProbeRequest};
+use runbook_model::plan::Change;
+
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, file, refuse, unchanged};
+use crate::error::{PlanResult, quoted};
+use crate::value::Value;
+use crate::{host_files, paths};
+
+fn removes(call: &VerbCall<'_>) -> bool {
+    call.arguments.contains_key("state")
+}
+
+pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    if removes(call) {
+        return file::path_needs(call);
+    }
+    let path = call.text("path")?;
+    path.as_deref().map(paths::check_absolute).transpose()?;
+    Ok(ProbeRequest {
+        unread_files: path.into_iter().collect(),
+        users: call.text("owner")?.into_iter().collect(),
+        groups: call.text("group")?.into_iter().collect(),
+        ..ProbeRequest::default()
+    })
+}
+
+pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
+    let call = &context.call;
+    if removes(call) {
+        return file::absent(context);
+    }
+    let path = call.required_text("path")?;
+    paths::check_absolute(&path)?;
+    let has_mode = call
+        .arguments
+        .get("mode")
+        .is_some_and(|mode| *mode != Value::Unset);
+    let wanted = AccessChange {
+        mode: has_mode.then(|| call.mode(0)).transpose()?,
+        owner: call.known_text("owner")?,
+        group: call.known_text("group")?,
+    };
+    // A program or a package may create files, users and groups.
+    let may_appear = context.follows_program || context.has_new_packages();
+    if !may_appear {
+        check_names(context, &wanted)?;
+    }
+    let place = format!("{} on `{}`", quoted(&path), call.host);
+    let found = current(context.facts, &path);
+    let before = match (found.kind, &found.target) {
+        (FileKind::Absent, _) if may_appear => None,
+        (FileKind::Absent, _) if path.contains(['*', '?']) => {
+            return refuse(
+                format!("{place} doesn't exist"),
+                "`file` takes no patterns: write `for` around the line, with a list of names",
+            );
+        }
+        (FileKind::Absent, _) => {
+            return refuse(
+                format!("{place} doesn't exist"),
+                "`file` creates nothing: correct the path, or use `template`, `upload` or `directory`",
+            );
+        }
+        (FileKind::Link, target) => {
+            let target = quoted(target.as_deref().unwrap_or_default());
+            return refuse(
+                format!("{place} is a symbolic link"),
+                format!("name the path that it leads to, {target}"),
+            );
+        }
+        (FileKind::File | FileKind::Dir | FileKind::Other, _) => Some(found.access()),
+    };
+    let draft = draft(&path, &wanted, before.as_ref());
+    let user = &context.facts.user;
+    let is_own = found.owner == *user && wanted.owner.as_ref().is_none_or(|owner| owner == user);
+    if user != "root" && !is_own && matches!(draft.change, Change::Changes { .. }) {
+        return refuse(
+            format!("only root can make this change to {place}, but the run works as `{user}`"),
+            "pass `--become`, or set `ansible_become=true`",
+        );
+    }
+    Ok(vec![draft].into())
+}
+
+/// A directory that the run creates is only among the directories.
+fn current(facts: &HostFacts, path: &str) -> FileFacts {
+    let file = facts.files.get(path).cloned().unwrap_or_default();
+    match facts
+        .dirs
+        .get(path)
+        .filter(|dir| dir.exists && file.kind != FileKind::Link)
+    {
+        Some(dir) => FileFacts {
+            kind: FileKind::Dir,
+            mode: dir.mode,
+            owner: dir.owner.clone(),
+            group: dir.group.clone(),
+            ..file
+        },
+        None => file,
+    }
+}
+
+fn check_names(context: &VerbContext<'_>, wanted: &AccessChange) -> PlanResult<()> {
+    let (host, facts) = (context.call.host, context.facts);
+    let is_user = |name: &str, facts: &HostFacts| facts.users.get(name) == Some(&true);
+    // `user` also creates a group.
+    let is_new = |name: &str| {
+        is_user(name, facts)
+            && !context
+                .observed
+                .facts(host)
+                .is_some_and(|before| is_user(name, before))
+    };
+    let is_always_known = |name: &str| name == "root" || name.parse::<u32>().is_ok();
+    let owner = wanted
+        .owner
+        .iter()
+        .map(|name| ("user", name, is_user(name, facts)));
+    let group = wanted
+        .group
+        .iter()
+        .map(|name| ("group", name, facts.groups.contains(name) || is_new(name)));
+    match owner
+        .chain(group)
+        .find(|(_, name, exists)| !exists && !is_always_known(name))
+    {
+        Some((kind, name, _)) => refuse(
+            format!("`{host}` has no {kind} {}", quoted(name)),
+            format!("correct the name, or write `user {name}` above this line"),
+        ),
+        None => Ok(()),
+    }
+}
+
+/// `before` is None if the path doesn't exist yet.
+fn draft(path: &str, wanted: &AccessChange, before: Option<&Access>) -> ActionDraft {
+    let action = |change: &AccessChange, result| Action::SetAccess {
+        path: path.to_owned(),
+        change: change.clone(),
+        result,
+    };
+    let result = before.map(|before| wanted.applied_to(before));
+    let (change, undo) = match before.zip(result.as_ref()) {
+        None => (
+            Change::Unknown {
+                why: "an earlier line may create it".to_owned(),
+            },
+            None,
+        ),
+        Some((before, result)) if before == result => (unchanged("as it should be"), None),
+        Some((before, result)) => {
+            let [owner, group] =
+                [&before.owner, &before.group].map(|name| name.as_deref().unwrap_or_default());
+            let back = AccessChange {
+                mode: wanted.mode.and(Some(before.mode)),
+                owner: wanted.owner.as_ref().and(before.owner.clone()),
+                group: wanted.group.as_ref().and(before.group.clone()),
+            };
+            let parts = host_files::access_change(before.mode, owner, group, result);
+            (
+                changes(parts.join(", ")),
+                Some(action(&back, Some(before.clone()))),
+            )
+        }
+    };
+    let parts = [
+        wanted.mode.map(|mode| format!("mode {mode:04o}")),
+        wanted.owner.as_ref().map(|owner| format!("owner {owner}")),
+        wanted.group.as_ref().map(|group| format!("group {group}")),
+    ];
+    ActionDraft {
+        summary: format!(
+            "give {path} {}",
+            parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+        ),
+        action: action(wanted, result),
+        change,
+        undo: undo.into_iter().collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_and_undoes_only_what_is_named() {
+        let before = Access {
+            mode: 0o644,
+            owner: Some("root".into()),
+            group: Some("adm".into()),
+        };
+        let owner = |name: &str| AccessChange {
+            owner: Some(name.into()),
+            ..AccessChange::default()
+        };
+        let planned = draft("/k", &owner("etcd"), Some(&before));
+        assert_eq!(planned.change, changes("owner root -> etcd"));
+        let undo = Action::SetAccess {
+            path: "/k".into(),
+            change: owner("root"),
+            result: Some(before.clone()),
+        };
+        assert_eq!(planned.undo, [undo]);
+        let same = draft("/k", &owner("root"), Some(&before));
+        assert!(matches!(same.change, Change::None { .. }) && same.undo.is_empty());
+    }
+}
