@@ -204,3 +204,69 @@ fn rolls_back_to_a_single_member() {
     cluster.succeeds(&["exec", "scale-up", "-i", "3.inv", "--yes"]);
     assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
 }
+
+#[runbook_test::needs(server, full_run)]
+#[test]
+fn a_declared_learner_joins_and_stays_one() {
+    let cluster = LocalCluster::new(5, 3);
+    let sandbox = &cluster.sandbox;
+    for name in ["4.inv", "5.inv"] {
+        let text = fs::read_to_string(sandbox.path().join(name)).unwrap();
+        sandbox.write(
+            &format!("learner-{name}"),
+            text.replace("etcd4 ", "etcd4 etcd_learner=true ")
+                .as_bytes(),
+        );
+    }
+    let run =
+        |words: &[&str]| cluster.succeeds(&[words, &["-i", "learner-4.inv", "--yes"]].concat());
+    let assert_is_learner = || {
+        assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
+        assert!(
+            cluster
+                .etcdctl(&["member", "list"])
+                .contains(", started, etcd4, ")
+        );
+        cluster.succeeds(&["status", "-i", "learner-4.inv"]);
+    };
+    run(&["exec", "scale-up"]);
+    assert_is_learner();
+    let undeclared = sandbox.runbook(&["repair", "-i", "4.inv", "--dry-run"]);
+    assert!(
+        undeclared.stdout.contains("can't vote yet"),
+        "{}",
+        undeclared.stdout
+    );
+
+    let before = cluster.pid(4);
+    run(&["repair"]);
+    run(&["exec", "maintain", "-e", "reclaim=0"]);
+    assert_eq!(cluster.pid(4), before);
+    run(&["exec", "rolling-restart"]);
+    assert_ne!(cluster.pid(4), before);
+    run(&["exec", "configure", "-e", "set=snapshot-count=5000"]);
+    cluster.kill(4);
+    run(&["repair"]);
+    assert_is_learner();
+
+    // etcd allows one learner by default, and each new member is one at first.
+    for words in [
+        &["exec", "scale-up", "-i", "learner-5.inv"][..],
+        &[
+            "exec",
+            "replace",
+            "-i",
+            "learner-4.inv",
+            "-e",
+            "member=etcd2",
+        ],
+    ] {
+        cluster.assert_refuses(
+            10,
+            &[words, &["--yes"]].concat(),
+            &["has to join as a learner", "ETCD_MAX_LEARNERS=2"],
+        );
+    }
+    run(&["exec", "replace", "-e", "member=etcd4"]);
+    assert_is_learner();
+}

@@ -43,6 +43,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "The cluster's name. Default: the group's name.",
     ),
     (
+        "etcd_learner",
+        "`true` keeps the member a learner: it gets all data, but no vote. Default: `false`.",
+    ),
+    (
         "etcd_stage",
         "A number. In a fleet's plan, clusters with a lower one finish first. Default: after all clusters that have one.",
     ),

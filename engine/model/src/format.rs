@@ -156,6 +156,7 @@ const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
     crate::program_values::has_conditional_program,
     uses_secret_item,
     has_action_of_4,
+    |plan| plan.members.values().any(|member| member.is_learner),
     |plan| plan.all_steps().any(|step| step.role.reacts_to.is_some()),
 ];
 

@@ -254,6 +254,9 @@ pub struct MemberSpec {
     /// nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_pod: bool,
+    /// `etcd_learner`: it is meant to stay a learner.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_learner: bool,
     /// `etcd_client_port`, 2379.
     pub client_port: u16,
     /// `etcd_peer_port`, 2380.

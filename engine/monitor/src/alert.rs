@@ -68,7 +68,7 @@ pub const ALERTS: &[Alert] = &[
     Alert {
         name: "EtcdInsufficientMembers",
         severity: AlertSeverity::Critical,
-        expr: "sum by (job, cluster) (up{@}) < (count by (job, cluster) (up{@}) + 1) / 2",
+        expr: "sum by (job, cluster) (up{@, learner=\"\"}) < (count by (job, cluster) (up{@, learner=\"\"}) + 1) / 2",
         r#for: "2m",
         summary: "etcd has no quorum",
         description: "Cluster {{ $labels.cluster }}: only {{ $value }} members answer. The cluster has lost quorum and accepts no writes.",
@@ -132,7 +132,7 @@ pub const ALERTS: &[Alert] = &[
     Alert {
         name: "EtcdLearnerLeft",
         severity: AlertSeverity::Warning,
-        expr: "etcd_server_is_learner{@} == 1",
+        expr: "etcd_server_is_learner{@, learner=\"\"} == 1",
         r#for: "1h",
         summary: "an etcd learner was never promoted",
         description: "Cluster {{ $labels.cluster }}: member {{ $labels.member }} has been a learner for an hour.",

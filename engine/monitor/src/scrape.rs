@@ -50,6 +50,9 @@ struct StaticConfig {
 struct TargetLabels {
     cluster: String,
     member: String,
+    /// Set for a permanent learner, which some alerts leave out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    learner: Option<&'static str>,
     /// Set if it differs from the job's.
     #[serde(rename = "__scheme__", skip_serializing_if = "Option::is_none")]
     scheme: Option<String>,
@@ -90,6 +93,7 @@ fn scrape_job(cluster: &Cluster, tls: &TlsFiles) -> ScrapeJob {
         labels: TargetLabels {
             cluster: cluster.name.clone(),
             member: target.member.clone(),
+            learner: target.is_learner.then_some("permanent"),
             scheme: (target.scheme != scheme).then(|| target.scheme.to_string()),
         },
     };

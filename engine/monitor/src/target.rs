@@ -25,6 +25,8 @@ pub(crate) struct ScrapeTarget {
     pub(crate) member: String,
     /// Its host in the inventory; `etcd_name` may give the member another name.
     pub(crate) host: HostName,
+    /// `etcd_learner`.
+    pub(crate) is_learner: bool,
 }
 
 /// A monitored cluster.
@@ -86,6 +88,7 @@ fn scrape_target(spec: &MemberSpec, notes: &mut Vec<Note>) -> Result<ScrapeTarge
         scheme,
         member: spec.name.clone(),
         host: spec.host.clone(),
+        is_learner: spec.is_learner,
     };
     let client_url = spec.client_url();
     let client_address = client_url

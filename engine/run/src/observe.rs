@@ -222,10 +222,18 @@ pub async fn observe_guards<W: World>(
         _ => None,
     });
     if let Some(members) = write_members {
-        let members: Vec<_> = members
-            .iter()
-            .filter_map(|h| specs.get(h).cloned())
-            .collect();
+        // A learner neither takes writes nor reads with quorum. If no other member is named, all are used.
+        let voters = |hosts: &mut dyn Iterator<Item = &HostName>| -> Vec<_> {
+            hosts
+                .filter_map(|host| specs.get(host))
+                .filter(|spec| !spec.is_learner)
+                .cloned()
+                .collect()
+        };
+        let members = match voters(&mut members.iter()) {
+            none if none.is_empty() && !members.is_empty() => voters(&mut specs.keys()),
+            named => named,
+        };
         view.written = Some(world.write_probe(&members).await);
     }
     view

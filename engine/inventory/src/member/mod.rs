@@ -22,7 +22,7 @@ pub use backup_settings::BackupSettings;
 pub(crate) use near_miss::near_miss;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 41] = [
+pub const VARIABLES: [&str; 42] = [
     "backup_conditional_writes",
     "backup_identity",
     "backup_keep",
@@ -48,6 +48,7 @@ pub const VARIABLES: [&str; 41] = [
     "etcd_failure_domain",
     "etcd_hooks",
     "etcd_install",
+    "etcd_learner",
     "etcd_name",
     "etcd_password_file",
     "etcd_peer_address",

@@ -78,19 +78,7 @@ impl<'a> MemberReader<'a> {
         let schemes = [("https", Scheme::Https), ("http", Scheme::Http)];
         let scheme = self.vars.choice(&["etcd_scheme"], &schemes);
         let peer_scheme = self.vars.choice(&["etcd_peer_scheme"], &schemes);
-        let client_port = self
-            .vars
-            .port(&["etcd_client_port"])
-            .unwrap_or(DEFAULT_CLIENT_PORT);
-        let peer_port = self.vars.port(&["etcd_peer_port"]).unwrap_or(2380);
-        if client_port == peer_port {
-            let kind = ProblemKind::Clash {
-                first: "etcd_client_port".into(),
-                second: "etcd_peer_port".into(),
-                what: "number".into(),
-            };
-            self.report_at(&["etcd_peer_port", "etcd_client_port"], kind);
-        }
+        let (client_port, peer_port) = self.ports();
         let service = self.service(connection);
         let paths = self.paths();
         let control_pki_dir = self.control_pki_dir(&cluster);
@@ -123,9 +111,28 @@ impl<'a> MemberReader<'a> {
             extra: self.extra(),
             control_pki_dir,
             is_pod: connection.kubectl.is_some(),
+            is_learner: self.vars.boolean(&["etcd_learner"]).unwrap_or(false),
             origins: self.origins(),
             ..MemberSpec::default()
         }
+    }
+
+    /// The ports for clients and for peers.
+    fn ports(&mut self) -> (u16, u16) {
+        let client_port = self
+            .vars
+            .port(&["etcd_client_port"])
+            .unwrap_or(DEFAULT_CLIENT_PORT);
+        let peer_port = self.vars.port(&["etcd_peer_port"]).unwrap_or(2380);
+        if client_port == peer_port {
+            let kind = ProblemKind::Clash {
+                first: "etcd_client_port".into(),
+                second: "etcd_peer_port".into(),
+                what: "number".into(),
+            };
+            self.report_at(&["etcd_peer_port", "etcd_client_port"], kind);
+        }
+        (client_port, peer_port)
     }
 
     /// Reports a problem where the first of these variables that is set was written.

@@ -43,7 +43,7 @@ pub enum Cause {
     /// Its host is in the inventory, but it hasn't joined.
     NotAMember,
     NotInInventory,
-    /// A learner, or a member that never started.
+    /// A learner that the inventory doesn't declare, or a member that never started.
     UnfinishedJoin,
     OtherCluster,
     /// It was restored without its member flags, and is a cluster of its own.

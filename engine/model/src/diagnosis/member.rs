@@ -242,8 +242,8 @@ impl<'a> Member<'a> {
         };
         let summary = match (listed.name.as_str(), listed.is_learner) {
             ("", _) => "it was added to the cluster, but never started",
-            (_, true) => "learner, can't vote yet",
-            (_, false) => return None,
+            (_, true) if !self.spec.is_learner => "learner, can't vote yet",
+            _ => return None,
         };
         Some(Finding::new(Cause::UnfinishedJoin, summary))
     }

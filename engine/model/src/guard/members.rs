@@ -270,7 +270,13 @@ fn member_healthy(
     if let Some(error) = status.errors.first() {
         return CheckResult::Failed(format!("`{host}` reports `{error}`"));
     }
-    let Some(listed) = &status.members else {
+    // etcd doesn't let a learner report the list, so the voters' list counts.
+    let of_voters = || {
+        view.cluster
+            .membership()
+            .filter(|_| view.is_permanent_learner(host))
+    };
+    let Some(listed) = status.members.as_deref().or_else(of_voters) else {
         return incomplete(&format!("`{host}` doesn't report its member list"), status);
     };
     if let Some(own) = listed.iter().find(|m| m.id == status.member_id)
@@ -314,7 +320,15 @@ fn member_healthy(
 pub(super) fn same_hash(members: &[HostName], view: &View) -> Verdict {
     let mut hashes = Vec::new();
     let mut results = Vec::new();
-    for host in members {
+    let refuses_hash = |host: &&HostName| {
+        view.is_permanent_learner(host) && serving(host, view).is_some_and(|s| s.hash.is_none())
+    };
+    let (learners, others): (Vec<_>, Vec<_>) = members.iter().partition(refuses_hash);
+    let unhashed: String = learners
+        .iter()
+        .flat_map(|host| ["; etcd doesn't hash the learner `", host.as_str(), "`"])
+        .collect();
+    for host in others {
         results.push(match serving(host, view).map(|s| (s, s.hash)) {
             None => silent(host, view),
             Some((status, None)) => incomplete(&format!("`{host}` returned no hash"), status),
@@ -340,7 +354,7 @@ pub(super) fn same_hash(members: &[HostName], view: &View) -> Verdict {
         .collect();
     if hashes.iter().all(|(_, h)| h.hash == first.hash) {
         holds(format!(
-            "{} of {} members have hash {:08x} at revision {}",
+            "{} of {} members have hash {:08x} at revision {}{unhashed}",
             hashes.len(),
             members.len(),
             first.hash,

@@ -51,6 +51,17 @@ pub fn listed_member<'a>(host: &HostName, view: &'a View) -> Option<&'a Member> 
     })
 }
 
+impl View {
+    /// Whether the host's member is a learner, and the inventory wants it to stay one.
+    pub fn is_permanent_learner(&self, host: &HostName) -> bool {
+        let is_learner = || match self.cluster.status(host) {
+            Some(status) => status.is_learner,
+            None => listed_member(host, self).is_some_and(|member| member.is_learner),
+        };
+        self.specs.get(host).is_some_and(|spec| spec.is_learner) && is_learner()
+    }
+}
+
 /// Whether the whole cluster was queried: every listed member, or every host of the inventory if
 /// there is no member list.
 pub fn all_queried(view: &View) -> bool {
@@ -74,7 +85,7 @@ pub(super) struct MemberProblem {
 fn unfinished_member(member: &Member, view: &View) -> Option<MemberProblem> {
     let host = host_of(member, view);
     let text = member_text(member, host);
-    let what = if member.is_learner {
+    let what = if member.is_learner && !host.is_some_and(|spec| spec.is_learner) {
         format!("{text} is a learner that was never promoted")
     } else if member.name.is_empty() {
         format!("member {text} never started")
@@ -138,7 +149,7 @@ pub(super) fn several_clusters(view: &View) -> Option<Verdict> {
     })
 }
 
-/// Every listed member is a healthy voter that is up to date, except for those that are just
+/// Every listed member is a healthy voter or permanent learner that is up to date, except for those that are just
 /// joining.
 pub(super) fn settled(joining: &[HostName], view: &View) -> Verdict {
     let Some(members) = view.cluster.membership() else {
@@ -318,7 +329,7 @@ pub(super) fn all_unlisted(joining: &[HostName], view: &View) -> Verdict {
     )
 }
 
-/// The cluster has exactly the inventory's members, and all of them vote.
+/// The cluster has exactly the inventory's members, and all of them vote, except for permanent learners.
 pub(super) fn inventory_matches(members: &[HostName], view: &View) -> Verdict {
     let Some(listed) = view.cluster.membership() else {
         return no_member_list(view);

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runbook_model::host::HostName;
+use runbook_model::guard::listed_member;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::Hazard;
 use runbook_model::plan::{PlanItem, PlannedAction};
 use runbook_model::quorum::{MAX_VOTERS, fault_tolerance, quorum};
@@ -25,8 +26,15 @@ pub(super) fn collect(
         (now, Some(then)) if now.unwrap_or(view.specs.len()) != then => {
             size_warning(then, "members afterwards")
         }
-        _ => size_warning(view.specs.len(), "members"),
+        _ => size_warning(
+            view.specs
+                .keys()
+                .filter(|host| !view.is_permanent_learner(host))
+                .count(),
+            "members",
+        ),
     });
+    out.extend(voting_learners(afterwards));
     out.extend(member_warnings(prepared, view));
     if crate::restores_data(prepared.request.checked) {
         out.extend(incomplete_hosts(view));
@@ -40,6 +48,17 @@ pub(super) fn collect(
     }
     out.extend(snapshot_warnings::of_run(prepared, view, afterwards));
     out
+}
+
+/// etcd can't take a vote away, and every member of a new or restored cluster has one.
+fn voting_learners(afterwards: &View) -> impl Iterator<Item = String> {
+    let declared = afterwards.specs.values().filter(|spec| spec.is_learner);
+    let voting = declared.filter(|spec| {
+        listed_member(&spec.host, afterwards).is_some_and(|member| !member.is_learner)
+    });
+    voting.map(|MemberSpec { host, .. }| {
+        format!("`{host}` has `etcd_learner`, but will be a voter after this run; `replace.etcdrb -e member={host}` makes it a learner")
+    })
 }
 
 /// What a restore leaves undone on hosts where someone has moved or removed things.

@@ -7,11 +7,13 @@ use runbook_model::cluster::{Member, MemberStatus};
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{Guard, listed_member};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
+use runbook_model::installation::next_settings;
 use runbook_model::plan::Change;
 use runbook_model::units;
 
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, unchanged};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::targets::join_names;
 use crate::value::Value;
 
 /// How many Raft entries a learner may be behind when it is promoted: less than a second of a busy
@@ -90,6 +92,12 @@ pub(super) fn add(context: &VerbContext<'_>) -> PlanResult<Work> {
     let spec = context.call.member()?;
     let learner = context.call.required_text("kind")? != "voter";
     let wanted = if learner { "learner" } else { "voter" };
+    if spec.is_learner && !learner {
+        return refuse(
+            format!("the inventory declares `{}` as a learner", spec.host),
+            "write `add-member as learner`, or remove its `etcd_learner`",
+        );
+    }
     let planned = match listed_member(&spec.host, context.view) {
         Some(member) => unchanged(kind(member)),
         None if has_member_list(context) => changes(format!("not listed -> {wanted}")),
@@ -97,6 +105,9 @@ pub(super) fn add(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     if let Change::Changes { .. } = planned {
         check_peer_schemes(context, spec)?;
+        if learner {
+            check_room_for_learner(context, spec)?;
+        }
     }
     let own = [spec.host.clone()];
     let peer_urls = spec.peer_urls();
@@ -112,6 +123,58 @@ pub(super) fn add(context: &VerbContext<'_>) -> PlanResult<Work> {
     let summary = format!("add {} to the cluster as a {wanted}", spec.name);
     let draft = draft(context, add, &own, planned, summary);
     Ok(vec![ActionDraft { undo, ..draft }].into())
+}
+
+/// Each new member is a learner at first, and a permanent learner never frees its place.
+fn check_room_for_learner(context: &VerbContext<'_>, new: &MemberSpec) -> PlanResult<()> {
+    let view = context.view;
+    let learners: Vec<_> = view
+        .specs
+        .keys()
+        .filter(|host| view.is_permanent_learner(host))
+        .cloned()
+        .collect();
+    // A new member that allows fewer learners than the cluster has doesn't start.
+    let limit_of = |spec: &MemberSpec| {
+        let facts = view.facts(&spec.host)?;
+        let settings = next_settings(facts, spec);
+        let of_inventory = || {
+            spec.extra
+                .iter()
+                .find(|(name, _)| name.ends_with("_MAX_LEARNERS"))
+                .map(|(_, limit)| limit.as_str())
+        };
+        let limit = settings
+            .get("max-learners")
+            .or(settings.get("experimental-max-learners"));
+        let limit = if spec.host == new.host {
+            of_inventory().or(limit)
+        } else {
+            limit
+        };
+        Some(limit.and_then(|limit| limit.parse().ok()).unwrap_or(1))
+    };
+    let involved = view
+        .specs
+        .values()
+        .filter(|spec| spec.host == new.host || status(context, &spec.host).is_some());
+    match involved
+        .filter_map(|spec| Some((limit_of(spec)?, &spec.host)))
+        .min()
+    {
+        Some((limit, host)) if learners.len() >= limit => refuse(
+            format!(
+                "`{}` has to join as a learner, but `{host}` allows only {limit}, and there is already {}",
+                new.host,
+                join_names(&learners)
+            ),
+            format!(
+                "from etcd 3.6 on, set `ETCD_MAX_LEARNERS={}` in `etcd_extra`, and run `configure.etcdrb`; or remove the learner with `scale-down.etcdrb`, and add it again last",
+                learners.len() + 1
+            ),
+        ),
+        _ => Ok(()),
+    }
 }
 
 /// Members that were started without peer certificates can't send data to a new member over https.
@@ -159,6 +222,12 @@ pub(super) fn promote(context: &VerbContext<'_>) -> PlanResult<Work> {
     let lag = u64::try_from(lag).map_err(|_| PlanErrorKind::Expression {
         why: format!("`lag {lag}`: the number of entries can't be negative"),
     })?;
+    if spec.is_learner {
+        return Ok(Work::skipped(format!(
+            "`{}` isn't promoted, because it has `etcd_learner`",
+            spec.host
+        )));
+    }
     let planned = match listed_member(&spec.host, context.view) {
         Some(member) if member.is_learner => changes("learner -> voter"),
         Some(_) => unchanged("voter"),
@@ -340,6 +409,12 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
         Some(Value::Bytes(bytes)) => *bytes,
         _ => 0,
     };
+    if context.view.is_permanent_learner(&spec.host) {
+        return Ok(Work::skipped(format!(
+            "`{}` is a learner, and isn't defragmented; `replace.etcdrb` gives it a fresh copy",
+            spec.host
+        )));
+    }
     let planned = match status(context, &spec.host) {
         None => unknown("the member doesn't report its size"),
         Some(s) if s.db_size_in_use < 0 => unknown("free space is known only after compaction"),
