@@ -143,12 +143,12 @@ fn every_format_shows_programs_and_their_undo_and_hides_skipped_steps() {
     );
     for format in ["human", "markdown", "html"] {
         let plan = fixture.own("plan", &["--format", format]);
-        for words in [
-            "rm -rf",
-            "archives",
-            "runs a program on h1, h2",
-            "own program in step 1",
-        ] {
+        let title = if format == "html" {
+            "runs &quot;Mark&quot; on h1, h2"
+        } else {
+            "runs \"Mark\" on h1, h2"
+        };
+        for words in ["rm -rf", "archives", title, "own program in step 1"] {
             assert!(
                 plan.stdout.contains(words),
                 "{words}: {}{}",

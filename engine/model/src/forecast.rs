@@ -1,5 +1,5 @@
-//! Observations that tell a reviewer what a run will cost. No run depends on them, so they never
-//! make a saved plan stale.
+//! Observations that tell a reviewer what a run will cost. They decide no action, so they never make
+//! a saved plan stale.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::data::UserLoss;
 use crate::host::HostName;
 use crate::keys::KeyName;
+use crate::plan::Place;
 
 /// What a plan's summary needs besides the actions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +33,35 @@ pub struct Forecast {
     pub open_access: Option<OpenAccess>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rehearsal: Option<RehearsedOutage>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub side_effects: Vec<SideEffect>,
+    /// The programs that stop no member, as their author says with `leaves etcd`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leave_etcd: Vec<Place>,
+}
+
+/// A step changes something that a running member depends on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct SideEffect {
+    pub step: usize,
+    pub host: HostName,
+    pub reach: Reach,
+}
+
+/// What a change does to a member that depends on the changed thing. The most serious comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Reach {
+    /// It had stopped with a service, which starts again.
+    Starts,
+    /// Its kernel or packages change, which rarely matters to it.
+    Surroundings,
+    /// It keeps running, but only a check shows whether it still works.
+    Affects,
+    Restarts,
+    Stops,
 }
 
 impl Forecast {

@@ -142,6 +142,28 @@ impl Plan {
         self.requires.iter().chain(of_steps).chain(between_steps)
     }
 
+    /// Whether it is a `shell` of the runbook. Some other verbs run a built-in program.
+    pub fn is_authors_program(&self, planned: &PlannedAction) -> bool {
+        let Place { source, start, end } = planned.place;
+        let line = self.sources.get(source);
+        let line = line.and_then(|source| source.text.get(start..end));
+        matches!(planned.action, Action::Shell { .. })
+            && line.is_none_or(|line| line.is_empty() || line.starts_with("shell"))
+    }
+
+    /// Whether it is a program that may change anything. Those of shipped runbooks are known.
+    pub fn is_unpredictable(&self, planned: &PlannedAction) -> bool {
+        let source = self.sources.get(planned.place.source);
+        planned.may_change()
+            && self.is_authors_program(planned)
+            && !source.is_some_and(|source| source.name.starts_with("embedded:"))
+    }
+
+    /// Whether its author says that it stops no member.
+    pub fn leaves_etcd(&self, planned: &PlannedAction) -> bool {
+        self.forecast.leave_etcd.contains(&planned.place)
+    }
+
     pub fn is_failure_step(&self, number: usize) -> bool {
         self.failure_steps.iter().any(|step| step.number == number)
     }
@@ -260,6 +282,11 @@ pub struct PlannedGuard {
 }
 
 impl PlannedGuard {
+    /// Whether it is the guard [`NOTHING_PENDING`], which only the planner adds.
+    pub fn is_pending_check(&self) -> bool {
+        self.text.starts_with(NOTHING_PENDING)
+    }
+
     /// Whether the run stops if the guard doesn't hold.
     pub fn is_binding(&self) -> bool {
         !self.warn_only && self.overridden.is_none()
@@ -361,7 +388,12 @@ impl PlanStep {
     pub fn pending_check(&self) -> Option<&PlannedGuard> {
         self.ensures
             .first()
-            .filter(|guard| guard.text.starts_with(NOTHING_PENDING))
+            .filter(|guard| guard.is_pending_check())
+    }
+
+    /// What the step would do, if a rehearsal leaves it out.
+    pub fn not_rehearsed(&self) -> Option<&str> {
+        self.skipped.as_deref()?.strip_prefix(NOT_REHEARSED)
     }
 
     /// Whether the step is paced only as a precaution: its programs name nothing that stops a member.
@@ -448,6 +480,19 @@ pub enum Change {
     Opaque,
     /// Reads only.
     Reads,
+}
+
+impl Change {
+    /// A summary is a list: what happens to the content, and then details such as a new owner.
+    pub fn parts(&self) -> (Option<&str>, Option<&str>) {
+        let Self::Changes { summary, .. } = self else {
+            return (None, None);
+        };
+        let parts = summary.split_once(", ");
+        parts.map_or((Some(summary), None), |(main, more)| {
+            (Some(main), Some(more))
+        })
+    }
 }
 
 /// Order among a step's hosts.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::action::{Action, ServiceState};
+use crate::forecast::Reach;
 use crate::host::HostName;
 use crate::plan::{HostWork, Plan, PlanItem, PlanStep, Strategy};
 use crate::quorum::{Quorum, quorum};
@@ -65,6 +66,28 @@ impl Plan {
         self.member_change(&work.host, changing.map(|planned| &planned.action))
     }
 
+    /// What a step does to the member on a host by changing something that the member depends on.
+    pub fn side_effect(&self, step: &PlanStep, host: &HostName) -> Option<Reach> {
+        let mut all = self.forecast.side_effects.iter();
+        let found = all.find(|effect| effect.step == step.number && effect.host == *host);
+        found.map(|effect| effect.reach)
+    }
+
+    /// Like [`Self::planned_member_change`], but also for a member that stops as a side effect.
+    pub fn member_change_in(&self, step: &PlanStep, work: &HostWork) -> Option<MemberChange> {
+        let own = self.planned_member_change(work);
+        let (stops_at, runs_afterwards) = match self.side_effect(step, &work.host) {
+            None | Some(Reach::Surroundings | Reach::Affects) => return own,
+            Some(Reach::Starts) => (None, true),
+            Some(Reach::Restarts) => (Some(0), true),
+            Some(Reach::Stops) => (Some(0), false),
+        };
+        Some(MemberChange {
+            stops_at,
+            runs_afterwards,
+        })
+    }
+
     pub fn step_quorums(&self) -> Vec<StepQuorum<'_>> {
         let mut down = BTreeSet::from_iter(&self.forecast.not_voting);
         let (mut all, mut before, mut in_outage) = (Vec::new(), self.quorum_before, false);
@@ -103,7 +126,7 @@ impl Plan {
         before: Quorum,
         down: &mut BTreeSet<&'p HostName>,
     ) -> Option<Quorum> {
-        let change = |work: &'p HostWork| Some((&work.host, self.planned_member_change(work)?));
+        let change = |work: &'p HostWork| Some((&work.host, self.member_change_in(step, work)?));
         let mut changes = Vec::from_iter(step.work.iter().filter_map(change));
         if step.leader_last || step.strategy == Strategy::RollingQuorumSafe {
             changes.sort_by_key(|(host, _)| !down.contains(host));

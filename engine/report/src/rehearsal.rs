@@ -6,7 +6,7 @@ use runbook_model::action::{Action, Outcome, Rehearsal};
 use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::forecast::RehearsedOutage;
 use runbook_model::host::HostName;
-use runbook_model::plan::{NOT_REHEARSED, Plan, PlanStep, Strategy};
+use runbook_model::plan::{Plan, PlanStep, Strategy};
 use runbook_model::units::duration;
 use serde::Serialize;
 
@@ -192,7 +192,7 @@ fn phase(step: &PlanStep, tracker: &Tracker) -> Option<RehearsalPhase> {
 }
 
 fn unmeasured_step(step: &PlanStep) -> Option<UnmeasuredStep> {
-    let does = step.skipped.as_deref()?.strip_prefix(NOT_REHEARSED)?;
+    let does = step.not_rehearsed()?;
     Some(UnmeasuredStep {
         title: step.title.clone(),
         does: does.to_owned(),

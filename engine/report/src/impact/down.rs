@@ -1,14 +1,15 @@
 //! Whether a plan takes the cluster down, and for how long.
 
-use runbook_model::action::{Action, ServiceState};
+use runbook_model::action::{Resource, ServiceState};
 use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
-use runbook_model::plan::Plan;
+use runbook_model::forecast::Reach;
+use runbook_model::plan::{Plan, Strategy};
 use runbook_model::quorum::Quorum;
 use runbook_model::step_quorum::StepQuorum;
 use runbook_model::units::{bytes, day, duration};
 
-use super::{NOT_AT_ALL, Statement, Work};
+use super::{Measured, NOT_AT_ALL, PlacedAction, Statement, Work};
 use crate::plan::creates_cluster;
 use crate::review::Tone;
 
@@ -20,7 +21,7 @@ pub(super) fn lowest_quorum(plan: &Plan) -> Option<Quorum> {
 }
 
 /// The statement, and the milliseconds without quorum if they are known.
-pub(super) fn predict(work: &Work<'_>) -> (Statement, Option<u64>) {
+pub(super) fn predict(work: &Work<'_>) -> Measured {
     let (plan, steps) = (work.plan, work.plan.step_quorums());
     let before = plan.quorum_before;
     if creates_cluster(plan) {
@@ -33,10 +34,10 @@ pub(super) fn predict(work: &Work<'_>) -> (Statement, Option<u64>) {
         .position(|step| step.lowest.voters > 0 && step.lowest.is_lost())
     {
         _ if is_down_anyway(work) => without_outage(work, None),
-        _ if was_down => outage(plan, &steps, None),
+        _ if was_down => with_programs(work, outage(plan, &steps, None)),
         Some(first) => {
             let number = plan.shown_number(steps[first].step.number);
-            outage(plan, &steps[first..], Some(number))
+            with_programs(work, outage(plan, &steps[first..], Some(number)))
         }
         None => without_outage(work, lowest_quorum(plan)),
     }
@@ -44,7 +45,7 @@ pub(super) fn predict(work: &Work<'_>) -> (Statement, Option<u64>) {
 
 /// `steps` are those from the loss of quorum on. `first` is the number of the step that loses
 /// quorum, or None if the cluster is down already.
-fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> (Statement, Option<u64>) {
+fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measured {
     let start = first.map_or_else(
         || "now".to_owned(),
         |n| format!("completely, from step {n}"),
@@ -91,12 +92,12 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> (State
 /// Whether there is no quorum, and the work neither stops nor starts a member.
 pub(super) fn is_down_anyway(work: &Work<'_>) -> bool {
     let before = work.plan.quorum_before;
-    let changes = work.steps_with(|one| work.plan.planned_member_change(one.work).is_some());
+    let changes = work.steps_with(|one| work.plan.member_change_in(one.step, one.work).is_some());
     before.voters > 0 && before.is_lost() && changes.is_none()
 }
 
 /// For work that isn't known to lose quorum.
-pub(super) fn without_outage(work: &Work<'_>, lowest: Option<Quorum>) -> (Statement, Option<u64>) {
+pub(super) fn without_outage(work: &Work<'_>, lowest: Option<Quorum>) -> Measured {
     let plan = work.plan;
     if is_down_anyway(work) {
         let text = "not because of this run; there was no quorum before it";
@@ -111,22 +112,73 @@ pub(super) fn without_outage(work: &Work<'_>, lowest: Option<Quorum>) -> (Statem
                 })
         }
         false => plan
-            .planned_member_change(one.work)
+            .member_change_in(one.step, one.work)
             .is_some_and(|change| change.stops_at.is_some()),
     });
     let unchecked = stops.filter(|_| !lowest.is_some_and(Quorum::holds));
     let unchecked = unchecked
         .map(|steps| format!("{steps} may stop members, and not all members were checked"));
-    if let Some(why) = unchecked.or_else(|| work.unpredictable()) {
-        return (Statement::unknown(&why), None);
+    let known = match unchecked {
+        Some(why) => (Statement::unknown(&why), None),
+        None => with_side_effects(work, while_quorum_holds(work, lowest)),
+    };
+    let (mut statement, outage_ms) = known;
+    if let Some(clients) = refused_clients(work) {
+        statement = statement.with_doubt(&format!("but clients {clients} are refused"));
     }
-    let pauses = work.steps_with(|one| {
+    with_programs(work, (statement, outage_ms))
+}
+
+/// Names the programs that may stop members, and then those of which the author says otherwise.
+fn with_programs(work: &Work<'_>, known: Measured) -> Measured {
+    let plan = work.plan;
+    let (mut statement, outage_ms) = work.except_programs(known, |one| !plan.leaves_etcd(one));
+    let is_claimed = |one: &PlacedAction<'_>| {
+        plan.is_unpredictable(one.planned) && plan.leaves_etcd(one.planned)
+    };
+    if let Some(steps) = work.steps_with(is_claimed) {
+        statement.text += &format!("; the runbook says `leaves etcd` for the program in {steps}");
+    }
+    (statement, outage_ms)
+}
+
+/// A change to something that members depend on may break each member that it reaches.
+fn with_side_effects(work: &Work<'_>, (mut statement, outage_ms): Measured) -> Measured {
+    let plan = work.plan;
+    let affects = |one: &PlacedAction<'_>| {
+        let reach = plan.side_effect(one.step, &one.work.host);
+        matches!(reach, Some(Reach::Surroundings | Reach::Affects))
+    };
+    let is_covered = |one: &PlacedAction<'_>| {
+        let step = one.step;
+        let affected = step
+            .work
+            .iter()
+            .filter(|work| plan.side_effect(step, &work.host).is_some());
+        let at_once = match step.strategy {
+            Strategy::Parallel => affected.count(),
+            Strategy::Rolling { batch } => affected.count().min(batch),
+            Strategy::RollingQuorumSafe => 1,
+        };
+        !step.ensures.is_empty() && at_once <= step.quorum_after.can_lose()
+    };
+    if let Some(steps) = work.steps_with(|one| affects(one) && !is_covered(one)) {
+        let doubt = format!("unless the change in {steps} breaks etcd, which depends on it");
+        return (statement.with_doubt(&doubt), None);
+    }
+    if let Some(steps) = work.steps_with(affects) {
+        statement.text +=
+            &format!("; etcd depends on the change in {steps}, so members take turns");
+    }
+    (statement, outage_ms)
+}
+
+fn while_quorum_holds(work: &Work<'_>, lowest: Option<Quorum>) -> Measured {
+    let plan = work.plan;
+    let pauses = work.steps_touching(|resource| {
         matches!(
-            one.planned.action,
-            Action::ChangeCluster {
-                change: ClusterChange::Defragment { .. },
-                ..
-            }
+            resource,
+            Resource::Cluster(ClusterChange::Defragment { .. })
         )
     });
     let text = match (lowest.filter(|lowest| lowest.holds()), pauses) {
@@ -149,16 +201,7 @@ pub(super) fn without_outage(work: &Work<'_>, lowest: Option<Quorum>) -> (Statem
         }
         _ => NOT_AT_ALL.to_owned(),
     };
-    match refused_clients(work) {
-        Some(clients) => (
-            Statement::new(
-                Tone::Warn,
-                format!("{text}; but clients {clients} are refused"),
-            ),
-            Some(0),
-        ),
-        None => (Statement::new(Tone::Good, text), Some(0)),
-    }
+    (Statement::new(Tone::Good, text), Some(0))
 }
 
 /// The clients that lose the cluster although it keeps quorum.
@@ -170,17 +213,8 @@ fn refused_clients(work: &Work<'_>) -> Option<&'static str> {
             .is_some_and(|member| member.switches_to_tls)
             && work.plan.planned_member_change(one.work).is_some()
     });
-    let logins = work.steps_with(|one| {
-        matches!(
-            one.planned.action,
-            Action::ChangeCluster {
-                change: ClusterChange::Auth {
-                    auth: AuthChange::Enable
-                },
-                ..
-            }
-        )
-    });
+    let logins =
+        work.steps_touching(|resource| matches!(resource, Resource::Auth(AuthChange::Enable)));
     match (tls, logins) {
         (Some(_), Some(_)) => Some("without a certificate or a user"),
         (Some(_), None) => Some("that use http"),

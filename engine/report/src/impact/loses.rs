@@ -2,85 +2,79 @@
 
 use std::collections::BTreeSet;
 
-use runbook_model::action::Action;
+use runbook_model::action::{DataDirChange, Resource};
 use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
 use runbook_model::data::{Kept, Stake, UserLoss};
 use runbook_model::forecast::{CountedCopy, KeyCount, KeyLoss};
-use runbook_model::key_restore::KeyWrite;
+use runbook_model::key_restore::{KeyRestore, KeyWrite};
 use runbook_model::plan::Plan;
 
-use super::{NOTHING, Statement, Work, and_list, counted, grouped};
+use super::{Measured, NOTHING, Statement, Work, and_list, counted, grouped};
 use crate::plan::host_list;
 use crate::review::Tone;
 
 /// A statement, and how many keys it is about if that is known.
-type Part = (Statement, Option<u64>);
+type Part = Measured;
 
 pub(super) fn describe(work: &Work<'_>) -> Part {
     let mut parts = member_data(work);
-    parts.extend(
-        work.actions
-            .iter()
-            .filter_map(|one| of_action(&one.planned.action)),
-    );
-    parts.extend(
-        work.unpredictable()
-            .map(|why| (Statement::unknown(&why), None)),
-    );
+    let actions = work.actions.iter().map(|one| &one.planned.action);
+    let resources = actions.flat_map(|action| action.resources());
+    parts.extend(resources.filter_map(of_resource));
     let keys = parts.iter().map(|(_, keys)| *keys).sum();
     parts.dedup();
-    let Some(tone) = parts.iter().map(|(part, _)| part.tone).max() else {
-        return (Statement::new(Tone::Good, NOTHING), keys);
+    let known = match parts.iter().map(|(part, _)| part.tone).max() {
+        None => Statement::new(Tone::Good, NOTHING),
+        Some(tone) => {
+            let texts: Vec<_> = parts.into_iter().map(|(part, _)| part.text).collect();
+            Statement::new(tone, texts.join("; "))
+        }
     };
-    let texts = Vec::from_iter(parts.into_iter().map(|(part, _)| part.text));
-    (Statement::new(tone, texts.join("; ")), keys)
+    // `leaves etcd` says nothing about keys.
+    work.except_programs((known, keys), |_| true)
 }
 
-fn of_action(action: &Action) -> Option<Part> {
-    match action {
-        Action::ChangeCluster {
-            change: ClusterChange::Compact { keep },
-            ..
-        } => {
-            let text = format!(
-                "only history: all but the last {}",
-                counted(*keep, "revision")
-            );
-            Some((Statement::new(Tone::Warn, text), Some(0)))
+#[deny(clippy::wildcard_enum_match_arm)]
+fn of_resource(resource: Resource<'_>) -> Option<Part> {
+    let text = match resource {
+        Resource::Cluster(ClusterChange::Compact { keep }) => format!(
+            "only history: all but the last {}",
+            counted(*keep, "revision")
+        ),
+        Resource::Auth(AuthChange::DeleteUser { user }) => format!("the etcd user {user}"),
+        Resource::Auth(AuthChange::SetPassword { user, .. }) => {
+            format!("the old password of {user}")
         }
-        Action::ChangeCluster {
-            change: ClusterChange::Auth { auth },
-            ..
-        } => {
-            let text = match auth {
-                AuthChange::DeleteUser { user } => format!("the etcd user {user}"),
-                AuthChange::SetPassword { user, .. } => format!("the old password of {user}"),
-                _ => return None,
-            };
-            Some((Statement::new(Tone::Warn, text), Some(0)))
-        }
-        Action::RestoreKeys { restore, .. } if restore.only_deletes() => {
-            let count = restore.keys.len() as u64;
-            Some((
-                Statement::new(Tone::Bad, counted(count, "key")),
-                Some(count),
-            ))
-        }
-        Action::RestoreKeys { restore, .. } => {
-            let count = |write| restore.keys.iter().filter(|key| key.write == write).count() as u64;
-            Some(of_keys(
-                &KeyLoss {
-                    new: count(KeyWrite::Delete),
-                    changed: count(KeyWrite::Overwrite),
-                    deleted: count(KeyWrite::Create),
-                    ..KeyLoss::default()
-                },
-                None,
-            ))
-        }
-        _ => None,
+        Resource::Keys { restore, .. } => return Some(of_written_keys(restore)),
+        // `member_data` counts the former, and `describe` names the latter.
+        Resource::DataDir { .. } | Resource::Unknown => return None,
+        // These hold none of the cluster's data, or an undo brings them back.
+        Resource::File { .. }
+        | Resource::Scratch { .. }
+        | Resource::LocalFile { .. }
+        | Resource::Service { .. }
+        | Resource::System(_)
+        | Resource::Cluster(_)
+        | Resource::Auth(_) => return None,
+    };
+    Some((Statement::new(Tone::Warn, text), Some(0)))
+}
+
+fn of_written_keys(restore: &KeyRestore) -> Part {
+    if restore.only_deletes() {
+        let count = restore.keys.len() as u64;
+        let statement = Statement::new(Tone::Bad, counted(count, "key"));
+        return (statement, Some(count));
     }
+    let count = |write| restore.keys.iter().filter(|key| key.write == write).count() as u64;
+    let loss = KeyLoss {
+        new: count(KeyWrite::Delete),
+        changed: count(KeyWrite::Overwrite),
+        deleted: count(KeyWrite::Create),
+        ..KeyLoss::default()
+    };
+    of_keys(&loss, None)
 }
 
 /// What goes with data directories, or with the members that are outvoted after a start.
@@ -89,13 +83,18 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
     let Some(stake) = Stake::of(plan).filter(|_| !plan.is_rehearsal()) else {
         return Vec::new();
     };
-    let gives_up = work.steps_with(|one| match stake.kept {
-        Kept::Elected => plan.planned_member_change(one.work).is_some(),
-        _ => matches!(
-            one.planned.action,
-            Action::ArchiveDataDir { .. } | Action::RestoreDataDir { .. }
-        ),
-    });
+    let gives_up = match stake.kept {
+        Kept::Elected => work.steps_with(|one| plan.planned_member_change(one.work).is_some()),
+        _ => work.steps_touching(|resource| {
+            matches!(
+                resource,
+                Resource::DataDir {
+                    change: DataDirChange::Archived | DataDirChange::Restored(_),
+                    ..
+                }
+            )
+        }),
+    };
     let lacking = plan.losses.iter().filter(|loss| loss.lacks.is_some());
     let lacking = host_list(&Vec::from_iter(lacking.map(|loss| &loss.host)));
     let uncounted = |text: String| (Statement::new(Tone::Bad, text), None);

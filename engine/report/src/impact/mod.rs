@@ -1,6 +1,7 @@
 //! The four lines that a reviewer reads first: what a run does, how long the cluster is down, what is
 //! lost, and whether it can be undone. They follow from the actions, so every runbook has them.
 
+mod clauses;
 mod does;
 mod down;
 mod fleet;
@@ -8,11 +9,12 @@ mod loses;
 mod of_run;
 mod undo;
 
+use runbook_model::action::Resource;
 use runbook_model::plan::{HostWork, Plan, PlanStep, PlannedAction};
 use runbook_model::quorum::Quorum;
 use serde::Serialize;
 
-use crate::plan::is_authors_program;
+use self::does::Naming;
 use crate::review::Tone;
 use crate::style::Style;
 use crate::text::{escape, pad, wrap};
@@ -49,7 +51,14 @@ impl Statement {
     fn unknown(why: &str) -> Self {
         Self::new(Tone::Warn, format!("unknown: {why}"))
     }
+
+    fn with_doubt(self, doubt: &str) -> Self {
+        Self::new(self.tone.max(Tone::Warn), format!("{}; {doubt}", self.text))
+    }
 }
+
+/// A statement, and its figure if that is known: milliseconds, or keys.
+type Measured = (Statement, Option<u64>);
 
 const NOTHING: &str = "nothing";
 const NOT_AT_ALL: &str = "not at all";
@@ -73,7 +82,7 @@ impl Impact {
         let ((down, outage_ms), (loses, lost_keys)) =
             (down::predict(&work), loses::describe(&work));
         Self {
-            does: Statement::new(Tone::Plain, does::describe(&work)),
+            does: Statement::new(Tone::Plain, does::describe(&work, Naming::Named)),
             down,
             loses,
             undo: undo::predict(&work),
@@ -81,6 +90,16 @@ impl Impact {
             outage_ms,
             lost_keys,
         }
+    }
+
+    /// The same, without the names of the cluster and its hosts in `does`.
+    pub(crate) fn of_any_cluster(plan: &Plan) -> Self {
+        let mut impact = Self::of_plan(plan);
+        if !plan.items.is_empty() {
+            let work = Work::select(plan, |_, _, _| true);
+            impact.does.text = does::describe(&work, Naming::Anonymous);
+        }
+        impact
     }
 
     pub(crate) fn lines(&self) -> [(&'static str, &Statement); 4] {
@@ -161,16 +180,32 @@ impl<'p> Work<'p> {
         }
     }
 
-    /// Why the actions don't tell everything. The programs of shipped runbooks are known.
-    fn unpredictable(&self) -> Option<String> {
-        let steps = self.steps_with(|one| {
-            let source = self.plan.sources.get(one.planned.place.source);
-            is_authors_program(one.planned)
-                && !source.is_some_and(|s| s.name.starts_with("embedded:"))
-        })?;
-        Some(format!(
-            "it depends on the runbook's own program in {steps}"
-        ))
+    /// The steps with a matching resource.
+    fn steps_touching(&self, matches: impl Fn(Resource<'_>) -> bool) -> Option<String> {
+        self.steps_with(|one| one.planned.action.resources().any(&matches))
+    }
+
+    /// Says that a statement doesn't cover the programs that `is_open` selects. It stays, unless the
+    /// work consists of nothing else.
+    fn except_programs(
+        &self,
+        (known, figure): Measured,
+        is_open: impl Fn(&PlannedAction) -> bool,
+    ) -> Measured {
+        let is_open = |one: &PlacedAction<'_>| {
+            self.plan.is_unpredictable(one.planned) && is_open(one.planned)
+        };
+        let Some(steps) = self.steps_with(is_open) else {
+            return (known, figure);
+        };
+        let statement = if self.actions.iter().all(is_open) && known.tone == Tone::Good {
+            Statement::unknown(&format!(
+                "it depends on the runbook's own program in {steps}"
+            ))
+        } else {
+            known.with_doubt(&format!("unknown for the program in {steps}"))
+        };
+        (statement, None)
     }
 }
 

@@ -5,7 +5,7 @@ use runbook_model::event::{Record, RunEnd};
 use runbook_model::plan::{HostWork, PlanStep};
 use runbook_model::units::duration;
 
-use super::{Impact, NOT_AT_ALL, Statement, Work, does, down, loses, undo};
+use super::{Impact, NOT_AT_ALL, Naming, Statement, Work, does, down, loses, undo};
 use crate::plan::creates_cluster;
 use crate::review::Tone;
 use crate::run::Tracker;
@@ -45,9 +45,11 @@ impl Impact {
             has_run(step, work, at)
                 && (!(is_undone || is_rolled_back) || work.actions[at].is_permanent())
         });
-        let planned = || does::describe(&Work::select(plan, |_, _, _| true));
+        let planned = || does::describe(&Work::select(plan, |_, _, _| true), Naming::Named);
         let does = match &tracker.end {
-            Some(RunEnd::Done { .. }) => Statement::new(Tone::Plain, does::describe(&started)),
+            Some(RunEnd::Done { .. }) => {
+                Statement::new(Tone::Plain, does::describe(&started, Naming::Named))
+            }
             Some(RunEnd::RolledBack { .. }) => {
                 Statement::new(Tone::Warn, format!("rolled back: {}", planned()))
             }
@@ -115,6 +117,6 @@ fn undo_now(tracker: &Tracker, work: &Work<'_>) -> Statement {
             Statement::new(Tone::Warn, "done, except for what has no undo")
         }
         Some(RunEnd::Stuck { .. }) => Statement::new(Tone::Bad, "failed"),
-        _ => undo::describe(work, (tracker.points_of_no_return > 0).then_some(0), ""),
+        _ => undo::describe(work, (tracker.points_of_no_return > 0).then_some(0), "", ""),
     }
 }

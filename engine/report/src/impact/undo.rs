@@ -1,6 +1,6 @@
 //! Whether a run can be rolled back.
 
-use runbook_model::action::Action;
+use runbook_model::action::Resource;
 use runbook_model::plan::{OnFailure, PlanItem};
 
 use super::{NOT_NEEDED, PlacedAction, Statement, Work};
@@ -23,25 +23,26 @@ pub(super) fn predict(work: &Work<'_>) -> Statement {
         None if plan.point_of_no_return(1).is_some() => " until the last step has ended".to_owned(),
         None => String::new(),
     };
-    let mut statement = describe(work, first_final, &limit);
-    if statement.text.starts_with("possible") {
-        statement.text += match plan.on_failure {
-            OnFailure::Pause => "; a failure pauses the run",
-            OnFailure::Rollback | OnFailure::RollbackBeforeIrreversible
-                if first_final.is_some() =>
-            {
-                "; a failure before that rolls back"
-            }
-            OnFailure::Rollback | OnFailure::RollbackBeforeIrreversible => "; a failure rolls back",
-        };
-    }
-    statement
+    let on_failure = match plan.on_failure {
+        OnFailure::Pause => "; a failure pauses the run",
+        OnFailure::Rollback | OnFailure::RollbackBeforeIrreversible if first_final.is_some() => {
+            "; a failure before that rolls back"
+        }
+        OnFailure::Rollback | OnFailure::RollbackBeforeIrreversible => "; a failure rolls back",
+    };
+    describe(work, first_final, &limit, on_failure)
 }
 
 /// `first_final` is the first step after the point of no return, and `limit` says so in words.
-pub(super) fn describe(work: &Work<'_>, first_final: Option<usize>, limit: &str) -> Statement {
+/// `if_possible` ends the statement if anything can be undone.
+pub(super) fn describe(
+    work: &Work<'_>,
+    first_final: Option<usize>,
+    limit: &str,
+    if_possible: &str,
+) -> Statement {
     let is_backup =
-        |one: &PlacedAction<'_>| matches!(one.planned.action, Action::SaveSnapshot { .. });
+        |one: &PlacedAction<'_>| one.planned.action.resources().any(Resource::is_backup);
     let lasts = |one: &PlacedAction<'_>| {
         let action = &one.planned.action;
         !is_backup(one) && !action.needs_no_undo() && !is_temporary(work.plan, action)
@@ -52,8 +53,9 @@ pub(super) fn describe(work: &Work<'_>, first_final: Option<usize>, limit: &str)
     let is_early = |one: &PlacedAction<'_>| {
         lasts(one) && first_final.is_none_or(|number| one.step.number < number)
     };
-    let undone = work.steps_with(|one| is_early(one) && !lacks_undo(one.planned));
-    let permanent = work.steps_with(|one| is_early(one) && lacks_undo(one.planned));
+    let undone = work.steps_with(|one| is_early(one) && !lacks_undo(work.plan, one.planned));
+    let permanent = work.steps_with(|one| is_early(one) && lacks_undo(work.plan, one.planned));
+    let ending = if undone.is_some() { if_possible } else { "" };
     let (tone, mut text) = match (undone, permanent) {
         (None, Some(steps)) => (
             Tone::Bad,
@@ -70,18 +72,19 @@ pub(super) fn describe(work: &Work<'_>, first_final: Option<usize>, limit: &str)
         (Some(_), None) if limit.is_empty() => (Tone::Good, "possible".to_owned()),
         (Some(_), None) => (Tone::Warn, format!("possible{limit}")),
     };
-    if work
-        .steps_with(|one| {
-            matches!(
-                one.planned.action,
-                Action::ArchiveDataDir { .. } | Action::MoveDataDir { .. }
-            )
-        })
-        .is_some()
-    {
+    let keeps_data = |resource: Resource<'_>| {
+        matches!(
+            resource,
+            Resource::DataDir {
+                kept_as: Some(_),
+                ..
+            }
+        )
+    };
+    if work.steps_touching(keeps_data).is_some() {
         text += "; the old data is kept";
     } else if let Some(steps) = work.steps_with(is_backup) {
         text += &format!("; a backup is saved in {steps}");
     }
-    Statement::new(tone, text)
+    Statement::new(tone, text + ending)
 }

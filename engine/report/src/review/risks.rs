@@ -1,12 +1,10 @@
 //! Irreversible or disruptive changes, which a reviewer must see first.
 
-use runbook_model::action::{Action, ServiceState};
+use runbook_model::action::{DataDirChange, Resource, ServiceState, SystemChange};
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard};
 
 use super::{Risk, Tone};
-use crate::plan::{
-    Detail, action_lines, checked_guards, host_list, is_authors_program, lacks_undo, programs_run,
-};
+use crate::plan::{Detail, action_lines, checked_guards, host_list, lacks_undo, programs_run};
 
 /// Without `verbose`, it leaves out questions, stops and moves: the four lines sum them up.
 pub(super) fn risks(plan: &Plan, detail: Detail) -> Vec<Risk> {
@@ -115,11 +113,9 @@ fn step_risks(plan: &Plan, step: &PlanStep, detail: Detail) -> Vec<Risk> {
     }
     let mut kinds: Vec<(Tone, &str, Vec<String>)> = Vec::new();
     for line in action_lines(plan, step, detail) {
-        let action = &line.action.action;
-        let is_routine =
-            action.service_state().is_some() || matches!(action, Action::ArchiveDataDir { .. });
-        let Some((tone, what)) = action_risk(line.action).filter(|_| detail.verbose || !is_routine)
-        else {
+        let mut resources = line.action.action.resources();
+        let risk = resources.find_map(|one| resource_risk(plan, line.action, one, detail));
+        let Some((tone, what)) = risk.filter(|_| line.action.may_change()) else {
             continue;
         };
         let text = format!(
@@ -155,36 +151,50 @@ fn truncate(mut texts: Vec<String>) -> Vec<String> {
     texts
 }
 
-/// What makes an action risky, if anything.
-fn action_risk(planned: &PlannedAction) -> Option<(Tone, &'static str)> {
-    if matches!(planned.change, Change::None { .. } | Change::Reads) {
-        return None;
-    }
-    if let Some((_, state)) = planned.action.service_state() {
-        return match state {
-            ServiceState::Stopped => Some((Tone::Warn, "stops a service")),
-            ServiceState::Restarted => Some((Tone::Warn, "restarts a service")),
+/// What makes an action's change of a resource risky, if anything.
+#[deny(clippy::wildcard_enum_match_arm)]
+fn resource_risk(
+    plan: &Plan,
+    planned: &PlannedAction,
+    resource: Resource<'_>,
+    detail: Detail,
+) -> Option<(Tone, &'static str)> {
+    let routine = |what| detail.verbose.then_some((Tone::Warn, what));
+    match resource {
+        Resource::Service { state, .. } => match state {
+            ServiceState::Stopped => routine("stops a service"),
+            ServiceState::Restarted => routine("restarts a service"),
             ServiceState::Running | ServiceState::Reloaded => None,
-        };
-    }
-    let is_rehearsal = |action: &Action| matches!(action, Action::RehearseMember { .. });
-    match &planned.action {
-        Action::ArchiveDataDir { .. } => Some((Tone::Warn, "moves data away (kept, not deleted)")),
+        },
+        Resource::DataDir {
+            change: DataDirChange::Archived,
+            ..
+        } => routine("moves data away (kept, not deleted)"),
         // A rehearsal restores next to the data, and removes its copy.
-        Action::RehearseMember { .. } => None,
-        Action::RestoreDataDir { .. } if planned.undo.iter().any(is_rehearsal) => None,
-        Action::RestoreDataDir { .. } => Some((Tone::Bad, "replaces data")),
-        Action::ReinstateDataDir { .. } => Some((Tone::Bad, "puts old data back")),
-        Action::Reboot { .. } => Some((Tone::Warn, "reboots a host")),
-        Action::Shell { .. } if matches!(planned.change, Change::Opaque) => {
+        Resource::DataDir {
+            change: DataDirChange::Restored(_),
+            ..
+        } => (!plan.is_rehearsal()).then_some((Tone::Bad, "replaces data")),
+        Resource::DataDir {
+            change: DataDirChange::Reinstated,
+            ..
+        } => Some((Tone::Bad, "puts old data back")),
+        Resource::System(SystemChange::Reboot) => Some((Tone::Warn, "reboots a host")),
+        Resource::Unknown if planned.change == Change::Opaque => {
             Some((Tone::Bad, "runs a shell command with unknown effect"))
         }
-        Action::Shell { .. } if is_authors_program(planned) => {
+        Resource::Unknown if plan.is_authors_program(planned) => {
             Some((Tone::Warn, "runs a shell command"))
         }
-        // These only remove what the run itself created.
-        Action::RemoveUpload { .. } | Action::RemoveCreated { .. } => None,
-        _ if lacks_undo(planned) => Some((Tone::Warn, "has no undo")),
-        _ => None,
+        // Only the run uses it.
+        Resource::Scratch { .. } => None,
+        Resource::File { .. }
+        | Resource::LocalFile { .. }
+        | Resource::DataDir { .. }
+        | Resource::System(_)
+        | Resource::Cluster(_)
+        | Resource::Auth(_)
+        | Resource::Keys { .. }
+        | Resource::Unknown => lacks_undo(plan, planned).then_some((Tone::Warn, "has no undo")),
     }
 }

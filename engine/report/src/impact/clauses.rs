@@ -1,0 +1,235 @@
+//! The clauses of `Does`: one for each kind of change, with its hosts.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use std::collections::BTreeSet;
+
+use runbook_model::action::{
+    CertificateChange, DataDirChange, DownloadSource, FileState, LocalUse, Resource, ServiceState,
+    SystemChange,
+};
+use runbook_model::auth::AuthChange;
+use runbook_model::change::ClusterChange;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::key_restore::KeyRestore;
+use runbook_model::plan::{Plan, PlannedAction};
+
+use super::does::{Naming, backup_name};
+use super::{PlacedAction, and_list, counted};
+use crate::plan::{host_list, with_host_placeholder};
+
+const MAX_CLAUSES: usize = 4;
+
+/// Clauses that follow each other share their hosts.
+pub(super) fn clauses<'a>(
+    plan: &'a Plan,
+    actions: impl Iterator<Item = &'a PlacedAction<'a>>,
+    naming: Naming,
+) -> Vec<String> {
+    let mut kinds: Vec<(String, BTreeSet<&HostName>)> = Vec::new();
+    for one in actions {
+        let phrases = one.planned.action.resources();
+        for (text, host) in phrases.filter_map(|resource| phrase(plan, one, resource, naming)) {
+            match kinds.iter_mut().find(|(known, _)| *known == text) {
+                Some((_, hosts)) => hosts.extend(host),
+                None => kinds.push((text, host.into_iter().collect())),
+            }
+        }
+    }
+    let groups = kinds.chunk_by(|a, b| a.1 == b.1).map(|group| {
+        let texts: Vec<_> = group.iter().map(|(text, _)| text.clone()).collect();
+        let hosts: Vec<_> = group[0].1.iter().copied().collect();
+        let text = and_list(&texts);
+        match naming {
+            _ if hosts.is_empty() => text,
+            Naming::Named => format!("{text} on {}", host_list(&hosts)),
+            Naming::Anonymous => format!("{text} on {}", counted(hosts.len() as u64, "host")),
+        }
+    });
+    let mut groups: Vec<_> = groups.collect();
+    if groups.len() > MAX_CLAUSES + 1 {
+        groups.truncate(MAX_CLAUSES);
+        groups.push("and more, as the steps show".to_owned());
+    }
+    groups
+}
+
+/// What happens to a resource, and the host that this is about.
+fn phrase<'a>(
+    plan: &'a Plan,
+    one: &'a PlacedAction<'a>,
+    resource: Resource<'_>,
+    naming: Naming,
+) -> Option<(String, Option<&'a HostName>)> {
+    let host = &one.work.host;
+    let text = match resource {
+        Resource::File { path, state } => {
+            file_phrase(path, state, plan.members.get(host))?.to_owned()
+        }
+        Resource::Service { name, state, .. } => {
+            format!("{} {name}", service_verb(one.planned, state))
+        }
+        Resource::DataDir { change, .. } => match change {
+            DataDirChange::Archived => "moves the data away".to_owned(),
+            DataDirChange::Reinstated => "puts the old data back".to_owned(),
+            DataDirChange::Restored(_) => "restores the data".to_owned(),
+            DataDirChange::MovedTo(to) => format!("moves the data to {to}"),
+        },
+        Resource::System(change) => system_phrase(change).to_owned(),
+        Resource::Cluster(change @ ClusterChange::Defragment { .. }) => {
+            cluster_phrase(change).to_owned()
+        }
+        Resource::Cluster(change) => return Some((cluster_phrase(change).to_owned(), None)),
+        Resource::Auth(change) => return Some((auth_phrase(change).to_owned(), None)),
+        Resource::Keys { restore, .. } => return Some((keys_phrase(plan, restore), None)),
+        Resource::LocalFile { usage, .. } => {
+            return Some((local_phrase(plan, usage, naming)?, None));
+        }
+        Resource::Unknown if plan.is_authors_program(one.planned) => {
+            return Some(program_phrase(plan, one));
+        }
+        // Built-in programs and temporary files only prepare other changes.
+        Resource::Unknown | Resource::Scratch { .. } => return None,
+    };
+    Some((text, Some(host)))
+}
+
+/// Only its step's title says what a program does. The rounds of a loop over hosts share a clause.
+fn program_phrase<'a>(plan: &'a Plan, one: &'a PlacedAction<'a>) -> (String, Option<&'a HostName>) {
+    let (title, host) = (&one.step.title, &one.work.host);
+    let hosts = plan.targets.values().flatten().chain(plan.members.keys());
+    let mut titles = hosts.map(|named| (with_host_placeholder(title, named), named));
+    match titles.find(|(general, _)| general != title) {
+        Some((general, named)) if host.is_here() || named == host => {
+            (format!("runs \"{general}\""), Some(named))
+        }
+        Some(_) | None => (
+            format!("runs \"{title}\""),
+            Some(host).filter(|host| !host.is_here()),
+        ),
+    }
+}
+
+fn file_phrase(
+    path: &str,
+    state: FileState<'_>,
+    member: Option<&MemberSpec>,
+) -> Option<&'static str> {
+    let has_settings = |member: &MemberSpec| {
+        member.config == path || member.settings_files.iter().any(|file| file == path)
+    };
+    Some(match state {
+        FileState::Written { .. } | FileState::Line { .. } if member.is_some_and(has_settings) => {
+            "changes etcd's settings"
+        }
+        FileState::Uploaded { .. } if member.is_some_and(|one| path.starts_with(&one.pki_dir)) => {
+            "installs certificates"
+        }
+        FileState::Directory(_)
+        | FileState::Written { .. }
+        | FileState::Line { .. }
+        | FileState::Uploaded { .. } => "changes files",
+        FileState::NewAccess(_) => "changes modes or owners",
+        FileState::Absent => "removes files",
+        FileState::SafetyCopy | FileState::AsBefore => return None,
+    })
+}
+
+/// An undo that leads to the same state only reverts whether the service starts at boot.
+fn service_verb(planned: &PlannedAction, state: ServiceState) -> &'static str {
+    let mut undone = planned.undo.iter().flat_map(|undo| undo.resources());
+    let started_at_boot = undone.find_map(|resource| {
+        let Resource::Service {
+            state: before,
+            at_boot,
+            ..
+        } = resource
+        else {
+            return None;
+        };
+        at_boot.filter(|_| before == state)
+    });
+    match (state, started_at_boot) {
+        (ServiceState::Restarted, _) => "restarts",
+        (ServiceState::Reloaded, _) => "reloads",
+        (ServiceState::Running | ServiceState::Stopped, Some(true)) => "disables",
+        (ServiceState::Running | ServiceState::Stopped, Some(false)) => "enables",
+        (ServiceState::Running, None) => "starts",
+        (ServiceState::Stopped, None) => "stops",
+    }
+}
+
+const fn system_phrase(change: SystemChange<'_>) -> &'static str {
+    match change {
+        SystemChange::User(_) => "creates a user",
+        SystemChange::Sysctl { .. } => "changes kernel settings",
+        SystemChange::Package { .. } => "changes packages",
+        SystemChange::Etcd { .. } => "installs etcd",
+        SystemChange::Reboot => "reboots",
+    }
+}
+
+fn local_phrase(plan: &Plan, usage: LocalUse<'_>, naming: Naming) -> Option<String> {
+    let text = match usage {
+        LocalUse::SavedBackup if naming == Naming::Named => {
+            return Some(format!("saves a backup of {}", plan.cluster));
+        }
+        LocalUse::SavedBackup => "saves a backup",
+        LocalUse::Downloaded(DownloadSource::File(_)) => "downloads files",
+        LocalUse::Downloaded(DownloadSource::SnapshotWithout(_)) => {
+            "saves a partial copy of the data"
+        }
+        LocalUse::Certificates(CertificateChange::Issued | CertificateChange::Renewed) => {
+            "issues certificates"
+        }
+        LocalUse::Certificates(CertificateChange::NewCa) => "replaces the CA",
+        LocalUse::Certificates(CertificateChange::FromBackup) => "restores secrets",
+        LocalUse::Certificates(CertificateChange::AsBefore) | LocalUse::ReadBackup => return None,
+    };
+    Some(text.to_owned())
+}
+
+fn keys_phrase(plan: &Plan, restore: &KeyRestore) -> String {
+    let keys = counted(restore.keys.len() as u64, "key");
+    if restore.only_deletes() {
+        return format!("deletes {keys}");
+    }
+    let backup = plan.forecast.backup.as_ref();
+    let backup = backup.filter(|backup| backup.path == restore.source);
+    let backup = backup.map(|backup| format!(" of {}", backup_name(backup)));
+    let (revision, backup) = (restore.revision, backup.unwrap_or_default());
+    format!("resets {keys} to revision {revision}{backup}")
+}
+
+const fn cluster_phrase(change: &ClusterChange) -> &'static str {
+    match change {
+        ClusterChange::AddMember { .. } => "adds a member",
+        ClusterChange::RemoveMember { .. } => "removes a member",
+        ClusterChange::PromoteMember { .. } => "promotes a learner",
+        ClusterChange::UpdateMember { .. } => "changes peer URLs",
+        ClusterChange::MoveLeader { .. } => "moves leadership",
+        ClusterChange::Compact { .. } => "compacts the history",
+        ClusterChange::Defragment { .. } => "defragments etcd",
+        ClusterChange::DisarmNospace { .. }
+        | ClusterChange::DisarmCorrupt
+        | ClusterChange::DisarmRestored { .. } => "clears alarms",
+        ClusterChange::EnableDowngrade { .. } => "enables a downgrade",
+        ClusterChange::CancelDowngrade => "cancels the downgrade",
+        ClusterChange::Auth { auth } => auth_phrase(auth),
+    }
+}
+
+const fn auth_phrase(change: &AuthChange) -> &'static str {
+    match change {
+        AuthChange::Enable => "enables authentication",
+        AuthChange::Disable => "disables authentication",
+        AuthChange::AddUser { .. } => "creates etcd users",
+        AuthChange::DeleteUser { .. } => "deletes etcd users",
+        AuthChange::SetPassword { .. } => "sets passwords",
+        AuthChange::AddRole { .. } => "creates roles",
+        AuthChange::DeleteRole { .. } => "deletes roles",
+        AuthChange::GrantRole { .. }
+        | AuthChange::RevokeRole { .. }
+        | AuthChange::SetPermission { .. } => "changes permissions",
+    }
+}
