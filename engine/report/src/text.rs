@@ -63,6 +63,24 @@ pub fn wrap(text: &str, width: usize, indentation: &str) -> String {
     out
 }
 
+/// Replaces a name wherever it isn't part of a longer word.
+pub(crate) fn replace_word(text: &str, name: &str, new: &str) -> String {
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+    let mut before = None;
+    while let Some((head, tail)) = rest.split_once(name) {
+        let left = head.chars().next_back().or(before);
+        let right = tail.chars().next();
+        let is_whole_word = !left.is_some_and(is_word) && !right.is_some_and(is_word);
+        out.push_str(head);
+        out.push_str(if is_whole_word { new } else { name });
+        before = name.chars().next_back();
+        rest = tail;
+    }
+    out + rest
+}
+
 #[cfg(test)]
 mod tests {
     use super::{escape, escape_lines, one_line, wrap};

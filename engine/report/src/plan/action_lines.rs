@@ -1,12 +1,15 @@
 //! Combines a step's actions into lines: the same action on several hosts is one line.
 
-use runbook_model::action::Action;
+use runbook_model::action::{Action, DataDirChange, FileState, LocalUse, Resource};
+use runbook_model::backup_name::PendingBackup;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Change, Plan, PlanStep, PlannedAction};
 
-use super::selection::{authors_undo, is_new};
+use super::programs::{beside_summary, shell_program};
+use super::selection::{authors_undo, creates_directory};
 use super::settings::describe_diff;
-use super::{Detail, change_effect, change_sign, host_list, is_authors_program, lacks_undo};
+use super::{Detail, change_effect, change_sign, host_list, lacks_undo};
+use crate::text::replace_word;
 
 /// An action with the same effect on one or more hosts.
 pub struct ActionLine<'a> {
@@ -26,20 +29,19 @@ pub struct ActionLine<'a> {
 }
 
 impl<'a> ActionLine<'a> {
-    fn new(action: &'a PlannedAction, host: &'a HostName, detail: Detail) -> Self {
-        let program = shell_program(&action.action)
-            .filter(|text| action.summary != format!("run {}", text.trim()))
-            .filter(|_| detail.verbose || is_authors_program(action));
-        let undo = authors_undo(action)
+    fn new(plan: &Plan, action: &'a PlannedAction, host: &'a HostName, detail: Detail) -> Self {
+        let undo = authors_undo(plan, action)
             .map(|undo| shell_program(undo).unwrap_or_else(|| describe_undo(undo)));
+        let summary = action.summary.clone();
+        let (what, program) = match &action.action {
+            _ if detail.verbose => (summary, shell_program(&action.action)),
+            Action::RestoreDataDir { data_dir, .. } => (format!("restore {data_dir}"), None),
+            _ if plan.is_authors_program(action) => beside_summary(action),
+            _ => (summary, None),
+        };
         Self {
             action,
-            what: match &action.action {
-                Action::RestoreDataDir { data_dir, .. } if !detail.verbose => {
-                    format!("restore {data_dir}")
-                }
-                _ => action.summary.clone(),
-            },
+            what,
             effect: effect(action, detail),
             program,
             undo: undo.reduce(|all, next| all + "\n" + &next),
@@ -77,9 +79,9 @@ impl<'a> ActionLine<'a> {
     }
 
     /// Its hosts, unless they are those of the whole step, and whether it lacks an undo.
-    pub fn note(&self, step: &PlanStep) -> String {
+    pub fn note(&self, plan: &Plan, step: &PlanStep) -> String {
         let hosts = (self.hosts.len() < step.work.len()).then(|| host_list(&self.hosts));
-        let undo = lacks_undo(self.action).then(|| "no undo".to_owned());
+        let undo = lacks_undo(plan, self.action).then(|| "no undo".to_owned());
         Vec::from_iter(hosts.into_iter().chain(undo)).join("; ")
     }
 }
@@ -94,8 +96,10 @@ pub fn action_lines<'a>(plan: &Plan, step: &'a PlanStep, detail: Detail) -> Vec<
             .iter()
             .filter(|action| detail.shows_action(plan, action));
         let mut of_host =
-            Vec::from_iter(shown.map(|action| ActionLine::new(action, &work.host, detail)));
-        if let Some(member) = plan.members.get(&work.host).filter(|_| !detail.verbose) {
+            Vec::from_iter(shown.map(|action| ActionLine::new(plan, action, &work.host, detail)));
+        if let Some(member) = plan.members.get(&work.host).filter(|_| !detail.verbose)
+            && creates(plan, &work.host, &member.pki_dir)
+        {
             join_certificates(&mut of_host, &member.pki_dir);
         }
         // Lines that no earlier host has go before the next shared one.
@@ -117,54 +121,78 @@ pub fn action_lines<'a>(plan: &Plan, step: &'a PlanStep, detail: Detail) -> Vec<
     lines.into_iter().map(|(_, line)| line).collect()
 }
 
-/// Makes one line of the uploads that give a member its first certificates.
+fn creates(plan: &Plan, host: &HostName, dir: &str) -> bool {
+    let work = plan.steps().flat_map(|step| &step.work);
+    let mut actions = work
+        .filter(|work| work.host == *host)
+        .flat_map(|work| &work.actions);
+    actions.any(|planned| {
+        matches!(&planned.action, Action::Directory { path, .. } if path == dir)
+            && creates_directory(planned)
+    })
+}
+
+/// Makes one line of the uploads that give a member its first certificates, in a new directory.
 fn join_certificates(lines: &mut Vec<ActionLine<'_>>, dir: &str) {
     let name = |line: &ActionLine<'_>| match &line.action.action {
-        Action::Upload { dest, .. } if is_new(line.action) && line.undo.is_none() => {
+        Action::Upload { dest, .. } if line.undo.is_none() => {
             Some(dest.strip_prefix(dir)?.strip_prefix('/')?.to_owned())
         }
         _ => None,
     };
-    let start = format!("upload to {dir}");
+    let mut joined: Option<(&PlannedAction, Vec<String>)> = None;
     lines.dedup_by(|next, line| {
         let Some((first, next)) = name(line).zip(name(next)) else {
             return false;
         };
-        if line.what != start {
-            (line.what, line.effect) = (start.clone(), format!("absent -> {first}"));
-        }
-        line.effect += &format!(", {next}");
+        joined.take_if(|(action, _)| !std::ptr::eq(*action, line.action));
+        let (_, names) = joined.get_or_insert_with(|| (line.action, vec![first]));
+        names.push(next);
+        line.what = format!("upload to {dir}");
+        line.effect = format!("absent -> {}", names.join(", "));
         true
     });
 }
 
-/// A rewritten file shows its settings instead of its sizes.
+/// A rewritten file shows its settings instead of its sizes. A restore and a backup only show the
+/// first part of their effect: a cluster's ID and a manifest are details.
 fn effect(planned: &PlannedAction, detail: Detail) -> String {
     let effect = change_effect(&planned.change);
-    // The new cluster's ID and the backup's manifest are details.
-    let parts = match planned.action {
-        Action::RestoreDataDir { .. } => effect.split_once(", cluster "),
-        Action::SaveSnapshot { .. } if effect.ends_with(".json next to it") => {
-            effect.rsplit_once(", and ")
-        }
-        _ => None,
-    };
-    if let Some((main, _)) = parts.filter(|_| !detail.verbose) {
-        return main.to_owned();
+    let (main, more) = planned.change.parts();
+    match planned.action.resources().next() {
+        Some(
+            Resource::DataDir {
+                change: DataDirChange::Restored(_),
+                ..
+            }
+            | Resource::LocalFile {
+                usage: LocalUse::SavedBackup,
+                ..
+            },
+        ) if !detail.verbose && !saves_to_store(planned) => main.unwrap_or(effect).to_owned(),
+        Some(Resource::File {
+            state: FileState::Written { .. },
+            ..
+        }) => match changed_file_diff(planned).filter(|diff| has_old_lines(diff)) {
+            Some(diff) if detail.verbose => format!("{}, {effect}", describe_diff(diff)),
+            Some(diff) => {
+                describe_diff(diff) + &more.map_or(String::new(), |more| format!(", {more}"))
+            }
+            None => effect.to_owned(),
+        },
+        _ => effect.to_owned(),
     }
-    let has_sizes = matches!(planned.action, Action::WriteFile { .. })
-        && effect.starts_with(|c: char| c.is_ascii_digit());
-    let Some(settings) = changed_file_diff(planned)
-        .filter(|_| has_sizes)
-        .map(describe_diff)
-    else {
-        return effect.to_owned();
-    };
-    match effect.split_once(", ") {
-        _ if detail.verbose => format!("{settings}, {effect}"),
-        Some((_, access)) => format!("{settings}, {access}"),
-        None => settings,
-    }
+}
+
+/// A backup in the store says how it is kept.
+fn saves_to_store(planned: &PlannedAction) -> bool {
+    matches!(&planned.action, Action::SaveSnapshot { dest, .. } if PendingBackup::parse(dest.as_ref()).is_some())
+}
+
+/// Whether a unified diff starts from a file with content.
+fn has_old_lines(diff: &str) -> bool {
+    let header = diff.lines().find(|line| line.starts_with("@@"));
+    header.is_none_or(|header| !header.starts_with("@@ -0,0 "))
 }
 
 /// An undo has no summary, so this names its kind and what it works on.
@@ -190,33 +218,6 @@ fn describe_undo(action: &Action) -> String {
     .join(" ")
 }
 
-/// The program of a `shell`, with its variables first.
-fn shell_program(action: &Action) -> Option<String> {
-    let Action::Shell {
-        script,
-        env,
-        check,
-        late,
-        ..
-    } = action
-    else {
-        return None;
-    };
-    let mut text = late.describe();
-    for (name, value) in env {
-        text += &format!("{name}='{}'\n", value.replace('\'', "'\\''"));
-    }
-    if let Some(check) = check {
-        text += "# skipped if this succeeds:\n";
-        let lines = check.trim_end().lines();
-        text += &lines
-            .map(|line| format!("#   {line}\n"))
-            .collect::<String>();
-    }
-    text += script.trim_matches('\n').trim_end();
-    Some(text)
-}
-
 fn changed_file_diff(action: &PlannedAction) -> Option<&str> {
     match &action.change {
         Change::Changes { diff, .. } => diff.as_deref(),
@@ -226,21 +227,7 @@ fn changed_file_diff(action: &PlannedAction) -> Option<&str> {
 
 /// Replaces the host's name with `{host}`, but only whole words.
 pub fn with_host_placeholder(text: &str, host: &HostName) -> String {
-    let name = host.as_str();
-    let is_word = |c: char| c.is_alphanumeric() || c == '_';
-    let mut out = String::with_capacity(text.len());
-    let mut rest = text;
-    let mut before = None;
-    while let Some((head, tail)) = rest.split_once(name) {
-        let left = head.chars().next_back().or(before);
-        let right = tail.chars().next();
-        let is_whole_word = !left.is_some_and(is_word) && !right.is_some_and(is_word);
-        out.push_str(head);
-        out.push_str(if is_whole_word { "{host}" } else { name });
-        before = name.chars().next_back();
-        rest = tail;
-    }
-    out + rest
+    replace_word(text, host.as_str(), "{host}")
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! A plan as text for a terminal.
 
-use runbook_model::action::Action;
+use runbook_model::action::{Action, CertificateChange, LocalUse, Resource};
 use runbook_model::change::ClusterChange;
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
@@ -10,7 +10,8 @@ use runbook_model::view::View;
 
 use super::summary::summarize;
 use super::{
-    Detail, describe_quorum, health_before, host_list, is_temporary, passed_guards, programs_run,
+    Detail, Shown, describe_quorum, fold_repeats, health_before, host_list, is_temporary,
+    passed_guards, programs_run,
 };
 use crate::impact::Impact;
 use crate::review::{ActionRow, Tone, step_row};
@@ -33,7 +34,7 @@ pub fn human(plan: &Plan, style: Style, detail: Detail) -> String {
     };
     out += &page.guards(&plan.requires, "  ");
     out.push('\n');
-    out + &items(page, &plan.items, plan.quorum_before) + &footer(page)
+    out + &items(page, fold_repeats(plan, detail), plan.quorum_before) + &footer(page)
 }
 
 /// A plan, and how it is shown.
@@ -73,12 +74,23 @@ pub fn remaining_steps(plan: &Plan, first: usize, quorum: Quorum, style: Style) 
         let text = step(page, failure_step, "  ", quorum);
         format!("after a failure:\n{text}")
     });
-    items(page, left, quorum) + &failure_steps.collect::<String>()
+    items(page, left.iter().map(Shown::Item).collect(), quorum) + &failure_steps.collect::<String>()
 }
 
-fn items(page: Page<'_>, items: &[PlanItem], mut before: Quorum) -> String {
+fn items(page: Page<'_>, items: Vec<Shown<'_>>, mut before: Quorum) -> String {
     let (mut out, mut margin, style) = (String::new(), "", page.style);
-    for element in items {
+    for shown in items {
+        let element = match shown {
+            Shown::Item(item) => item,
+            Shown::Repeat { numbers, text } => {
+                let numbers = numbers + ".";
+                out += &page.line(
+                    margin,
+                    &format!("{numbers:>3} {}", style.bold(escape(&text))),
+                );
+                continue;
+            }
+        };
         match element {
             PlanItem::Step(s) => {
                 out += &step(page, s, margin, before);
@@ -165,14 +177,18 @@ pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
         .flat_map(|step| &step.work)
         .flat_map(|work| &work.actions);
     let warns = actions.any(|planned| {
-        matches!(
-            planned.action,
-            Action::IssueCertificates {
-                renew_s: Some(_),
-                ..
-            } | Action::RotateCa { .. }
-                | Action::SaveSnapshot { .. }
-        )
+        planned.action.resources().any(|resource| {
+            let renews = matches!(
+                resource,
+                Resource::LocalFile {
+                    usage: LocalUse::Certificates(
+                        CertificateChange::Renewed | CertificateChange::NewCa
+                    ),
+                    ..
+                }
+            );
+            renews || resource.is_backup()
+        })
     });
     let revives = !plan.quorum_before.holds() && plan.steps().any(|step| step.quorum_after.holds());
     match lines.collect::<String>() {

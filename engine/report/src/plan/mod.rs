@@ -2,6 +2,8 @@
 
 mod action_lines;
 mod human;
+mod programs;
+mod repeats;
 mod selection;
 mod settings;
 mod summary;
@@ -9,10 +11,10 @@ mod summary;
 pub(crate) use action_lines::{ActionLine, action_lines, with_host_placeholder};
 pub(crate) use human::{describe_on_failure, describe_order};
 pub use human::{human, preamble, refused, remaining_steps};
+pub(crate) use programs::without_known_script;
+pub(crate) use repeats::{Shown, fold_repeats};
 pub use selection::Detail;
-pub(crate) use selection::{
-    checked_guards, is_authors_program, is_temporary, lacks_undo, passed_guards,
-};
+pub(crate) use selection::{checked_guards, is_temporary, lacks_undo, passed_guards};
 pub use summary::{PlanSummary, Readiness, readiness, summarize};
 
 use runbook_model::guard::Guard;

@@ -1,11 +1,9 @@
 //! Which parts of a plan a reviewer decides on. Every format asks here.
 
-use runbook_model::action::Action;
+use runbook_model::action::{Action, FileState, Resource, ScratchUse};
 use runbook_model::forecast::KeyCount;
 use runbook_model::guard::{Guard, Verdict};
-use runbook_model::plan::{
-    Change, NOT_REHEARSED, Parameter, Plan, PlanStep, PlannedAction, PlannedGuard,
-};
+use runbook_model::plan::{Parameter, Plan, PlanStep, PlannedAction, PlannedGuard};
 
 /// How much of a plan is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,30 +26,36 @@ impl Detail {
 
     /// What a rehearsal leaves out limits what it proves, so those steps stay.
     pub(crate) fn shows_step(self, step: &PlanStep) -> bool {
-        self.verbose
-            || step
-                .skipped
-                .as_ref()
-                .is_none_or(|why| why.starts_with(NOT_REHEARSED))
+        self.verbose || step.skipped.is_none() || step.not_rehearsed().is_some()
     }
 
     pub(crate) fn shows_action(self, plan: &Plan, planned: &PlannedAction) -> bool {
-        if self.verbose || is_authors_program(planned) || authors_undo(planned).next().is_some() {
+        if self.verbose
+            || plan.is_authors_program(planned)
+            || authors_undo(plan, planned).next().is_some()
+        {
             return true;
         }
-        match &planned.action {
+        match planned.action.resources().next() {
             // It says why keys are left alone.
-            Action::RestoreKeys { .. } => true,
-            Action::DaemonReload => false,
+            Some(Resource::Keys { .. }) => true,
             // A new member's own directories go without saying.
-            Action::Directory { path, .. } if is_new(planned) && is_of_member(plan, path) => false,
-            action => planned.may_change() && !is_temporary(plan, action),
+            Some(Resource::File { path, .. })
+                if creates_directory(planned) && is_of_member(plan, path) =>
+            {
+                false
+            }
+            _ => {
+                planned.may_change()
+                    && planned.action != Action::DaemonReload
+                    && !is_temporary(plan, &planned.action)
+            }
         }
     }
 
     pub(crate) fn shows_guard(self, guard: &PlannedGuard) -> bool {
         let runs_program =
-            matches!(guard.guard, Guard::Succeeds { .. }) && guard.text.contains("succeeds");
+            matches!(guard.guard, Guard::Succeeds { .. }) && !guard.is_pending_check();
         self.verbose || runs_program || needs_attention(guard) || guard.verdict.table().is_some()
     }
 
@@ -114,8 +118,10 @@ pub(crate) fn passed_guards(plan: &Plan) -> Option<String> {
         .reduce(|now, later| format!("{now}, {later}"))
 }
 
-pub(super) fn is_new(planned: &PlannedAction) -> bool {
-    matches!(&planned.change, Change::Changes { summary, .. } if summary.starts_with("absent ->"))
+/// Whether it creates a directory that doesn't exist yet. Only then does its undo remove one.
+pub(super) fn creates_directory(planned: &PlannedAction) -> bool {
+    let removes = |undo: &Action| matches!(undo, Action::RemoveCreated { .. });
+    matches!(planned.action, Action::Directory { .. }) && planned.undo.iter().any(removes)
 }
 
 fn is_of_member(plan: &Plan, dir: &str) -> bool {
@@ -125,20 +131,15 @@ fn is_of_member(plan: &Plan, dir: &str) -> bool {
     })
 }
 
-/// Plans don't say who wrote a program, so the built-in ones are listed. Any other one is shown.
-pub(crate) fn is_authors_program(planned: &PlannedAction) -> bool {
-    const BUILT_IN: [&str; 2] = ["pull ", "check that etcd "];
-    matches!(planned.action, Action::Shell { .. })
-        && !BUILT_IN
-            .iter()
-            .any(|start| planned.summary.starts_with(start))
-}
-
 /// The parts of an undo that the action doesn't imply. No verb is undone by a program, or by changing
 /// another file, unless the runbook says so.
-pub(super) fn authors_undo(planned: &PlannedAction) -> impl Iterator<Item = &Action> {
-    planned.undo.iter().filter(|undo| {
-        is_authors_program(planned)
+pub(super) fn authors_undo<'a>(
+    plan: &Plan,
+    planned: &'a PlannedAction,
+) -> impl Iterator<Item = &'a Action> + use<'a> {
+    let is_program = plan.is_authors_program(planned);
+    planned.undo.iter().filter(move |undo| {
+        is_program
             || matches!(
                 undo,
                 Action::Shell { .. } | Action::RemoveFile { .. } | Action::Line { .. }
@@ -148,21 +149,28 @@ pub(super) fn authors_undo(planned: &PlannedAction) -> impl Iterator<Item = &Act
 
 /// Whether it only creates or removes a file that doesn't outlast the run.
 pub(crate) fn is_temporary(plan: &Plan, action: &Action) -> bool {
+    let is_removed = |path| {
+        let removal = Resource::Scratch {
+            path,
+            usage: ScratchUse::Removed,
+        };
+        plan.actions()
+            .any(|later| later.action.resources().any(|one| one == removal))
+    };
     action.is_scratch_work(&plan.run)
-        && match action {
-            Action::Directory { path, .. } | Action::Upload { dest: path, .. } => plan.actions().any(|later| {
-                matches!(&later.action, Action::RemoveUpload { path: removed } | Action::RemoveCreated { path: removed, .. } if removed == path)
-            }),
+        && action.resources().all(|resource| match resource {
+            Resource::File {
+                path,
+                state: FileState::Directory(_) | FileState::Uploaded { .. },
+            } => is_removed(path),
             _ => true,
-        }
+        })
 }
 
 /// Whether a rollback leaves a change that someone may regret. A backup or a pulled image isn't one.
-pub(crate) fn lacks_undo(planned: &PlannedAction) -> bool {
-    planned.is_permanent()
-        && match planned.action {
-            Action::SaveSnapshot { .. } => false,
-            Action::Shell { .. } => is_authors_program(planned),
-            _ => true,
-        }
+pub(crate) fn lacks_undo(plan: &Plan, planned: &PlannedAction) -> bool {
+    let is_harmless = |resource: Resource<'_>| {
+        resource.is_backup() || resource == Resource::Unknown && !plan.is_authors_program(planned)
+    };
+    planned.is_permanent() && !planned.action.resources().any(is_harmless)
 }

@@ -1,14 +1,17 @@
 //! Steps with their actions and diffs, and the items between them.
 
-use runbook_model::action::Action;
+use runbook_model::action::Resource;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep};
 use runbook_model::units::duration;
 use serde::Serialize;
 
 use super::Tone;
-use crate::plan::{ActionLine, Detail, action_lines, change_sign, describe_order};
-use crate::run::{Tracker, host_results, step_status};
+use crate::plan::{
+    ActionLine, Detail, Shown, action_lines, change_sign, describe_order, fold_repeats,
+    without_known_script,
+};
+use crate::run::{StepStatus, Tracker, host_results};
 
 #[derive(Clone, Debug, Serialize)]
 #[serde(tag = "entry", rename_all = "lowercase")]
@@ -97,9 +100,20 @@ pub(super) fn entries(plan: &Plan, detail: Detail, tracker: Option<&Tracker>) ->
         )?)))
     };
     let failure_steps = plan.failure_steps.iter().filter_map(entry);
-    plan.items
-        .iter()
-        .filter_map(|item| {
+    // Each round of a run has a result of its own.
+    let items = match tracker {
+        Some(_) => plan.items.iter().map(Shown::Item).collect(),
+        None => fold_repeats(plan, detail),
+    };
+    items
+        .into_iter()
+        .filter_map(|shown| {
+            let item = match shown {
+                Shown::Item(item) => item,
+                Shown::Repeat { numbers, text } => {
+                    return Some(mark(Tone::Plain, &format!("Repeated as {numbers}"), &text));
+                }
+            };
             Some(match item {
                 PlanItem::Step(step) => entry(step)?,
                 PlanItem::OutageBegins { reason } => mark(Tone::Warn, "Outage begins", reason),
@@ -149,7 +163,7 @@ pub(crate) fn step_row(
             .collect(),
         lines: action_lines(plan, step, detail)
             .iter()
-            .map(|line| action_row(line, step))
+            .map(|line| action_row(plan, step, line, detail))
             .collect(),
         ensures: step
             .ensures
@@ -163,35 +177,18 @@ pub(crate) fn step_row(
     })
 }
 
-pub(super) fn step_result(step: &PlanStep, tracker: &Tracker) -> StepResult {
-    let Some(view) = tracker.steps.get(&step.number) else {
-        let status = if step.skipped.is_some() {
-            "skipped"
-        } else {
-            "not run"
-        };
-        return StepResult {
-            tone: Tone::Plain,
-            word: status.to_owned(),
-            took: None,
-            hosts: String::new(),
-        };
-    };
-    let status = step_status(view);
+fn step_result(step: &PlanStep, tracker: &Tracker) -> StepResult {
+    let (status, view) = (
+        StepStatus::new(step, tracker),
+        tracker.steps.get(&step.number),
+    );
+    let ended = view.filter(|view| view.end.is_some());
+    let hosts = view.map(|view| host_results(view, tracker.is_read_only(step.number)));
     StepResult {
-        tone: status_tone(status),
-        word: status.to_owned(),
-        took: view.end.map(|_| duration(view.took_ms)),
-        hosts: host_results(view, tracker.is_read_only(step.number)),
-    }
-}
-
-fn status_tone(status: &str) -> Tone {
-    match status {
-        "done" => Tone::Good,
-        "skipped" | "not run" => Tone::Plain,
-        "undone" | "partly" => Tone::Warn,
-        _ => Tone::Bad,
+        tone: status.tone(),
+        word: status.as_str().to_owned(),
+        took: ended.map(|view| duration(view.took_ms)),
+        hosts: hosts.unwrap_or_default(),
     }
 }
 
@@ -203,16 +200,26 @@ pub(super) const fn change_tone(change: &Change) -> Tone {
     }
 }
 
-fn action_row(line: &ActionLine<'_>, step: &PlanStep) -> ActionRow {
+fn action_row(plan: &Plan, step: &PlanStep, line: &ActionLine<'_>, detail: Detail) -> ActionRow {
+    let action = &line.action.action;
+    let program = line.program.clone().map(|text| {
+        if detail.verbose {
+            text
+        } else {
+            without_known_script(plan, step, action, text)
+        }
+    });
     ActionRow {
         sign: change_sign(&line.action.change),
         tone: change_tone(&line.action.change),
         what: line.what.clone(),
         effect: line.effect.clone(),
-        program: line.program.clone(),
+        program,
         undo: line.undo.clone(),
-        note: line.note(step),
-        lists_keys: matches!(line.action.action, Action::RestoreKeys { .. }),
+        note: line.note(plan, step),
+        lists_keys: action
+            .resources()
+            .any(|one| matches!(one, Resource::Keys { .. })),
         diffs: diff_rows(&line.diffs),
     }
 }

@@ -122,10 +122,7 @@ fn describe_result(view: Option<&HostView>, reads: bool) -> String {
     let Some(view) = view else {
         return "not run".to_owned();
     };
-    let status = match host_status(view) {
-        "unchanged" if reads => "done",
-        status => status,
-    };
+    let status = host_status(view, reads);
     match &view.skipped {
         Some(reason) => format!("{status}: {reason}"),
         None if view.outcomes.is_some() => format!("{status} in {}", duration(view.took_ms)),

@@ -110,6 +110,7 @@ pub struct RefusingGuard {
 pub struct LabeledValue {
     pub label: String,
     pub value: String,
+    pub is_command: bool,
 }
 
 impl LabeledValue {
@@ -117,6 +118,7 @@ impl LabeledValue {
         Self {
             label: label.to_owned(),
             value: value.into(),
+            is_command: false,
         }
     }
 }

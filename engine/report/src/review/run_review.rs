@@ -16,7 +16,9 @@ use super::{
 };
 use crate::impact::Impact;
 use crate::plan::{Detail, health_before, host_list};
-use crate::run::{Tracker, describe_run_end, failures, kept_data, next_commands, step_status};
+use crate::run::{
+    NextCommand, StepStatus, Tracker, describe_run_end, failures, kept_data, next_commands,
+};
 
 /// None if the journal has no plan.
 pub fn review_run(records: &[Record], detail: Detail) -> Option<Review> {
@@ -81,8 +83,10 @@ fn verdict(records: &[Record], tracker: &Tracker, plan: &Plan) -> ReviewVerdict 
         }
     };
     let steps: Vec<_> = plan.steps().filter(|s| s.skipped.is_none()).collect();
-    let views = steps.iter().filter_map(|s| tracker.steps.get(&s.number));
-    let done = views.filter(|view| step_status(view) == "done").count();
+    let statuses = steps.iter().map(|step| StepStatus::new(step, tracker));
+    let done = statuses
+        .filter(|status| *status == StepStatus::Done)
+        .count();
     let all = steps.len();
     ReviewVerdict {
         tone,
@@ -321,13 +325,13 @@ fn line_of(plan: &Plan, place: Place) -> Option<String> {
 fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan) -> Vec<LabeledValue> {
     let mut remaining = Vec::new();
     for step in plan.steps() {
-        let result = entries::step_result(step, tracker);
-        if !matches!(result.word.as_str(), "done" | "skipped") {
+        let status = StepStatus::new(step, tracker);
+        if !matches!(status, StepStatus::Done | StepStatus::Skipped) {
             let value = format!(
                 "step {} {}: {}",
                 plan.shown_number(step.number),
                 step.title,
-                result.word
+                status.as_str()
             );
             remaining.push(LabeledValue::new("not done", value));
         }
@@ -337,9 +341,15 @@ fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan) -> Vec<LabeledV
     // These commands need no flags: they take the inventory from the journal.
     let next = match run_end(records) {
         Some(end) => next_commands(end, tracker, plan, ""),
-        None => vec![format!("runbook resume {}", plan.run)],
+        None => vec![NextCommand::Run {
+            command: format!("runbook resume {}", plan.run),
+            why: "continues where it stopped",
+        }],
     };
     let next = next.into_iter();
-    remaining.extend(next.map(|line| LabeledValue::new("next", line)));
+    remaining.extend(next.map(|next| LabeledValue {
+        is_command: matches!(next, NextCommand::Run { .. }),
+        ..LabeledValue::new("next", next.to_string())
+    }));
     remaining
 }

@@ -39,8 +39,7 @@ impl Outline {
         let after_failure = plan.failure_steps.iter().map(|step| names.step(step));
         let changes: String = items.chain(after_failure).collect();
         let warning = |text: &String| (text.clone(), without_numbers(&names.hide(text)));
-        let (mut impact, summary) = (Impact::of_plan(plan), summarize(plan));
-        impact.does.text = for_any_cluster(plan, &impact.does.text);
+        let (impact, summary) = (Impact::of_any_cluster(plan), summarize(plan));
         Self {
             impact: Box::new(impact),
             concerns: summary.concerns(),
@@ -53,30 +52,6 @@ impl Outline {
     pub fn warn(&mut self, text: String) {
         self.warnings.push((text.clone(), text));
     }
-}
-
-/// Replaces the cluster's name, and each list of its hosts by their number.
-fn for_any_cluster(plan: &Plan, does: &str) -> String {
-    let clauses = does
-        .split("; ")
-        .map(|clause| match clause.rsplit_once(" on ") {
-            Some((what, hosts))
-                if hosts
-                    .split(", ")
-                    .all(|name| plan.locks_by_host().contains_key(&HostName::new(name))) =>
-            {
-                match hosts.split(", ").count() {
-                    1 => format!("{what} on 1 host"),
-                    count => format!("{what} on {count} hosts"),
-                }
-            }
-            _ => clause.to_owned(),
-        });
-    let name = &plan.cluster;
-    Vec::from_iter(clauses)
-        .join("; ")
-        .replace(&format!(" {name} ("), " the cluster (")
-        .replace(&format!("a backup of {name}"), "a backup")
 }
 
 /// What the members run now, and what the plan ensures that they will run.

@@ -99,7 +99,11 @@ impl Sections<'_> {
             format!(
                 "- **{}:** {}\n",
                 f.label,
-                remaining_text(&f.label, &f.value)
+                if f.is_command {
+                    code(&f.value)
+                } else {
+                    prose(&f.value)
+                }
             )
             .into()
         };
@@ -269,15 +273,6 @@ impl Sections<'_> {
         let title = "### Sources\n\n| source | SHA-256 |\n|---|---|\n";
         out += &self.section(title, "sources", sources.collect(), limit / 2);
         out
-    }
-}
-
-/// Commands are shown as code.
-fn remaining_text(label: &str, text: &str) -> String {
-    if label == "next" && text.starts_with("runbook ") {
-        code(text)
-    } else {
-        prose(text)
     }
 }
 
