@@ -117,6 +117,15 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         withheld: Option<String>,
     },
+    /// Where a host has kept the old content of a data directory.
+    DataKept {
+        step: usize,
+        host: HostName,
+        /// Index in the host's actions.
+        action: usize,
+        /// Escaped.
+        path: String,
+    },
     /// The outcomes of a host's part of a step.
     WorkEnded {
         step: usize,

@@ -82,7 +82,7 @@ impl LateValues {
     }
 }
 
-/// What a program that succeeded has left besides its outcome.
+/// What an action that succeeded has reported besides its outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProgramReport {
     /// Index in the order's actions.
@@ -95,6 +95,8 @@ pub struct ProgramReport {
     pub is_secret: bool,
     /// Its `check` still fails, or what it `creates` doesn't exist.
     pub is_unmet: bool,
+    /// Where the host has kept the old content of a data directory, escaped.
+    pub kept: Option<String>,
 }
 
 /// The value that a program gives with this standard output.

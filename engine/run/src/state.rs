@@ -400,7 +400,10 @@ impl RunState {
             Event::StopRequested => self.stop_requested = true,
             Event::RollbackStarted { reason } => self.rollback = Some(reason.clone()),
             Event::RunEnded { end } => self.ended = Some(end.clone()),
-            Event::ActionStarted { .. } | Event::Output { .. } | Event::Warning { .. } => {}
+            Event::ActionStarted { .. }
+            | Event::Output { .. }
+            | Event::Warning { .. }
+            | Event::DataKept { .. } => {}
         }
     }
 

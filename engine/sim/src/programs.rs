@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use runbook_model::action::{Action, Outcome};
+use runbook_model::action::{Action, Outcome, Resource};
 use runbook_model::plan::Plan;
 use runbook_model::program::{NOTHING_PENDING_SCRIPT, Program, ProgramEnd};
 use runbook_model::program_values::{ProgramReport, given_value};
@@ -146,7 +146,7 @@ pub(crate) fn run(host: &mut SimHost, action: &Action, is_undo: bool) -> ActionR
     Ok(!read_only)
 }
 
-/// The values that the programs of an order have given.
+/// The values that the programs of an order have given, and where it has kept old data.
 pub(crate) fn reports(host: &SimHost, order: &Order) -> Vec<ProgramReport> {
     let Receipt::Ended(outcomes) = host.receipt(order) else {
         return Vec::new();
@@ -162,6 +162,17 @@ pub(crate) fn reports(host: &SimHost, order: &Order) -> Vec<ProgramReport> {
                 _ => None,
             }
         }
+        (action, Outcome::Done { .. }) => action.resources().find_map(|resource| match resource {
+            Resource::DataDir {
+                kept_as: Some(path),
+                ..
+            } if host.data.contains_key(path) => Some(ProgramReport {
+                action: index,
+                kept: Some(path.to_owned()),
+                ..ProgramReport::default()
+            }),
+            _ => None,
+        }),
         _ => None,
     };
     order

@@ -125,7 +125,9 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
             return host_text(event, tracker);
         }
         Event::ActionStarted { .. } | Event::Output { .. } => return None,
-        Event::KeysWritten { .. } | Event::ProgramPrinted { .. } => return None,
+        Event::KeysWritten { .. } | Event::ProgramPrinted { .. } | Event::DataKept { .. } => {
+            return None;
+        }
         Event::StepsReopened { .. } => "some earlier steps will run again".to_owned(),
     })
 }
@@ -160,10 +162,7 @@ fn host_text(event: &Event, tracker: &Tracker) -> Option<String> {
             took_ms,
             ..
         } => {
-            let result = match describe_outcomes(outcomes) {
-                result if result == "unchanged" && tracker.is_read_only(*step) => "done".to_owned(),
-                result => result,
-            };
+            let result = describe_outcomes(outcomes, tracker.is_read_only(*step));
             format!("  {host}: {result} in {}", duration(*took_ms))
         }
         Event::HostSkipped { host, reason, .. } => {
@@ -173,7 +172,8 @@ fn host_text(event: &Event, tracker: &Tracker) -> Option<String> {
     })
 }
 
-fn describe_outcomes(outcomes: &[Outcome]) -> String {
+/// A step that only `reads` is done, never unchanged.
+fn describe_outcomes(outcomes: &[Outcome], reads: bool) -> String {
     for outcome in outcomes {
         match outcome {
             Outcome::Failed { reason, .. } => return format!("FAILED, {}", escape(reason)),
@@ -184,7 +184,7 @@ fn describe_outcomes(outcomes: &[Outcome]) -> String {
     if outcomes.contains(&Outcome::Done { changed: true }) {
         "changed".to_owned()
     } else if outcomes.contains(&Outcome::Done { changed: false }) {
-        "unchanged".to_owned()
+        if reads { "done" } else { "unchanged" }.to_owned()
     } else {
         // For example on an unreachable host.
         "not run".to_owned()
@@ -290,10 +290,10 @@ mod tests {
     fn describes_work_that_never_started() {
         let unchanged = Outcome::Done { changed: false };
         assert_eq!(
-            describe_outcomes(&[unchanged, Outcome::NotStarted]),
+            describe_outcomes(&[unchanged, Outcome::NotStarted], false),
             "unchanged"
         );
-        assert_eq!(describe_outcomes(&[Outcome::NotStarted]), "not run");
-        assert_eq!(describe_outcomes(&[]), "not run");
+        assert_eq!(describe_outcomes(&[Outcome::NotStarted], false), "not run");
+        assert_eq!(describe_outcomes(&[], false), "not run");
     }
 }

@@ -4,8 +4,11 @@ mod availability;
 mod details;
 mod event_lines;
 mod failures;
+mod kept_data;
 mod live_view;
+mod next_commands;
 mod question;
+mod step_status;
 mod summary;
 mod tracker;
 
@@ -14,10 +17,12 @@ pub use details::{Details, Verbosity};
 pub(crate) use event_lines::describe_run_end;
 pub use event_lines::{finished_step, plain_line, waiting_lines};
 pub(crate) use failures::failures;
+pub(crate) use kept_data::kept_data;
 pub use live_view::{LiveView, describe_transfer};
+pub(crate) use next_commands::{NextCommand, next_commands};
 pub use question::step_question;
+pub(crate) use step_status::{StepStatus, host_results, host_status};
 pub use summary::summary;
-pub(crate) use summary::{host_results, host_status, kept_data, next_commands, step_status};
 pub use tracker::{FailedGuard, GuardTable, HostView, StepView, Tracker};
 
 use runbook_model::event::{Event, Record};

@@ -32,12 +32,19 @@ pub struct Tracker {
     /// The last table of each guard, oldest first.
     pub tables: Vec<GuardTable>,
     /// What work has left out.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// A rollback is in progress.
     pub rolling_back: bool,
     /// How many points of no return have been passed.
     pub points_of_no_return: usize,
     pub end: Option<RunEnd>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Warning {
+    pub text: String,
+    /// Set if it is about a step as a whole, such as that it still has to run.
+    about_step: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -85,6 +92,8 @@ pub struct HostView {
     pub outcomes: Option<Vec<Outcome>>,
     /// Outcome of each undo action. Set when all have finished.
     pub undo: Option<Vec<Outcome>>,
+    /// Where the host has kept old data, by the index of the action.
+    pub kept: BTreeMap<usize, String>,
     /// Duration in milliseconds.
     pub took_ms: u64,
     /// Why it was skipped.
@@ -139,9 +148,18 @@ impl Tracker {
 
     fn start_step(&mut self, step: usize, at_ms: i64) {
         self.step(step).started_ms = at_ms;
-        // What was said about the step as a whole, such as that it still has to run, is outdated.
-        let subject = format!("step {} \"", self.shown_number(step));
-        self.warnings.retain(|text| !text.starts_with(&subject));
+        self.warnings.retain(|one| one.about_step != Some(step));
+    }
+
+    /// A warning during a step is about its work, unless its host was left out.
+    fn add_warning(&mut self, step: usize, host: &HostName, text: &str) {
+        let view = self.steps.get(&step).and_then(|view| view.hosts.get(host));
+        let is_about_work = self.running.is_some_and(|(running, _)| running == step)
+            && view.is_none_or(|view| view.skipped.is_none());
+        self.warnings.push(Warning {
+            text: text.to_owned(),
+            about_step: (!is_about_work).then_some(step),
+        });
     }
 
     fn keep_table(&mut self, guard: &str, verdict: &Verdict) {
@@ -201,16 +219,7 @@ impl Tracker {
             Event::StepStarted { step } => self.start_step(*step, at_ms),
             Event::WorkIntended {
                 step, host, undo, ..
-            } => {
-                let view = self.host(*step, host);
-                // Keep the outcomes during the undo.
-                let outcomes = undo.then(|| view.outcomes.take()).flatten();
-                *view = HostView {
-                    started_ms: at_ms,
-                    outcomes,
-                    ..HostView::default()
-                };
-            }
+            } => self.host(*step, host).start(at_ms, *undo),
             Event::ActionStarted { step, host, action } => {
                 let host = self.host(*step, host);
                 host.action = *action;
@@ -235,13 +244,19 @@ impl Tracker {
             Event::HostSkipped { step, host, reason } => {
                 self.host(*step, host).skipped = Some(reason.clone())
             }
+            Event::DataKept {
+                step,
+                host,
+                action,
+                path,
+            } => drop(self.host(*step, host).kept.insert(*action, path.clone())),
             Event::StepEnded { step, end } => self.step(*step).end = Some(*end),
             Event::QuorumSeen { quorum } => {
                 self.quorum = Some(*quorum);
                 self.has_had_quorum |= quorum.holds();
             }
             Event::StepsReopened { steps } => self.steps.retain(|step, _| !steps.contains(step)),
-            Event::Warning { text, .. } => self.warnings.push(text.clone()),
+            Event::Warning { step, host, text } => self.add_warning(*step, host, text),
             Event::RollbackStarted { .. } => self.rolling_back = true,
             Event::IrreversiblePassed => self.points_of_no_return += 1,
             Event::RunEnded { end } => self.end = Some(end.clone()),
@@ -347,6 +362,20 @@ impl Tracker {
 }
 
 impl HostView {
+    fn start(&mut self, at_ms: i64, is_undo: bool) {
+        // Keep the outcomes during the undo.
+        let outcomes = is_undo.then(|| self.outcomes.take()).flatten();
+        // A later attempt finds the old data already moved, unless it was undone.
+        let mut kept = std::mem::take(&mut self.kept);
+        kept.retain(|_, _| self.undo.is_none());
+        *self = Self {
+            started_ms: at_ms,
+            outcomes,
+            kept,
+            ..Self::default()
+        };
+    }
+
     fn add_output(&mut self, at_ms: i64, line: &str, transfer: Option<(u64, u64)>) {
         line.clone_into(&mut self.output);
         if self.transfer.is_none() {

@@ -16,6 +16,13 @@ impl<W: World> Executor<W> {
     pub(super) fn program_records(&mut self, host: &HostName, order: &Order) -> Vec<Event> {
         let (step, mut records) = (order.step, Vec::new());
         for report in self.world.take_reports(host, order) {
+            let kept = report.kept.filter(|_| !order.undo);
+            records.extend(kept.map(|path| Event::DataKept {
+                step,
+                host: host.clone(),
+                action: report.action,
+                path,
+            }));
             let Some(Action::Shell {
                 late,
                 creates,

@@ -108,6 +108,7 @@ impl OrderExecutor<'_> {
                         value,
                         is_secret,
                         is_unmet,
+                        kept: None,
                     },
                 );
                 return Ok(Outcome::Done {

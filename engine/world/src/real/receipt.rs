@@ -65,6 +65,10 @@ pub struct HostReceipt {
     in_value: Option<usize>,
     /// Programs whose check fails or whose file is missing, although they have succeeded.
     unmet: BTreeSet<usize>,
+    /// Where actions have kept old data.
+    kept: BTreeMap<usize, Vec<u8>>,
+    /// The current frame begins with such a path, on a line of its own.
+    in_kept: bool,
     /// Exit status of the whole program, once it has ended.
     pub status: Option<String>,
     /// The action that the current frame belongs to.
@@ -98,6 +102,7 @@ impl HostReceipt {
         self.in_reason = false;
         self.in_tail = false;
         self.in_value = None;
+        self.in_kept = false;
         match head.first().map_or("", String::as_str) {
             // What came before was only for progress output: the receipt repeats all of it.
             "receipt" => {
@@ -139,6 +144,7 @@ impl HostReceipt {
                 (self.current, self.in_value) = (None, number(1));
                 self.values.extend(number(1).map(|at| (at, Vec::new())));
             }
+            "kept" => self.in_kept = true,
             "withheld" => self.withheld.extend(number(1)),
             "unmet" => self.unmet.extend(number(1)),
             "never" => self.receipt_status = ReceiptStatus::NotStarted,
@@ -152,7 +158,14 @@ impl HostReceipt {
     }
 
     /// Processes a part of the current frame's payload.
-    pub fn data(&mut self, data: &[u8]) {
+    pub fn data(&mut self, mut data: &[u8]) {
+        if let Some(at) = self.current.filter(|_| self.in_kept) {
+            let end = data.iter().position(|byte| *byte == b'\n');
+            let (path, rest) = data.split_at(end.unwrap_or(data.len()));
+            let known = self.kept.entry(at).or_default();
+            known.extend(path.iter().take(TEXT_LIMIT.saturating_sub(known.len())));
+            (self.in_kept, data) = (end.is_none(), rest.get(1..).unwrap_or_default());
+        }
         if let Some(text) = self.fenced.as_mut().or(self.error.as_mut()) {
             if text.len() < TEXT_LIMIT {
                 text.push_str(&String::from_utf8_lossy(data));
@@ -203,6 +216,10 @@ impl HostReceipt {
                 .and_then(|value| given_value(value)),
             is_secret: self.withheld.contains(&at),
             is_unmet: self.unmet.contains(&at),
+            kept: self
+                .kept
+                .get(&at)
+                .map(|path| crate::text::escape_line(path)),
         })
     }
 
@@ -213,7 +230,7 @@ impl HostReceipt {
 
     /// Whether the current frame contains an action's output.
     pub fn is_in_output(&self) -> bool {
-        self.current.is_some() && !self.in_reason
+        self.current.is_some() && !self.in_reason && !self.in_kept
     }
 
     /// One outcome per action. Actions that may have started but didn't end are `Unknown`, for the
@@ -328,6 +345,21 @@ mod tests {
                 Outcome::NotStarted
             ]
         );
+    }
+
+    #[test]
+    fn reports_where_old_data_is_kept() {
+        let mut receipt = HostReceipt::default();
+        feed(&mut receipt, &[("begin 0", ""), ("kept", "/srv/a b/")]);
+        receipt.data(b".runbook-aside-a\nmore output");
+        feed(
+            &mut receipt,
+            &[("end 0 10", ""), ("begin 1", ""), ("end 1 10", "")],
+        );
+        let report = receipt.report(0).unwrap();
+        assert_eq!(report.kept.unwrap(), "/srv/a b/.runbook-aside-a");
+        assert_eq!(report.output, "more output");
+        assert_eq!(receipt.report(1).unwrap().kept, None);
     }
 
     #[test]

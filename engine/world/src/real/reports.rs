@@ -1,4 +1,4 @@
-//! Keeps what programs have printed until the executor has recorded it.
+//! Keeps what programs have printed, and where old data is, until the executor has recorded it.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -17,7 +17,8 @@ pub(super) struct Reports(Mutex<BTreeMap<OrderKey, BTreeMap<usize, ProgramReport
 impl Reports {
     /// A receipt that is read again replaces its earlier reports, but has no secret values.
     pub(super) fn keep(&self, host: &HostName, order: &Order, mut report: ProgramReport) {
-        if matches!(order.actions.get(report.action), Some(Action::Shell { .. })) {
+        let is_program = matches!(order.actions.get(report.action), Some(Action::Shell { .. }));
+        if is_program || report.kept.is_some() {
             let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             let reports = all.entry(key(host, order)).or_default();
             report.value = report

@@ -99,7 +99,7 @@ $(mounts_within "$1")
 MOUNTS
 }
 
-# archive DATA_DIR ASIDE
+# archive DATA_DIR ASIDE: reports where the data is afterwards.
 archive() {
   protected "$2"
   protected "$1"
@@ -121,8 +121,11 @@ archive() {
     note_label "$1"
     rename "$1" "$2"
     must sync -- "${1%/*}/" "${2%/*}/"
+    kept=$2
   fi
   rename_origin "$1" "$2"
+  frame kept
+  printf '%s\n' "$kept"
   changed
 }
 
