@@ -45,6 +45,15 @@ pub(crate) struct Pod {
 }
 
 impl Pod {
+    /// The error for anything that needs a program.
+    pub fn lacks_shell(&self) -> HostError {
+        HostError::Kubectl {
+            host: self.host.clone(),
+            fault: runbook_model::pod::KubectlFault::NeedsHost,
+            detail: "a run starts no program in a pod".to_owned(),
+        }
+    }
+
     /// The hosts that are pods. Pods with the same options share what kubectl has read.
     pub fn all(settings: &Arc<WorldSettings>) -> BTreeMap<HostName, Self> {
         let mut pods: BTreeMap<HostName, Self> = BTreeMap::new();

@@ -16,7 +16,7 @@ use super::lock::LockTarget;
 use super::receipt::HostReceipt;
 use super::world::RealWorld;
 use crate::frame;
-use crate::program::{self, ForwardOrder, LockCommand, OrderPart, PartKey, ProgramContext};
+use crate::program::{self, ForwardOrder, OrderPart, PartKey, ProgramContext};
 
 /// Time for a write to succeed and to be readable on every member.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
@@ -52,7 +52,8 @@ impl World for RealWorld {
         // They are closed again after it, because only a new connection shows the order's effect.
         let disconnect = || {
             // No order stops a member in a pod.
-            if !self.state.pods.contains_key(host)
+            let access = self.state.access(host).ok();
+            if access.is_none_or(|access| access.link().is_some())
                 && !order.actions.iter().all(|a| spares_members(a, &order.run))
             {
                 self.members.routes().close_kept();
@@ -109,10 +110,8 @@ impl World for RealWorld {
         lock: &LockFacts,
         journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
-        if let Some(pod) = self.state.pods.get(host) {
-            return Box::pin(pod.take_lock(lock, journal)).await;
-        }
-        self.take_lock(host, cluster, lock, journal).await
+        let access = self.state.access(host)?;
+        access.take_lock(self, cluster, lock, journal).await
     }
 
     async fn keep_journal(
@@ -122,11 +121,11 @@ impl World for RealWorld {
         run: &str,
         journal: &JournalUpdate,
     ) -> Result<(), HostError> {
-        if let Some(pod) = self.state.pods.get(host) {
-            return Box::pin(pod.touch_lock(run, journal)).await;
-        }
         let target = LockTarget { host, cluster, run };
-        self.change_lock(target, LockCommand::Touch, journal).await
+        self.state
+            .access(host)?
+            .touch_lock(self, target, journal)
+            .await
     }
 
     async fn unlock(
@@ -136,15 +135,10 @@ impl World for RealWorld {
         run: &str,
         turn: u32,
     ) -> Result<(), HostError> {
-        if let Some(pod) = self.state.pods.get(host) {
-            return Box::pin(pod.release_lock(run, turn)).await;
-        }
-        let journal = JournalUpdate {
-            turn,
-            ..JournalUpdate::default()
-        };
         let target = LockTarget { host, cluster, run };
-        self.change_lock(target, LockCommand::Release, &journal)
+        self.state
+            .access(host)?
+            .release_lock(self, target, turn)
             .await
     }
 

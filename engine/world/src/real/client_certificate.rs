@@ -97,11 +97,15 @@ impl RealWorld {
         &self,
         spec: &MemberSpec,
     ) -> Result<Credentials, ClientCertificateError> {
-        let cert = spec.client_cert.as_deref().unwrap_or_default();
-        let key = spec.client_key.as_deref().unwrap_or_default();
-        if let Some(pod) = self.state.pods.get(&spec.host) {
-            return Box::pin(super::pod_member::credentials(pod, spec, cert, key)).await;
-        }
+        self.state.access(&spec.host)?.credentials(self, spec).await
+    }
+
+    pub(super) async fn credentials_on_host(
+        &self,
+        spec: &MemberSpec,
+        cert: &str,
+        key: &str,
+    ) -> Result<Credentials, ClientCertificateError> {
         let ca = spec.pki_file("ca.crt");
         let request = ProbeRequest {
             certificates: vec![ca.clone(), cert.to_owned()],

@@ -71,7 +71,7 @@ impl Forward for SshForwarder {
     }
 
     async fn to_pod(&self, host: &HostName, port: u16) -> Option<PodConnection> {
-        Some(self.state.pods.get(host)?.forward(port).await)
+        self.state.access(host).ok()?.forward(port).await
     }
 
     async fn log_in(&self, host: &HostName) -> Result<(), HostError> {

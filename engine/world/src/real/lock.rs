@@ -83,9 +83,16 @@ impl RealWorld {
         summary: &RunSummary,
         paths: &[String],
     ) -> Result<BrokenLock, HostError> {
-        if let Some(pod) = self.state.pods.get(target.host) {
-            return Box::pin(pod.break_lock(summary)).await;
-        }
+        let access = self.state.access(target.host)?;
+        access.break_lock(self, target, summary, paths).await
+    }
+
+    pub(super) async fn break_lock_by_shell(
+        &self,
+        target: LockTarget<'_>,
+        summary: &RunSummary,
+        paths: &[String],
+    ) -> Result<BrokenLock, HostError> {
         let journal = JournalUpdate {
             summary: serde_json::to_string(summary).unwrap_or_default(),
             ..JournalUpdate::default()

@@ -35,6 +35,7 @@ mod download;
 mod file_sender;
 mod forward;
 mod here;
+mod host_access;
 mod host_tree;
 mod keys;
 mod lock;

@@ -34,51 +34,18 @@ const MOST_PROBES: usize = 8;
 
 impl Observe for RealWorld {
     async fn probe(&self, host: &HostName, request: &ProbeRequest) -> Result<HostFacts, HostError> {
-        if let Some(pod) = self
-            .state
-            .pods
-            .get(host)
-            .filter(|_| request.programs.is_empty())
-        {
-            let facts = Box::pin(pod.probe(request)).await?;
-            if let Some(spec) = self.specs.get(host) {
-                self.state.seen_members.record(spec, &facts);
-            }
-            return Ok(facts);
+        let facts = self.state.access(host)?.probe(self, request).await?;
+        if let Some(spec) = self.specs.get(host) {
+            self.state.seen_members.record(spec, &facts);
         }
-        let link = self.state.link(host)?;
-        let programs_s = TIME_LIMIT_S * request.programs.len() as u64;
-        let limit_s = self.state.settings.probe_timeout_s
-            + programs_s
-            + u64::from(request.fresh_packages) * PACKAGE_LISTS_S;
-        // Probing twice does no harm, so it's retried after a lost connection.
-        let with_retry = async {
-            let facts = link.with_retry(|| self.probe_fully(&link, request)).await?;
-            match request.with_api_server_files(&facts) {
-                Some(request) => self.probe_fully(&link, &request).await,
-                None => Ok(facts),
-            }
-        };
-        link.within(limit_s, Box::pin(with_retry)).await
+        Ok(facts)
     }
 
     async fn member(&self, spec: &MemberSpec, query: MemberQuery) -> MemberProbe {
-        if let Some(pod) = self.state.pods.get(&spec.host) {
-            return Box::pin(self.member_in_pod(pod, spec, query)).await;
-        }
-        // Every command observes the members before it does anything else with them.
-        match self.get_credentials(spec).await {
-            Ok(()) => tokio::select! {
-                probe = self.members.probe_among(&self.specs, spec, query) => {
-                    self.state.leaderless.lock().await.remove(&spec.host);
-                    probe
-                }
-                Some(probe) = Box::pin(self.await_leaderless(spec)) => probe,
-            },
-            Err(error) => MemberProbe::Silent {
-                cause: SilentCause::NoCertificate,
-                detail: error.to_string(),
-            },
+        match self.state.access(&spec.host) {
+            Ok(access) => access.member(self, spec, query).await,
+            // Its port may be reachable although the run has no connection to its host.
+            Err(_) => Box::pin(self.member_on_host(spec, query)).await,
         }
     }
 
@@ -185,17 +152,11 @@ impl Observe for RealWorld {
         cluster: &str,
         run: &str,
     ) -> Result<KeptRun, HostError> {
-        if let Some(pod) = self.state.pods.get(host) {
-            return Box::pin(pod.kept_run(run)).await;
-        }
-        self.read_run(host, cluster, run).await
+        self.state.access(host)?.kept_run(self, cluster, run).await
     }
 
     async fn kept_history(&self, host: &HostName, cluster: &str) -> Result<KeptHistory, HostError> {
-        if let Some(pod) = self.state.pods.get(host) {
-            return Box::pin(pod.kept_history()).await;
-        }
-        self.read_history(host, cluster).await
+        self.state.access(host)?.kept_history(self, cluster).await
     }
 
     fn quorum_poll_ms(&self) -> Option<u64> {
@@ -212,6 +173,47 @@ impl Observe for RealWorld {
 }
 
 impl RealWorld {
+    pub(super) async fn probe_by_shell(
+        &self,
+        link: &Link,
+        request: &ProbeRequest,
+    ) -> Result<HostFacts, HostError> {
+        let programs_s = TIME_LIMIT_S * request.programs.len() as u64;
+        let limit_s = self.state.settings.probe_timeout_s
+            + programs_s
+            + u64::from(request.fresh_packages) * PACKAGE_LISTS_S;
+        // Probing twice does no harm, so it's retried after a lost connection.
+        let with_retry = async {
+            let facts = link.with_retry(|| self.probe_fully(link, request)).await?;
+            match request.with_api_server_files(&facts) {
+                Some(request) => self.probe_fully(link, &request).await,
+                None => Ok(facts),
+            }
+        };
+        link.within(limit_s, Box::pin(with_retry)).await
+    }
+
+    pub(super) async fn member_on_host(
+        &self,
+        spec: &MemberSpec,
+        query: MemberQuery,
+    ) -> MemberProbe {
+        // Every command observes the members before it does anything else with them.
+        match self.get_credentials(spec).await {
+            Ok(()) => tokio::select! {
+                probe = self.members.probe_among(&self.specs, spec, query) => {
+                    self.state.leaderless.lock().await.remove(&spec.host);
+                    probe
+                }
+                Some(probe) = Box::pin(self.await_leaderless(spec)) => probe,
+            },
+            Err(error) => MemberProbe::Silent {
+                cause: SilentCause::NoCertificate,
+                detail: error.to_string(),
+            },
+        }
+    }
+
     /// Asks the host of a slow member whether it waits for a leader. Otherwise each look at a cluster
     /// after a power cut would take the whole timeout.
     async fn await_leaderless(&self, spec: &MemberSpec) -> Option<MemberProbe> {
@@ -269,9 +271,6 @@ impl RealWorld {
             }
             if request.tools {
                 self.state.tools.lock().await.insert(host.clone(), tools);
-            }
-            if let Some(spec) = self.specs.get(host) {
-                self.state.seen_members.record(spec, &facts);
             }
             return Ok(facts);
         }

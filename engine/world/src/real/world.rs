@@ -8,13 +8,13 @@ use runbook_backups::TemporaryFile;
 use runbook_etcd::redaction::LogFilter;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::pod::KubectlFault;
 use runbook_model::secret::SecretText;
 use runbook_text::file::replace;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
 use super::forward::SshForwarder;
+use super::host_access::HostAccess;
 use super::snapshot::UnpackedSnapshots;
 use super::source_cluster::SeenMembers;
 use crate::etcd::Members;
@@ -35,9 +35,7 @@ pub struct RealWorld {
 
 pub(super) struct RealWorldState {
     pub settings: Arc<WorldSettings>,
-    links: BTreeMap<HostName, Arc<Link>>,
-    /// These hosts have no link.
-    pub pods: BTreeMap<HostName, Pod>,
+    hosts: BTreeMap<HostName, HostAccess>,
     /// etcd tools found by earlier probes, including those of earlier commands.
     pub tools: Mutex<BTreeMap<HostName, KnownTools>>,
     /// What the last probe of each host had to read about containers.
@@ -81,22 +79,20 @@ fn load_tools(file: Option<&PathBuf>) -> BTreeMap<HostName, KnownTools> {
 }
 
 impl RealWorldState {
-    /// The connection to a host, if the inventory contains it.
+    /// How a host is reached, if the inventory contains it.
+    pub(super) fn access(&self, host: &HostName) -> Result<&HostAccess, HostError> {
+        self.hosts.get(host).ok_or_else(|| HostError::Unreachable {
+            host: host.clone(),
+            detail: "the host isn't in the inventory".to_owned(),
+        })
+    }
+
+    /// The connection to a host that can run programs.
     pub(crate) fn link(&self, host: &HostName) -> Result<Arc<Link>, HostError> {
-        if self.pods.contains_key(host) {
-            return Err(HostError::Kubectl {
-                host: host.clone(),
-                fault: KubectlFault::NeedsHost,
-                detail: "a run starts no program in a pod".to_owned(),
-            });
+        match self.access(host)? {
+            HostAccess::Shell(link) => Ok(Arc::clone(link)),
+            HostAccess::Pod(pod) => Err(pod.lacks_shell()),
         }
-        self.links
-            .get(host)
-            .cloned()
-            .ok_or_else(|| HostError::Unreachable {
-                host: host.clone(),
-                detail: "the host isn't in the inventory".to_owned(),
-            })
     }
 }
 
@@ -112,20 +108,21 @@ impl RealWorld {
                 Arc::clone(&settings),
                 Arc::clone(&forks),
             );
-            (host.clone(), Arc::new(link))
+            (host.clone(), HostAccess::Shell(Arc::new(link)))
         };
-        let links = settings
+        let pods = Pod::all(&settings).into_iter();
+        let hosts = settings
             .connections
             .iter()
             .filter(|(_, c)| c.kubectl.is_none())
             .map(link)
+            .chain(pods.map(|(host, pod)| (host, HostAccess::Pod(pod))))
             .collect();
         let (credentials, user) = (settings.credentials.clone(), settings.etcd_user.clone());
         let saved_tools = load_tools(settings.tools_file.as_ref());
         let state = Arc::new(RealWorldState {
-            pods: Pod::all(&settings),
             settings,
-            links,
+            hosts,
             tools: Mutex::new(saved_tools.clone()),
             containers: Mutex::default(),
             reading_certificate: Mutex::default(),
@@ -213,7 +210,7 @@ impl RealWorld {
     /// Drops the connections and ends their ssh masters.
     pub async fn disconnect(&self) {
         let mut set = JoinSet::new();
-        for link in self.state.links.values() {
+        for link in self.state.hosts.values().filter_map(HostAccess::link) {
             let link = Arc::clone(link);
             set.spawn(async move { link.stop().await });
         }

@@ -1,0 +1,163 @@
+//! The two ways to reach a host. Whatever works on both is decided here.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use std::sync::Arc;
+
+use runbook_model::cluster::{MemberProbe, MemberQuery};
+use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
+use runbook_model::history::RunSummary;
+use runbook_model::host::MemberSpec;
+use runbook_run::world::{JournalUpdate, KeptHistory, KeptRun};
+
+use super::client_certificate::ClientCertificateError;
+use super::lock::{BrokenLock, LockTarget};
+use super::world::RealWorld;
+use crate::etcd::{Credentials, PodConnection};
+use crate::pod::Pod;
+use crate::program::LockCommand;
+use crate::transport::Link;
+
+pub(super) enum HostAccess {
+    /// Programs run over SSH, or on this machine.
+    Shell(Arc<Link>),
+    /// Only kubectl reaches it.
+    Pod(Pod),
+}
+
+impl HostAccess {
+    /// None if no program can run on the host.
+    pub fn link(&self) -> Option<&Arc<Link>> {
+        match self {
+            Self::Shell(link) => Some(link),
+            Self::Pod(_) => None,
+        }
+    }
+
+    /// None if the host's own routes lead to the port.
+    pub async fn forward(&self, port: u16) -> Option<PodConnection> {
+        match self {
+            Self::Shell(_) => None,
+            Self::Pod(pod) => Some(pod.forward(port).await),
+        }
+    }
+
+    pub async fn probe(
+        &self,
+        world: &RealWorld,
+        request: &ProbeRequest,
+    ) -> Result<HostFacts, HostError> {
+        match self {
+            Self::Shell(link) => Box::pin(world.probe_by_shell(link, request)).await,
+            Self::Pod(pod) if request.programs.is_empty() => Box::pin(pod.probe(request)).await,
+            Self::Pod(pod) => Err(pod.lacks_shell()),
+        }
+    }
+
+    pub async fn member(
+        &self,
+        world: &RealWorld,
+        spec: &MemberSpec,
+        query: MemberQuery,
+    ) -> MemberProbe {
+        match self {
+            Self::Shell(_) => Box::pin(world.member_on_host(spec, query)).await,
+            Self::Pod(pod) => Box::pin(world.member_in_pod(pod, spec, query)).await,
+        }
+    }
+
+    /// Reads the client certificate that the inventory names for the member.
+    pub async fn credentials(
+        &self,
+        world: &RealWorld,
+        spec: &MemberSpec,
+    ) -> Result<Credentials, ClientCertificateError> {
+        let cert = spec.client_cert.as_deref().unwrap_or_default();
+        let key = spec.client_key.as_deref().unwrap_or_default();
+        match self {
+            Self::Shell(_) => Box::pin(world.credentials_on_host(spec, cert, key)).await,
+            Self::Pod(pod) => Box::pin(super::pod_member::credentials(pod, spec, cert, key)).await,
+        }
+    }
+
+    pub async fn take_lock(
+        &self,
+        world: &RealWorld,
+        cluster: &str,
+        lock: &LockFacts,
+        journal: &JournalUpdate,
+    ) -> Result<Result<(), LockFacts>, HostError> {
+        match self {
+            Self::Shell(link) => world.take_lock(link.host(), cluster, lock, journal).await,
+            Self::Pod(pod) => Box::pin(pod.take_lock(lock, journal)).await,
+        }
+    }
+
+    pub async fn touch_lock(
+        &self,
+        world: &RealWorld,
+        target: LockTarget<'_>,
+        journal: &JournalUpdate,
+    ) -> Result<(), HostError> {
+        match self {
+            Self::Shell(_) => world.change_lock(target, LockCommand::Touch, journal).await,
+            Self::Pod(pod) => Box::pin(pod.touch_lock(target.run, journal)).await,
+        }
+    }
+
+    pub async fn release_lock(
+        &self,
+        world: &RealWorld,
+        target: LockTarget<'_>,
+        turn: u32,
+    ) -> Result<(), HostError> {
+        let journal = JournalUpdate {
+            turn,
+            ..JournalUpdate::default()
+        };
+        match self {
+            Self::Shell(_) => {
+                world
+                    .change_lock(target, LockCommand::Release, &journal)
+                    .await
+            }
+            Self::Pod(pod) => Box::pin(pod.release_lock(target.run, turn)).await,
+        }
+    }
+
+    pub async fn break_lock(
+        &self,
+        world: &RealWorld,
+        target: LockTarget<'_>,
+        summary: &RunSummary,
+        paths: &[String],
+    ) -> Result<BrokenLock, HostError> {
+        match self {
+            Self::Shell(_) => world.break_lock_by_shell(target, summary, paths).await,
+            Self::Pod(pod) => Box::pin(pod.break_lock(summary)).await,
+        }
+    }
+
+    pub async fn kept_run(
+        &self,
+        world: &RealWorld,
+        cluster: &str,
+        run: &str,
+    ) -> Result<KeptRun, HostError> {
+        match self {
+            Self::Shell(link) => world.read_run(link.host(), cluster, run).await,
+            Self::Pod(pod) => Box::pin(pod.kept_run(run)).await,
+        }
+    }
+
+    pub async fn kept_history(
+        &self,
+        world: &RealWorld,
+        cluster: &str,
+    ) -> Result<KeptHistory, HostError> {
+        match self {
+            Self::Shell(link) => world.read_history(link.host(), cluster).await,
+            Self::Pod(pod) => Box::pin(pod.kept_history()).await,
+        }
+    }
+}
