@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use runbook_model::action::Resource;
+use runbook_model::auth::AuthChange;
 use runbook_model::event::RunEnd;
+use runbook_model::plan::Plan;
 use runbook_report::plan::summarize;
 use runbook_report::text::escape;
 
@@ -102,7 +105,31 @@ pub(super) fn admit(
             "read the plan with --dry-run, then pass --yes",
         ));
     }
+    if options.questions.before_irreversible && context.ui.can_confirm() {
+        confirm_logins(plan, context)?;
+    }
     Ok(None)
+}
+
+/// This isn't a `confirm` in the plan, because scripts that turn authentication on have no `--yes`.
+fn confirm_logins(plan: &Plan, context: &Context) -> Result<(), Failure> {
+    let changes = plan.actions().filter(|planned| planned.may_change());
+    let mut resources = changes.flat_map(|planned| planned.action.resources());
+    let question = format!(
+        "Require logins in {}? etcd then refuses every client that has no user.",
+        plan.cluster.escape_debug()
+    );
+    if resources.any(|one| one == Resource::Auth(&AuthChange::Enable))
+        && !context.ui.confirm(&question)
+    {
+        let help = "create your applications' users first, with `etcd-role` and `etcd-user`";
+        return Err(Failure::with_message(
+            exit::REFUSED,
+            "authentication stays off; nothing was changed",
+            help.to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 /// `digest` is given if the plan was saved.
