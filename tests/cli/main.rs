@@ -24,6 +24,7 @@ mod failure_steps;
 mod first_hour;
 mod fleet;
 mod guides;
+mod harm;
 mod help;
 mod hooks;
 mod host_values;

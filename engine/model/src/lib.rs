@@ -49,6 +49,7 @@ pub mod key_restore;
 pub mod keys;
 pub mod leases;
 pub mod line;
+mod member_checks;
 mod member_list;
 pub mod package;
 pub mod patch;

@@ -273,6 +273,14 @@ impl Receipt {
     }
 }
 
+/// Why a member didn't commit a write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WriteError {
+    /// It answered with an error that waiting won't end.
+    Refused(String),
+    Unanswered(String),
+}
+
 /// Changes hosts.
 pub trait World: Observe {
     /// Carries out an order on a host, with one outcome per action. The same (run, step, attempt,
@@ -341,6 +349,13 @@ pub trait World: Observe {
         run: &str,
         turn: u32,
     ) -> impl Future<Output = Result<(), HostError>> + Send;
+
+    /// Sends a member a write that changes no key, and waits until the cluster has committed it.
+    /// After an order, that takes a new connection.
+    fn empty_write(
+        &self,
+        member: &MemberSpec,
+    ) -> impl Future<Output = Result<(), WriteError>> + Send;
 
     /// Writes a key through one member, reads it through every other, then deletes it. Returns what
     /// was seen, or why it failed.

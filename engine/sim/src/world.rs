@@ -17,6 +17,7 @@ use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{
     DatabasePair, JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World,
+    WriteError,
 };
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, sleep};
@@ -580,6 +581,14 @@ impl World for SimWorld {
         let release = |found: &mut SimHost, _| found.release_lock(cluster, run, turn);
         let released = self.on_host(host, release).await?;
         released.map_err(|lock| fenced_by(host, lock))
+    }
+
+    async fn empty_write(&self, member: &MemberSpec) -> Result<(), WriteError> {
+        self.with(|model| {
+            let voter = model.responding_voter(&member.host).map(drop);
+            let committed = voter.and_then(|()| model.commit(&member.host, |_| ()));
+            committed.map_err(|error| WriteError::Unanswered(error.to_string()))
+        })
     }
 
     async fn write_probe(&self, members: &[MemberSpec]) -> Result<String, String> {

@@ -273,6 +273,26 @@ fn stops_while_the_canary_lacks_its_change() {
 
 #[runbook_test::needs(server, full_run)]
 #[test]
+fn stops_after_the_canary_has_turned_authentication_off() {
+    let fleet = LocalFleet::new(&["a", "b"], "");
+    let password = ["-e", "root_password=sesame"];
+    let plan = [&["plan", "enable-auth", "-o", "p.plan"][..], &password].concat();
+    fleet.all(&plan).assert_stderr(0, &[]);
+    let first_wave = [&["--wave", "1"][..], &password].concat();
+    fleet.exec_on("ci", &first_wave).assert_stderr(0, &[]);
+    let lines = "about \"Off.\"\nedition 1\nstep \"Off\" on group(etcd) { auth disabled }";
+    let off = format!("runbook off {{\n{lines}\n}}\n");
+    fleet.sandbox().write("off.etcdrb", off.as_bytes());
+    fleet.succeeds(&["exec", "off.etcdrb", "-yi", &fleet.inventory(0)]);
+
+    let output = fleet.exec_on("ci", &password);
+    output.assert_stderr(2, &[]);
+    assert!(row(&output, &fleet.names[0]).contains("no longer in effect"));
+    assert!(!row(&output, &fleet.names[1]).contains("done"));
+}
+
+#[runbook_test::needs(server, full_run)]
+#[test]
 fn stops_after_the_canary_was_downgraded() {
     let archives = tempfile::tempdir().unwrap();
     crate::versions::fill(archives.path(), &["3.5.16"]);

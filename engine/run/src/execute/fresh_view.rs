@@ -47,6 +47,7 @@ impl<W: World> Executor<W> {
         if let Some(quorum) = quorum {
             self.record_quorum(quorum)?;
         }
+        self.note_alarms(&view);
         let view = Arc::new(view);
         let passive = guards.iter().map(|guard| self.passive_needs(guard));
         // A program or a write test may have taken long since the view was made.

@@ -10,6 +10,7 @@ mod guards;
 mod held_leases;
 mod last_view;
 mod locks;
+mod member_checks;
 mod orders;
 mod programs;
 mod quorum_watch;
@@ -275,6 +276,7 @@ struct Executor<W> {
     /// None once the run has sent an order or has waited.
     last_view: Option<LastView>,
     gate: Gate,
+    checks: member_checks::MemberChecks,
     /// The steps that have failed in this process. Only after a rollback does it try such a cleanup
     /// a second time.
     failed_steps: BTreeSet<usize>,
@@ -309,6 +311,7 @@ impl<W: World> Executor<W> {
             quorum: None,
             last_view: None,
             gate: Gate::default(),
+            checks: Default::default(),
             failed_steps: BTreeSet::new(),
         }
     }
@@ -451,11 +454,21 @@ impl<W: World> Executor<W> {
                     return Ok(RunEnd::Interrupted);
                 }
                 Next::Step(step) => self.run_step(step).await?.into(),
-                Next::Ensure(guard) => {
-                    let ahead = self.needs_ahead(self.next_ensures(self.state.cursor));
-                    self.wait_for_guard(None, guard, &ahead).await?.into()
+                Next::Ensure(guard) => match Box::pin(self.check_round()).await? {
+                    Some(failure) => Flow::Failed(failure),
+                    None => {
+                        let ahead = self.needs_ahead(self.next_ensures(self.state.cursor));
+                        self.wait_for_guard(None, guard, &ahead).await?.into()
+                    }
+                },
+                Next::Undo(step, hosts) => match Box::pin(self.check_undone_round(step)).await? {
+                    Some(failure) => Flow::Failed(failure),
+                    None => Box::pin(self.roll_back_step(step, hosts)).await?.into(),
+                },
+                Next::End(end @ RunEnd::Done { .. }) => {
+                    let failure = Box::pin(self.check_end()).await?;
+                    failure.map_or(Flow::End(end), Flow::Failed)
                 }
-                Next::Undo(step, hosts) => Box::pin(self.roll_back_step(step, hosts)).await?.into(),
                 Next::End(end) => Flow::End(end),
             };
             match flow {

@@ -127,8 +127,8 @@ impl<W: World> Executor<W> {
         }
     }
 
-    /// Checks the step's `ensure` conditions, and the members that it has started on the hosts in
-    /// `done`.
+    /// Checks the step's `ensure` conditions, and the members that it has started or disturbed on the
+    /// hosts in `done`.
     async fn check_results(
         &mut self,
         step: &PlanStep,
@@ -148,7 +148,10 @@ impl<W: World> Executor<W> {
                 return Ok(Some(failure));
             }
         }
-        self.check_starts(step, done, &ahead).await
+        match self.check_starts(step, done, &ahead).await? {
+            None => Box::pin(self.check_disturbed(step, done, is_last_batch)).await,
+            failure => Ok(failure),
+        }
     }
 
     /// Whether a host failed or may be rebooting: its member may be the reason why an `ensure` isn't

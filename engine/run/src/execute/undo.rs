@@ -29,7 +29,7 @@ const RESTART_POLL_MS: u64 = 200;
 impl<W: World> Executor<W> {
     /// Undoes the hosts where a step failed, and returns the failure with what became of them. If an
     /// `ensure` didn't become true, those are the hosts that were worked on since it last was. But a
-    /// member that serves isn't the cause, so it is left alone.
+    /// member that serves and takes writes isn't the cause, so it is left alone.
     pub(super) async fn undo_failed(
         &mut self,
         step: &PlanStep,
@@ -49,6 +49,7 @@ impl<W: World> Executor<W> {
                         .flat_map(|s| s.unconfirmed.iter().cloned()),
                 );
                 hosts.retain(|host| !is_serving_voter(host, &view));
+                hosts.append(&mut self.checks.failed);
                 hosts.sort();
                 hosts.dedup();
                 why.clone()

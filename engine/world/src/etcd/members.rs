@@ -9,18 +9,19 @@ use runbook_backups::TemporaryFile;
 use runbook_model::change::ClusterChange;
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_run::world::WriteError;
 use runbook_run::{ChangeError, ChangeTarget, change_cluster};
 
 use super::cluster_api::InventoryMembers;
 use super::credentials::{CredentialFiles, Credentials, CredentialsError, inventory_user};
-use super::error::ConnectError;
+use super::error::{CallError, ConnectError};
 use super::login::{EtcdUser, LEARNER_REFUSAL, Login};
 use super::probe::member_probe;
 use super::route::{Forward, Routes};
 use super::snapshot::{
     Destination, SaveError, SavedSnapshot, TransferProgress, save_snapshot, temporary_snapshot,
 };
-use super::write_probe::{WriteProbeError, write_probe};
+use super::write_probe::{WriteProbeError, empty_write, write_probe};
 
 /// Routes to members, and credentials for them. Certificates are read again for each call, since a
 /// run may replace them.
@@ -199,6 +200,25 @@ impl<F: Forward> Members<F> {
             answers.push(answer);
         }
         without_token(answers)
+    }
+
+    /// See [`empty_write`]. A member that asks for a login has accepted the connection and the request.
+    pub async fn empty_write(&self, spec: &MemberSpec) -> Result<(), WriteError> {
+        let is_plain = spec.switches_to_tls && self.without_tls().contains(&spec.host);
+        let spec = &if is_plain {
+            spec.before_tls()
+        } else {
+            spec.clone()
+        };
+        let credentials = self.credentials(spec);
+        let credentials = credentials.map_err(|error| WriteError::Unanswered(error.to_string()))?;
+        match Box::pin(empty_write(&self.routes, spec, &credentials)).await {
+            Err(error) if error.is_denied() => Ok(()),
+            Err(error @ CallError::Refused { .. }) if !error.is_transient() => {
+                Err(WriteError::Refused(error.to_string()))
+            }
+            result => result.map_err(|error| WriteError::Unanswered(error.to_string())),
+        }
     }
 
     /// Checks that the cluster accepts writes; see [`write_probe`].

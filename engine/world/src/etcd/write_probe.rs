@@ -23,6 +23,9 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(8);
 /// Time to delete the key after the limit.
 const DELETE_LIMIT: Duration = Duration::from_secs(2);
 
+/// A member that refuses a request of this size is of no use to clients.
+const EMPTY_WRITE_BYTES: usize = 2048;
+
 #[derive(Debug, thiserror::Error)]
 pub enum WriteProbeError {
     /// Credentials for members are missing.
@@ -82,6 +85,26 @@ pub async fn write_probe<F: Forward>(
     let delete = |connection| key.delete(connection, deadline);
     let deleted = through(routes, first, "delete", deadline, delete).await;
     result.and_then(|summary| deleted.map(|()| summary))
+}
+
+/// Deletes a key that doesn't exist. That passes the member's limit for requests and goes through Raft
+/// like any write, but leaves the revision alone, and there is nothing to clean up.
+pub async fn empty_write<F: Forward>(
+    routes: &Routes<F>,
+    spec: &MemberSpec,
+    credentials: &Arc<Credentials>,
+) -> Result<(), CallError> {
+    let key = &format!("{PROBE_PREFIX}/{}", "-".repeat(EMPTY_WRITE_BYTES));
+    let delete = |connection: MemberConnection| async move {
+        let delete = |mut client: Client| async move { client.delete(key.clone(), None).await };
+        connection
+            .call("delete", ATTEMPT_LIMIT, delete)
+            .await
+            .map(drop)
+    };
+    routes
+        .reusing(spec, credentials, ATTEMPT_LIMIT, delete)
+        .await
 }
 
 fn summary(first: &MemberSpec, others: &[(MemberSpec, Arc<Credentials>)], revision: i64) -> String {

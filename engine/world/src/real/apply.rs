@@ -7,7 +7,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::program_values::{LateValues, ProgramReport};
-use runbook_run::world::{JournalUpdate, Order, Progress, World};
+use runbook_run::world::{JournalUpdate, Order, Progress, World, WriteError};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
@@ -140,6 +140,10 @@ impl World for RealWorld {
             .access(host)?
             .release_lock(self, target, turn)
             .await
+    }
+
+    async fn empty_write(&self, member: &MemberSpec) -> Result<(), WriteError> {
+        self.members.empty_write(member).await
     }
 
     async fn write_probe(&self, members: &[MemberSpec]) -> Result<String, String> {

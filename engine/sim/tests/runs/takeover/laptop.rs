@@ -10,7 +10,7 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{
-    JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World,
+    JournalUpdate, KeptRun, Observe, Order, Progress, Receipt, SearchPlace, World, WriteError,
 };
 use runbook_run::{Journal, JournalError, Ledger, RunsDir};
 use runbook_sim::SimWorld;
@@ -175,6 +175,10 @@ impl World for Laptop {
         turn: u32,
     ) -> Result<(), HostError> {
         self.awake().await.unlock(host, cluster, run, turn).await
+    }
+
+    async fn empty_write(&self, member: &MemberSpec) -> Result<(), WriteError> {
+        self.awake().await.empty_write(member).await
     }
 
     async fn write_probe(&self, members: &[MemberSpec]) -> Result<String, String> {

@@ -1,0 +1,301 @@
+//! Checks that the members which a run has disturbed still work, and that the run leaves the cluster
+//! as healthy as its plan said. A status alone shows neither: a member reports it without Raft.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use runbook_model::cluster::MemberProbe;
+use runbook_model::guard::MEMBER_TIMEOUT_MS;
+use runbook_model::host::HostName;
+use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
+use runbook_model::view::{Needs, View};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::{Executor, RunError};
+use crate::failure::RunFailure;
+use crate::world::{World, WriteError};
+
+/// How long members may take to serve at the end of a run, besides the time to load their databases.
+const END_LIMIT_MS: u64 = 30_000;
+const POLL_MS: u64 = 500;
+
+/// What this process has checked so far.
+#[derive(Default)]
+pub(super) struct MemberChecks {
+    /// The kinds of alarms that were active before the run's first change. None if that is unknown.
+    alarms_before: Option<BTreeSet<String>>,
+    /// By member: the last step after which it has worked.
+    passed: BTreeMap<HostName, usize>,
+    /// The members that failed the last check, although they may report a leader.
+    pub(super) failed: Vec<HostName>,
+    /// The ends of the undone rounds whose members have come back, by their index among the items.
+    undone_rounds: BTreeSet<usize>,
+}
+
+impl<W: World> Executor<W> {
+    pub(super) fn note_alarms(&mut self, view: &View) {
+        let mut statuses = view.cluster.serving().map(|(_, status)| status).peekable();
+        if statuses.peek().is_some() && !self.state.touched_anything() {
+            let alarms = statuses.flat_map(|status| &status.alarms);
+            self.checks.alarms_before = Some(alarms.map(|alarm| alarm.kind.clone()).collect());
+        }
+    }
+
+    /// Checks the members that a step has disturbed on these hosts. In an outage, they may have to
+    /// wait for each other, or for a later step.
+    pub(super) async fn check_disturbed(
+        &mut self,
+        step: &PlanStep,
+        done: &[HostName],
+        is_last_batch: bool,
+    ) -> Result<Option<RunFailure>, RunError> {
+        let plan = self.plan.clone();
+        let mut hosts = done.to_vec();
+        hosts.retain(|host| step.quorum_after.holds() && plan.disturbs_member(step, host));
+        if !hosts.is_empty() && plan.is_in_outage(step) {
+            let is_restarted = |host: &HostName| {
+                let mut work = step.work.iter().filter(|work| work.host == *host);
+                work.any(|work| {
+                    plan.planned_member_change(work)
+                        .is_some_and(|c| c.stops_at.is_some())
+                })
+            };
+            hosts.retain(|host| is_last_batch && is_restarted(host));
+        }
+        let failure = self.check_members(&hosts, step.timeout_ms).await?;
+        let passed = hosts.into_iter().filter(|_| failure.is_none());
+        self.checks
+            .passed
+            .extend(passed.map(|host| (host, step.number)));
+        Ok(failure)
+    }
+
+    /// Checks the member of a loop's round, if the run has just passed the check for delayed stops at
+    /// the round's end.
+    pub(super) async fn check_round(&mut self) -> Result<Option<RunFailure>, RunError> {
+        let plan = self.plan.clone();
+        match self
+            .state
+            .cursor
+            .checked_sub(1)
+            .and_then(|at| plan.items.get(at))
+        {
+            Some(PlanItem::Ensure(guard)) => self.check_awaited(guard).await,
+            _ => Ok(None),
+        }
+    }
+
+    /// The undo of a round may stop its member as the round itself may. So before the undo of an
+    /// earlier round begins, that member has to be back.
+    pub(super) async fn check_undone_round(
+        &mut self,
+        step: &PlanStep,
+    ) -> Result<Option<RunFailure>, RunError> {
+        let plan = self.plan.clone();
+        let is_earlier = |(_, item): &(usize, &PlanItem)| !matches!(item, PlanItem::Step(other) if other.number == step.number);
+        let (mut has_left_own_round, mut is_undone) = (false, false);
+        for (at, item) in plan.items.iter().enumerate().skip_while(is_earlier) {
+            match item {
+                PlanItem::Step(later) if has_left_own_round => {
+                    let state = self.state.steps.get(&later.number);
+                    is_undone |=
+                        state.is_some_and(|s| s.hosts.values().any(|host| host.is_undone()));
+                }
+                PlanItem::Ensure(guard) if guard.is_pending_check() && is_undone => {
+                    if !self.checks.undone_rounds.insert(at) {
+                        break;
+                    }
+                    return Ok(self
+                        .check_awaited(guard)
+                        .await?
+                        .map(|failure| match failure {
+                            RunFailure::NotEnsured(why) => {
+                                RunFailure::Stuck(format!("after the undo of its round, {why}"))
+                            }
+                            other => other,
+                        }));
+                }
+                PlanItem::Ensure(guard) => has_left_own_round |= guard.is_pending_check(),
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    async fn check_awaited(
+        &mut self,
+        guard: &PlannedGuard,
+    ) -> Result<Option<RunFailure>, RunError> {
+        let limit_ms = guard.within_ms.unwrap_or(END_LIMIT_MS);
+        self.check_members(&guard.awaited_members(), limit_ms).await
+    }
+
+    /// Fails if fewer members are healthy than the plan said, or a disturbed one takes no write.
+    pub(super) async fn check_end(&mut self) -> Result<Option<RunFailure>, RunError> {
+        let plan = self.plan.clone();
+        let steps = self.state.steps.values().flat_map(|step| &step.hosts);
+        let skipped = steps
+            .filter(|(host, state)| state.skipped.is_some() && plan.members.contains_key(*host));
+        let skipped: BTreeSet<_> = skipped.map(|(host, _)| host).collect();
+        let promised = plan.promised_voters().saturating_sub(skipped.len());
+        if promised == 0 || !self.state.changed() {
+            return Ok(None);
+        }
+        let all: Vec<_> = plan.members.keys().cloned().collect();
+        let (since, limit) = (Instant::now(), self.with_load_time(END_LIMIT_MS));
+        let view = loop {
+            let Some(view) = self.members_view(&all).await? else {
+                return Ok(Some(RunFailure::Interrupted));
+            };
+            let seen = view.quorum();
+            // If this machine has never had an answer, silence may be its own lack of access.
+            let unasked = if plan.quorum_before.healthy == 0 {
+                seen.unknown
+            } else {
+                0
+            };
+            if seen.healthy + unasked >= promised {
+                break view;
+            }
+            if since.elapsed() >= limit {
+                let why = all.iter().find_map(|host| unhealthy(&view, host));
+                return Ok(Some(RunFailure::NotEnsured(format!(
+                    "the run leaves {} of {} members healthy, but its plan said at least {promised}{}",
+                    seen.healthy,
+                    seen.voters,
+                    why.map_or(String::new(), |why| format!(": {why}"))
+                ))));
+            }
+            if !self.pause(POLL_MS).await? {
+                return Ok(Some(RunFailure::Interrupted));
+            }
+        };
+        let is_unchecked = |host: &HostName| {
+            let passed = self.checks.passed.get(host).copied().unwrap_or(0);
+            let mut later = plan.steps().filter(|step| step.number > passed);
+            unhealthy(&view, host).is_none() && later.any(|step| plan.disturbs_member(step, host))
+        };
+        let unchecked: Vec<_> = all
+            .iter()
+            .filter(|host| is_unchecked(host))
+            .cloned()
+            .collect();
+        self.check_members(&unchecked, END_LIMIT_MS).await
+    }
+
+    /// Waits until each of these members has a leader, and has committed a write.
+    async fn check_members(
+        &mut self,
+        hosts: &[HostName],
+        limit_ms: u64,
+    ) -> Result<Option<RunFailure>, RunError> {
+        let (since, limit) = (Instant::now(), self.with_load_time(limit_ms));
+        self.checks.failed.clear();
+        let mut hosts = hosts.to_vec();
+        while !hosts.is_empty() {
+            let Some(view) = self.members_view(&hosts).await? else {
+                return Ok(Some(RunFailure::Interrupted));
+            };
+            let errors = self.write_errors(&hosts, &view).await;
+            hosts.retain(|host| errors.contains_key(host));
+            let is_late = since.elapsed() >= limit;
+            let failure = errors.into_values().find_map(|error| match error {
+                WriteError::Refused(why) => Some(why),
+                WriteError::Unanswered(why) => {
+                    is_late.then(|| format!("{why}, still after {} s", limit.as_secs()))
+                }
+            });
+            if let Some(why) = failure {
+                self.checks.failed = hosts;
+                return Ok(Some(RunFailure::NotEnsured(why)));
+            }
+            if !hosts.is_empty() && !self.pause(POLL_MS).await? {
+                return Ok(Some(RunFailure::Interrupted));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn write_errors(
+        &self,
+        hosts: &[HostName],
+        view: &View,
+    ) -> BTreeMap<HostName, WriteError> {
+        let (mut errors, mut writes) = (BTreeMap::new(), JoinSet::new());
+        for (host, spec) in self
+            .plan
+            .members
+            .iter()
+            .filter(|(host, _)| hosts.contains(host))
+        {
+            let status = view
+                .cluster
+                .status(host)
+                .filter(|status| status.leader != 0);
+            let Some(status) = status else {
+                errors.extend(
+                    unhealthy(view, host).map(|why| (host.clone(), WriteError::Unanswered(why))),
+                );
+                continue;
+            };
+            let before = self.checks.alarms_before.as_ref();
+            let mut alarms = status.alarms.iter().map(|alarm| &alarm.kind);
+            if let Some(kind) =
+                alarms.find(|kind| before.is_some_and(|known| !known.contains(*kind)))
+            {
+                let why = format!(
+                    "`{host}` reports the alarm {kind}, which wasn't active before the run"
+                );
+                errors.insert(host.clone(), WriteError::Refused(why));
+            } else if !status.is_learner && !status.has_alarm("CORRUPT") {
+                let (world, spec) = (self.world.clone(), spec.clone());
+                writes.spawn(async move { (Box::pin(world.empty_write(&spec)).await, spec.host) });
+            }
+        }
+        for (result, host) in writes.join_all().await {
+            let error = match result {
+                Ok(()) => continue,
+                Err(WriteError::Refused(why)) => {
+                    WriteError::Refused(format!("`{host}` refuses writes: {why}"))
+                }
+                Err(WriteError::Unanswered(why)) => {
+                    WriteError::Unanswered(format!("`{host}` commits no write: {why}"))
+                }
+            };
+            errors.insert(host, error);
+        }
+        errors
+    }
+
+    /// What these members report since the run last acted or waited. None: the operator wants to stop.
+    async fn members_view(&mut self, hosts: &[HostName]) -> Result<Option<Arc<View>>, RunError> {
+        let mut needs = Needs {
+            members: self.plan.members.clone(),
+            ..Needs::default()
+        };
+        needs.members.retain(|host, _| hosts.contains(host));
+        needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
+        match self.last_view(&needs) {
+            Some(view) => Ok(Some(view)),
+            None => self.fresh_view(&[], needs).await,
+        }
+    }
+
+    fn with_load_time(&self, limit_ms: u64) -> Duration {
+        Duration::from_millis(limit_ms.saturating_add(self.plan.load_ms))
+    }
+}
+
+/// None if the member answers and has a leader.
+fn unhealthy(view: &View, host: &HostName) -> Option<String> {
+    match view.cluster.members.get(host) {
+        Some(MemberProbe::Serving(status)) if status.leader != 0 => None,
+        Some(MemberProbe::Serving(_)) => Some(format!("`{host}` has no leader")),
+        Some(MemberProbe::Silent { detail, .. }) => {
+            Some(format!("`{host}` doesn't answer: {detail}"))
+        }
+        None => Some(format!("`{host}` wasn't queried")),
+    }
+}
