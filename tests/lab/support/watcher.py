@@ -3,17 +3,22 @@
 
 It prints `ready` once it has asked every member, and at the end one line of JSON: the fewest members that ran at once, and the longest
 time in seconds in which no member answered a read that needs quorum. It writes nothing.
+
+With WATCHER_WRITES=1, it writes a key instead, each time over a new connection.
 """
 
 import http.client
 import json
+import os
 import ssl
 import sys
 import threading
 import time
 from itertools import pairwise
 
-PATIENCE, PAUSE = 0.4, 0.03
+WRITES = "WATCHER_WRITES" in os.environ
+PATIENCE, PAUSE = 0.4, 0.1 if WRITES else 0.03
+REQUEST = ("/v3/kv/put", '{"key": "L3dhdGNoZXI="}') if WRITES else ("/v3/kv/range", '{"key": "AA=="}')
 
 
 class Watcher:
@@ -28,7 +33,7 @@ class Watcher:
         connection = http.client.HTTPSConnection(endpoint, timeout=PATIENCE, context=self.tls)
         while True:
             try:
-                connection.request("POST", "/v3/kv/range", '{"key": "AA=="}')
+                connection.request("POST", *REQUEST)
                 answer = connection.getresponse()
                 answer.read()
                 if answer.status == 200:
@@ -42,6 +47,8 @@ class Watcher:
                 else:
                     self.running.discard(endpoint)
                     self.fewest = min(self.fewest, len(self.running))
+            if WRITES:
+                connection.close()
             self.asked.add(endpoint)
             time.sleep(PAUSE)
 
