@@ -101,7 +101,8 @@ impl fmt::Display for Wanted {
 }
 
 /// The backup that a run saves in a store. Its name has a time and a revision, which are only known
-/// afterwards. Until then, plans call it `STORE/run=RUN`.
+/// afterwards. Until then, plans call it `STORE/run=RUN`. The run's second backup is
+/// `STORE/run=RUN.2`, and its manifest names `RUN.2` as its run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PendingBackup<'a> {
     /// The store's directory or URL.
@@ -120,6 +121,11 @@ impl<'a> PendingBackup<'a> {
 
     pub fn path(&self) -> PathBuf {
         self.store.join(format!("{RUN_PREFIX}{}", self.run))
+    }
+
+    /// The path of a run's second or later backup in the same store.
+    pub fn numbered_path(&self, run: &str, number: usize) -> PathBuf {
+        self.store.join(format!("{RUN_PREFIX}{run}.{number}"))
     }
 }
 

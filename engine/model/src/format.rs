@@ -8,12 +8,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
 use crate::action::{Action, FileContent};
-use crate::backup_name::EarlierRevision;
+use crate::backup_name::{EarlierRevision, PendingBackup};
 use crate::change::ClusterChange;
 use crate::event::Event;
 use crate::guard::Guard;
 use crate::package::PackageChange;
-use crate::plan::Plan;
+use crate::plan::{Plan, PlannedAction};
 use crate::secret::SecretUse;
 
 /// A stored format, and the newest version of it that this release knows.
@@ -153,6 +153,7 @@ const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
     has_lease_evidence,
     records_consent,
     uses_moved_files,
+    saves_several_backups,
     crate::program_values::has_conditional_program,
     uses_secret_item,
     has_action_of_4,
@@ -184,6 +185,12 @@ fn uses_secret_item(plan: &Plan) -> bool {
             .is_some_and(|password| password.secret.is_item()),
         _ => false,
     })
+}
+
+/// Earlier releases would save the later ones under the run's own name, and never find them.
+fn saves_several_backups(plan: &Plan) -> bool {
+    let saves = |planned: &&PlannedAction| matches!(&planned.action, Action::SaveSnapshot { dest, .. } if PendingBackup::parse(dest.as_ref()).is_some());
+    plan.actions().filter(saves).count() > 1
 }
 
 fn has_lease_evidence(plan: &Plan) -> bool {

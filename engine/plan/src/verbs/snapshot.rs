@@ -8,7 +8,7 @@ use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::units;
 
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, secrets};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, secrets};
 use crate::error::{PlanErrorKind, PlanResult};
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
@@ -114,6 +114,12 @@ fn check_destination(context: &VerbContext<'_>, dest: &str) -> PlanResult<()> {
             let why = format!("`{dest}` is an object: `to=new` saves a backup in `backup_store`");
             return Err(PlanErrorKind::Expression { why }.into());
         }
+    }
+    if context.view.created_files.contains(dest) {
+        return refuse(
+            format!("the run would write `{dest}` twice"),
+            "give each snapshot a file of its own, as in `run \"backup.etcdrb\" with to = \"after.db\"`, or use `new` for the cluster's store",
+        );
     }
     if context.call.run.files.exists(dest) {
         return Err(PlanErrorKind::WouldOverwrite {

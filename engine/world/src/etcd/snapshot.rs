@@ -315,7 +315,9 @@ async fn store(
     let manifest = Manifest {
         cas: source.cas.clone(),
         secrets: source.secrets.clone(),
-        run: destination.run.to_owned(),
+        // A store finds each backup of a run by this name.
+        run: RunBackup::parse(destination.path)
+            .map_or_else(|| destination.run.to_owned(), |pending| pending.run),
         cluster: source.name_of(spec),
         hosts: source.hosts.clone(),
         inventory: source.inventory.clone(),

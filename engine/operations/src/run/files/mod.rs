@@ -161,10 +161,14 @@ impl RunFiles<'_> {
     /// Where a run from another machine saves a snapshot. Paths that it won't use end up here, too.
     fn new_path(&self, path: &str, usage: &FileUse, plan: &Plan) -> Result<String, Failure> {
         if usage.is_saved_later
-            && RunBackup::parse(Path::new(path)).is_some()
+            && let Some(pending) = RunBackup::parse(Path::new(path))
             && let Some(backups) = self.backups()?
         {
-            return Ok(backups.new_backup(&plan.run)?.path().display().to_string());
+            return Ok(backups
+                .new_backup(&pending.run)?
+                .path()
+                .display()
+                .to_string());
         }
         let journal = runs_dir(self.context).path(&plan.run);
         let name = Path::new(path).file_name().unwrap_or_default();
@@ -213,10 +217,12 @@ impl RunFiles<'_> {
         }
         let mut candidates = Vec::new();
         let backups = usage.is_snapshot.then(|| self.backups().ok()?).flatten();
-        let is_pending = RunBackup::parse(Path::new(path)).is_some();
+        let pending = RunBackup::parse(Path::new(path));
         let is_same = |backup: &runbook_backups::Backup| match &usage.sha256 {
             Some(sha256) => backup.manifest.sha256 == *sha256,
-            None => is_pending && backup.manifest.run == plan.run,
+            None => pending
+                .as_ref()
+                .is_some_and(|p| p.run == backup.manifest.run),
         };
         if let Some(backups) = backups {
             let recent = backups
