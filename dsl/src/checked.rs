@@ -24,6 +24,7 @@ pub struct CheckedRunbook {
     pub(crate) failure_steps: Vec<Step>,
     pub(crate) tests: Vec<Test>,
     pub(crate) hook_names: BTreeSet<String>,
+    pub(crate) called_names: BTreeSet<String>,
     pub(crate) other_clusters: Vec<OtherClusterRun>,
 }
 
@@ -82,6 +83,21 @@ impl CheckedRunbook {
     /// Whether only a hook has this parameter or target.
     pub fn is_of_hook(&self, name: &str) -> bool {
         self.hook_names.contains(name)
+    }
+
+    /// Whether only runbooks that `run` lines name have this parameter, target or let.
+    pub fn is_of_called_runbook(&self, name: &str) -> bool {
+        self.called_names.contains(name)
+    }
+
+    /// The file and line of a span, as in `own.etcdrb:7`.
+    pub fn line_of(&self, span: Span) -> String {
+        self.sources
+            .get(span.source)
+            .map_or_else(String::new, |source| {
+                let (line, _) = crate::diagnostic::line_column(&source.text, span.start);
+                format!("{}:{line}", source.name)
+            })
     }
 
     /// What to do after a failure.
@@ -217,7 +233,15 @@ pub struct GuardUse {
     pub span: Span,
 }
 
+/// The name of the argument `unless-single` of `quorum-safe`.
+pub const UNLESS_SINGLE: &str = "single";
+
 impl GuardUse {
+    /// Whether this is `quorum-safe(HOSTS, unless-single)`.
+    pub fn spares_single_member(&self) -> bool {
+        self.name == GuardName::QuorumSafe && self.arguments.contains_key(UNLESS_SINGLE)
+    }
+
     /// Whether the guards are equal, ignoring their positions.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
         (self.name, self.negated, self.warn_only) == (other.name, other.negated, other.warn_only)
@@ -322,15 +346,22 @@ impl Item {
     }
 }
 
+/// A runbook that a `run` line names, without its body.
+#[derive(Clone, Debug)]
+pub struct CalledRunbook {
+    pub name: String,
+    pub done_when: Vec<GuardUse>,
+    /// Its part of [`CheckedRunbook::requires`], without those of the runbooks that it runs.
+    pub requires: std::ops::Range<usize>,
+    /// Its targets and lets, by their names in the outermost runbook. They get their values when it
+    /// begins.
+    pub names: BTreeSet<String>,
+}
+
 #[derive(Clone, Debug)]
 pub enum BlockKind {
     /// The body of a runbook that a `run` line names.
-    Runbook {
-        name: String,
-        done_when: Vec<GuardUse>,
-        /// Its part of [`CheckedRunbook::requires`].
-        requires: std::ops::Range<usize>,
-    },
+    Runbook(CalledRunbook),
     /// Work that may begin with a [`Self::SetUp`], and ends with a [`Self::Cleanup`]. Both belong to
     /// the hook, if there is one.
     Protected { hook: Option<String> },

@@ -139,6 +139,14 @@ const DISK: &[Argument] = &[
     positional("bytes", BYTES, "free space required"),
     optional(positional("path", PATH, "absolute path on the hosts")),
 ];
+const QUORUM_SAFE: &[Argument] = &[
+    MEMBERS_ARG,
+    optional(positional(
+        crate::checked::UNLESS_SINGLE,
+        ArgumentType::Word(&["unless-single"]),
+        "lets the only member of a cluster restart, in an outage",
+    )),
+];
 const TOOLS: &[Argument] = &[
     MEMBERS_ARG,
     positional(
@@ -255,8 +263,8 @@ pub static GUARDS: &[GuardEntry] = &[
     entry(
         GuardName::QuorumSafe,
         "quorum-safe",
-        MEMBERS,
-        "the cluster keeps quorum while the hosts that the step works on at the same time are stopped",
+        QUORUM_SAFE,
+        "the cluster keeps quorum while the hosts that the step works on at the same time are stopped. With `unless-single` in a step's `require`, a cluster of one member gets an outage instead, which the run asks for",
         "require quorum-safe(members)",
     ),
     entry(

@@ -25,17 +25,26 @@ pub fn check(
     source: SourceText,
     loader: &dyn Loader,
 ) -> Result<(CheckedRunbook, Vec<Diagnostic>), Vec<Diagnostic>> {
-    check_with_hooks(source, &[], loader)
+    check_for_site(source, Site::default(), loader)
 }
 
-/// Like [`check`], and puts the hooks of these libraries around the runbook's work.
-pub fn check_with_hooks(
+/// What the inventory adds to a runbook.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Site<'a> {
+    /// Libraries with hooks.
+    pub hooks: &'a [SourceText],
+    /// Whether the cluster has one member, so that a step with `unless-single` is an outage.
+    pub has_single_member: bool,
+}
+
+/// Like [`check`], and puts the site's hooks around the runbook's work.
+pub fn check_for_site(
     source: SourceText,
-    hooks: &[SourceText],
+    site: Site<'_>,
     loader: &dyn Loader,
 ) -> Result<(CheckedRunbook, Vec<Diagnostic>), Vec<Diagnostic>> {
     let sources = vec![source.clone()];
-    match into_result(run_checker(source, hooks, loader, None))? {
+    match into_result(run_checker(source, site, loader, None))? {
         (CheckedFile::Runbook(runbook), warnings) => Ok((*runbook, warnings)),
         (CheckedFile::Library(_), _) => {
             let library = Diagnostic::new(
@@ -56,7 +65,7 @@ pub fn check_file(
     source: SourceText,
     loader: &dyn Loader,
 ) -> Result<(CheckedFile, Vec<Diagnostic>), Vec<Diagnostic>> {
-    into_result(run_checker(source, &[], loader, None))
+    into_result(run_checker(source, Site::default(), loader, None))
 }
 
 fn into_result(
@@ -70,17 +79,17 @@ fn into_result(
 
 /// Checks a file for an editor.
 pub fn analyze(source: SourceText, loader: &dyn Loader, cache: &mut StepCache) -> Analysis {
-    run_checker(source, &[], loader, Some(cache)).1
+    run_checker(source, Site::default(), loader, Some(cache)).1
 }
 
 /// The checked file is `None` if it has errors.
 fn run_checker(
     source: SourceText,
-    hooks: &[SourceText],
+    site: Site<'_>,
     loader: &dyn Loader,
     cache: Option<&mut StepCache>,
 ) -> (Option<CheckedFile>, Analysis) {
-    let (program, sources, problems) = load(source, hooks, loader, cache);
+    let (program, sources, problems) = load(source, site.hooks, loader, cache);
     let mut checker = Checker {
         loader,
         file_count: sources.len(),
@@ -101,6 +110,7 @@ fn run_checker(
         host_values: BTreeSet::new(),
         shell_texts: BTreeSet::new(),
         in_undo: false,
+        has_single_member: site.has_single_member,
         composition: Composition::default(),
     };
     checker.check_top_level();
@@ -170,6 +180,7 @@ pub(super) struct Checker<'a> {
     /// The text of all shell programs, split at the values in them.
     pub shell_texts: BTreeSet<String>,
     pub in_undo: bool,
+    pub has_single_member: bool,
     pub composition: Composition,
 }
 
@@ -244,6 +255,7 @@ impl<'a> Checker<'a> {
             requires: Vec::new(),
             tests: Vec::new(),
             hook_names: BTreeSet::new(),
+            called_names: BTreeSet::new(),
             other_clusters: Vec::new(),
             body: Vec::new(),
             on_failure: OnFailure::default(),

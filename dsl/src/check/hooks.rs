@@ -5,11 +5,12 @@ use std::rc::Rc;
 use super::checker::Checker;
 use super::finally::{cleanup_span, is_side_work};
 use super::procedures::{Signature, TypedParameter};
+use super::safety::stops_voter;
 use super::scope::Scope;
 use super::typing::{Evaluation, is_hosts};
 use crate::ast::Around;
 use crate::catalogue::{Function, Type, Verb};
-use crate::checked::{BlockKind, Call, CheckedRunbook, Item, Parameter, Target};
+use crate::checked::{BlockKind, Call, CheckedRunbook, GuardUse, Item, Parameter, Target};
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::Expr;
@@ -62,9 +63,10 @@ impl<'a> Checker<'a> {
         self.check_hook_files();
         let steps = Item::steps(&runbook.body);
         let has_changes = steps.iter().flat_map(|step| &step.calls).any(changes_hosts);
+        let is_single = self.has_single_member;
         let has_outage = Item::flatten(&runbook.body)
             .iter()
-            .any(|item| matches!(item, Item::Outage { .. }));
+            .any(|item| is_outage(item, is_single));
         let (program, mut around_run) = (self.program, Vec::new());
         for id in program.procedure_ids() {
             let (Some((_, procedure)), Some(signature)) = (
@@ -80,7 +82,7 @@ impl<'a> Checker<'a> {
                 }
                 Some(Around::Outage) if has_outage => {
                     if let Some(hook) = self.inline_hook(&signature, span, runbook) {
-                        hook.surround_outages(&mut runbook.body);
+                        hook.surround_outages(&mut runbook.body, is_single);
                     }
                 }
                 _ => {}
@@ -214,14 +216,26 @@ impl Hook {
         block(BlockKind::Protected { hook }, items)
     }
 
-    fn surround_outages(&self, items: &mut [Item]) {
+    fn surround_outages(&self, items: &mut [Item], is_single: bool) {
         for item in items {
-            if matches!(item, Item::Outage { .. }) {
+            if is_outage(item, is_single) {
                 *item = self.surround(vec![item.clone()]);
             } else if let Some(inner) = item.children_mut() {
-                self.surround_outages(inner);
+                self.surround_outages(inner, is_single);
             }
         }
+    }
+}
+
+/// `is_single` says whether the cluster has one member.
+fn is_outage(item: &Item, is_single: bool) -> bool {
+    match item {
+        Item::Outage { .. } => true,
+        Item::Step(step) if is_single => {
+            step.requires.iter().any(GuardUse::spares_single_member)
+                && step.calls.iter().any(stops_voter)
+        }
+        _ => false,
     }
 }
 

@@ -6,7 +6,7 @@ use super::substitution::{Bindings, Substitution};
 use super::typing::{Evaluation, is_hosts, with_article};
 use crate::ast;
 use crate::catalogue::Type;
-use crate::checked::{Call, CheckedRunbook, Item, Loop, Target};
+use crate::checked::{BlockKind, Call, CheckedRunbook, Item, Loop, Target};
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::Expr;
@@ -208,7 +208,7 @@ impl CheckedRunbook {
         mut values: impl FnMut(&Loop) -> Result<Option<Vec<Expr>>, E>,
     ) -> Result<Self, E> {
         Ok(Self {
-            body: unroll(&self.body, &mut values)?,
+            body: unroll(&self.body, Reach::All, &mut values)?,
             ..self.clone()
         })
     }
@@ -258,8 +258,30 @@ pub(super) fn is_loop_host(target: &str) -> bool {
     target.contains(RENAMED)
 }
 
+impl Item {
+    /// Like [`CheckedRunbook::unrolled`] for the lines of one runbook. The runbooks that it runs keep
+    /// their loops.
+    ///
+    /// # Errors
+    /// Those of `values`.
+    pub fn unroll_own<E>(
+        items: &[Self],
+        mut values: impl FnMut(&Loop) -> Result<Option<Vec<Expr>>, E>,
+    ) -> Result<Vec<Self>, E> {
+        unroll(items, Reach::Own, &mut values)
+    }
+}
+
+/// Whether the loops of called runbooks are unrolled, too.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reach {
+    Own,
+    All,
+}
+
 fn unroll<E>(
     items: &[Item],
+    reach: Reach,
     values: &mut impl FnMut(&Loop) -> Result<Option<Vec<Expr>>, E>,
 ) -> Result<Vec<Item>, E> {
     let mut out = Vec::new();
@@ -270,15 +292,19 @@ fn unroll<E>(
                 for bindings in rounds(head, values)? {
                     let mut round = items.clone();
                     Substitution::of_loop(&bindings).items(&mut round);
-                    out.extend(unroll(&round, values)?);
+                    out.extend(unroll(&round, reach, values)?);
                 }
                 continue;
             }
             Item::Step(step) => step.calls = unroll_calls(&step.calls, values)?,
+            Item::Block {
+                kind: BlockKind::Runbook(_),
+                ..
+            } if reach == Reach::Own => {}
             Item::Outage { items, .. }
             | Item::Block { items, .. }
             | Item::ProcedureCall { items, .. } => {
-                *items = unroll(items, values)?;
+                *items = unroll(items, reach, values)?;
             }
             _ => {}
         }

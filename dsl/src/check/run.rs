@@ -10,7 +10,9 @@ use super::scope::{Scope, SymbolKind};
 use super::substitution::{Bindings, Substitution};
 use crate::ast;
 use crate::catalogue::Type;
-use crate::checked::{BlockKind, CheckedRunbook, Item, Let, OnFailure, Parameter, Target};
+use crate::checked::{
+    BlockKind, CalledRunbook, CheckedRunbook, Item, Let, OnFailure, Parameter, Target,
+};
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::Expr;
@@ -36,6 +38,8 @@ struct RunCall<'r> {
     line: &'r ast::Run,
     /// The names that the line's arguments can use.
     caller: &'r mut Scope,
+    /// See [`CalledRunbook::names`].
+    names: BTreeSet<String>,
 }
 
 impl Checker<'_> {
@@ -46,7 +50,10 @@ impl Checker<'_> {
         root: &mut CheckedRunbook,
     ) -> Option<Item> {
         self.composition.callers.push(self.current_file);
+        let known = self.composition.names.clone();
         let item = self.inline_run(line, span, root);
+        let adopted = self.composition.names.difference(&known);
+        root.called_names.extend(adopted.cloned());
         self.composition.callers.pop();
         self.inlining.incomplete |= item.is_none();
         item
@@ -76,16 +83,16 @@ impl Checker<'_> {
         let mut scope = Scope::new(runbook);
         scope.bindings = Some(Bindings::new());
         let mut outer = self.enter_file(file, scope);
-        let (first_require, of_callers) = (root.requires.len(), self.procedure_requires.len());
+        let of_callers = self.procedure_requires.len();
         let outer_policies = std::mem::take(&mut self.composition.policies);
-        let mut inner = self.check_run_lines(
-            &mut RunCall {
-                runbook,
-                line,
-                caller: &mut outer.1,
-            },
-            root,
-        );
+        let mut call = RunCall {
+            runbook,
+            line,
+            caller: &mut outer.1,
+            names: BTreeSet::new(),
+        };
+        let mut inner = self.check_run_lines(&mut call, root);
+        let names = call.names;
         self.inherit_on_failure(runbook, &mut inner);
         self.substitute(|names| {
             names.guards(&mut inner.requires);
@@ -98,17 +105,19 @@ impl Checker<'_> {
         });
         self.leave_file(outer);
 
+        let first_require = root.requires.len();
         root.requires.append(&mut inner.requires);
         root.requires
             .extend(self.procedure_requires.drain(of_callers..));
         root.failure_steps.append(&mut inner.failure_steps);
         self.composition.policies = outer_policies;
         self.composition.policies.push((inner.on_failure, span));
-        let kind = BlockKind::Runbook {
+        let kind = BlockKind::Runbook(CalledRunbook {
             name: inner.name,
             done_when: inner.done_when,
             requires: first_require..root.requires.len(),
-        };
+            names,
+        });
         Some(Item::Block {
             kind,
             items: inner.body,
@@ -199,11 +208,13 @@ impl Checker<'_> {
             if let Some(mut target) = inner.targets.pop() {
                 self.substitute(|names| names.expr(&mut target.hosts));
                 let adopted = self.adopt_target(owner, target.clone(), root);
+                call.names.insert(adopted.clone());
                 self.bind(&target.name, Expr::Name(adopted));
             }
             if let Some(mut binding) = inner.lets.pop() {
                 self.substitute(|names| names.expr(&mut binding.value));
                 let adopted = self.adopt_let(owner, binding.clone(), root);
+                call.names.insert(adopted.clone());
                 self.bind(&binding.name, Expr::Name(adopted));
             }
         }
@@ -256,7 +267,9 @@ impl Checker<'_> {
             ty: parameter.ty,
             per_host: false,
         };
-        Some(Expr::Name(self.adopt_let(owner, binding, root)))
+        let adopted = self.adopt_let(owner, binding, root);
+        call.names.insert(adopted.clone());
+        Some(Expr::Name(adopted))
     }
 
     fn check_run_argument(

@@ -422,7 +422,7 @@ fn protects_quorum(guard: &GuardUse) -> bool {
     guard.name == GuardName::QuorumSafe && !guard.negated && !guard.warn_only
 }
 
-fn stops_voter(call: &Call) -> bool {
+pub(super) fn stops_voter(call: &Call) -> bool {
     match call.verb {
         Verb::Archive | Verb::Reboot | Verb::Move => true,
         Verb::Service => {

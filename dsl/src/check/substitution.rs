@@ -66,7 +66,7 @@ impl<'a> Substitution<'a> {
                 // Inlined before, with its own arguments.
                 Item::ProcedureCall { .. }
                 | Item::Block {
-                    kind: BlockKind::Runbook { .. },
+                    kind: BlockKind::Runbook(_),
                     ..
                 } => {}
                 Item::Block { items, .. } => self.items(items),

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use runbook_dsl::catalogue::Function;
-use runbook_dsl::checked::{CheckedRunbook, Loop};
+use runbook_dsl::checked::{CheckedRunbook, Item, Loop};
 use runbook_dsl::expr::{Expr, TextPart};
 use runbook_dsl::span::Node;
 use runbook_model::host::HostName;
@@ -23,10 +23,30 @@ pub(crate) fn unroll(
     scope: &EvalScope<'_>,
     is_allowed: impl Fn(&HostName) -> bool,
 ) -> PlanResult<(CheckedRunbook, BTreeMap<String, Value>)> {
+    with_values(scope, is_allowed, |values| runbook.unrolled(values))
+}
+
+/// The same for the lines of one runbook, without the runbooks that it runs.
+pub(crate) fn unroll_own(
+    items: &[Item],
+    scope: &EvalScope<'_>,
+    is_allowed: impl Fn(&HostName) -> bool,
+) -> PlanResult<(Vec<Item>, BTreeMap<String, Value>)> {
+    with_values(scope, is_allowed, |values| Item::unroll_own(items, values))
+}
+
+/// Gives the values of a loop, if they are known.
+type LoopValues<'a> = &'a mut dyn FnMut(&Loop) -> PlanResult<Option<Vec<Expr>>>;
+
+fn with_values<T>(
+    scope: &EvalScope<'_>,
+    is_allowed: impl Fn(&HostName) -> bool,
+    unroll: impl FnOnce(LoopValues<'_>) -> PlanResult<T>,
+) -> PlanResult<(T, BTreeMap<String, Value>)> {
     let (mut unknown, mut inner_rounds) = (BTreeMap::new(), 0);
     // The list of an inner loop may depend on an unknown value.
     let mut known = Cow::Borrowed(scope.values);
-    let runbook = runbook.unrolled(|head| {
+    let unrolled = unroll(&mut |head| {
         let scope = EvalScope {
             values: &known,
             ..*scope
@@ -60,7 +80,7 @@ pub(crate) fn unroll(
             }
         }
     })?;
-    Ok((runbook, unknown))
+    Ok((unrolled, unknown))
 }
 
 /// Hosts and maps become lists of their names. A host outside of `--limit` gets no round of steps. In a

@@ -1,6 +1,8 @@
 //! Resolves parameters. In order of precedence, values come from the command line, the host, its
 //! groups, and the default.
 
+mod meanings;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -54,8 +56,7 @@ pub(crate) fn without_inventory(
             }
             Some(raw) => parse(request, parameter, raw, None, "-e on the command line")
                 .map(|v| Some((v, "command line".to_owned()))),
-            None => default_value(request, parameter, &parameters.common)
-                .map(|v| v.map(|v| (v, origin.to_owned()))),
+            None => default_value(request, parameter).map(|v| v.map(|v| (v, origin.to_owned()))),
         };
         match found {
             Ok(Some((value, from))) => parameters.set_common(name, value, from),
@@ -82,6 +83,10 @@ pub(crate) fn with_inventory(
         }
         let is_of_hook = request.checked.is_of_hook(name);
         let hosts = if is_of_hook { with_hooks } else { hosts };
+        if let Some(problem) = meanings::refusal(request, parameter, hosts) {
+            problems.push(problem);
+            continue;
+        }
         match from_inventory(request, parameter, hosts) {
             Ok(found) if found.is_empty() => {
                 // An invalid default was already reported.
@@ -330,16 +335,14 @@ fn check_hosts(
     }
 }
 
-fn default_value(
-    request: &Request<'_>,
-    parameter: &Parameter,
-    earlier: &BTreeMap<String, Value>,
-) -> PlanResult<Option<Value>> {
+fn default_value(request: &Request<'_>, parameter: &Parameter) -> PlanResult<Option<Value>> {
     let Some(node) = &parameter.default else {
         let unset = matches!(parameter.ty, Type::Optional(_)).then_some(Value::Unset);
         return Ok(unset);
     };
-    let scope = EvalScope::new(request, earlier);
+    // A default is a constant. A word in it, such as `new`, never means another parameter.
+    let nothing = BTreeMap::new();
+    let scope = EvalScope::new(request, &nothing);
     let value = eval(&scope, node)?;
     find_file(request, parameter, &parameter.ty, value, None).map(Some)
 }

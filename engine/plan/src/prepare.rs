@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::{ArgumentType, Function, Verb};
-use runbook_dsl::checked::{CheckedRunbook, Step};
+use runbook_dsl::checked::{CheckedRunbook, OnUnreachable, Step};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::Node;
 use runbook_model::data::DISCARD_DATA;
@@ -82,6 +82,23 @@ impl PreparedRequest<'_> {
                 hosts.into_iter().map(move |host| (step, host))
             });
         uses.filter(|(_, host)| self.is_allowed(host)).collect()
+    }
+
+    /// The hosts of the steps with `on unreachable wait`, each with its longest wait in milliseconds.
+    pub fn awaited_hosts(&self) -> BTreeMap<HostName, u64> {
+        let scope = scope_before_probe(self, &self.cluster);
+        let mut limits = BTreeMap::<_, u64>::new();
+        for step in walk::steps(self.runbook.body()) {
+            let OnUnreachable::Wait(limit_ms) = step.on_unreachable else {
+                continue;
+            };
+            let hosts = eval_hosts(&scope, &step.on).unwrap_or_default();
+            for host in hosts.into_iter().filter(|host| self.is_allowed(host)) {
+                let limit = limits.entry(host).or_default();
+                *limit = limit_ms.max(*limit);
+            }
+        }
+        limits
     }
 
     /// The hosts of the run: those to connect to.
@@ -201,7 +218,7 @@ fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> Prepa
     let mut values = parameters.common.clone();
     targets::resolve(request.checked, &scope, &mut values, problems);
     if problems.is_empty() {
-        eval_lets(request, &scope, &mut values, problems);
+        eval_lets(request, |_| true, &scope, &mut values, problems);
     }
     let mut runbook = request.checked.clone();
     if problems.is_empty() {
@@ -311,13 +328,15 @@ fn in_inventory_order(request: &Request<'_>, chosen: &BTreeSet<HostName>) -> Vec
 
 pub(crate) fn eval_lets(
     request: &Request<'_>,
+    is_wanted: impl Fn(&str) -> bool,
     scope: &EvalScope<'_>,
     values: &mut BTreeMap<String, Value>,
     problems: &mut Vec<SpannedError>,
 ) {
     // All their values are kept, so they share one budget.
     let budget = crate::budget::Budget::default();
-    for binding in request.checked.lets().iter().filter(|l| !l.per_host) {
+    let lets = request.checked.lets().iter();
+    for binding in lets.filter(|l| !l.per_host && is_wanted(&l.name.value)) {
         let scope = EvalScope {
             values: &*values,
             budget: Some(&budget),

@@ -19,8 +19,23 @@ pub(crate) fn resolve(
     values: &mut BTreeMap<String, Value>,
     problems: &mut Vec<SpannedError>,
 ) -> Vec<String> {
+    resolve_some(runbook, |_| true, scope, values, problems)
+}
+
+/// The same for the targets with some names.
+pub(crate) fn resolve_some(
+    runbook: &CheckedRunbook,
+    is_wanted: impl Fn(&str) -> bool,
+    scope: &EvalScope<'_>,
+    values: &mut BTreeMap<String, Value>,
+    problems: &mut Vec<SpannedError>,
+) -> Vec<String> {
     let mut warnings = Vec::new();
-    for target in runbook.targets() {
+    for target in runbook
+        .targets()
+        .iter()
+        .filter(|t| is_wanted(&t.name.value))
+    {
         let scope = EvalScope {
             values: &*values,
             ..*scope

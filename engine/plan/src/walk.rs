@@ -27,11 +27,11 @@ pub(crate) fn preconditions(runbook: &CheckedRunbook) -> Vec<&GuardUse> {
     out.extend(runbook.requires());
     for item in Item::flatten(runbook.body()) {
         if let Item::Block {
-            kind: BlockKind::Runbook { done_when, .. },
+            kind: BlockKind::Runbook(called),
             ..
         } = item
         {
-            out.extend(done_when);
+            out.extend(&called.done_when);
         }
     }
     for step in all_steps(runbook) {

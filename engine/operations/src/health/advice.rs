@@ -123,7 +123,7 @@ fn try_remedy(
     context: &Context,
 ) -> Result<(PlannedRun, Vec<Override>), String> {
     let why = match plan_as_requested(request, remedy, context) {
-        Err(why) if !hook_files(request, context).is_ok_and(|files| files.is_empty()) => why,
+        Err(why) if !hook_files(request, context).is_ok_and(|(files, _)| files.is_empty()) => why,
         result => return result,
     };
     // A broken hook mustn't lead to another remedy, which may lose more.

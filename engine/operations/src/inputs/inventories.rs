@@ -175,14 +175,14 @@ pub fn read_for_runbook(
     Ok((inventory, arguments))
 }
 
-/// The files with the hooks of a run. They decide which parameters it has, so they are looked up
-/// before `-e` is read as a whole.
+/// The files with the hooks of a run, and the number of members. They decide which parameters the run
+/// has, so they are looked up before `-e` is read as a whole.
 pub(crate) fn hook_files(
     request: &RunbookRequest,
     context: &Context,
-) -> Result<Vec<HookFile>, Failure> {
+) -> Result<(Vec<HookFile>, usize), Failure> {
     if request.overrides.iter().any(|name| name == WITHOUT_HOOKS) {
-        return Ok(Vec::new());
+        return Ok(Default::default());
     }
     let mut inventory = load_once(&request.inventory, context)?;
     let mut extra = request.inventory.variables.extra.clone();
@@ -197,9 +197,9 @@ pub(crate) fn hook_files(
         .group
         .as_deref()
         .unwrap_or(inventory.resolve_group("etcd"));
-    inventory
-        .hook_files(group)
-        .map_err(|problem| failure(problem.into()))
+    let files = inventory.hook_files(group);
+    let members = inventory.hosts_of(group).unwrap_or_default().len();
+    Ok((files.map_err(|problem| failure(problem.into()))?, members))
 }
 
 /// The hosts of the group that `--group` names.

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use runbook_dsl::Site;
 use runbook_dsl::checked::{CheckedFile, CheckedRunbook, SourceText};
 use runbook_dsl::{Diagnostic, Loader, LoaderError};
 use runbook_text::suggest;
@@ -148,7 +149,7 @@ fn source_text(found: &SourceFile) -> SourceText {
 /// Finds and checks a runbook; shows its warnings.
 pub fn read(name: &str, context: &Context) -> Result<CheckedRunbook, Failure> {
     let found = find(name, &context.environment.runbook_path)?;
-    check(&found, &[], context)
+    check(&found, Site::default(), context)
 }
 
 /// Like [`read`], with the hooks that the inventory names.
@@ -159,8 +160,11 @@ pub fn read_with_hooks(
     let search = &context.environment.runbook_path;
     let found = find(&request.runbook, search)?;
     // The runbook's own errors come before those of the inventory.
-    let files = hook_files(request, context)
-        .map_err(|failure| check(&found, &[], context).err().unwrap_or(failure))?;
+    let (files, members) = hook_files(request, context).map_err(|failure| {
+        check(&found, Site::default(), context)
+            .err()
+            .unwrap_or(failure)
+    })?;
     let mut hooks = Vec::new();
     for file in files {
         let dirs = std::iter::once(&file.dir)
@@ -170,16 +174,16 @@ pub fn read_with_hooks(
             .ok_or_else(|| Failure::new(exit::BAD_INPUT, file.not_found()))?;
         hooks.push(source_text(&source));
     }
-    check(&found, &hooks, context)
+    let site = Site {
+        hooks: &hooks,
+        has_single_member: members == 1,
+    };
+    check(&found, site, context)
 }
 
-fn check(
-    found: &SourceFile,
-    hooks: &[SourceText],
-    context: &Context,
-) -> Result<CheckedRunbook, Failure> {
+fn check(found: &SourceFile, site: Site<'_>, context: &Context) -> Result<CheckedRunbook, Failure> {
     let loader = FileLoader::new(found.dir.as_deref(), &context.environment.runbook_path);
-    let (checked, warnings) = runbook_dsl::check_with_hooks(source_text(found), hooks, &loader)
+    let (checked, warnings) = runbook_dsl::check_for_site(source_text(found), site, &loader)
         .map_err(|errors| Failure::all(exit::BAD_INPUT, errors))?;
     context.warn_about(warnings.iter().map(|w| w as &dyn miette::Diagnostic));
     Ok(checked)

@@ -1,9 +1,10 @@
-//! Plans the runbooks that `run` names, hooks, and `finally`.
+//! Plans hooks and `finally`.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use runbook_dsl::checked::{BlockKind, GuardUse, Item};
+use runbook_dsl::checked::{BlockKind, Item};
+use runbook_dsl::span::Span;
 use runbook_model::action::Action;
 use runbook_model::host::HostName;
 use runbook_model::plan::{PlanItem, PlanStep};
@@ -14,31 +15,17 @@ use crate::error::PlanResult;
 use crate::targets::join_names;
 
 impl PlanBuilder<'_> {
-    pub(super) fn plan_block(&mut self, kind: &BlockKind, items: &[Item]) -> PlanResult<()> {
+    pub(super) fn plan_block(
+        &mut self,
+        kind: &BlockKind,
+        items: &[Item],
+        span: Span,
+    ) -> PlanResult<()> {
         match kind {
-            BlockKind::Runbook {
-                name,
-                done_when,
-                requires,
-            } => {
-                let Some(why) = self.done_already(done_when)? else {
-                    return self.plan_items(items);
-                };
-                self.warn(format!("`{name}` has nothing to do: {why}"));
-                self.needless_requires.extend(requires.clone());
-                Ok(())
-            }
+            BlockKind::Runbook(called) => self.plan_called_runbook(called, items, span),
             BlockKind::Protected { hook } => self.plan_protected(hook.as_deref(), items),
             BlockKind::SetUp | BlockKind::Cleanup => self.plan_items(items),
         }
-    }
-
-    /// Why a runbook has nothing to do, both now and after the steps before it.
-    fn done_already(&self, done_when: &[GuardUse]) -> PlanResult<Option<String>> {
-        let by_then = self.plan_guards(done_when, &self.prediction.view)?;
-        Ok(self
-            .converged(done_when)?
-            .filter(|_| by_then.iter().all(|guard| guard.verdict.holds())))
     }
 
     fn plan_protected(&mut self, hook: Option<&str>, items: &[Item]) -> PlanResult<()> {
@@ -56,6 +43,9 @@ impl PlanBuilder<'_> {
         }
         let mut missing = BTreeSet::new();
         let set_up = self.plan_beside_work(set_up, hook, &mut missing)?;
+        for step in self.steps_in(set_up.clone()) {
+            step.role.hook = hook.map(str::to_owned);
+        }
         self.plan_items(work)?;
         let cleanup = self.plan_beside_work(cleanup, hook, &mut missing)?;
 

@@ -72,7 +72,7 @@ impl PlanBuilder<'_> {
         Ok(first.filter(|_| has_undo && !collides && !self.is_beside_work))
     }
 
-    fn earlier_steps(&self) -> impl DoubleEndedIterator<Item = &PlanStep> {
+    pub(super) fn earlier_steps(&self) -> impl DoubleEndedIterator<Item = &PlanStep> {
         self.items.iter().filter_map(|item| match item {
             PlanItem::Step(step) => Some(step.as_ref()),
             _ => None,

@@ -1,12 +1,16 @@
 //! The second half of planning: goes through the runbook on a prediction of the cluster's state.
 
+mod awaited_hosts;
 mod blocks;
+mod calls;
 mod changed_steps;
 mod forecast;
 mod host_values;
+mod later_backups;
 mod later_programs;
 mod losses;
 mod pacing;
+mod single_member;
 mod snapshot_warnings;
 mod step;
 mod unknowns;
@@ -35,7 +39,7 @@ use crate::limits::load_ms;
 use crate::predict::Prediction;
 use crate::prepare::{PreparedRequest, eval_lets};
 use crate::value::Value;
-use crate::{guards, host_files, loops, targets, walk};
+use crate::{guards, host_files, targets, walk};
 
 /// Plans the run on the observed state.
 pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<PlanError>> {
@@ -138,8 +142,7 @@ struct PlanBuilder<'a> {
     has_outage_by_programs: bool,
     in_outage: bool,
     givers: crate::program::Givers,
-    /// Indexes of the guards of runbooks that have nothing to do.
-    needless_requires: BTreeSet<usize>,
+    calls: calls::Calls,
     /// Whether the current steps only accompany the run's work, such as those after a failure.
     is_beside_work: bool,
     package_lists: BTreeMap<HostName, crate::verbs::PackageLists>,
@@ -163,6 +166,8 @@ struct PlanBuilder<'a> {
     has_own_program: bool,
     /// Unreachable hosts that steps work on.
     unreachable: BTreeSet<HostName>,
+    /// Unreachable hosts that a step has waited for by now.
+    awaited: BTreeSet<HostName>,
     /// Unreachable hosts that a step can't skip.
     required_hosts: BTreeSet<HostName>,
     warnings: Vec<String>,
@@ -184,8 +189,20 @@ impl<'a> PlanBuilder<'a> {
             view: Some(observed),
             ..EvalScope::new(request, &nothing)
         };
-        let warnings = targets::resolve(request.checked, &scope, &mut values, problems);
-        eval_lets(request, &scope, &mut values, problems);
+        let runbook = request.checked;
+        let is_own = |name: &str| !runbook.is_of_called_runbook(name);
+        let mut warnings = targets::resolve_some(runbook, is_own, &scope, &mut values, problems);
+        eval_lets(request, is_own, &scope, &mut values, problems);
+        // Called runbooks get their values when they begin. These are for hooks, tests and failures.
+        let (is_other, ignored) = (|name: &str| !is_own(name), &mut Vec::new());
+        warnings.extend(targets::resolve_some(
+            runbook,
+            is_other,
+            &scope,
+            &mut values,
+            ignored,
+        ));
+        eval_lets(request, is_other, &scope, &mut values, ignored);
         Ok(Self {
             prepared,
             observed,
@@ -197,7 +214,7 @@ impl<'a> PlanBuilder<'a> {
             has_outage_by_programs: false,
             in_outage: false,
             givers: BTreeMap::new(),
-            needless_requires: BTreeSet::new(),
+            calls: calls::Calls::default(),
             is_beside_work: false,
             package_lists: BTreeMap::new(),
             step_count: 0,
@@ -209,6 +226,7 @@ impl<'a> PlanBuilder<'a> {
             is_opaque: false,
             has_own_program: false,
             unreachable: BTreeSet::new(),
+            awaited: BTreeSet::new(),
             required_hosts: BTreeSet::new(),
             warnings,
             items: Vec::new(),
@@ -224,7 +242,7 @@ impl<'a> PlanBuilder<'a> {
         }
         let mut requires = Vec::new();
         if converged.is_none() {
-            requires = self.plan_guards(request.checked.requires(), self.observed)?;
+            self.plan_own_requires()?;
             self.plan_items_or_refuse(&mut requires)?;
             self.confirm_opaque_programs();
             requires.splice(0..0, self.access_refusal(&requires));
@@ -305,11 +323,14 @@ impl<'a> PlanBuilder<'a> {
 
     fn targets(&self) -> BTreeMap<String, Vec<HostName>> {
         let declared = self.prepared.request.checked.targets().iter();
+        let runbook = self.prepared.request.checked;
+        let of_calls = self.calls.targets.clone().into_iter();
         declared
             .filter_map(|t| match self.values.get(&t.name.value) {
                 Some(Value::Hosts(hosts)) => Some((t.name.value.clone(), hosts.clone())),
                 _ => None,
             })
+            .chain(of_calls.filter(|(name, _)| runbook.is_of_called_runbook(name)))
             .collect()
     }
 
@@ -329,9 +350,9 @@ impl<'a> PlanBuilder<'a> {
             .collect()
     }
 
-    /// Why there is nothing to do, if all guards of `done when` hold on the observed state.
+    /// Why there is nothing to do, if all guards of `done when` hold where their runbook begins.
     fn converged(&self, used: &[GuardUse]) -> PlanResult<Option<String>> {
-        let planned = self.plan_guards(used, self.observed)?;
+        let planned = self.plan_guards(used, self.start_view())?;
         let done = !planned.is_empty() && planned.iter().all(|g| g.verdict.holds());
         Ok(done.then(|| {
             let reasons = used.iter().zip(&planned).map(|(used, planned)| {
@@ -356,11 +377,7 @@ impl<'a> PlanBuilder<'a> {
     fn plan_items(&mut self, items: &[Item]) -> PlanResult<()> {
         for item in items {
             match item {
-                Item::Step(step) => {
-                    let mut planned = self.plan_step(step)?;
-                    planned.role.reacts_to = self.cause_of(step, &planned)?;
-                    self.items.push(PlanItem::Step(Box::new(planned)));
-                }
+                Item::Step(step) => self.add_step(step)?,
                 Item::Outage { reason, items, .. } => {
                     let reason = self.eval_text(reason)?;
                     self.items.push(PlanItem::OutageBegins { reason });
@@ -381,7 +398,7 @@ impl<'a> PlanBuilder<'a> {
                     let guard = self.plan_ensure(used, &[])?;
                     self.items.push(PlanItem::Ensure(Box::new(guard)));
                 }
-                Item::Block { kind, items, .. } => self.plan_block(kind, items)?,
+                Item::Block { kind, items, span } => self.plan_block(kind, items, *span)?,
                 // Loops are unrolled before.
                 Item::For { items, .. } | Item::ProcedureCall { items, .. } => {
                     self.plan_items(items)?;
@@ -393,11 +410,7 @@ impl<'a> PlanBuilder<'a> {
 
     fn plan_body(&mut self) -> PlanResult<()> {
         let runbook = self.prepared.request.checked;
-        let (runbook, unknown) = loops::unroll(runbook, &self.scope(self.observed), |host| {
-            self.prepared.is_allowed(host)
-        })?;
-        self.values.extend(unknown);
-        self.plan_items(runbook.body())?;
+        self.plan_lines(runbook.body())?;
         // A failure can come at any point, so its steps can't count on what the others do.
         let after_run = std::mem::replace(&mut self.prediction, Prediction::new(self.observed));
         self.is_beside_work = true;
@@ -414,9 +427,7 @@ impl<'a> PlanBuilder<'a> {
     /// the guards.
     fn plan_items_or_refuse(&mut self, requires: &mut Vec<PlannedGuard>) -> PlanResult<()> {
         let planned = self.plan_body();
-        for index in self.needless_requires.iter().rev() {
-            requires.remove(*index);
-        }
+        requires.extend(std::mem::take(&mut self.calls.requires).into_values());
         self.defer_program_guards(requires);
         // On a blank host, such a guard only fails because the error has prevented the installation.
         let mut hosts = self.observed.specs.keys();
@@ -513,7 +524,8 @@ impl<'a> PlanBuilder<'a> {
             let Some(spec) = self.prepared.member(&work.host) else {
                 continue;
             };
-            if work.actions.iter().any(PlannedAction::changes_host) {
+            let is_seen = !self.awaited.contains(&work.host);
+            if is_seen && work.actions.iter().any(PlannedAction::changes_host) {
                 members.insert(&work.host);
             }
             let unit = format!("/{}.service", spec.unit);

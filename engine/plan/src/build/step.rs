@@ -122,11 +122,13 @@ impl<'a> PlanBuilder<'a> {
         if planned.skipped.is_some() {
             return Ok(planned);
         }
-        // How many members may stop at once is decided during the run.
-        if step.strategy != checked::Strategy::RollingQuorumSafe {
+        // The run decides how many members may stop at once, and checks a host once it's back.
+        if step.strategy != checked::Strategy::RollingQuorumSafe
+            && !self.waits_for_host(step, hosts)
+        {
             self.record_refusals(&planned.requires);
         }
-        self.plan_work(step, hosts, &mut planned)?;
+        self.plan_work_with_awaited_hosts(step, hosts, &mut planned)?;
         self.prediction.elect_leaders();
         planned.quorum_after = self.prediction.view.quorum();
         planned.ensures = step
@@ -147,7 +149,10 @@ impl<'a> PlanBuilder<'a> {
     pub(super) fn record_refusals(&mut self, requires: &[PlannedGuard]) {
         let refuses = |g: &&PlannedGuard| {
             let is_violated = matches!(g.verdict, Verdict::Violated { .. });
-            g.is_binding() && is_violated && is_unaffected(g, self.observed)
+            // The steps of earlier runbooks count as done: a command of its own would refuse, too.
+            let at_start = guards::evaluate_planned(g, self.start_view()).predicted();
+            let is_certain = is_unaffected(g, self.observed) || g.verdict == at_start;
+            g.is_binding() && is_violated && is_certain
         };
         if !self.is_opaque {
             let refusing: Vec<_> = requires.iter().filter(refuses).cloned().collect();
@@ -172,7 +177,7 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Marks a verdict as predicted if earlier steps affect it.
-    fn mark_predicted(&self, guard: PlannedGuard) -> PlannedGuard {
+    pub(super) fn mark_predicted(&self, guard: PlannedGuard) -> PlannedGuard {
         let view = &self.prediction.view;
         let mut snapshots = needs(&guard.guard, &view.specs).snapshots.into_keys();
         let is_unsaved = snapshots.any(|path| view.created_files.contains(&path));
@@ -196,7 +201,7 @@ impl<'a> PlanBuilder<'a> {
         Ok(hosts)
     }
 
-    fn plan_work(
+    pub(super) fn plan_work(
         &mut self,
         step: &Step,
         hosts: &[HostName],
@@ -450,6 +455,7 @@ impl<'a> PlanBuilder<'a> {
             facts,
             view: &self.prediction.view,
             observed: self.observed,
+            at_start: self.start_view(),
             scope,
             step_hosts: turn.step_hosts,
             changed: turn.changed,

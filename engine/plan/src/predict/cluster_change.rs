@@ -11,6 +11,17 @@ use super::Prediction;
 /// Stands for the bytes in use after a compaction: only etcd knows them.
 const UNKNOWN_SIZE: i64 = -1;
 
+/// etcd derives a member's id from its URLs and the time. In a prediction, the URLs alone are enough to
+/// distinguish members.
+fn placeholder_id(peer_urls: &[String]) -> u64 {
+    ids::member_id(peer_urls, "").unwrap_or(0)
+}
+
+/// A member's id in hex. None if the run adds the member, so that etcd has yet to choose it.
+pub(crate) fn known_id(member: &Member) -> Option<String> {
+    (member.id != placeholder_id(&member.peer_urls)).then(|| format!("{:x}", member.id))
+}
+
 impl Prediction {
     pub(super) fn change_cluster(&mut self, change: &ClusterChange) {
         match change {
@@ -61,11 +72,9 @@ impl Prediction {
         }
     }
 
-    /// etcd derives a member's id from its URLs and the time. Here, the URLs alone are enough to
-    /// distinguish members.
     fn add_member(&mut self, peer_urls: &[String], learner: bool) {
         let member = Member {
-            id: ids::member_id(peer_urls, "").unwrap_or(0),
+            id: placeholder_id(peer_urls),
             name: String::new(),
             peer_urls: peer_urls.to_vec(),
             client_urls: Vec::new(),

@@ -19,6 +19,8 @@ use runbook_snapshot::ids;
 
 use crate::{member, paths, select};
 
+pub(crate) use cluster_change::known_id;
+
 /// Stands for the process id of something that isn't started yet.
 const UNKNOWN_PID: u32 = 0;
 

@@ -13,6 +13,7 @@ use runbook_model::units;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::predict::known_id;
 use crate::targets::join_names;
 use crate::value::Value;
 
@@ -210,10 +211,10 @@ fn removal(context: &VerbContext<'_>, spec: &MemberSpec) -> Action {
     action(context, remove, std::slice::from_ref(&spec.host))
 }
 
-/// Whether this run adds the member.
+/// Whether this runbook adds the member.
 fn is_added(context: &VerbContext<'_>, host: &HostName) -> bool {
-    context.observed.cluster.membership().is_some()
-        && listed_member(host, context.observed).is_none()
+    context.at_start.cluster.membership().is_some()
+        && listed_member(host, context.at_start).is_none()
 }
 
 pub(super) fn promote(context: &VerbContext<'_>) -> PlanResult<Work> {
@@ -283,8 +284,12 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
                 why: format!("`{host}` has no etcd member here"),
             })?;
         let found = listed_member(host, context.view);
+        let id = found.and_then(known_id);
         let planned = match found {
-            Some(member) => changes(format!("{} {:x} -> removed", kind(member), member.id)),
+            Some(member) => {
+                let id = id.iter().map(|id| format!(" {id}")).collect::<String>();
+                changes(format!("{}{id} -> removed", kind(member)))
+            }
             // It was already removed, or the wrong host was named.
             None if has_member_list(context) => {
                 notes.push(format!(
@@ -296,7 +301,7 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
         };
         let remove = ClusterChange::RemoveMember {
             name: spec.name.clone(),
-            id: found.map(|m| format!("{:x}", m.id)),
+            id,
             peer_urls: found.map_or_else(|| spec.peer_urls(), |m| m.peer_urls.clone()),
         };
         let summary = format!("remove {} from the cluster", spec.name);
@@ -325,7 +330,18 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
         };
         return Err(PlanErrorKind::Expression { why }.into());
     };
-    let id = format!("{:x}", member.id);
+    let Some(id) = known_id(member) else {
+        if is_same_set(&member.peer_urls, &wanted) {
+            return Ok(Work::default());
+        }
+        return refuse(
+            format!(
+                "an earlier step adds `{}`, so its id isn't known yet",
+                spec.name
+            ),
+            "update it in a run of its own afterwards",
+        );
+    };
     let to = |peer_urls| ClusterChange::UpdateMember {
         name: spec.name.clone(),
         id: id.clone(),

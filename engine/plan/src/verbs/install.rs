@@ -200,7 +200,7 @@ fn target_version(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Op
     let data = context.facts.data_dirs.get(&spec.data_dir);
     let own = member::installed_version(spec, context.facts)
         .filter(|_| data.is_some_and(|data| data.has_member));
-    let serving = context.observed.cluster.serving();
+    let serving = context.at_start.cluster.serving();
     let versions = serving.map(|(_, status)| &status.version);
     Ok(own.or_else(|| {
         versions

@@ -176,6 +176,8 @@ pub(crate) struct VerbContext<'a> {
     pub(crate) view: &'a View,
     /// The state before the run.
     pub(crate) observed: &'a View,
+    /// The state in which the verb's runbook begins. It's predicted if earlier runbooks change it.
+    pub(crate) at_start: &'a View,
     /// For templates.
     pub(crate) scope: EvalScope<'a>,
     /// The step's hosts with work to do, in order.
@@ -248,9 +250,9 @@ impl VerbContext<'_> {
         }
     }
 
-    /// The guards that don't hold now. A plan lists the rarer dangers only if they are there.
+    /// The guards that don't hold where the runbook begins. A plan lists the rarer dangers only if they are there.
     fn failing(&self, guards: impl IntoIterator<Item = Guard>) -> Vec<Guard> {
-        let fails = |guard: &Guard| !runbook_model::guard::evaluate(guard, self.observed).holds();
+        let fails = |guard: &Guard| !runbook_model::guard::evaluate(guard, self.at_start).holds();
         guards.into_iter().filter(fails).collect()
     }
 

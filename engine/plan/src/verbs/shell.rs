@@ -62,9 +62,13 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             why: "runs only if an earlier line changes something".to_owned(),
         },
         (Some(path), Some(false)) => changes(format!("creates {path}")),
-        (Some(path), None) if call.host.is_here() => Change::Unknown {
-            why: format!("runs unless {path} exists"),
-        },
+        (Some(path), None)
+            if context.observed.facts(call.host).is_none() || call.host.is_here() =>
+        {
+            Change::Unknown {
+                why: format!("runs unless {path} exists"),
+            }
+        }
         _ if script.check.is_some() => Change::Unknown {
             why: "runs unless its check succeeds".to_owned(),
         },

@@ -76,7 +76,7 @@ pub(super) fn check(context: &VerbContext<'_>) -> PlanResult<Work> {
 /// host's.
 fn v2_checker(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<LaterTool> {
     let host = &spec.host;
-    let before = context.observed.facts(host);
+    let before = context.at_start.facts(host);
     let before = before.and_then(|facts| member::installed_version(spec, facts));
     let installed =
         member::installed_version(spec, context.facts).filter(|now| Some(now) != before.as_ref());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use runbook_model::event::RunEnd;
 use runbook_model::host::HostName;
+use runbook_model::plan::{Plan, PlanItem};
 use runbook_model::step_role::WITHOUT_SETUP;
 use runbook_sim::{MemoryJournal, SimWorld, run};
 
@@ -34,20 +35,24 @@ const OUTAGE: &str = r#"outage "storage" {
   step "Start" on group(etcd) { service etcd running }
 }"#;
 
-/// A run on three members, which the operator may continue.
+/// A run that the operator may continue.
 struct Trial {
     world: SimWorld,
     journal: MemoryJournal,
-    plan: runbook_model::plan::Plan,
+    plan: Plan,
     /// How many of the simulator's actions were reported.
     seen: usize,
 }
 
 impl Trial {
     async fn plan(lines: &str, hooks: &str) -> Self {
-        let cluster = case(3, 3, |_| {});
+        Self::plan_for(3, lines, hooks).await
+    }
+
+    async fn plan_for(members: usize, lines: &str, hooks: &str) -> Self {
+        let cluster = case(members, members, |_| {});
         let world = SimWorld::new(cluster.model);
-        let checked = check_lines(lines, hooks).unwrap();
+        let checked = check_lines(lines, hooks, members).unwrap();
         let command = Command::new(&checked, &cluster.inventory);
         Self {
             plan: command.plan(&world).await.unwrap(),
@@ -173,6 +178,23 @@ fn a_hook_that_has_cleaned_up_surrounds_the_undo() {
         assert!(trial.steps().ends_with("Resume"));
         trial.roll_back().await;
         assert_eq!(trial.steps(), "Pause, -Stop, Resume");
+    });
+}
+
+#[test]
+fn the_restart_of_a_single_member_is_an_outage() {
+    run(async {
+        let lines = r#"run "configure.etcdrb" with set = ["snapshot-count=5000"]"#;
+        for (members, steps) in [
+            (1, "Pause, Change the settings, Resume"),
+            (3, "Change the settings"),
+        ] {
+            let mut trial = Trial::plan_for(members, lines, PAUSE).await;
+            let asks = matches!(trial.plan.items[0], PlanItem::Confirm { .. });
+            assert_eq!(asks, members == 1);
+            assert_eq!(trial.start().await, RunEnd::Done { changed: true });
+            assert_eq!(trial.steps(), steps);
+        }
     });
 }
 

@@ -1,13 +1,19 @@
 //! Plans and runs runbooks on a simulated cluster, like an operator's commands.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 
 use runbook_dsl::checked::{CheckedRunbook, SourceText};
 use runbook_inventory::{Inventory, Overrides};
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
-use runbook_plan::{BackupProblem, FileDigest, Files, PlanError, Request, Wanted, plan, prepare};
+use runbook_model::view::View;
+use runbook_plan::{
+    BackupProblem, FileDigest, Files, Observer, PlannedCluster, PlanningError, PreparedRequest,
+    Request, Wanted, plan_cluster,
+};
 use runbook_run::{observe, refusal};
 use runbook_sim::{ControlFile, SimWorld};
 use serde_json::Value as Json;
@@ -17,14 +23,18 @@ use crate::refusals::exec::Playbooks;
 pub const STORE: &str = "/backups";
 
 /// A runbook with these lines, and the hooks in these procedures.
-pub fn check_lines(lines: &str, hooks: &str) -> Result<CheckedRunbook, String> {
+pub fn check_lines(lines: &str, hooks: &str, members: usize) -> Result<CheckedRunbook, String> {
     let source = |name: &str, text| SourceText {
         name: name.to_owned(),
         text,
     };
     let own = format!("runbook own {{\nabout \"A test.\"\nedition 1\n{lines}\n}}\n");
     let hooks = (!hooks.is_empty()).then(|| source("site", format!("edition 1\n{hooks}")));
-    match runbook_dsl::check_with_hooks(source("own", own), hooks.as_slice(), &Playbooks) {
+    let site = runbook_dsl::Site {
+        hooks: hooks.as_slice(),
+        has_single_member: members == 1,
+    };
+    match runbook_dsl::check_for_site(source("own", own), site, &Playbooks) {
         Ok((checked, _)) => Ok(checked),
         Err(problems) => Err(join(&problems)),
     }
@@ -69,12 +79,19 @@ impl<'a> Command<'a> {
             files: &ControlFiles(world.model().control),
             now: 1_767_225_600,
         };
-        let bad_input = |errors: Vec<PlanError>| join(&errors);
-        let prepared = prepare(&request).map_err(bad_input)?;
-        let specs = prepared.members().iter();
-        let specs = specs.map(|m| (m.host.clone(), m.clone())).collect();
-        let view = observe(&Arc::new(world.clone()), prepared.needs(), &specs, 50).await;
-        let plan = plan(&prepared, &view).map_err(bad_input)?;
+        let mut hosts = Hosts {
+            world: Arc::new(world.clone()),
+            declared: BTreeMap::new(),
+            moves_peers: runbook_plan::moves_peers(self.checked),
+            rounds: 0,
+        };
+        let PlannedCluster { plan, view } = match plan_cluster(&request, &mut hosts).await {
+            Ok(planned) => planned,
+            Err(PlanningError::Request(errors) | PlanningError::Plan(errors, _)) => {
+                return Err(join(&errors));
+            }
+            Err(PlanningError::Observer(never)) => match never {},
+        };
         if refusal(&plan, &view).is_some() {
             let refusing = plan.requires.iter().filter(|guard| guard.refuses());
             let texts = refusing.map(|g| format!("{}: {}", g.text, g.verdict.headline()));
@@ -82,6 +99,41 @@ impl<'a> Command<'a> {
         }
         world.edit(|model| model.declare_undos(&plan));
         Ok(plan)
+    }
+}
+
+/// Finds out how etcd is installed, as on real hosts: an earlier command may have changed that.
+struct Hosts {
+    world: Arc<SimWorld>,
+    /// The members as the inventory describes them.
+    declared: BTreeMap<HostName, MemberSpec>,
+    moves_peers: bool,
+    rounds: usize,
+}
+
+impl Observer for Hosts {
+    type Error = Infallible;
+
+    async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Infallible> {
+        let specs = prepared.members().iter();
+        let specs: BTreeMap<_, _> = specs.map(|m| (m.host.clone(), m.clone())).collect();
+        if self.rounds == 0 {
+            self.declared.clone_from(&specs);
+        }
+        self.rounds += 1;
+        Ok(observe(&self.world, prepared.needs(), &specs, 50).await)
+    }
+
+    async fn discover(&mut self, view: &View) -> Option<BTreeMap<HostName, MemberSpec>> {
+        let mut members = view.installed_members(&self.declared);
+        for (host, member) in &mut members {
+            if member.switches_to_tls {
+                member.switch_to_tls();
+            } else if self.moves_peers {
+                member.use_declared_peer_url(&self.declared[host]);
+            }
+        }
+        (members != view.specs && self.rounds < 4).then_some(members)
     }
 }
 

@@ -9,6 +9,7 @@ mod basics;
 mod blocks;
 mod campaign;
 mod commands;
+mod composition;
 mod crash;
 mod discovery;
 mod faults;

@@ -89,7 +89,7 @@ pub(in crate::verbs) fn check_newcomer(
 fn check_like_others(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
     for flag in NOT_COPIED {
         let variable = variable_of(flag);
-        let Some((other, settings)) = first_with(context.observed, context.call.run.members, flag)
+        let Some((other, settings)) = first_with(context.at_start, context.call.run.members, flag)
         else {
             continue;
         };
@@ -109,7 +109,7 @@ fn check_like_others(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult
                 spec.host
             ),
         };
-        let place = place(context.observed, other, flag);
+        let place = place(context.at_start, other, flag);
         return refuse(
             format!(
                 "{place}, which the new member on `{}` wouldn't get",
@@ -168,7 +168,7 @@ pub(in crate::verbs) fn check_peer_names(
         (ALLOWED_NAME, &common_name),
         (ALLOWED_HOSTNAME, &names.sans),
     ] {
-        let allowed = allowed(context.observed, members, flag);
+        let allowed = allowed(context.at_start, members, flag);
         let matches = |name: &String| match name.strip_prefix("*.") {
             Some(domain) => allowed
                 .iter()

@@ -218,7 +218,7 @@ fn found_quota(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<u64> {
     let own = next_settings(context.facts, spec);
     if own.is_empty() || has_no_data(context, spec) {
         let members = context.call.run.members.iter();
-        let running = members.filter_map(|other| context.observed.member_process(&other.host));
+        let running = members.filter_map(|other| context.at_start.member_process(&other.host));
         let settings = running.map(|process| &process.settings).chain([&own]);
         return settings
             .filter_map(|found| found.get(QUOTA)?.parse().ok())

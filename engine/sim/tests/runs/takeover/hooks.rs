@@ -31,8 +31,11 @@ fn planned() -> (Model, Plan) {
         name: name.to_owned(),
         text: text.to_owned(),
     };
-    let checked =
-        runbook_dsl::check_with_hooks(source("own", RUNBOOK), &[source("site", HOOKS)], &Playbooks);
+    let site = runbook_dsl::Site {
+        hooks: &[source("site", HOOKS)],
+        has_single_member: false,
+    };
+    let checked = runbook_dsl::check_for_site(source("own", RUNBOOK), site, &Playbooks);
     let request = Request {
         checked: &checked.unwrap().0,
         inventory: &cluster.inventory,

@@ -1,0 +1,63 @@
+//! `quorum-safe(HOSTS, unless-single)`: the only member of a cluster restarts in an outage, which the
+//! operator confirms before the run begins.
+
+use runbook_dsl::checked::{GuardUse, Step, UNLESS_SINGLE};
+use runbook_model::installation::stops_service;
+use runbook_model::plan::{PlanItem, PlanStep};
+
+use super::PlanBuilder;
+use crate::error::PlanResult;
+
+impl PlanBuilder<'_> {
+    /// Plans a step of the runbook's body, and adds it to the plan.
+    pub(super) fn add_step(&mut self, step: &Step) -> PlanResult<()> {
+        let quorum = self.prediction.view.quorum();
+        let is_single = quorum.voters == 1 && quorum.holds();
+        let is_spared = is_single && step.requires.iter().any(GuardUse::spares_single_member);
+        let mut step = step.clone();
+        step.requires
+            .retain(|guard| !(is_spared && guard.spares_single_member()));
+        for guard in &mut step.requires {
+            guard.arguments.remove(UNLESS_SINGLE);
+        }
+        let in_outage = self.in_outage;
+        self.in_outage |= is_spared;
+        let planned = self.plan_step_with_backup(&step);
+        self.in_outage = in_outage;
+        let mut planned = planned?;
+        planned.role.reacts_to = self.cause_of(&step, &planned)?;
+        let begins_outage = is_spared && !in_outage && self.stops_member(&planned);
+        let planned = PlanItem::Step(Box::new(planned));
+        if begins_outage {
+            self.ask_for_outage();
+            let reason = "the only member restarts".to_owned();
+            self.items.extend([
+                PlanItem::OutageBegins { reason },
+                planned,
+                PlanItem::OutageEnds,
+            ]);
+        } else {
+            self.items.push(planned);
+        }
+        Ok(())
+    }
+
+    fn stops_member(&self, step: &PlanStep) -> bool {
+        step.work.iter().any(|work| {
+            let member = self.prepared.member(&work.host);
+            let mut changes = work.actions.iter().filter(|planned| planned.may_change());
+            changes.any(|planned| stops_service(planned, member))
+        })
+    }
+
+    fn ask_for_outage(&mut self) {
+        let cluster = &self.prepared.cluster;
+        let prompt = format!(
+            "Restart the only member of {cluster}? The cluster is down until that member is back."
+        );
+        let question = PlanItem::Confirm { prompt };
+        if !self.items.contains(&question) {
+            self.items.insert(0, question);
+        }
+    }
+}
