@@ -6,6 +6,7 @@ mod files;
 pub mod history;
 pub(crate) mod host_runs;
 mod last_run;
+mod late_hosts;
 mod overtaken;
 mod reconnect;
 pub mod rehearsal;

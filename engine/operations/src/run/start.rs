@@ -9,6 +9,7 @@ use runbook_model::plan::Plan;
 use runbook_report::plan::summarize;
 use runbook_report::text::escape;
 
+use super::late_hosts::plan_with_late_hosts;
 use super::start_at;
 use super::supervise::{Questions, Supervision, Work};
 use crate::context::{Context, Failure, Notice, RunStart, exit};
@@ -17,7 +18,7 @@ use crate::inputs::command_line::unstored_flags;
 use crate::inputs::request::RunbookRequest;
 use crate::inputs::stored_runs::runs_dir;
 use crate::plan::planning::{Inputs, unreachable_failure};
-use crate::plan::real_hosts::{PlannedRun, exit_code, make_plan};
+use crate::plan::real_hosts::{PlannedRun, exit_code};
 use crate::plan::saved_login::connection_record;
 
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +52,7 @@ pub(crate) fn run_checked(
     context: &Context,
 ) -> Result<RunEnd, Failure> {
     let inputs = Inputs::read(request, false, context)?;
-    let result = make_plan(request, &inputs, context).and_then(|planned| {
+    let result = plan_with_late_hosts(request, &inputs, context).and_then(|planned| {
         check(&planned)?;
         start_plan(planned, options, context)
     });

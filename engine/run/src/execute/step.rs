@@ -14,7 +14,7 @@ use runbook_model::view::Needs;
 use tokio::time::Instant;
 
 use super::deliver::{Mode, OrderEnd};
-use super::guards::exclude_own_changes;
+use super::guards::{evaluate_planned, exclude_own_changes};
 use super::locks::LockFailure;
 use super::{Executor, RunError};
 use crate::batch::{Batch, choose, needs_members};
@@ -286,6 +286,17 @@ impl<W: World> Executor<W> {
             Batch::Wait(why) => return self.wait_for_quorum(step, why, waiting).await,
         };
         *waiting = None;
+        // A guard can't hold without its host, so the step's wait comes first.
+        let mut silent = hosts
+            .iter()
+            .filter_map(|h| Some((h, view.hosts.get(h)?.as_ref().err()?)));
+        let holds = |guard: &&PlannedGuard| guard.passes(&evaluate_planned(guard, &hosts, &view));
+        if !guards.iter().all(holds)
+            && silent.any(|(host, error)| self.can_wait_for(step, host, error, false))
+        {
+            self.pause(WAIT_MS).await?;
+            return Ok(BatchDecision::Retry);
+        }
         let refused = self.check_guards(Some(step.number), &guards, &hosts, &view)?;
         let refused = refused.or_else(|| self.refuse_stops(step, &hosts, &view));
         hosts.extend(in_flight);
