@@ -142,6 +142,12 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     let (query, backup) = (query(call)?, call.required_text("backup")?);
     context.check_single_host("write the same keys")?;
+    if context.is_new_cluster() {
+        return refuse(
+            "an earlier step replaces the cluster's data, so its keys can't be compared",
+            "restore them in a run of their own afterwards",
+        );
+    }
     check_no_earlier_put(context, &query)?;
     let keys = match context.observed.keys.get(&query) {
         Some(Ok(keys)) => keys,
