@@ -17,6 +17,7 @@ impl Model {
     /// Updates leaders, data and membership as etcd would. Must be called after every change of the
     /// model.
     pub(crate) fn converge(&mut self) {
+        self.end_finished_downgrades();
         loop {
             self.update_connections();
             let clusters: BTreeSet<u64> = self

@@ -45,6 +45,13 @@ impl Model {
         members.any(|own| own > target).then_some(target)
     }
 
+    /// A downgrade that has ended stays so, even if the members are upgraded again.
+    pub(crate) fn end_finished_downgrades(&mut self) {
+        let mut enabled = self.downgrades.clone();
+        enabled.retain(|cluster, _| self.downgrade_target(*cluster).is_some());
+        self.downgrades = enabled;
+    }
+
     /// The version of a cluster, and of its members' data: that of its oldest member, unless a
     /// downgrade is enabled.
     pub(crate) fn cluster_series(&self, cluster: u64) -> Option<Series> {
