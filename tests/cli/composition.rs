@@ -1,5 +1,6 @@
 //! `run`, `finally`, loops over hosts, and libraries from elsewhere.
 
+use crate::local_cluster::LocalCluster;
 use crate::support::{Fixture, Sandbox};
 
 fn runbook(name: &str, lines: &str) -> Vec<u8> {
@@ -34,6 +35,58 @@ fn each_runbook_keeps_its_own_names() {
         .write("inner.etcdrb", &runbook("inner", inner));
     fixture.own("exec", &["-e", "tail=y"]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), "outer\nfixed h2 y\nouter-2 h2 y\n");
+}
+
+#[test]
+fn a_called_runbook_checks_its_guards_after_the_earlier_steps() {
+    let lines = r#"param make: bool
+        step "Prepare" on first(web) { shell "! {make} || touch {dir}/ready" leaves etcd }
+        run "inner.etcdrb" with dir = dir"#;
+    let fixture = Fixture::with_lines("later", lines);
+    let inner = "param dir: path\nrequire succeeds(group(web), \"test -e {dir}/ready\")\n";
+    let inner = runbook("inner", &(inner.to_owned() + &logs("inner", "here")));
+    fixture.sandbox.write("inner.etcdrb", &inner);
+    let unprepared = fixture.own("exec", &["-e", "make=false"]);
+    unprepared.assert_stderr(2, &["succeeds("]);
+    assert!(!fixture.has_file("log"));
+    fixture
+        .own("exec", &["-e", "make=true"])
+        .assert_stderr(0, &[]);
+    assert_eq!(fixture.text_of("log"), "inner\n");
+}
+
+#[test]
+fn a_name_with_two_meanings_is_refused_with_both() {
+    let sandbox = Sandbox::new();
+    let lines = "run \"backup.etcdrb\"\nrun \"move-data.etcdrb\"";
+    sandbox.write("own.etcdrb", &runbook("own", lines));
+    sandbox.write("one.inv", b"[etcd]\netcd1 ansible_connection=local\n");
+    let planned = sandbox.runbook(&["plan", "own.etcdrb", "-i", "one.inv", "-e", "to=/srv/etcd"]);
+    let meanings = [
+        "two meanings",
+        "backup.etcdrb:",
+        "move-data.etcdrb:",
+        "move_data_to",
+    ];
+    planned.assert_stderr(10, &meanings);
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_saved_plan_takes_both_of_its_backups() {
+    let cluster = LocalCluster::new(1, 1);
+    let lines = "run \"backup.etcdrb\"\nrun \"migrate.etcdrb\"\nrun \"backup.etcdrb\"";
+    let put = r#"step "Migrate" on first(group(etcd)) { put-key "/app/schema" value "2" }"#;
+    cluster
+        .sandbox
+        .write("migrate.etcdrb", &runbook("migrate", put));
+    cluster.sandbox.write("own.etcdrb", &runbook("own", lines));
+    cluster.succeeds(&["plan", "own.etcdrb", "-i", "1.inv", "--out", "own.plan"]);
+    cluster.succeeds(&["exec", "own.plan", "--yes"]);
+    let listed = cluster.succeeds(&["backups", "-i", "1.inv"]).stdout;
+    assert_eq!(listed.matches("Z-r").count(), 2, "{listed}");
+    let newest = cluster.succeeds(&["keys", "list", "/app/", "--from", "latest", "-i", "1.inv"]);
+    assert!(newest.stdout.contains("/app/schema"), "{}", newest.stdout);
 }
 
 #[runbook_test::needs(time)]

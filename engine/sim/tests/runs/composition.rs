@@ -73,6 +73,20 @@ const SHIPPED: &[Shipped] = &[
     shipped("upgrade", Start::Healthy, &[("version", r#""3.7.4""#)]),
 ];
 
+/// The reasons for which the manual says that two commands are needed.
+const REASONS: &[&str] = &[
+    "so its users can't be read yet",
+    "so its keys can't be compared",
+    "writes the same keys",
+    "has a NOSPACE alarm, so it accepts no keys",
+    "a run keeps only one old copy on a host",
+    "a run can't both move and replace the members' data",
+    "moves the members' data, so the run can't check",
+    "before a runbook that turns TLS on",
+    // The simulator keeps no CA on disk, so it lets `rotate-ca` pass without TLS.
+    "there is no CA in `/nonexistent/pki/ca.crt` to replace",
+];
+
 const VERSIONS: [&str; 3] = ["3.5.36", "3.6.17", "3.7.4"];
 const RUN_IDS: [&str; 3] = ["first-run", "second-run", "joint-run"];
 
@@ -427,6 +441,7 @@ fn what_cannot_be_combined_is_refused_before_anything_changes() {
 #[test]
 fn a_step_waits_for_a_host_that_is_off_when_the_run_starts() {
     let lines = r#"step "Mark" on group(etcd) on unreachable wait 10m {
+          require reachable(group(etcd))
           shell "mark" leaves etcd
         }"#;
     let (inventory, mut before) = Start::Healthy.build();
@@ -470,7 +485,12 @@ fn all_pairs_end_like_two_commands_or_are_refused() {
                     Judgment::Violated(how) => {
                         writeln!(violations, "{pair} on {start:?}: {how}").unwrap();
                     }
-                    Judgment::Refused(why) => drop(reasons.insert(why)),
+                    Judgment::Refused(why) if REASONS.iter().any(|known| why.contains(known)) => {
+                        reasons.insert(why);
+                    }
+                    Judgment::Refused(why) => {
+                        writeln!(violations, "{pair} on {start:?} is refused: {why}").unwrap();
+                    }
                     Judgment::Same | Judgment::RefusedLikeCommands => {}
                 }
             }
