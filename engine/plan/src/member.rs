@@ -7,6 +7,7 @@ use runbook_model::view::View;
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::runtime_limits;
 
 /// The distribution's package with the server.
 pub(crate) const SERVER_PACKAGE: &str = "etcd-server";
@@ -56,7 +57,7 @@ pub(crate) fn fields(spec: &MemberSpec, facts: Option<&HostFacts>) -> Map<String
 
 /// Refuses `member.config` where another tool keeps the settings elsewhere: an edit would do nothing.
 pub(crate) fn check_config_is_read(spec: &MemberSpec, facts: &HostFacts) -> PlanResult<()> {
-    if let Some(name) = &spec.container {
+    if let Some(name) = runtime_limits::defining_container(spec) {
         return Err(PlanErrorKind::Verb {
             why: format!(
                 "etcd on `{}` doesn't read `member.config`: it runs in the container {name}",
@@ -146,7 +147,9 @@ pub(crate) fn owner<'a>(spec: &'a MemberSpec, facts: Option<&'a HostFacts>) -> &
 pub(crate) fn binary(spec: &MemberSpec, facts: Option<&HostFacts>, name: &str) -> String {
     let found = facts.and_then(|facts| facts.tool(name));
     match (&spec.bin_dir, found) {
-        (Some(dir), _) if name == "etcd" && spec.container.is_none() => format!("{dir}/{name}"),
+        (Some(dir), _) if name == "etcd" && runtime_limits::has_programs_on_host(spec) => {
+            format!("{dir}/{name}")
+        }
         (_, Some(tool)) => tool.path.clone(),
         (dir, None) => format!("{}/{name}", dir.as_deref().unwrap_or(PACKAGE_BIN_DIR)),
     }
@@ -172,7 +175,7 @@ pub(crate) fn installed_version(spec: &MemberSpec, facts: &HostFacts) -> Option<
         return image_version(image).map(|version| version.to_string());
     }
     let path = match &spec.install {
-        Install::Archive { .. } if spec.container.is_none() => {
+        Install::Archive { .. } if runtime_limits::has_programs_on_host(spec) => {
             format!("{}/etcd", archive_bin_dir(spec))
         }
         _ => binary(spec, Some(facts), "etcd"),

@@ -3,6 +3,7 @@
 use runbook_model::host::MemberSpec;
 
 use crate::error::{PlanErrorKind, PlanResult, quoted};
+use crate::runtime_limits::has_volume;
 
 /// System directories are never moved, restored over or removed.
 const SYSTEM_DIRS: &[&str] = &[
@@ -104,7 +105,7 @@ pub(crate) fn check_replaceable(path: &str) -> PlanResult<()> {
 /// Like [`check_replaceable`]. In a container's volume, only etcd's own files move, so the volume may
 /// be directly below `/`.
 pub(crate) fn check_data_dir(spec: &MemberSpec, path: &str) -> PlanResult<()> {
-    match spec.container.is_some() && path == spec.data_dir && !SYSTEM_DIRS.contains(&path) {
+    match has_volume(spec) && path == spec.data_dir && !SYSTEM_DIRS.contains(&path) {
         true => check_absolute(path),
         false => check_replaceable(path),
     }

@@ -377,7 +377,8 @@ impl Prediction {
         if settings.is_empty() {
             return None;
         }
-        if spec.container.is_some() || settings.get("initial-cluster-state") != Some("new") {
+        let always_joins = crate::runtime_limits::defining_container(spec).is_some();
+        if always_joins || settings.get("initial-cluster-state") != Some("new") {
             return self.status_after_join(spec, version);
         }
         let token = settings.get("initial-cluster-token")?;

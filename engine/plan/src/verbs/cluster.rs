@@ -464,7 +464,7 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
     let mut notes = Vec::new();
     let requires = match planned {
         Change::None { .. } => Vec::new(),
-        _ if spec.is_pod => {
+        _ if !crate::runtime_limits::has_host(spec) => {
             notes.push("the free space on the pods' volumes is unknown; to defragment, each needs room for a second copy of its data".to_owned());
             Vec::new()
         }

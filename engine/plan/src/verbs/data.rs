@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use runbook_model::action::Action;
+use runbook_model::action::aside_within;
 use runbook_model::backup_name::EarlierRevision;
 use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
@@ -128,7 +129,7 @@ pub(super) fn check_movable(context: &VerbContext<'_>, spec: &MemberSpec) -> Pla
             .map(|below| Path::new(&dir).join(below));
         // In a container's volume, only etcd's own files move.
         let would_move = |mount: &PathBuf| {
-            context.facts.container.is_none()
+            !crate::runtime_limits::has_volume(spec)
                 || mount.starts_with(Path::new(&dir).join("member"))
                 || Path::new(spec.log_dir()).starts_with(mount)
         };
@@ -157,12 +158,9 @@ fn archive_dir(context: &VerbContext<'_>, dir: &str) -> ActionDraft {
         },
         Some(d) if !d.exists => unchanged("there is no data directory"),
         Some(d) if d.empty => unchanged("the data directory is empty"),
-        Some(d) if d.mount_point && context.facts.container.is_some() => {
-            let name = backup_dir.rsplit('/').next().unwrap_or_default();
-            changes(format!(
-                "{} -> .runbook-aside-{name} within it",
-                units::bytes(d.bytes)
-            ))
+        Some(d) if d.mount_point => {
+            let kept = aside_within(dir, &backup_dir);
+            changes(format!("{} -> {kept}", units::bytes(d.bytes)))
         }
         Some(d) => changes(format!("{} -> {backup_dir}", units::bytes(d.bytes))),
     };
