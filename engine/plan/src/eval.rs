@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::{Function, HostFact};
-use runbook_dsl::checked::{CheckedRunbook, Let, Target};
+use runbook_dsl::checked::{Let, Target};
 use runbook_dsl::expr::{Expr, Op, TextPart};
 use runbook_dsl::span::Node;
 use runbook_inventory::{Inventory, Overrides};
@@ -16,12 +16,11 @@ use crate::request::{Files, Request};
 use crate::secret::Secret;
 use crate::value::Value;
 use crate::version_path::version_path;
-use crate::{host_values, hosts, member, select, walk};
+use crate::{host_values, hosts, member, select};
 
 /// What the names in an expression refer to.
 #[derive(Clone, Copy)]
 pub(crate) struct EvalScope<'a> {
-    pub(crate) runbook: &'a CheckedRunbook,
     /// Parameters, lets and targets.
     pub(crate) values: &'a BTreeMap<String, Value>,
     pub(crate) run: &'a str,
@@ -32,6 +31,8 @@ pub(crate) struct EvalScope<'a> {
     /// Those that differ from host to host aren't in `values`: they are evaluated when used.
     pub(crate) lets: &'a [Let],
     pub(crate) inventory: &'a Inventory,
+    /// The inventory's group of the runbook's members.
+    pub(crate) member_group: &'a str,
     /// Connection options of the command line.
     pub(crate) connection: &'a Overrides,
     /// Files on this machine.
@@ -49,15 +50,19 @@ pub(crate) struct EvalScope<'a> {
 
 impl<'a> EvalScope<'a> {
     /// The scope before hosts are probed, outside any host's context.
-    pub(crate) fn new(request: &Request<'a>, values: &'a BTreeMap<String, Value>) -> Self {
+    pub(crate) fn new(
+        request: &Request<'a>,
+        member_group: &'a str,
+        values: &'a BTreeMap<String, Value>,
+    ) -> Self {
         Self {
-            runbook: request.checked,
             values,
             run: request.run,
             cluster: "",
             targets: request.checked.targets(),
             lets: request.checked.lets(),
             inventory: request.inventory,
+            member_group,
             connection: request.connection,
             files: request.files,
             view: None,
@@ -213,12 +218,9 @@ fn field_of_host(scope: &EvalScope<'_>, host: &HostName, name: &str) -> PlanResu
         Some(member) => Some(member.clone()),
         // Until the hosts are probed, only the inventory describes members.
         None => {
-            let group = scope
-                .inventory
-                .resolve_group(walk::member_group(scope.runbook).unwrap_or("etcd"));
             let found = hosts::members(
                 scope.inventory,
-                group,
+                scope.member_group,
                 std::slice::from_ref(host),
                 scope.connection,
             );

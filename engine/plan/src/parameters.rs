@@ -342,7 +342,7 @@ fn default_value(request: &Request<'_>, parameter: &Parameter) -> PlanResult<Opt
     };
     // A default is a constant. A word in it, such as `new`, never means another parameter.
     let nothing = BTreeMap::new();
-    let scope = EvalScope::new(request, &nothing);
+    let scope = EvalScope::new(request, crate::prepare::member_group(request), &nothing);
     let value = eval(&scope, node)?;
     find_file(request, parameter, &parameter.ty, value, None).map(Some)
 }

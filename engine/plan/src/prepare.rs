@@ -29,6 +29,7 @@ use crate::{data_needs, guards, host_values, hosts, loops, template, walk};
 /// A request with resolved parameters, targets and members.
 pub struct PreparedRequest<'a> {
     pub(crate) request: Request<'a>,
+    group: &'a str,
     /// Without the loops whose values are known.
     runbook: CheckedRunbook,
     pub(crate) parameters: Parameters,
@@ -113,7 +114,7 @@ impl PreparedRequest<'_> {
 
     /// The inventory group that holds the members.
     pub fn group(&self) -> &str {
-        member_group(&self.request)
+        self.group
     }
 
     /// The cluster's name, and that of its lock.
@@ -207,7 +208,8 @@ fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> Prepa
     // Parameters may be set by variables of the targets' hosts, and targets may depend on
     // parameters. So targets are resolved twice; the first time only finds the hosts.
     let nothing = BTreeMap::new();
-    let scope = EvalScope::new(request, &nothing);
+    let group = member_group(request);
+    let scope = EvalScope::new(request, group, &nothing);
     let mut tentative = known.common.clone();
     let mut ignored = Vec::new();
     targets::resolve(request.checked, &scope, &mut tentative, &mut ignored);
@@ -222,7 +224,7 @@ fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> Prepa
     }
     let mut runbook = request.checked.clone();
     if problems.is_empty() {
-        let scope = EvalScope::new(request, &values);
+        let scope = EvalScope::new(request, group, &values);
         match loops::unroll(&runbook, &scope, |_| true) {
             Ok((unrolled, unknown)) => {
                 runbook = unrolled;
@@ -233,6 +235,7 @@ fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> Prepa
     }
     let mut prepared = PreparedRequest {
         request: *request,
+        group,
         runbook,
         parameters,
         values,
@@ -491,7 +494,7 @@ pub(crate) fn scope_before_probe<'p>(
 ) -> EvalScope<'p> {
     EvalScope {
         cluster,
-        ..EvalScope::new(&prepared.request, &prepared.values)
+        ..EvalScope::new(&prepared.request, prepared.group, &prepared.values)
     }
 }
 
@@ -645,17 +648,18 @@ fn possible_api_servers(prepared: &PreparedRequest<'_>) -> Vec<HostName> {
     let mut hosts: Vec<_> = hosts.flatten().collect();
     // A backup with secrets includes their encryption configuration.
     if prepared.request.files.saves_secrets() && walk::uses(&prepared.runbook, Verb::SaveSnapshot) {
-        let groups = ["apiserver"].into_iter().chain(CONTROL_PLANE_GROUPS);
-        hosts.extend(groups.flat_map(|name| {
-            prepared
-                .request
-                .inventory
-                .hosts_of(name)
-                .unwrap_or_default()
-        }));
-        hosts.extend(prepared.members.iter().map(|member| member.host.clone()));
+        hosts.extend(control_plane(prepared));
     }
     hosts
+}
+
+/// The members' hosts, and those in the usual groups for API servers.
+fn control_plane(prepared: &PreparedRequest<'_>) -> Vec<HostName> {
+    let inventory = prepared.request.inventory;
+    let groups = ["apiserver"].into_iter().chain(CONTROL_PLANE_GROUPS);
+    let of_groups = groups.flat_map(|name| inventory.hosts_of(name).unwrap_or_default());
+    let members = prepared.members.iter().map(|member| member.host.clone());
+    of_groups.chain(members).collect()
 }
 
 fn calls_function(expr: &Expr, function: &str) -> bool {
@@ -747,7 +751,7 @@ pub(crate) fn eval_arguments(
     Ok(out)
 }
 
-fn member_group<'a>(request: &Request<'a>) -> &'a str {
+pub(crate) fn member_group<'a>(request: &Request<'a>) -> &'a str {
     let named = walk::member_group(request.checked).unwrap_or("etcd");
     request.inventory.resolve_group(named)
 }

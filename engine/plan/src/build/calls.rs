@@ -108,7 +108,7 @@ impl PlanBuilder<'_> {
         let scope = EvalScope {
             cluster: &self.prepared.cluster,
             view: Some(self.start_view()),
-            ..EvalScope::new(request, &nothing)
+            ..EvalScope::new(request, self.prepared.group(), &nothing)
         };
         let (mut values, mut problems) = (self.values.clone(), Vec::new());
         let is_own = |name: &str| called.names.contains(name);

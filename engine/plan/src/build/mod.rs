@@ -187,7 +187,7 @@ impl<'a> PlanBuilder<'a> {
         let scope = EvalScope {
             cluster: &prepared.cluster,
             view: Some(observed),
-            ..EvalScope::new(request, &nothing)
+            ..EvalScope::new(request, prepared.group(), &nothing)
         };
         let runbook = request.checked;
         let is_own = |name: &str| !runbook.is_of_called_runbook(name);
@@ -340,7 +340,7 @@ impl<'a> PlanBuilder<'a> {
             cluster: &self.prepared.cluster,
             view: Some(view),
             large_texts: Some(&self.large_texts),
-            ..EvalScope::new(&self.prepared.request, &self.values)
+            ..EvalScope::new(&self.prepared.request, self.prepared.group(), &self.values)
         }
     }
 
