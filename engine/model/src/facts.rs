@@ -1,6 +1,7 @@
 //! What a read-only probe of a host reports, in one round trip.
 
 mod binaries;
+mod dependents;
 mod host_error;
 mod log;
 mod probe_request;
@@ -21,6 +22,7 @@ use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
 
 pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS};
+pub use dependents::{Account, Dependents};
 pub use host_error::HostError;
 pub use log::{LogFacts, LogLine, ProcessState, Speaker, StartEnd, UnitStart};
 pub use probe_request::{Endpoint, EvidenceQuery, FileQuery, ProbeRequest, ServiceQuery, V2Query};
@@ -92,6 +94,15 @@ pub struct HostFacts {
     pub has_v2_keys: Option<bool>,
     /// Every process named etcd on the host.
     pub etcd_processes: Vec<EtcdProcess>,
+    /// By process id: whom each of them acts as. Known only if users and paths were requested.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub accounts: BTreeMap<u32, Account>,
+    /// Where requested paths and those in their settings lead, if a symbolic link is on the way.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub real_paths: BTreeMap<String, String>,
+    /// By requested unit. Known only if an etcd is running.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub dependents: BTreeMap<String, Dependents>,
     /// The member's container, if it has one.
     #[serde(skip)]
     pub container: Option<Box<ContainerFacts>>,

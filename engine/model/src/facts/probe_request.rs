@@ -21,6 +21,9 @@ pub struct ProbeRequest {
     pub ports: Vec<u16>,
     /// Services to look at.
     pub services: Vec<ServiceQuery>,
+    /// Units to fill [`super::HostFacts::dependents`] for.
+    #[serde(skip)]
+    pub dependents_of: Vec<String>,
     /// A member's unit: fills [`super::HostFacts::log`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_of: Option<String>,
@@ -132,6 +135,7 @@ impl ProbeRequest {
         add(&mut self.disks, &other.disks);
         add(&mut self.ports, &other.ports);
         add(&mut self.services, &other.services);
+        add(&mut self.dependents_of, &other.dependents_of);
         self.tools |= other.tools;
         add(&mut self.bin_dirs, &other.bin_dirs);
         self.etcdutl_version |= other.etcdutl_version;

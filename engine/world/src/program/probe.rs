@@ -19,6 +19,7 @@ use crate::quote::{NulByte, script_with, word, words};
 
 const PROBE: &str = concat!(
     include_str!("sh/probe.sh"),
+    include_str!("sh/dependencies.sh"),
     include_str!("sh/logs.sh"),
     include_str!("sh/mounts.sh"),
     include_str!("sh/moved.sh"),
@@ -135,6 +136,7 @@ pub fn probe(
         calls.push_str(&compile_api_server(manifest)?);
     }
     compile_member(&mut calls, request, member)?;
+    compile_dependencies(&mut calls, request)?;
     if request.cluster.is_some() {
         calls.push_str(&context.member_variables()?);
         calls.push_str("held_lock\n");
@@ -210,6 +212,22 @@ fn compile_member(
             query,
             owner.unwrap_or(&query.service.unit),
         )?);
+    }
+    Ok(())
+}
+
+/// What a run has to know before it changes paths or services next to a running etcd.
+fn compile_dependencies(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {
+    let files = request.files.iter().map(|file| &file.path);
+    let paths = normalize_paths(files.chain(&request.dirs));
+    call(calls, "real_paths", &paths)?;
+    if !paths.is_empty() && !request.users.is_empty() {
+        calls.push_str("accounts\n");
+    }
+    for (at, unit) in request.dependents_of.iter().enumerate() {
+        if let Ok(unit) = check_name("unit", unit) {
+            calls.push_str(&format!("dependents {at} {}\n", word(&unit_name(unit))?));
+        }
     }
     Ok(())
 }

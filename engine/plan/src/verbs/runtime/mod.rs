@@ -45,6 +45,11 @@ pub(super) fn service_needs(service: &Service<'_>) -> ProbeRequest {
             manager: member.map_or(ServiceManager::Systemd, |member| member.manager),
             run_dir: process.map(MemberSpec::run_dir),
         }],
+        dependents_of: member
+            .is_none()
+            .then(|| service.name.clone())
+            .into_iter()
+            .collect(),
         // systemd reports what a unit reads. For a plain process, the file has to be read.
         files: process
             .map(|m| with_content(m.config.clone()))

@@ -2,6 +2,7 @@
 
 mod api_server;
 mod containers;
+mod dependencies;
 mod etcd;
 mod hardware;
 mod host;
@@ -110,6 +111,9 @@ impl<'a> ProbeAnswers<'a> {
             "missing-programs" | "etcd-files" | "etcdutl-version" => self.read_binaries(frame),
             "stats" => self.read_stats(&frame.payload),
             "targets" => self.read_targets(frame),
+            "real-paths" => self.read_real_paths(frame),
+            "account" => self.read_account(frame),
+            "stop-with" | "stop-at-start" | "start-after" => self.read_dependents(frame),
             "hashes" => self.read_hashes(&frame.payload),
             "written" => self.read_written(&frame.text()),
             "notable-lines" | "last-lines" | "foreign-file" => self.read_evidence(frame),

@@ -23,6 +23,21 @@ pub(super) struct Stat {
     mount: String,
 }
 
+/// Reads a number of paths, and then where each of them leads.
+pub(super) fn name_pairs(frame: &Frame) -> Vec<(String, String)> {
+    let texts = frame.payload.split(|byte| *byte == 0);
+    let mut texts = texts.map(|text| String::from_utf8_lossy(text).into_owned());
+    let count = frame.number(0).unwrap_or(0);
+    let names: Vec<_> = texts.by_ref().take(count).collect();
+    // The last NUL is followed by an empty text. If a link disappeared in the meantime, the targets
+    // can't be assigned.
+    let targets: Vec<_> = texts.collect();
+    if targets.len() != count + 1 {
+        return Vec::new();
+    }
+    names.into_iter().zip(targets).collect()
+}
+
 impl ProbeAnswers<'_> {
     pub(super) fn read_stats(&mut self, payload: &[u8]) {
         let fields: Vec<&[u8]> = payload.split(|b| *b == 0).collect();
@@ -38,20 +53,7 @@ impl ProbeAnswers<'_> {
     }
 
     pub(super) fn read_targets(&mut self, frame: &Frame) {
-        let mut texts = frame
-            .payload
-            .split(|b| *b == 0)
-            .map(String::from_utf8_lossy);
-        let count = frame.number(0).unwrap_or(0);
-        let names: Vec<_> = texts.by_ref().take(count).collect();
-        // The last NUL is followed by an empty text. If a link disappeared in the meantime, the
-        // targets can't be assigned.
-        let targets: Vec<_> = texts.collect();
-        if targets.len() == count + 1 {
-            let pairs = names.into_iter().zip(targets);
-            self.targets
-                .extend(pairs.map(|(name, target)| (name.into_owned(), target.into_owned())));
-        }
+        self.targets.extend(name_pairs(frame));
     }
 
     pub(super) fn read_hashes(&mut self, payload: &[u8]) {

@@ -586,7 +586,7 @@ data_dir() {
 
 # Reports every running etcd: its working directory, control group, variables and command line.
 etcds() {
-  etcd_pids=
+  etcd_pids= etcd_words= etcd_configs=
   for comm in /proc/[0-9]*/comm; do
     read -r name 2>/dev/null <"$comm" || continue
     case $name in etcd | k3s-server) ;; *) continue ;; esac
@@ -621,7 +621,7 @@ etcds() {
     still=
     read -r still 2>/dev/null <"$dir/cmdline"
     [ -n "$still" ] || continue
-    etcd_pids="$etcd_pids ${dir#/proc/}"
+    etcd_pids="$etcd_pids ${dir#/proc/}" etcd_words=$etcd_words$NL$words$NL$variables
     hidden=0
     [ -r "$dir/environ" ] || hidden=1
     frame etcd "${dir#/proc/}" "$hidden" "$rootless"
@@ -649,6 +649,7 @@ etcds() {
     case $config in '') continue ;; /*) ;; *) config=$cwd/$config ;; esac
     # Read the file as the process sees it, which may have another root directory.
     [ -r "$dir/root$config" ] || continue
+    etcd_configs=$etcd_configs$NL$dir/root$config
     frame etcd-config "${dir#/proc/}"
     head -c 65536 -- "$dir/root$config"
   done
