@@ -369,6 +369,8 @@ pub enum BlockKind {
     SetUp,
     /// `finally { ... }`.
     Cleanup,
+    /// The lines of a loop over hosts, for one of them.
+    Round { host: Node<Expr> },
 }
 
 /// `step "..." on TARGET STRATEGY OPTIONS { ... }`.

@@ -9,7 +9,7 @@ const ROOT_PASSWORD: [&str; 2] = ["-e", "root_password=sesame"];
 
 fn runbook(lines: &str) -> String {
     format!(
-        "runbook own {{\nabout \"A test.\"\nedition 1\ntarget members = group(etcd)\n{lines}\n}}\n"
+        "runbook own {{\nabout \"A test.\"\nedition 1\ntarget members = group(etcd)\nrequire cluster-healthy(members)\n{lines}\n}}\n"
     )
 }
 
@@ -49,7 +49,7 @@ fn a_setting_that_stops_writes_is_undone_on_the_first_member() {
 
 #[test]
 fn a_run_that_ends_with_fewer_members_follows_its_on_failure() {
-    let lines = "require cluster-healthy(members)\nstep \"Note\" on members { line \"x\" in \"/etc/note\" }";
+    let lines = "step \"Note\" on members { line \"x\" in \"/etc/note\" }";
     for (way, event, end) in [
         ("pause", "", "done"),
         ("pause", "when etcd2 is down in \"Note\"", "failed"),
@@ -124,7 +124,7 @@ fn the_result_says_where_moved_data_is_kept() {
         .write("own.etcdrb", runbook(step).as_bytes());
     let output = cluster.succeeds(&["exec", "own.etcdrb", "-yi", "3.inv"]);
     let text = output.stdout + &output.stderr;
-    let (_, kept) = text.split_once("kept: the old data as").expect(&text);
+    let (_, kept) = text.split_once("kept: the old data as").unwrap();
     let path = kept.split_whitespace().next().unwrap();
     assert!(
         std::path::Path::new(path).join("member/snap/db").exists(),

@@ -32,6 +32,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         override_name: None,
     },
     ImpliedGuardEntry {
+        name: "files-usable",
+        doc: "the run neither removes a certificate or key of a running member, nor locks etcd's user out of a path that it needs",
+        override_name: Some("lose-quorum"),
+    },
+    ImpliedGuardEntry {
         name: "foreign-files-kept",
         doc: "the run replaces no file that runbook didn't write",
         override_name: Some("replace-files"),

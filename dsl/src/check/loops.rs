@@ -208,7 +208,7 @@ impl CheckedRunbook {
         mut values: impl FnMut(&Loop) -> Result<Option<Vec<Expr>>, E>,
     ) -> Result<Self, E> {
         Ok(Self {
-            body: unroll(&self.body, Reach::All, &mut values)?,
+            body: unroll(&self.body, Unrolled::All, &mut values)?,
             ..self.clone()
         })
     }
@@ -268,20 +268,20 @@ impl Item {
         items: &[Self],
         mut values: impl FnMut(&Loop) -> Result<Option<Vec<Expr>>, E>,
     ) -> Result<Vec<Self>, E> {
-        unroll(items, Reach::Own, &mut values)
+        unroll(items, Unrolled::Own, &mut values)
     }
 }
 
 /// Whether the loops of called runbooks are unrolled, too.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Reach {
+enum Unrolled {
     Own,
     All,
 }
 
 fn unroll<E>(
     items: &[Item],
-    reach: Reach,
+    which: Unrolled,
     values: &mut impl FnMut(&Loop) -> Result<Option<Vec<Expr>>, E>,
 ) -> Result<Vec<Item>, E> {
     let mut out = Vec::new();
@@ -292,7 +292,15 @@ fn unroll<E>(
                 for bindings in rounds(head, values)? {
                     let mut round = items.clone();
                     Substitution::of_loop(&bindings).items(&mut round);
-                    out.extend(unroll(&round, reach, values)?);
+                    let items = unroll(&round, which, values)?;
+                    match bindings.get(&head.name).filter(|_| head.is_over_hosts) {
+                        Some(host) => out.push(Item::Block {
+                            kind: BlockKind::Round { host: host.clone() },
+                            items,
+                            span: head.span,
+                        }),
+                        None => out.extend(items),
+                    }
                 }
                 continue;
             }
@@ -300,11 +308,11 @@ fn unroll<E>(
             Item::Block {
                 kind: BlockKind::Runbook(_),
                 ..
-            } if reach == Reach::Own => {}
+            } if which == Unrolled::Own => {}
             Item::Outage { items, .. }
             | Item::Block { items, .. }
             | Item::ProcedureCall { items, .. } => {
-                *items = unroll(items, reach, values)?;
+                *items = unroll(items, which, values)?;
             }
             _ => {}
         }

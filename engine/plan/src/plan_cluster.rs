@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::plan::Plan;
+use runbook_model::plan::{HostWork, Plan};
 use runbook_model::view::View;
 
 use crate::build::plan;
 use crate::error::PlanError;
-use crate::prepare::{PreparedRequest, prepare};
+use crate::prepare::{PreparedRequest, prepare_watching};
 use crate::request::Request;
 
 /// Looks at real or simulated hosts for the planner.
@@ -21,6 +21,11 @@ pub trait Observer {
         &mut self,
         prepared: &PreparedRequest<'_>,
     ) -> impl Future<Output = Result<View, Self::Error>>;
+
+    /// Hosts whose members are to be observed from the start, even if the runbook names no member.
+    fn watched_hosts(&self) -> Vec<HostName> {
+        Vec::new()
+    }
 
     /// The members as they are installed, if the view shows something new about them. The hosts are
     /// then observed again.
@@ -58,20 +63,58 @@ pub async fn plan_cluster<O: Observer>(
     observer: &mut O,
 ) -> Result<PlannedCluster, PlanningError<O::Error>> {
     let mut inventory = Cow::Borrowed(request.inventory);
+    let mut watched = observer.watched_hosts();
     loop {
         let request = Request {
             inventory: &inventory,
             ..*request
         };
-        let prepared = prepare(&request).map_err(PlanningError::Request)?;
+        let prepared = prepare_watching(&request, &watched).map_err(PlanningError::Request)?;
         let view = observer.observe(&prepared).await;
         let view = view.map_err(PlanningError::Observer)?;
-        let Some(members) = observer.discover(&view).await else {
-            return match plan(&prepared, &view) {
-                Ok(plan) => Ok(PlannedCluster { plan, view }),
-                Err(errors) => Err(PlanningError::Plan(errors, Box::new(view))),
-            };
+        if let Some(members) = observer.discover(&view).await {
+            inventory.to_mut().set_installed_members(members);
+            continue;
+        }
+        let plan = match plan(&prepared, &view) {
+            Ok(plan) => plan,
+            Err(errors) => return Err(PlanningError::Plan(errors, Box::new(view))),
         };
-        inventory.to_mut().set_installed_members(members);
+        if watched.is_empty() && prepared.members().is_empty() {
+            watched = hosts_with_exposed_etcd(&prepared, &plan, &view);
+            if !watched.is_empty() {
+                continue;
+            }
+        }
+        return Ok(PlannedCluster { plan, view });
     }
+}
+
+/// The members' hosts where the plan changes something that a running etcd depends on. Every probe
+/// shows that, so a runbook that has nothing to do with etcd never pays for a look at the members.
+fn hosts_with_exposed_etcd(
+    prepared: &PreparedRequest<'_>,
+    plan: &Plan,
+    view: &View,
+) -> Vec<HostName> {
+    let is_exposed = |work: &&HostWork| {
+        let Some(facts) = view.facts(&work.host) else {
+            return false;
+        };
+        let changes = work.actions.iter().filter(|planned| planned.may_change());
+        let mut resources = changes.flat_map(|planned| planned.action.resources());
+        resources.any(|resource| {
+            let mut etcds = facts.etcd_processes.iter();
+            etcds.any(|etcd| etcd.dependency_on(facts, resource).is_some())
+        })
+    };
+    let (inventory, group) = (prepared.request.inventory, prepared.group());
+    let exposed = plan
+        .all_steps()
+        .flat_map(|step| &step.work)
+        .filter(is_exposed);
+    let hosts = exposed.map(|work| work.host.clone());
+    hosts
+        .filter(|host| !inventory.clusters_on(host, group).is_empty())
+        .collect()
 }

@@ -186,8 +186,16 @@ impl PreparedRequest<'_> {
 /// Resolves parameters, targets and members, and collects what must be observed. Reports every
 /// independent error.
 pub fn prepare<'a>(request: &Request<'a>) -> Result<PreparedRequest<'a>, Vec<PlanError>> {
+    prepare_watching(request, &[])
+}
+
+/// The same, but also observes the members of these hosts' cluster if the runbook names none.
+pub(crate) fn prepare_watching<'a>(
+    request: &Request<'a>,
+    watched: &[HostName],
+) -> Result<PreparedRequest<'a>, Vec<PlanError>> {
     let mut problems = Vec::new();
-    let prepared = resolve(request, &mut problems);
+    let prepared = resolve(request, watched, &mut problems);
     if problems.is_empty() {
         return Ok(prepared);
     }
@@ -202,7 +210,11 @@ pub fn prepare<'a>(request: &Request<'a>) -> Result<PreparedRequest<'a>, Vec<Pla
     Err(errors)
 }
 
-fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> PreparedRequest<'a> {
+fn resolve<'a>(
+    request: &Request<'a>,
+    watched: &[HostName],
+    problems: &mut Vec<SpannedError>,
+) -> PreparedRequest<'a> {
     check_overrides(request, problems);
     let known = parameters::without_inventory(request, problems);
     // Parameters may be set by variables of the targets' hosts, and targets may depend on
@@ -254,7 +266,7 @@ fn resolve<'a>(request: &Request<'a>, problems: &mut Vec<SpannedError>) -> Prepa
     }
     if problems.is_empty() {
         resolve_locks(&mut prepared);
-        prepared.all_members = whole_cluster(&prepared);
+        prepared.all_members = whole_cluster(&prepared, watched);
         if walk::uses(request.checked, Verb::ServeTls) {
             prepared
                 .members
@@ -399,18 +411,18 @@ fn resolve_members(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<Spanne
 
 /// The runbook's members and the others of their cluster. A runbook without members gets the cluster
 /// that it may disturb, if the inventory describes one.
-fn whole_cluster(prepared: &PreparedRequest<'_>) -> Vec<MemberSpec> {
+fn whole_cluster(prepared: &PreparedRequest<'_>, watched: &[HostName]) -> Vec<MemberSpec> {
     let request = prepared.request;
     let mut all = request
         .inventory
         .members_of(prepared.group(), request.connection)
         .unwrap_or_default();
     let scope = scope_before_probe(prepared, &prepared.cluster);
-    let steps = walk::all_steps(&prepared.runbook).into_iter();
-    let mut hosts = steps
-        .filter(|step| step.calls.iter().any(walk::may_disturb_member))
-        .flat_map(|step| eval_hosts(&scope, &step.on).unwrap_or_default())
-        .filter(|host| prepared.is_allowed(host));
+    let mut hosts = walk::disturbed_hosts(&prepared.runbook)
+        .into_iter()
+        .flat_map(|node| eval_hosts(&scope, node).unwrap_or_default())
+        .filter(|host| prepared.is_allowed(host))
+        .chain(watched.iter().cloned());
     let disturbed = hosts.find_map(|host| all.iter().find(|member| member.host == host));
     let cluster = prepared
         .members
@@ -567,6 +579,9 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
     }
     for host in possible_api_servers(prepared) {
         all.hosts.entry(host).or_default().api_server = Some(API_SERVER.to_owned());
+    }
+    if walk::enables_authentication(&prepared.runbook) {
+        all.merge(verbs::api_server_users::needs(control_plane(prepared)));
     }
     for request in all.hosts.values_mut() {
         request.cluster = Some(prepared.cluster.clone());

@@ -209,6 +209,38 @@ pub(crate) fn uses(runbook: &CheckedRunbook, verb: Verb) -> bool {
     calls.any(|call| call.verb == verb)
 }
 
+/// The hosts where a call may stop a member without saying so: those of its step, and those of the
+/// loops around it. The runbook's loops must be unrolled.
+pub(crate) fn disturbed_hosts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
+    let disturbs = |step: &&Step| step.calls.iter().any(may_disturb_member);
+    let has_program = |step: &Step| {
+        let mut calls = step.calls.iter();
+        calls.any(|call| call.verb == Verb::Shell && may_disturb_member(call))
+    };
+    let rounds = Item::flatten(runbook.body())
+        .into_iter()
+        .filter_map(|item| match item {
+            Item::Block {
+                kind: BlockKind::Round { host },
+                items,
+                ..
+            } => steps(items).into_iter().any(has_program).then_some(host),
+            _ => None,
+        });
+    let of_steps = all_steps(runbook).into_iter().filter(disturbs);
+    of_steps.map(|step| &step.on).chain(rounds).collect()
+}
+
+/// Whether any step turns authentication on.
+pub(crate) fn enables_authentication(runbook: &CheckedRunbook) -> bool {
+    let enabled = Expr::Name("enabled".to_owned());
+    let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
+    calls.any(|call| {
+        let state = call.arguments.get("state");
+        call.verb == Verb::Auth && state.is_some_and(|node| node.value == enabled)
+    })
+}
+
 /// Whether a call may stop a member without saying so.
 pub(crate) fn may_disturb_member(call: &Call) -> bool {
     match call.verb {

@@ -56,6 +56,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::ClusterAbsent { members } => cluster_absent(members, view),
         Guard::AccessGranted { members } => access::granted(members, view),
         Guard::DefinitionKept { host, change } => installation::definition_kept(host, change, view),
+        Guard::FilesUsable { problem, .. } => installation::files_usable(problem),
         Guard::SafeToRestart { members } => installation::safe_to_restart(members, view),
         Guard::ForeignFilesKept { files } => installation::foreign_files(files, view),
         Guard::InstallationMatches { members, installs } => {

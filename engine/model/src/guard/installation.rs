@@ -135,6 +135,13 @@ pub(super) fn definition_kept(host: &HostName, change: &str, view: &View) -> Ver
     }
 }
 
+pub(super) fn files_usable(problem: &str) -> Verdict {
+    violated_help(
+        problem.to_owned(),
+        "keep the path, and give it an owner, a group or a mode that lets etcd's user in",
+    )
+}
+
 /// Holds if no member has a hazard now. The planner also looks at what the run changes first.
 pub(super) fn safe_to_restart(members: &[HostName], view: &View) -> Verdict {
     let mut hazards = Vec::new();

@@ -157,6 +157,12 @@ pub enum Guard {
         /// As in `its image`.
         change: String,
     },
+    /// Never holds: the plan only has it if a step takes a path away from these members.
+    FilesUsable {
+        members: Vec<HostName>,
+        /// What happens to the first of them.
+        problem: String,
+    },
     /// This machine may make every call: authentication is off, or it is logged in as a user with
     /// the role `root`.
     AccessGranted { members: Vec<HostName> },
@@ -365,13 +371,18 @@ impl Guard {
         }
     }
 
-    /// The guard for the hosts that come next: `quorum-safe` checks exactly these.
+    /// The guard for the hosts that come next: `quorum-safe` checks exactly these. If none of them is a
+    /// member, it checks the planned ones, such as the member of a loop's round.
     pub fn for_batch(&self, batch: &[HostName]) -> Guard {
         match self {
-            Guard::QuorumSafe { members, .. } => Guard::QuorumSafe {
-                members: members.clone(),
-                stopping: batch.to_vec(),
-            },
+            Guard::QuorumSafe { members, .. }
+                if batch.iter().any(|host| members.contains(host)) =>
+            {
+                Guard::QuorumSafe {
+                    members: members.clone(),
+                    stopping: batch.to_vec(),
+                }
+            }
             other => other.clone(),
         }
     }

@@ -134,9 +134,10 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
             let all: Vec<_> = specs.keys().cloned().collect();
             of_members(&all, specs, None)
         }
-        Guard::Writable { .. } | Guard::Chosen { .. } | Guard::DefinitionKept { .. } => {
-            Needs::default()
-        }
+        Guard::Writable { .. }
+        | Guard::Chosen { .. }
+        | Guard::DefinitionKept { .. }
+        | Guard::FilesUsable { .. } => Needs::default(),
     }
 }
 

@@ -2,6 +2,7 @@
 //! asks it. It is never stored, so it is as fresh as the view that it comes from.
 
 mod container;
+mod dependencies;
 pub(crate) mod differences;
 mod discovery;
 mod distribution;
@@ -19,6 +20,7 @@ use std::borrow::Cow;
 
 use runbook_etcd::{NextStart, Settings};
 
+pub use dependencies::Dependency;
 pub use discovery::{INHERITED, has_member_settings};
 pub use distribution::Distribution;
 pub use hazards::Hazard;

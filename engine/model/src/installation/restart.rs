@@ -1,15 +1,18 @@
 //! The checks around every stop and start of a member. They follow from a plan's actions, so no
 //! runbook can leave them out.
 
+use runbook_etcd::Settings;
 use runbook_etcd::redaction::is_public;
 
 use super::{Hazard, Installation, Runtime};
 use crate::action::{Action, ServiceState};
+use crate::cluster::DEFAULT_QUOTA;
 use crate::effects;
 use crate::facts::HostFacts;
 use crate::host::{HostName, MemberSpec};
 use crate::patch::CHANGED_HELP;
 use crate::plan::{Change, Plan, PlannedAction};
+use crate::units::bytes;
 use crate::version::Version;
 use crate::view::View;
 
@@ -97,8 +100,35 @@ fn hazards_of_action(
         (ServiceState::Running, true) | (ServiceState::Stopped, false) => Vec::new(),
         // An undo would start it again.
         (ServiceState::Stopped, true) => installation.hazards(),
-        _ => [installation.hazards(), installation.start_failures()].concat(),
+        _ => {
+            let mut hazards = [installation.hazards(), installation.start_failures()].concat();
+            hazards.extend(lowered_quota(view, &installation));
+            hazards
+        }
     }
+}
+
+/// The first write after such a start would raise an alarm in the whole cluster, which no undo clears.
+fn lowered_quota(view: &View, installation: &Installation<'_>) -> Option<Hazard> {
+    let quota_of = |settings: &Settings| {
+        let quota = settings
+            .get("quota-backend-bytes")
+            .and_then(|text| text.parse().ok());
+        quota.filter(|bytes| *bytes != 0).unwrap_or(DEFAULT_QUOTA)
+    };
+    let host = &installation.spec.host;
+    let size = view.cluster.status(host)?.db_size.unsigned_abs();
+    let quota = quota_of(&installation.start_settings());
+    (quota <= size && quota < quota_of(installation.running_settings()?)).then(|| Hazard {
+        host: host.clone(),
+        what: format!(
+            "its next start lowers the quota to {}, but its database has {}, so all writes would stop",
+            bytes(quota),
+            bytes(size)
+        ),
+        help: "choose a larger quota, or run `maintain.etcdrb` first".to_owned(),
+        command: None,
+    })
 }
 
 /// What a member must run with after a step has started it.

@@ -1,9 +1,9 @@
-//! Whether an action that isn't meant for a member may stop it all the same.
+//! Whether a runbook's own program may stop a member.
 
 use std::path::Path;
 
 use super::{Installation, Runtime};
-use crate::action::{Action, ServiceState};
+use crate::action::Action;
 use crate::facts::Launcher;
 
 const REBOOTS: [&str; 5] = ["reboot", "shutdown", "poweroff", "halt", "kexec"];
@@ -38,36 +38,18 @@ impl Installation<'_> {
         }
     }
 
-    /// The word in an action that shows that it may stop the member: a unit, a file, or a reboot. A
+    /// The word in a program that shows that it may stop the member: a unit, a file, or a reboot. A
     /// program without such a word may still do so.
-    pub fn named_by<'a>(&self, action: &'a Action) -> Option<&'a str> {
-        match action {
-            Action::Shell { .. } => action.program_words().find(|word| {
-                let program = word.rsplit('/').next().unwrap_or(word);
-                REBOOTS.contains(&program) || self.depends_on_unit(word) || self.has_file(word)
-            }),
-            Action::WriteFile { path, .. }
-            | Action::Line { path, .. }
-            | Action::RemoveFile { path }
-            | Action::Upload { dest: path, .. } => (self.manifest() == Some(path)).then_some(path),
-            Action::Service {
-                unit,
-                state: ServiceState::Stopped | ServiceState::Restarted,
-                ..
-            } => self.depends_on_unit(unit).then_some(unit),
-            _ => None,
-        }
+    pub fn named_by<'a>(&self, program: &'a Action) -> Option<&'a str> {
+        program.program_words().find(|word| {
+            let name = word.rsplit('/').next().unwrap_or(word);
+            REBOOTS.contains(&name) || self.depends_on_unit(word) || self.has_file(word)
+        })
     }
 
-    /// The command that plainly stops the member, even for a moment. `commands` are those of the
-    /// action's program. Unlike [`Self::named_by`], this is a reason to refuse a run.
-    pub fn stopped_by(&self, action: &Action, commands: &[Vec<String>]) -> Option<String> {
-        if !matches!(action, Action::Shell { .. }) {
-            return self
-                .named_by(action)
-                .filter(|name| !KEEP_CONTAINERS.contains(&name.trim_end_matches(".service")))
-                .map(str::to_owned);
-        }
+    /// The one of a program's commands that plainly stops the member, even for a moment. Unlike
+    /// [`Self::named_by`], this is a reason to refuse a run.
+    pub fn stopped_by(&self, commands: &[Vec<String>]) -> Option<String> {
         let mut has_pid = false;
         commands.iter().find_map(|words| {
             let words: Vec<_> = words.iter().map(String::as_str).collect();
@@ -86,10 +68,7 @@ impl Installation<'_> {
                 .iter()
                 .any(|option| names.contains(&option.split('=').next().unwrap_or(option)))
         };
-        let is_unit = |name: &&str| {
-            self.depends_on_unit(name)
-                && !KEEP_CONTAINERS.contains(&name.trim_end_matches(".service"))
-        };
+        let is_unit = |name: &&str| self.ends_with_unit(name);
         let is_vital = |path: &&str| {
             self.manifest() == Some(path) || Path::new(path) == Path::new(&self.spec.data_dir)
         };
@@ -124,7 +103,13 @@ impl Installation<'_> {
         }
     }
 
-    fn depends_on_unit(&self, name: &str) -> bool {
+    /// Whether the member ends if this unit or container is stopped.
+    pub(super) fn ends_with_unit(&self, name: &str) -> bool {
+        self.depends_on_unit(name) && !KEEP_CONTAINERS.contains(&name.trim_end_matches(".service"))
+    }
+
+    /// Whether it's the member's own unit or container, or what runs that container.
+    pub(super) fn depends_on_unit(&self, name: &str) -> bool {
         let name = name.trim_end_matches(".service");
         let launcher = self.process.map(|process| &process.launcher);
         let is_supervised = !matches!(self.runtime, Runtime::Unit | Runtime::Process);

@@ -220,6 +220,13 @@ impl Observer for RealHosts<'_> {
     type Error = Failure;
 
     async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Failure> {
+        // The first look may have shown that the run has to watch members, which need their own access.
+        let has_members = !prepared.members().is_empty();
+        let lacks_members =
+            |access: &mut HostAccess| has_members && access.cluster.members.is_empty();
+        if self.access.take_if(lacks_members).is_some() {
+            (self.discovery, self.last) = (Discovery::for_runbook(&self.inputs.checked), None);
+        }
         let access = match self.access.take() {
             Some(access) => access,
             None => {

@@ -42,6 +42,10 @@ impl Observer for SavedHosts<'_> {
         keep_earlier_choices(&mut view, self.check.saved);
         Ok(view)
     }
+
+    fn watched_hosts(&self) -> Vec<HostName> {
+        self.check.saved.plan.members.keys().cloned().collect()
+    }
 }
 
 /// Compares a saved plan with the current runbook, inventory and hosts.

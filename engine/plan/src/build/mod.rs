@@ -4,12 +4,15 @@ mod awaited_hosts;
 mod blocks;
 mod calls;
 mod changed_steps;
+mod exposure;
 mod forecast;
 mod host_values;
 mod later_backups;
 mod later_programs;
+mod lockouts;
 mod losses;
 mod pacing;
+mod rounds;
 mod single_member;
 mod snapshot_warnings;
 mod step;
@@ -74,7 +77,7 @@ pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<Pla
     Ok(plan_on(prepared, &observed, &observed)?.0)
 }
 
-/// Also returns whether a step had to be paced.
+/// Also returns whether a step may harm members as a side effect.
 fn plan_on(
     prepared: &PreparedRequest<'_>,
     observed: &View,
@@ -86,16 +89,16 @@ fn plan_on(
             with_members,
             ..builder
         };
-        Ok((builder.finish()?, builder.has_paced))
+        Ok((builder.finish()?, builder.pacing.needs_members))
     });
     match plan {
-        Ok((mut plan, has_paced)) if problems.is_empty() => {
+        Ok((mut plan, needs_members)) if problems.is_empty() => {
             crate::restore_once::connect(&mut plan);
             crate::patches::add_other_bases(&mut plan, observed);
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, prepared.request.now);
             plan.version = plan_version(&plan);
-            Ok((plan, has_paced))
+            Ok((plan, needs_members))
         }
         Ok(_) => Err(errors(prepared, problems)),
         Err(problem) => {
@@ -134,12 +137,7 @@ struct PlanBuilder<'a> {
     observed: &'a View,
     /// The observed state with the members, even if the plan leaves them out.
     with_members: &'a View,
-    /// Whether a step may stop members as a side effect.
-    has_paced: bool,
-    /// The members that the runbook's own programs seem to have left stopped by now.
-    stopped_by_programs: BTreeSet<HostName>,
-    /// Whether the operator has allowed those programs to stop more members than quorum can spare.
-    has_outage_by_programs: bool,
+    pacing: pacing::Pacing,
     in_outage: bool,
     givers: crate::program::Givers,
     calls: calls::Calls,
@@ -209,9 +207,7 @@ impl<'a> PlanBuilder<'a> {
             values,
             prediction: Prediction::new(observed),
             with_members: observed,
-            has_paced: false,
-            stopped_by_programs: BTreeSet::new(),
-            has_outage_by_programs: false,
+            pacing: pacing::Pacing::default(),
             in_outage: false,
             givers: BTreeMap::new(),
             calls: calls::Calls::default(),
@@ -306,7 +302,7 @@ impl<'a> PlanBuilder<'a> {
             },
             load_ms: load_ms(self.observed),
             losses: Vec::new(),
-            forecast: Default::default(),
+            forecast: std::mem::take(&mut self.pacing.forecast),
             warnings,
         })
     }

@@ -1,55 +1,148 @@
-//! Keeps quorum through work that may stop members as a side effect, such as a runbook's own
-//! programs. Such a step gets the order and the guards that a rolling restart has.
+//! Keeps quorum through work that may harm members as a side effect: a runbook's own programs, and
+//! changes of what members depend on. Such a step gets the order and the guards of a rolling restart.
 //!
-//! A guess may slow a step down or warn. Only a command that plainly stops a member is refused.
+//! A guess may slow a step down or warn. Only a change that plainly stops a member is refused.
 
-use runbook_dsl::catalogue::Verb;
-use runbook_dsl::checked::{Call, Step};
-use runbook_dsl::shell::invocations;
+use std::collections::{BTreeMap, BTreeSet};
+
+use runbook_dsl::checked::Step;
 use runbook_model::action::{Action, ServiceState};
+use runbook_model::forecast::{Forecast, Reach, SideEffect};
 use runbook_model::guard::{CHECKED_LATER, Guard, Verdict, evaluate};
 use runbook_model::host::HostName;
-use runbook_model::plan::{HostWork, PlanStep, PlannedAction, PlannedGuard, Strategy};
+use runbook_model::plan::{Place, PlanStep, PlannedGuard, Strategy};
 use runbook_model::program::{
     LIKELY_STOP_VARIABLE, LOSE_QUORUM, NOTHING_PENDING, NOTHING_PENDING_SCRIPT, Program,
 };
-use runbook_model::quorum::fault_tolerance;
+use runbook_model::quorum::{Quorum, fault_tolerance};
 use runbook_model::view::View;
 
 use super::PlanBuilder;
-use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted, to_place};
+use super::exposure::{Exposure, MembersBefore, changes, seems_to_start};
+use super::lockouts::ChangedPaths;
+use super::rounds::Round;
+use super::step::DEFAULT_TIMEOUT_MS;
+use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted};
 use crate::targets::join_names;
-use crate::walk::may_disturb_member;
 
 const IF_HARMLESS: &str = "if a program stops no member, write `leaves etcd` after it";
+/// How long a member may take to serve after a change that doesn't restart it.
+const WITHOUT_RESTART_MS: u64 = 30_000;
 
-/// The running members that a step may stop.
+/// What the steps so far may have done to members as a side effect.
 #[derive(Default)]
-struct Exposure {
-    hosts: Vec<HostName>,
-    /// The first word that makes a stop likely, such as the member's unit.
-    named: Option<String>,
-    /// The first command that plainly stops a member.
-    stop: Option<String>,
-    /// The members that the step seems to leave stopped on purpose.
-    left_stopped: Vec<HostName>,
+pub(super) struct Pacing {
+    /// Whether the run has to watch the members, even if its runbook doesn't name them.
+    pub needs_members: bool,
+    /// The members that the runbook's own programs seem to have left stopped by now.
+    pub stopped_by_programs: BTreeSet<HostName>,
+    /// Whether the operator has allowed those programs to stop more members than quorum can spare.
+    has_outage_by_programs: bool,
+    /// The members that have stopped together with another service, and its name.
+    stopped_with: BTreeMap<HostName, String>,
+    /// The rounds of loops over members that the current step is in, the innermost last.
+    pub rounds: Vec<Round>,
+    pub changed_paths: BTreeMap<HostName, ChangedPaths>,
+    pub forecast: Forecast,
 }
 
 impl PlanBuilder<'_> {
     /// Changes the order and the guards of a step whose work is planned.
-    pub(super) fn pace(&mut self, step: &Step, planned: &mut PlanStep) -> PlanResult<()> {
-        for work in planned.work.iter().filter(|work| seems_to_start(work)) {
-            self.stopped_by_programs.remove(&work.host);
+    pub(super) fn pace(
+        &mut self,
+        step: &Step,
+        planned: &mut PlanStep,
+        before: &MembersBefore,
+    ) -> PlanResult<()> {
+        for work in &planned.work {
+            if seems_to_start(work) {
+                self.pacing.stopped_by_programs.remove(&work.host);
+            }
+            let claims =
+                changes(step, work).filter(|(call, _)| call.arguments.contains_key("leaves"));
+            for (_, claimed) in claims {
+                if !self.pacing.forecast.leave_etcd.contains(&claimed.place) {
+                    self.pacing.forecast.leave_etcd.push(claimed.place);
+                }
+            }
         }
-        let exposure = self.exposure(step, planned);
-        let quorum = self.members_view().quorum();
-        if exposure.hosts.is_empty() || self.in_outage || quorum.is_lost() {
-            return Ok(());
+        self.refuse_lockouts(planned);
+        let exposure = self.exposure(step, planned, before);
+        self.count_in_round(step, planned, &exposure, before);
+        let quorum = if exposure.has_program || before.quorum.holds() {
+            self.members_view().quorum()
+        } else {
+            before.quorum
+        };
+        if !exposure.hosts.is_empty() && !self.in_outage && !quorum.is_lost() {
+            self.protect(step, planned, &exposure, quorum)?;
         }
+        self.predict_side_effects(planned, &exposure);
+        Ok(())
+    }
+
+    /// A member stops with a service that it requires, and is expected back when that starts again.
+    fn predict_side_effects(&mut self, planned: &mut PlanStep, exposure: &Exposure) {
+        for work in &planned.work {
+            let host = &work.host;
+            let starts_again = self.pacing.stopped_with.get(host).is_some_and(|service| {
+                let mut states = work
+                    .actions
+                    .iter()
+                    .filter_map(|one| one.action.service_state());
+                states.any(|(name, state)| name == service && state != ServiceState::Stopped)
+            });
+            let reach = match exposure.dependencies.get(host) {
+                Some(found) if found.reach == Reach::Stops => {
+                    self.pacing
+                        .stopped_with
+                        .insert(host.clone(), found.name.clone());
+                    self.predict_member(host, ServiceState::Stopped);
+                    found.reach
+                }
+                Some(found) => found.reach,
+                None if starts_again => {
+                    self.pacing.stopped_with.remove(host);
+                    self.predict_member(host, ServiceState::Running);
+                    Reach::Starts
+                }
+                None => continue,
+            };
+            let (step, host) = (planned.number, host.clone());
+            let effect = SideEffect { step, host, reach };
+            self.pacing.forecast.side_effects.push(effect);
+            self.pacing.needs_members = true;
+        }
+        self.prediction.elect_leaders();
+        planned.quorum_after = self.prediction.view.quorum();
+    }
+
+    fn predict_member(&mut self, host: &HostName, state: ServiceState) {
+        if let Some(spec) = self.prediction.view.specs.get(host) {
+            let action = Action::Service {
+                unit: spec.unit.clone(),
+                manager: spec.manager,
+                process: None,
+                state,
+                enabled: None,
+                wait_s: 0,
+            };
+            self.prediction.apply(host, &action);
+        }
+    }
+
+    fn protect(
+        &mut self,
+        step: &Step,
+        planned: &mut PlanStep,
+        exposure: &Exposure,
+        quorum: Quorum,
+    ) -> PlanResult<()> {
         let spare = quorum
             .can_lose()
-            .saturating_sub(self.stopped_by_programs.len());
-        self.stopped_by_programs
+            .saturating_sub(self.pacing.stopped_by_programs.len());
+        self.pacing
+            .stopped_by_programs
             .extend(exposure.left_stopped.iter().cloned());
         let at_once = match planned.strategy {
             Strategy::Parallel => exposure.hosts.len(),
@@ -57,7 +150,7 @@ impl PlanBuilder<'_> {
             Strategy::RollingQuorumSafe => 1,
         };
         let is_too_many = at_once > spare.max(1);
-        let is_likely = exposure.named.is_some();
+        let is_likely = exposure.is_likely();
         let is_allowed = exposure.stop.is_some() && self.quorum_override().is_some();
         let (number, hosts) = (
             self.shown_number(planned.number),
@@ -79,48 +172,55 @@ impl PlanBuilder<'_> {
         }
         if is_urgent || !quorum.holds() {
             if is_likely && is_too_many {
-                self.take_turns(planned, &exposure, false);
+                self.take_turns(planned, exposure, false);
             }
             return Ok(());
         }
         if step.says_parallel && !is_likely {
             if is_too_many {
-                self.warn(format!("step {number} runs a program on {hosts} at once, so the plan can't know whether the cluster stays up: remove `parallel`, or, {IF_HARMLESS}"));
+                self.warn(match exposure.dependency().filter(|_| !exposure.has_program) {
+                    Some(found) => format!("step {number} changes {} on {hosts} at once, so the plan can't know whether the cluster stays up: remove `parallel`", found.name),
+                    None => format!("step {number} runs a program on {hosts} at once, so the plan can't know whether the cluster stays up: remove `parallel`, or, {IF_HARMLESS}"),
+                });
             }
             return Ok(());
         }
-        self.has_paced = true;
+        self.pacing.needs_members = true;
         // Members that start after an outage wait for each other, so they can't take turns.
-        if self.has_outage_by_programs {
-            self.has_outage_by_programs = !self.stopped_by_programs.is_empty();
+        if self.pacing.has_outage_by_programs {
+            self.pacing.has_outage_by_programs = !self.pacing.stopped_by_programs.is_empty();
             return Ok(());
         }
         if is_too_many {
-            self.take_turns(planned, &exposure, spare > 0 && !is_allowed);
+            self.take_turns(planned, exposure, spare > 0 && !is_allowed);
         }
         if let Some(stop) = &exposure.stop
             && fault_tolerance(quorum.voters) > 0
         {
-            self.require_spare_member(planned, &exposure, stop);
-        } else if spare == 0 {
+            self.require_spare_member(planned, exposure, stop);
+        } else if spare == 0 && exposure.has_program {
             self.warn(format!(
                 "if step {number} stops a member, the cluster is down until it is back"
             ));
         }
         let stays_down =
             !exposure.left_stopped.is_empty() && (exposure.hosts.len() == 1 || is_allowed);
-        self.has_outage_by_programs =
+        self.pacing.has_outage_by_programs =
             stays_down && is_allowed && exposure.left_stopped.len() > spare;
-        if !stays_down {
-            self.stopped_by_programs
+        let stops = exposure
+            .dependency()
+            .is_some_and(|one| one.reach == Reach::Stops);
+        if !stays_down && !stops {
+            self.pacing
+                .stopped_by_programs
                 .retain(|host| !exposure.hosts.contains(host));
-            self.ensure_members_return(planned, &exposure);
+            self.ensure_members_return(planned, exposure);
         }
         Ok(())
     }
 
     /// The reason for which the operator accepts a loss of quorum.
-    fn quorum_override(&self) -> Option<&String> {
+    pub(super) fn quorum_override(&self) -> Option<&String> {
         self.prepared.request.overrides.get(LOSE_QUORUM)
     }
 
@@ -130,66 +230,26 @@ impl PlanBuilder<'_> {
         } else {
             Strategy::Rolling { batch: 1 }
         };
-        let why = match &exposure.named {
-            Some(word) => format!("it names {}", quoted(word)),
-            None => "its program may stop them".to_owned(),
+        let why = match (&exposure.named, exposure.dependency()) {
+            (Some(word), _) => format!("it names {}; {IF_HARMLESS}", quoted(word)),
+            (None, Some(found)) if found.reach == Reach::Surroundings => {
+                format!("they depend on {}", found.name)
+            }
+            (None, Some(found)) => format!("they depend on {}", quoted(&found.name)),
+            (None, None) => format!("its program may stop them; {IF_HARMLESS}"),
         };
         let number = self.shown_number(planned.number);
         self.warn(format!(
-            "step {number} works on the members in turn, because {why}; {IF_HARMLESS}"
+            "step {number} works on the members in turn, because {why}"
         ));
     }
 
     /// The members' state by now. A runbook that names no member doesn't change it.
-    fn members_view(&self) -> &View {
+    pub(super) fn members_view(&self) -> &View {
         match self.observed.specs.is_empty() {
             true => self.with_members,
             false => &self.prediction.view,
         }
-    }
-
-    fn exposure(&self, step: &Step, planned: &PlanStep) -> Exposure {
-        let (view, mut exposure) = (self.members_view(), Exposure::default());
-        for work in &planned.work {
-            let Some(installation) = view.installation(&work.host) else {
-                continue;
-            };
-            let is_unseen = installation.process.is_some() && !view.quorum().holds();
-            if !view.cluster.serving().any(|(host, _)| *host == work.host) && !is_unseen {
-                continue;
-            }
-            for (call, planned) in side_effects(step, work) {
-                let named = installation.named_by(&planned.action);
-                let commands = match &planned.action {
-                    Action::Shell { script, env, .. } => invocations(script, env),
-                    _ => Vec::new(),
-                };
-                let stop = installation.stopped_by(&planned.action, &commands);
-                let named = named.map(str::to_owned).or_else(|| stop.clone());
-                if named.is_none() && call.verb != Verb::Shell {
-                    continue;
-                }
-                // A member that an earlier step has left stopped can't be expected to serve.
-                let is_restart = stop.is_some() && planned.action.mentions_stop();
-                if self.stopped_by_programs.contains(&work.host) && !is_restart {
-                    continue;
-                }
-                if !exposure.hosts.contains(&work.host) {
-                    exposure.hosts.push(work.host.clone());
-                }
-                let says_stop = commands.iter().flatten().any(|word| word == "stop");
-                if named.is_some()
-                    && says_stop
-                    && !seems_to_start(work)
-                    && !exposure.left_stopped.contains(&work.host)
-                {
-                    exposure.left_stopped.push(work.host.clone());
-                }
-                exposure.named = exposure.named.or(named);
-                exposure.stop = exposure.stop.or(stop);
-            }
-        }
-        exposure
     }
 
     fn require_spare_member(&mut self, planned: &mut PlanStep, exposure: &Exposure, stop: &str) {
@@ -222,23 +282,49 @@ impl PlanBuilder<'_> {
 
     /// After each batch, waits for stops that come with a delay, and then for the members.
     fn ensure_members_return(&self, planned: &mut PlanStep, exposure: &Exposure) {
-        let view = self.members_view();
-        let (place, within_ms) = (
-            planned.place,
-            Some(planned.timeout_ms.max(super::step::DEFAULT_TIMEOUT_MS)),
-        );
+        let within_ms = if exposure.may_restart() {
+            planned.timeout_ms.max(DEFAULT_TIMEOUT_MS)
+        } else {
+            WITHOUT_RESTART_MS
+        };
+        let is_likely = exposure.named.is_some() || exposure.stop.is_some();
+        let [pending, serving] =
+            self.return_checks(&exposure.hosts, is_likely, planned.place, within_ms);
+        if exposure.may_restart() {
+            planned.ensures.insert(0, pending);
+        }
+        let is_written = |g: &PlannedGuard| {
+            matches!(
+                g.guard,
+                Guard::ClusterHealthy { .. } | Guard::AllServing { .. } | Guard::AllStopped { .. }
+            )
+        };
+        if !planned.ensures.iter().any(is_written) {
+            planned.ensures.push(serving);
+        }
+    }
+
+    /// The guards that no stop of these members is pending, and that they serve.
+    pub(super) fn return_checks(
+        &self,
+        hosts: &[HostName],
+        is_stop_likely: bool,
+        place: Place,
+        within_ms: u64,
+    ) -> [PlannedGuard; 2] {
         let ensure = |name: &str, guard| PlannedGuard {
-            text: format!("{name}({})", join_names(&exposure.hosts)),
+            text: format!("{name}({})", join_names(hosts)),
             verdict: Verdict::unknown(CHECKED_LATER),
-            within_ms,
+            within_ms: Some(within_ms),
             ..self.implied_guard(guard, place)
         };
-        let run = exposure
-            .named
-            .as_ref()
-            .map_or("", |_| self.prepared.request.run);
-        let programs = exposure.hosts.iter().filter_map(|host| {
-            let installation = view.installation(host)?;
+        let run = if is_stop_likely {
+            self.prepared.request.run
+        } else {
+            ""
+        };
+        let programs = hosts.iter().filter_map(|host| {
+            let installation = self.members_view().installation(host)?;
             let env = [
                 ("UNIT", installation.spec.unit.as_str()),
                 ("MANIFEST", installation.manifest().unwrap_or_default()),
@@ -252,49 +338,10 @@ impl PlanBuilder<'_> {
             };
             Some((host.clone(), program))
         });
-        let programs = programs.collect();
-        planned
-            .ensures
-            .insert(0, ensure(NOTHING_PENDING, Guard::Succeeds { programs }));
-        let is_written = |g: &PlannedGuard| {
-            matches!(
-                g.guard,
-                Guard::ClusterHealthy { .. } | Guard::AllServing { .. } | Guard::AllStopped { .. }
-            )
-        };
-        if !planned.ensures.iter().any(is_written) {
-            let members = exposure.hosts.clone();
-            planned
-                .ensures
-                .push(ensure("all-serving", Guard::AllServing { members }));
-        }
+        let (programs, members) = (programs.collect(), hosts.to_vec());
+        [
+            ensure(NOTHING_PENDING, Guard::Succeeds { programs }),
+            ensure("all-serving", Guard::AllServing { members }),
+        ]
     }
-}
-
-fn seems_to_start(work: &HostWork) -> bool {
-    work.actions.iter().any(|PlannedAction { action, .. }| {
-        action.is_reboot()
-            || matches!(
-                action.service_state(),
-                Some((_, ServiceState::Running | ServiceState::Restarted))
-            )
-            || action
-                .program_words()
-                .any(|word| ["start", "restart"].contains(&word))
-    })
-}
-
-/// A host's changes that no other rule about quorum covers, each with its line.
-fn side_effects<'a>(
-    step: &'a Step,
-    work: &'a HostWork,
-) -> impl Iterator<Item = (&'a Call, &'a PlannedAction)> {
-    let changes = work.actions.iter().filter(|planned| planned.changes_host());
-    changes.filter_map(|planned| {
-        let call = step
-            .calls
-            .iter()
-            .find(|call| to_place(call.span) == planned.place)?;
-        may_disturb_member(call).then_some((call, planned))
-    })
 }

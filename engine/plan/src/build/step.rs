@@ -39,8 +39,9 @@ impl<'a> PlanBuilder<'a> {
         self.step_count += 1;
         let mut hosts = self.hosts(step)?;
         let (left_out, why) = self.leave_out_hosts(step, &mut hosts)?;
+        let before = self.members_before();
         let mut planned = self.plan_step_on(step, &hosts)?;
-        self.pace(step, &mut planned)?;
+        self.pace(step, &mut planned, &before)?;
         for name in step.calls.iter().filter_map(program::gives) {
             self.givers
                 .insert(name.to_owned(), (planned.number, hosts.clone()));

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, FileContent};
+use runbook_model::guard::Guard;
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
 use runbook_model::saved_plan::{Facts, Properties, Resources};
 
@@ -27,7 +28,9 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
     out.extend(diff_losses(before.1, now.1));
     let is_kept = |saved: &&PlannedGuard| {
         now.1.guards().any(|guard| {
-            (&guard.guard, guard.negated) == (&saved.guard, saved.negated) && guard.is_binding()
+            is_same_check(&guard.guard, &saved.guard)
+                && guard.negated == saved.negated
+                && guard.is_binding()
         })
     };
     // Versions add other checks around the same program.
@@ -55,7 +58,21 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
     out
 }
 
-/// Earlier versions ran every program on all members at once. Taking turns as a precaution doesn't
+/// Earlier versions didn't count the member of a loop's round as stopping.
+fn is_same_check(now: &Guard, saved: &Guard) -> bool {
+    match (now, saved) {
+        (
+            Guard::QuorumSafe { members, .. },
+            Guard::QuorumSafe {
+                members: then,
+                stopping,
+            },
+        ) if !stopping.iter().any(|host| then.contains(host)) => members == then,
+        _ => now == saved,
+    }
+}
+
+/// Earlier versions worked on all members at once more often. Taking turns as a precaution doesn't
 /// change what a reviewer has approved.
 fn without_new_pacing(now: &Plan, before: &Plan) -> Plan {
     let mut plan = now.clone();
@@ -82,6 +99,11 @@ fn same_step<'p>(plan: &'p Plan, step: &PlanStep) -> Option<&'p PlanStep> {
 fn is_paced(plan: &Plan, step: &PlanStep) -> bool {
     let is_urgent = step.role.is_beside_work() || plan.is_failure_step(step.number);
     step.pending_check().is_some()
+        || plan
+            .forecast
+            .side_effects
+            .iter()
+            .any(|effect| effect.step == step.number)
         || is_urgent && (step.work.len() == 1 || step.strategy == Strategy::Rolling { batch: 1 })
 }
 

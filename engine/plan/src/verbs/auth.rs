@@ -6,7 +6,9 @@ use runbook_model::change::ClusterChange;
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_model::secret::SecretText;
 
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, cluster, refuse, unchanged};
+use super::{
+    ActionDraft, VerbCall, VerbContext, Work, api_server_users, changes, cluster, refuse, unchanged,
+};
 use crate::error::{PlanResult, closest_match, quoted};
 use crate::value::Value;
 
@@ -108,15 +110,22 @@ pub(super) fn user(context: &VerbContext<'_>) -> PlanResult<Work> {
 }
 
 pub(super) fn switch(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let enables = context.call.required_text("state")? == "enabled";
-    plan(
-        context,
-        vec![if enables {
-            AuthChange::Enable
-        } else {
-            AuthChange::Disable
-        }],
-    )
+    if context.call.required_text("state")? != "enabled" {
+        return plan(context, vec![AuthChange::Disable]);
+    }
+    let mut wanted = match &context.view.auth {
+        Some(Ok(auth)) if !auth.state.is_enabled => {
+            api_server_users::missing(context, &auth.state)?
+        }
+        _ => Vec::new(),
+    };
+    let note = (!wanted.is_empty()).then(|| {
+        "Kubernetes' API servers get a user for their certificate, with the role `root`".to_owned()
+    });
+    wanted.push(AuthChange::Enable);
+    let mut work = plan(context, wanted)?;
+    work.notes.extend(note);
+    Ok(work)
 }
 
 fn plan(context: &VerbContext<'_>, wanted: Vec<AuthChange>) -> PlanResult<Work> {
@@ -225,21 +234,26 @@ fn has_access(context: &VerbContext<'_>, AuthFacts { state, login }: &AuthFacts)
     let by_password = login.as_ref().is_some_and(|(user, password)| {
         state.is_root(user) && (password.is_none() || state.users[user].password == *password)
     });
-    let ignores_certificates = |spec: &MemberSpec| {
-        let settings = context
-            .view
-            .installation(&spec.host)
-            .and_then(|found| found.current_settings());
-        spec.scheme == Scheme::Http
-            || settings.is_some_and(|settings| !settings.is_on("client-cert-auth"))
-    };
     let by_certificate = context
         .view
         .client_name
         .as_ref()
         .is_some_and(|name| state.is_root(name))
-        && !context.call.run.members.iter().any(ignores_certificates);
+        && !context
+            .call
+            .run
+            .members
+            .iter()
+            .any(|spec| ignores_certificates(context, spec));
     !state.is_enabled || by_password || by_certificate
+}
+
+/// Whether a member is known to take no client certificate for a user.
+pub(super) fn ignores_certificates(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
+    let installation = context.view.installation(&spec.host);
+    let settings = installation.and_then(|found| found.current_settings());
+    spec.scheme == Scheme::Http
+        || settings.is_some_and(|settings| !settings.is_on("client-cert-auth"))
 }
 
 fn locked_out(after: &AuthFacts, change: &AuthChange) -> PlanResult<Work> {

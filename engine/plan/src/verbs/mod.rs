@@ -2,6 +2,7 @@
 //! lists what must be observed on a host, and `work` plans what the verb does there.
 
 mod access;
+pub(crate) mod api_server_users;
 pub(crate) mod api_setting;
 pub(crate) mod auth;
 mod bump;

@@ -5,6 +5,7 @@
 
 mod certificates;
 mod combinations;
+mod dependencies;
 mod format_version;
 mod host_settings;
 mod invariants;

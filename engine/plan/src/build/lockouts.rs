@@ -1,0 +1,73 @@
+//! Refuses an owner, a mode or a removal after which a running member can't use a path that it needs.
+
+use std::collections::BTreeMap;
+
+use runbook_model::action::Resource;
+use runbook_model::guard::Guard;
+use runbook_model::host::HostName;
+use runbook_model::plan::{HostWork, Place, PlanStep};
+use runbook_model::systemd::unit_name;
+
+use super::PlanBuilder;
+
+/// The paths that the run has changed on a host.
+#[derive(Default)]
+pub(super) struct ChangedPaths {
+    /// Those that weren't checked yet, because the member is stopped. Each has its line.
+    unchecked: BTreeMap<String, Place>,
+    /// The member's unit is among them, so the member may have another user by now.
+    has_unit: bool,
+}
+
+impl PlanBuilder<'_> {
+    /// Only the state after a whole step counts: a later line may correct an earlier one.
+    pub(super) fn refuse_lockouts(&mut self, planned: &PlanStep) {
+        let mut found: Vec<(Place, String, Vec<HostName>)> = Vec::new();
+        for work in &planned.work {
+            for (place, problem) in self.lockouts(work) {
+                match found.iter_mut().find(|(known, ..)| *known == place) {
+                    Some((.., members)) if members.contains(&work.host) => {}
+                    Some((.., members)) => members.push(work.host.clone()),
+                    None => found.push((place, problem, vec![work.host.clone()])),
+                }
+            }
+        }
+        for (place, problem, members) in found {
+            let guard = self.implied_guard(Guard::FilesUsable { members, problem }, place);
+            self.certain_refusals.push(guard);
+        }
+    }
+
+    fn lockouts(&mut self, work: &HostWork) -> Vec<(Place, String)> {
+        let host = &work.host;
+        let Some(spec) = self.with_members.specs.get(host) else {
+            return Vec::new();
+        };
+        let is_running = self.may_serve(host);
+        let changed = self.pacing.changed_paths.entry(host.clone()).or_default();
+        for planned in work.actions.iter().filter(|planned| planned.may_change()) {
+            for resource in planned.action.resources() {
+                if let Resource::File { path, .. } = resource {
+                    changed.has_unit |= path.contains(&format!("/{}", unit_name(&spec.unit)));
+                    changed.unchecked.insert(path.to_owned(), planned.place);
+                } else if resource == Resource::Unknown {
+                    changed.unchecked.clear();
+                }
+            }
+        }
+        if changed.has_unit || !is_running {
+            return Vec::new();
+        }
+        let paths = std::mem::take(&mut changed.unchecked);
+        let lockout = |path: &str| {
+            let observed = self.with_members.installation(host)?;
+            let facts = [observed.facts, self.prediction.view.facts(host)?];
+            let installation = self.members_view().installation(host)?;
+            installation.lockout(&observed.account()?, path, facts)
+        };
+        let problems = paths
+            .into_iter()
+            .filter_map(|(path, place)| Some((place, format!("on `{host}`, {}", lockout(&path)?))));
+        problems.collect()
+    }
+}

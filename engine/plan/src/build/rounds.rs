@@ -1,0 +1,116 @@
+//! A round of a loop over members counts as work on its member, wherever its steps run. A program on
+//! this machine may reboot the member's host through a cloud's tool, for example.
+
+use runbook_dsl::catalogue::Verb;
+use runbook_dsl::checked::{Item, Step};
+use runbook_dsl::expr::Expr;
+use runbook_dsl::span::Node;
+use runbook_model::guard::{Guard, Verdict};
+use runbook_model::host::HostName;
+use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
+
+use super::PlanBuilder;
+use super::exposure::{Exposure, MembersBefore, changes};
+use super::step::DEFAULT_TIMEOUT_MS;
+use crate::error::{PlanResult, to_place};
+use crate::eval::eval_hosts;
+use crate::guards::evaluate_planned;
+use crate::walk::may_disturb_member;
+
+pub(super) struct Round {
+    member: HostName,
+    /// Set once a step may have stopped the member without checking that it is back: how many
+    /// milliseconds that may take.
+    limit_ms: Option<u64>,
+}
+
+impl PlanBuilder<'_> {
+    /// The member only has to be back at the round's end, because one step may stop what another starts.
+    pub(super) fn plan_round(&mut self, host: &Node<Expr>, items: &[Item]) -> PlanResult<()> {
+        let member = eval_hosts(&self.scope(self.observed), host)?.pop();
+        let Some(member) = member.filter(|host| !self.in_outage && self.may_serve(host)) else {
+            return self.plan_items(items);
+        };
+        let (quorum, limit_ms) = (self.members_view().quorum(), None);
+        self.pacing.rounds.push(Round { member, limit_ms });
+        let planned = self.plan_items(items);
+        let round = self.pacing.rounds.pop();
+        planned?;
+        let Some((limit_ms, member)) =
+            round.and_then(|round| round.limit_ms.zip(Some(round.member)))
+        else {
+            return Ok(());
+        };
+        let stays_down = !self.may_serve(&member)
+            || self.pacing.stopped_by_programs.contains(&member)
+            || self.quorum_override().is_some();
+        if stays_down || quorum.is_lost() {
+            return Ok(());
+        }
+        if !quorum.holds() {
+            self.warn("a loop over members runs programs that may stop them, and the cluster's health can't be checked between its rounds: `runbook status` shows why".to_owned());
+            return Ok(());
+        }
+        if quorum.can_lose() == 0 {
+            self.warn(
+                "if a round of the loop stops its member, the cluster is down until it is back"
+                    .to_owned(),
+            );
+        }
+        self.pacing.needs_members = true;
+        let checks = self.return_checks(&[member], false, to_place(host.span), limit_ms);
+        self.items
+            .extend(checks.map(|guard| PlanItem::Ensure(Box::new(guard))));
+        Ok(())
+    }
+
+    /// Notes what a step means for the member of its round. On hosts without a member, the step's
+    /// `quorum-safe` is about that member.
+    pub(super) fn count_in_round(
+        &mut self,
+        step: &Step,
+        planned: &mut PlanStep,
+        exposure: &Exposure,
+        before: &MembersBefore,
+    ) {
+        let Some(member) = self.pacing.rounds.last().map(|round| round.member.clone()) else {
+            return;
+        };
+        let elsewhere = planned.work.iter().filter(|work| work.host != member);
+        let mut calls = elsewhere
+            .flat_map(|work| changes(step, work))
+            .map(|(call, _)| call);
+        let mut may_stop = calls.any(|call| call.verb == Verb::Shell && may_disturb_member(call))
+            || exposure.stop.is_some() && exposure.dependencies.contains_key(&member);
+        let has_changes = planned.changing_hosts().next().is_some();
+        for guard in planned.requires.iter_mut().filter(|_| has_changes) {
+            may_stop |= self.count_as_stopping(guard, &member, before);
+        }
+        for round in self.pacing.rounds.iter_mut().filter(|_| may_stop) {
+            let limit_ms = planned.timeout_ms.max(DEFAULT_TIMEOUT_MS);
+            round.limit_ms = round.limit_ms.max(Some(limit_ms));
+        }
+    }
+
+    /// Returns whether it is a `quorum-safe` that counted no member as stopping so far.
+    fn count_as_stopping(
+        &mut self,
+        planned: &mut PlannedGuard,
+        member: &HostName,
+        before: &MembersBefore,
+    ) -> bool {
+        let Guard::QuorumSafe { members, stopping } = &mut planned.guard else {
+            return false;
+        };
+        if planned.negated || stopping.iter().any(|host| members.contains(host)) {
+            return false;
+        }
+        *stopping = vec![member.clone()];
+        planned.verdict = evaluate_planned(planned, &self.prediction.view);
+        let is_violated = matches!(planned.verdict, Verdict::Violated { .. });
+        if is_violated && planned.is_binding() && !before.is_opaque {
+            self.certain_refusals.push(planned.clone());
+        }
+        true
+    }
+}

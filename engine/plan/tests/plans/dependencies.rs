@@ -1,0 +1,216 @@
+//! Steps that change what running members depend on, and loops over members.
+
+use std::collections::BTreeMap;
+
+use runbook_etcd::Settings;
+use runbook_inventory::Overrides;
+use runbook_model::facts::{Account, Dependents, HostFacts};
+use runbook_model::forecast::Reach;
+use runbook_model::guard::Guard;
+use runbook_model::host::HostName;
+use runbook_model::plan::{Plan, PlanItem, Strategy};
+use runbook_model::view::{Needs, View};
+use runbook_plan::Request;
+
+use crate::support::case::{
+    MemoryFiles, RUN, check_with_template, errors, plan_request, three_members,
+};
+use crate::support::view;
+
+const ETCD: u32 = 812;
+
+/// etcd runs as `etcd`, with a key in its usual place. Its unit requires `tunnel`, conflicts with
+/// `rival`, and starts after `chrony`.
+fn with_dependencies(facts: &mut HostFacts) {
+    let flags = [
+        &format!("--name={}", facts.hostname),
+        "--data-dir=/var/lib/etcd",
+        "--listen-client-urls=https://0.0.0.0:2379",
+        "--listen-peer-urls=https://0.0.0.0:2380",
+        "--key-file=/etc/etcd/pki/server.key",
+    ];
+    facts.etcd_processes[0].settings = Settings::from_flags(flags, "the unit");
+    let account = Account {
+        groups: Some(vec!["etcd".to_owned()]),
+        ..Account::named("etcd")
+    };
+    facts.accounts.insert(ETCD, account);
+    let etcd = || ["etcd".to_owned()].into();
+    let mut all: [Dependents; 3] = Default::default();
+    (all[0].stop_with, all[1].stop_at_start, all[2].start_after) = (etcd(), etcd(), etcd());
+    for (unit, dependents) in ["tunnel", "rival", "chrony"].into_iter().zip(all) {
+        facts.dependents.insert(unit.to_owned(), dependents);
+    }
+    for (name, service) in &mut facts.services {
+        service.exists = true;
+        if name != "rival" {
+            "active".clone_into(&mut service.active);
+        }
+    }
+}
+
+fn planned_on(lines: &str, change: impl FnOnce(&mut View)) -> Result<Plan, String> {
+    let text = format!(
+        "runbook own {{\nabout \"x\"\nedition 1\ntarget members = group(etcd)\nwarn cluster-healthy(members)\n{lines}\n}}"
+    );
+    let dir = tempfile::tempdir().unwrap();
+    let request = Request {
+        checked: &check_with_template(&text, "text\n"),
+        inventory: &three_members(dir.path()),
+        connection: &Overrides::default(),
+        arguments: &BTreeMap::new(),
+        limit: None,
+        overrides: &BTreeMap::new(),
+        run: RUN,
+        tool: "0.0.0",
+        files: &MemoryFiles::default(),
+        now: view::NOW,
+    };
+    let observe = |needs: &Needs| {
+        let mut view = view::running(needs);
+        view.hosts
+            .values_mut()
+            .flatten()
+            .for_each(with_dependencies);
+        change(&mut view);
+        view
+    };
+    let (plan, _) = plan_request(&request, observe).map_err(|all| errors(&all))?;
+    let refusal = plan.requires.iter().find(|guard| guard.refuses());
+    match refusal.map(|guard| format!("{}: {}", guard.text, guard.verdict.text())) {
+        Some(refusal) => Err(refusal),
+        None => Ok(plan),
+    }
+}
+
+fn step(line: &str) -> Result<Plan, String> {
+    planned_on(
+        &format!("step \"Change\" on members {{\n{line}\n}}"),
+        |_| (),
+    )
+}
+
+fn reach(plan: &Plan) -> Option<Reach> {
+    plan.side_effect(plan.steps().next().unwrap(), &HostName::new("etcd1"))
+}
+
+#[test]
+fn members_take_turns_if_they_depend_on_the_change() {
+    for (line, expected) in [
+        (
+            r#"directory member.pki_dir mode 0750 owner etcd"#,
+            Reach::Affects,
+        ),
+        (r#"directory "/etc/etcd" mode 0711"#, Reach::Affects),
+        (
+            r#"template "key" to "/etc/etcd/pki/server.key" owner etcd"#,
+            Reach::Affects,
+        ),
+        ("service tunnel restarted", Reach::Restarts),
+        ("service tunnel reloaded", Reach::Affects),
+        ("service chrony restarted", Reach::Affects),
+    ] {
+        let plan = step(line).unwrap_or_else(|refusal| panic!("{line}: {refusal}"));
+        let step = plan.steps().next().unwrap();
+        assert_eq!(reach(&plan), Some(expected), "{line}");
+        assert_ne!(step.strategy, Strategy::Parallel, "{line}");
+        assert!(
+            plan.disturbs_member(step, &HostName::new("etcd2")),
+            "{line}"
+        );
+        assert_eq!(plan.promised_voters(), 3, "{line}");
+    }
+}
+
+#[test]
+fn other_changes_stay_parallel() {
+    for line in [
+        r#"directory "/etc/shop" mode 0700 owner root"#,
+        r#"template "key" to "/etc/etcd/pki/notes""#,
+        r#"directory member.pki_dir mode 0755 owner root"#,
+        "service nginx restarted",
+        "service tunnel running",
+    ] {
+        let plan = step(line).unwrap_or_else(|refusal| panic!("{line}: {refusal}"));
+        assert_eq!(reach(&plan), None, "{line}");
+        assert_eq!(
+            plan.steps().next().unwrap().strategy,
+            Strategy::Parallel,
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn a_path_that_etcd_needs_is_never_taken_away() {
+    for line in [
+        "directory member.pki_dir mode 0700 owner root",
+        r#"directory "/etc/etcd" mode 0750 owner root"#,
+        "directory member.data_dir mode 0500 owner etcd",
+        r#"template "key" to "/etc/etcd/pki/server.key" mode 0600 owner root"#,
+        r#"file "/etc/etcd/pki/server.key" absent"#,
+    ] {
+        let refusal = step(line).err().unwrap_or_default();
+        assert!(
+            refusal.starts_with("files-usable(etcd1, etcd2, etcd3)"),
+            "{line}: {refusal}"
+        );
+    }
+    step("directory member.pki_dir mode 0750 owner root group etcd").unwrap();
+}
+
+#[test]
+fn a_side_effect_may_not_stop_a_majority() {
+    for line in ["service tunnel stopped", "service rival running"] {
+        let refusal = step(line).err().unwrap_or_default();
+        assert!(refusal.contains("quorum"), "{line}: {refusal}");
+    }
+    let restart = "step \"Restart\" on first(members) { service tunnel restarted }";
+    let refusal = planned_on(restart, |view| view::make_unreachable(view, "etcd3"));
+    assert!(refusal.err().unwrap_or_default().contains("quorum"));
+}
+
+const REBOOTS: &str = r#"for m in members {
+  step "Reboot {m.name}" on here {
+    require quorum-safe(members)
+    shell "cloud reboot {m.name}" check "false"
+  }
+}"#;
+
+#[test]
+fn a_round_counts_as_stopping_its_member() {
+    let plan = planned_on(REBOOTS, |_| ()).unwrap();
+    let describe = |item: &PlanItem| match item {
+        PlanItem::Step(step) => match &step.requires[0].guard {
+            Guard::QuorumSafe { stopping, .. } => format!("stops {}", stopping[0]),
+            other => panic!("{other:?}"),
+        },
+        PlanItem::Ensure(guard) => guard.text.clone(),
+        other => panic!("{other:?}"),
+    };
+    let items: Vec<_> = plan.items.iter().map(describe).collect();
+    let first = [
+        "stops etcd1",
+        "nothing-pending(etcd1)",
+        "all-serving(etcd1)",
+        "stops etcd2",
+    ];
+    assert_eq!(
+        (&items[..4], items.len()),
+        (&first.map(str::to_owned)[..], 9)
+    );
+
+    let refusal = planned_on(REBOOTS, |view| view::make_unreachable(view, "etcd3"));
+    assert!(refusal.err().unwrap_or_default().starts_with("quorum-safe"));
+}
+
+#[test]
+fn a_round_whose_program_leaves_etcd_waits_for_nothing() {
+    let lines = r#"for m in members { step "Tell {m.name}" on here { shell "chat {m.name}" leaves etcd } }"#;
+    let plan = planned_on(lines, |_| ()).unwrap();
+    assert!(
+        plan.items
+            .iter()
+            .all(|item| matches!(item, PlanItem::Step(_)))
+    );
+}
