@@ -7,14 +7,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use crate::action::{Action, FileContent};
-use crate::backup_name::{EarlierRevision, PendingBackup};
-use crate::change::ClusterChange;
+use crate::action::Action;
+use crate::backup_name::PendingBackup;
 use crate::event::Event;
 use crate::guard::Guard;
-use crate::package::PackageChange;
 use crate::plan::{Plan, PlannedAction};
-use crate::secret::SecretUse;
 
 /// A stored format, and the newest version of it that this release knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,45 +143,26 @@ fn is_empty(value: &Json) -> bool {
     }
 }
 
-/// Each entry says whether a plan uses an action, a guard or a field that version 3 lacks.
+/// Each entry says whether a plan uses a guard or a field that version 3 lacks. An action has its
+/// version in its footprint.
 const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
-    crate::program_values::marks_secret_output,
-    patches_files,
-    has_lease_evidence,
-    records_consent,
-    uses_moved_files,
+    uses_data_copy,
+    foresees_side_effects,
     saves_several_backups,
-    crate::program_values::has_conditional_program,
-    uses_secret_item,
-    has_action_of_4,
     |plan| plan.members.values().any(|member| member.is_learner),
     |plan| plan.all_steps().any(|step| step.role.reacts_to.is_some()),
 ];
 
-fn has_action_of_4(plan: &Plan) -> bool {
-    plan.actions()
-        .any(|planned| planned.action.footprint().plan_format == 4)
+fn uses_data_copy(plan: &Plan) -> bool {
+    let mut members = plan.members.values();
+    members.any(|member| member.data_copy.is_some())
 }
 
-fn uses_secret_item(plan: &Plan) -> bool {
-    plan.actions().any(|planned| match &planned.action {
-        Action::WriteFile {
-            content: FileContent::Secret(file),
-            ..
-        } => file.secrets.values().any(SecretUse::is_item),
-        Action::Shell { late, .. } => late
-            .secrets
-            .iter()
-            .any(|variable| variable.secret.is_item()),
-        Action::ChangeCluster {
-            change: ClusterChange::Auth { auth },
-            ..
-        } => auth
-            .clone()
-            .password_mut()
-            .is_some_and(|password| password.secret.is_item()),
-        _ => false,
-    })
+fn foresees_side_effects(plan: &Plan) -> bool {
+    let mut guards = plan.guards().map(|planned| &planned.guard);
+    !plan.forecast.side_effects.is_empty()
+        || !plan.forecast.leave_etcd.is_empty()
+        || guards.any(|guard| matches!(guard, Guard::FilesUsable { .. }))
 }
 
 /// Earlier releases would save the later ones under the run's own name, and never find them.
@@ -193,41 +171,28 @@ fn saves_several_backups(plan: &Plan) -> bool {
     plan.actions().filter(saves).count() > 1
 }
 
-fn has_lease_evidence(plan: &Plan) -> bool {
-    plan.actions().any(|planned| {
-        matches!(
-            planned.action,
-            Action::Upload {
-                lease_evidence: Some(_),
-                ..
-            }
-        )
-    })
-}
-
 /// Each entry says whether a plan's run may write a record or a field that journals of version 3
 /// lack.
-const NEW_IN_JOURNAL_4: &[fn(&Plan) -> bool] = &[crate::program_values::may_withhold_output];
+const NEW_IN_JOURNAL_4: &[fn(&Plan) -> bool] =
+    &[crate::program_values::may_withhold_output, keeps_old_data];
 
-/// Whether a plan names a manifest or a data directory that a person has moved.
-fn uses_moved_files(plan: &Plan) -> bool {
-    plan.members
-        .values()
-        .any(|member| member.data_copy.is_some())
-        || plan.actions().any(|planned| {
-            matches!(
-                planned.action,
-                Action::StaticPod {
-                    moved_by_hand: Some(_),
-                    ..
-                }
-            )
-        })
+fn keeps_old_data(plan: &Plan) -> bool {
+    let mut resources = plan
+        .actions()
+        .flat_map(|planned| planned.action.resources());
+    resources.any(|resource| resource.kept_as().is_some())
 }
 
 /// The oldest version that can express a plan. So a colleague with an earlier release can still
 /// resume a run that uses nothing new.
 pub fn plan_version(plan: &Plan) -> u32 {
+    let of_actions = plan
+        .actions()
+        .map(|planned| planned.action.footprint().plan_format);
+    of_actions.fold(version_without_actions(plan), u32::max)
+}
+
+fn version_without_actions(plan: &Plan) -> u32 {
     if NEW_IN_PLAN_4.iter().any(|is_used| is_used(plan)) {
         return 4;
     }
@@ -244,19 +209,13 @@ pub fn plan_version(plan: &Plan) -> u32 {
         || plan.all_steps().any(|step| !step.role.is_ordinary())
         || plan
             .guards()
-            .any(|planned| matches!(planned.guard, Guard::DataKept { .. }))
-        || plan
-            .actions()
-            .any(|planned| is_action_of_3(&planned.action));
+            .any(|planned| matches!(planned.guard, Guard::DataKept { .. }));
     if needs_3 {
         return 3;
     }
     let mut members = plan.members.values();
     let needs_2 = members.any(|m| m.peer_address.is_some() || !m.more_peer_urls.is_empty())
-        || plan.guards().any(|planned| is_guard_of_2(&planned.guard))
-        || plan
-            .actions()
-            .any(|planned| is_action_of_2(&planned.action));
+        || plan.guards().any(|planned| is_guard_of_2(&planned.guard));
     if needs_2 { 2 } else { 1 }
 }
 
@@ -276,17 +235,6 @@ pub fn journal_version(first: &Event) -> u32 {
     }
 }
 
-fn records_consent(plan: &Plan) -> bool {
-    plan.actions().any(|planned| {
-        matches!(&planned.action, Action::RestoreDataDir { origin, .. } if origin.given_up.is_some())
-    })
-}
-
-fn patches_files(plan: &Plan) -> bool {
-    plan.actions()
-        .any(|planned| planned.action.patch().is_some())
-}
-
 const fn is_guard_of_2(guard: &Guard) -> bool {
     matches!(
         guard,
@@ -300,62 +248,5 @@ const fn is_guard_of_2(guard: &Guard) -> bool {
             | Guard::SnapshotOwned { .. }
             | Guard::SnapshotUncorrupted { .. }
             | Guard::SnapshotWithinQuota { .. }
-    )
-}
-
-fn is_action_of_2(action: &Action) -> bool {
-    if let Action::Upload { source, .. } = action {
-        return EarlierRevision::parse(source).is_some();
-    }
-    matches!(
-        action,
-        Action::ChangeCluster {
-            change: ClusterChange::DisarmRestored { .. } | ClusterChange::DisarmCorrupt,
-            ..
-        } | Action::RestoreKeys { .. }
-            | Action::SaveSnapshot {
-                from_disk_with: Some(_),
-                ..
-            }
-    )
-}
-
-fn is_action_of_3(action: &Action) -> bool {
-    if let Action::Shell { late, .. } = action {
-        return !late.is_empty();
-    }
-    if let Action::RestoreKeys { restore, .. } = action {
-        return restore.only_deletes();
-    }
-    matches!(
-        action,
-        Action::SaveSnapshot { onto: Some(_), .. }
-            | Action::SaveSnapshot {
-                secrets: Some(_),
-                ..
-            }
-            | Action::Upload {
-                without_leases_s: Some(_),
-                ..
-            }
-            | Action::Upload {
-                defragment: true,
-                ..
-            }
-            | Action::TrialRestore {
-                kept_for: Some(_),
-                ..
-            }
-            | Action::RestoreSecrets { .. }
-            | Action::Download { .. }
-            | Action::MoveDataDir { .. }
-            | Action::ChangeCluster {
-                change: ClusterChange::Auth { .. },
-                ..
-            }
-            | Action::Package {
-                change: PackageChange::Upgrade { .. } | PackageChange::Refresh,
-                ..
-            }
     )
 }

@@ -126,18 +126,6 @@ impl Action {
     }
 }
 
-pub(crate) fn has_conditional_program(plan: &Plan) -> bool {
-    plan.actions()
-        .filter_map(|planned| planned.action.late_values())
-        .any(|late| late.if_changed)
-}
-
-pub(crate) fn marks_secret_output(plan: &Plan) -> bool {
-    plan.actions()
-        .filter_map(|planned| planned.action.late_values())
-        .any(|late| late.gives_secret)
-}
-
 /// Any output may turn out to contain a secret.
 pub(crate) fn may_withhold_output(plan: &Plan) -> bool {
     plan.actions()

@@ -13,6 +13,7 @@ use crate::backup_name::EarlierRevision;
 use crate::change::ClusterChange;
 use crate::data::ReplayBase;
 use crate::package::PackageChange;
+use crate::secret::SecretUse;
 
 /// It has no default, so that each action states every field.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,7 +68,8 @@ impl Action {
                 content,
                 access,
             } => {
-                let format = newest([(4, matches!(content, FileContent::Patched(_)))]);
+                let has_item = matches!(content, FileContent::Secret(file) if file.secrets.values().any(SecretUse::is_item));
+                let format = newest([(4, has_item || self.patch().is_some())]);
                 let state = FileState::Written { content, access };
                 (Host, format, true, file(path, state))
             }
@@ -206,6 +208,7 @@ impl Action {
                 let format = newest([
                     (3, !late.is_empty()),
                     (4, late.gives_secret || late.if_changed),
+                    (4, late.secrets.iter().any(|one| one.secret.is_item())),
                 ]);
                 let resources = (!read_only).then_some(Resource::Unknown);
                 (Host, format, !read_only, resources.into_iter().collect())
@@ -314,7 +317,15 @@ fn newest<const N: usize>(features: [(u32, bool); N]) -> u32 {
 fn of_cluster_change(change: &ClusterChange) -> (u32, bool, Resource<'_>) {
     let cluster = Resource::Cluster(change);
     match change {
-        ClusterChange::Auth { auth } => (3, true, Resource::Auth(auth)),
+        ClusterChange::Auth { auth } => {
+            let mut copy = auth.clone();
+            let has_item = copy.password_mut().is_some_and(|one| one.secret.is_item());
+            (
+                newest([(3, true), (4, has_item)]),
+                true,
+                Resource::Auth(auth),
+            )
+        }
         ClusterChange::DisarmRestored { .. } | ClusterChange::DisarmCorrupt => (2, true, cluster),
         ClusterChange::MoveLeader { .. }
         | ClusterChange::Defragment { .. }

@@ -142,26 +142,6 @@ pub enum SystemChange<'a> {
     Reboot,
 }
 
-impl<'a> FileState<'a> {
-    /// The owner and the mode that the path gets, unless it keeps those that it has.
-    pub const fn access(self) -> Option<&'a Access> {
-        match self {
-            Self::Written {
-                content: FileContent::Link { .. },
-                ..
-            }
-            | Self::Line { .. }
-            | Self::Absent
-            | Self::SafetyCopy
-            | Self::AsBefore => None,
-            Self::Directory(access)
-            | Self::Written { access, .. }
-            | Self::Uploaded { access, .. } => Some(access),
-            Self::NewAccess(access) => access,
-        }
-    }
-}
-
 impl<'a> Resource<'a> {
     /// The path, if it is on the way of a transfer or a trial, and contains the run's id.
     pub fn scratch_path(self, run: &str) -> Option<&'a str> {
@@ -187,6 +167,15 @@ impl<'a> Resource<'a> {
             | Self::Unknown => return None,
         };
         path.contains(run).then_some(path)
+    }
+
+    /// The name that is planned for the old content of a data directory.
+    pub const fn kept_as(self) -> Option<&'a str> {
+        if let Self::DataDir { kept_as, .. } = self {
+            kept_as
+        } else {
+            None
+        }
     }
 
     /// Whether a snapshot of the cluster is saved.

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::action::{Action, ServiceState};
+use crate::action::{Action, DataDirChange, Resource, ServiceState, SystemChange};
 use crate::change::ClusterChange;
 use crate::facts::ProbeRequest;
 use crate::guard::{MEMBER_TIMEOUT_MS, running_probe};
@@ -27,56 +27,34 @@ pub enum DataEffect {
 
 impl Action {
     /// `member` is the one on the action's host.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn data_effect(&self, member: Option<&MemberSpec>) -> Option<DataEffect> {
-        match self {
-            Action::ArchiveDataDir { .. } | Action::ReinstateDataDir { .. } => Some(DataEffect::Moves),
-            Action::Service { unit, state, .. }
-            | Action::Container { service: unit, state, .. }
-            | Action::StaticPod { name: unit, state, .. } => match state {
-                ServiceState::Stopped | ServiceState::Restarted => Some(DataEffect::Stops),
-                ServiceState::Running | ServiceState::Reloaded => {
-                    member.filter(|spec| spec.unit == *unit).and(Some(DataEffect::Starts))
-                }
+        self.resources().find_map(|resource| match resource {
+            Resource::DataDir { change, .. } => match change {
+                DataDirChange::Archived | DataDirChange::Reinstated => Some(DataEffect::Moves),
+                // A restore only fills an empty directory, and a member keeps the data that it moves.
+                DataDirChange::Restored(_) | DataDirChange::MovedTo(_) => None,
             },
-            Action::Reboot { .. } => Some(DataEffect::Stops),
-            Action::ChangeCluster { change, .. } => {
-                matches!(change, ClusterChange::RemoveMember { .. }).then_some(DataEffect::Stops)
-            }
-            // It only fills an empty directory.
-            Action::RestoreDataDir { .. }
+            Resource::Service { name, state, .. } => match state {
+                ServiceState::Stopped | ServiceState::Restarted => Some(DataEffect::Stops),
+                ServiceState::Running | ServiceState::Reloaded => member
+                    .filter(|spec| spec.unit == name)
+                    .and(Some(DataEffect::Starts)),
+            },
+            Resource::System(SystemChange::Reboot)
+            | Resource::Cluster(ClusterChange::RemoveMember { .. }) => Some(DataEffect::Stops),
             // etcd writes each key only if the key is still as the plan showed it.
-            | Action::RestoreKeys { .. }
-            // The member keeps its data.
-            | Action::MoveDataDir { .. }
+            Resource::Keys { .. } => None,
             // The operator confirms a program whose effect is unknown.
-            | Action::Shell { .. }
-            | Action::User { .. }
-            | Action::Directory { .. }
-            | Action::WriteFile { .. }
-            | Action::Line { .. }
-            | Action::RemoveFile { .. }
-| Action::SetAccess { .. }
-            | Action::Sysctl { .. }
-            | Action::Download { .. }
-            | Action::Package { .. }
-            | Action::CopyFile { .. }
-            | Action::Upload { .. }
-            | Action::RemoveUpload { .. }
-            | Action::RemoveCreated { .. }
-            | Action::PutBack { .. }
-            | Action::InstallPackages { .. }
-            | Action::InstallArchive { .. }
-            | Action::IssueCertificates { .. }
-            | Action::RotateCa { .. }
-            | Action::RestoreSecrets { .. }
-            | Action::ReinstateCertificates { .. }
-            | Action::DaemonReload
-            | Action::MeasureDisk { .. }
-            | Action::TrialRestore { .. }
-| Action::RemoveTrial { .. }
-            | Action::RehearseMember { .. }
-            | Action::SaveSnapshot { .. } => None,
-        }
+            Resource::Unknown => None,
+            // None of these is a member's data, or decides whether that data has a vote.
+            Resource::File { .. }
+            | Resource::Scratch { .. }
+            | Resource::LocalFile { .. }
+            | Resource::System(_)
+            | Resource::Cluster(_)
+            | Resource::Auth(_) => None,
+        })
     }
 }
 

@@ -72,16 +72,7 @@ pub(super) fn describe(
         (Some(_), None) if limit.is_empty() => (Tone::Good, "possible".to_owned()),
         (Some(_), None) => (Tone::Warn, format!("possible{limit}")),
     };
-    let keeps_data = |resource: Resource<'_>| {
-        matches!(
-            resource,
-            Resource::DataDir {
-                kept_as: Some(_),
-                ..
-            }
-        )
-    };
-    if work.steps_touching(keeps_data).is_some() {
+    if work.steps_touching(|one| one.kept_as().is_some()).is_some() {
         text += "; the old data is kept";
     } else if let Some(steps) = work.steps_with(is_backup) {
         text += &format!("; a backup is saved in {steps}");

@@ -40,10 +40,7 @@ fn kept_by_step(tracker: &Tracker, step: &PlanStep) -> Vec<String> {
 /// The paths that the host has reported. Earlier releases recorded none, so theirs are the plan's.
 fn kept_by_work(work: &HostWork, view: &HostView) -> Vec<String> {
     let kept = work.actions.iter().enumerate().filter_map(|(at, planned)| {
-        let planned_path = planned.action.resources().find_map(|one| match one {
-            Resource::DataDir { kept_as, .. } => kept_as,
-            _ => None,
-        })?;
+        let planned_path = planned.action.resources().find_map(Resource::kept_as)?;
         let outcome = view.outcomes.as_ref().and_then(|all| all.get(at));
         let was_moved = outcome == Some(&Outcome::Done { changed: true });
         let planned = was_moved.then(|| format!("{planned_path} (as planned)"));
