@@ -356,6 +356,10 @@ mod tests {
             ("['<'] | tojson", r#"["\u003c"]"#),
             ("m | to_yaml", "k: [1, true]\n"),
             (
+                "['a\\nb', 1e20] | to_yaml(width=5)",
+                "[\"a\\nb\", 1.0e+20]\n",
+            ),
+            (
                 "[{'a': 'no', 'b': {'c': [url]}}] | to_nice_yaml",
                 "-   a: 'no'\n    b:\n        c:\n        - https://a:2379\n",
             ),

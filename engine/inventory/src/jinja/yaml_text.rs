@@ -1,5 +1,4 @@
-//! Values as PyYAML writes them. It folds long lines by rules that aren't implemented here, so a
-//! line that it might fold is an error.
+//! Values as PyYAML writes them, except that a text or a list in brackets always stays on one line.
 
 use runbook_text::invisible::is_invisible;
 
@@ -9,7 +8,6 @@ use crate::syntax::yaml_scalar;
 #[derive(Clone, Copy)]
 pub struct Style {
     pub indent: usize,
-    pub width: usize,
     pub sorts_keys: bool,
     /// Whether a list or a mapping of plain values is written on one line, in brackets.
     pub has_brackets: bool,
@@ -17,22 +15,10 @@ pub struct Style {
 
 /// The value must be settled.
 pub fn write(value: &Value, style: Style) -> Outcome<String> {
-    if !is_collection(value) {
-        return unsupported("YAML of anything but a list or a mapping");
-    }
     let lines = match inline(value, style)? {
         Some(line) => vec![line],
         None => block(value, style)?,
     };
-    let may_fold = |line: &String| {
-        let content = line.trim_start_matches(['-', ' ']);
-        let value = content.split_once(": ").map_or(content, |(_, value)| value);
-        line.chars().count() > style.width
-            && (value.contains(' ') || content.starts_with(['[', '{']))
-    };
-    if lines.iter().any(may_fold) {
-        return unsupported("YAML with a line longer than its `width`");
-    }
     Ok(lines.join("\n") + "\n")
 }
 
@@ -129,21 +115,40 @@ fn block(value: &Value, style: Style) -> Outcome<Vec<String>> {
 fn scalar(value: &Value, in_brackets: bool) -> Outcome<String> {
     let Value::Text(text) = value else {
         return match formatting::json(value, false)? {
+            // Without a point, YAML 1.1 reads it as a text.
             number if matches!(value, Value::Float(_)) && !number.contains('.') => {
-                unsupported("YAML of a number with an exponent")
+                match number.split_once('e') {
+                    Some((digits, exponent)) => Ok(format!("{digits}.0e{exponent}")),
+                    None => unsupported("YAML of a number that isn't finite"),
+                }
             }
             _ if is_collection(value) => value.mismatch("a key"),
             text => Ok(text),
         };
     };
-    if text.contains(|c: char| c.is_control() || is_invisible(c) || c > '\u{ffff}') {
-        return unsupported("YAML of a text with line breaks or special characters");
+    if text.contains(is_special) {
+        return Ok(format!(
+            "\"{}\"",
+            text.chars().map(escaped).collect::<String>()
+        ));
     }
     Ok(if needs_quotes(text, in_brackets) {
         format!("'{}'", text.replace('\'', "''"))
     } else {
         text.to_string()
     })
+}
+
+fn is_special(c: char) -> bool {
+    c.is_control() || is_invisible(c) || matches!(c, '\u{2028}' | '\u{2029}' | '\u{fffe}'..)
+}
+
+fn escaped(c: char) -> String {
+    match c {
+        '"' | '\\' | '\n' | '\r' | '\t' => c.escape_default().collect(),
+        c if is_special(c) => format!("\\U{:08X}", u32::from(c)),
+        c => c.into(),
+    }
 }
 
 fn needs_quotes(text: &str, in_brackets: bool) -> bool {

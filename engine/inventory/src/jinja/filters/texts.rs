@@ -97,9 +97,10 @@ fn to_json(
 
 fn to_yaml(value: &Value, call: &mut Call<'_>, indent: usize, has_brackets: bool) -> Outcome {
     let mut option = |name, default: Value| call.arguments.keyword(name).unwrap_or(default);
+    // Accepted, but lines are never folded.
+    option("width", Value::None);
     let style = yaml_text::Style {
         indent: option("indent", indent.into()).count()?,
-        width: option("width", 80_usize.into()).count()?,
         sorts_keys: option("sort_keys", true.into()).is_true()?,
         has_brackets,
     };
