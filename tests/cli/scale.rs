@@ -205,6 +205,23 @@ fn rolls_back_to_a_single_member() {
     assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
 }
 
+#[runbook_test::needs(server)]
+#[test]
+fn a_declared_learner_is_not_deployed_as_a_voter() {
+    let cluster = LocalCluster::prepare(4, "");
+    let sandbox = &cluster.sandbox;
+    let text = fs::read_to_string(sandbox.path().join("4.inv")).unwrap();
+    sandbox.write(
+        "4.inv",
+        text.replace("etcd4 ", "etcd4 etcd_learner=true ")
+            .as_bytes(),
+    );
+    sandbox
+        .runbook(&["exec", "deploy", "-i", "4.inv", "--yes"])
+        .assert_stderr(10, &["`etcd4` has `etcd_learner`", "scale-up"]);
+    assert!(!sandbox.path().join("e1").exists());
+}
+
 #[runbook_test::needs(server, full_run)]
 #[test]
 fn a_declared_learner_joins_and_stays_one() {
@@ -230,6 +247,7 @@ fn a_declared_learner_joins_and_stays_one() {
         cluster.succeeds(&["status", "-i", "learner-4.inv"]);
     };
     run(&["exec", "scale-up"]);
+    run(&["exec", "deploy"]);
     assert_is_learner();
     let undeclared = sandbox.runbook(&["repair", "-i", "4.inv", "--dry-run"]);
     assert!(

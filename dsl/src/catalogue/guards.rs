@@ -418,7 +418,7 @@ pub static GUARDS: &[GuardEntry] = &[
         GuardName::MembershipSettled,
         "membership-settled",
         SETTLED,
-        "every member of the cluster is in the inventory, is a started voter, is serving, and has caught up; there are no alarms and no leftover learners",
+        "every member of the cluster is in the inventory, is a started voter or a declared learner, is serving, and has caught up; there are no alarms",
         "require membership-settled(members)",
     ),
     entry(

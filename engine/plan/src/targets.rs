@@ -69,14 +69,14 @@ pub(crate) fn resolve_some(
         let is_final =
             scope.view.is_some() || !depends_on_view(runbook.targets(), &target.hosts.value);
         if is_final && problems.is_empty() {
-            problems.extend(check_count(target, &hosts));
+            problems.extend(check_count(&scope, target, &hosts));
         }
         values.insert(name.clone(), Value::Hosts(hosts));
     }
     warnings
 }
 
-fn check_count(target: &Target, hosts: &[HostName]) -> Option<SpannedError> {
+fn check_count(scope: &EvalScope<'_>, target: &Target, hosts: &[HostName]) -> Option<SpannedError> {
     let name = &target.name.value;
     let found = hosts.len();
     if found == 0 {
@@ -86,7 +86,13 @@ fn check_count(target: &Target, hosts: &[HostName]) -> Option<SpannedError> {
         };
         return (!target.may_be_empty).then(|| SpannedError::from(empty).at(target.hosts.span));
     }
-    let allowed = target.counts.is_empty() || target.counts.contains(&(found as u64));
+    // Counts are about quorum, so a permanent learner may come on top.
+    let voters = hosts.iter().filter(|host| {
+        let member = scope.inventory.member_spec(host, "etcd", scope.connection);
+        !member.is_ok_and(|member| member.is_learner)
+    });
+    let is_expected = |count: usize| target.counts.contains(&(count as u64));
+    let allowed = target.counts.is_empty() || is_expected(found) || is_expected(voters.count());
     (!allowed).then(|| {
         SpannedError::from(PlanErrorKind::TargetCount {
             name: name.clone(),

@@ -172,7 +172,12 @@ impl Model {
             .map(|s| format!("{}={}", s.name, s.peer_url()))
             .collect();
         let initial = initial.join(",");
-        let members = parse_initial_cluster(&initial, TOKEN).unwrap_or_default();
+        let mut members = parse_initial_cluster(&initial, TOKEN).unwrap_or_default();
+        for member in &mut members {
+            member.is_learner = specs
+                .values()
+                .any(|s| s.is_learner && s.name == member.name);
+        }
         let cluster_id = ids::cluster_id(TOKEN, &initial).unwrap_or_default();
         for (name, spec) in specs {
             let Some(host) = model.hosts.get_mut(name) else {

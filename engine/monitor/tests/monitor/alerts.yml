@@ -27,6 +27,22 @@ cases:
   - alert: EtcdInsufficientMembers
     quiet_at: 1
     fires_at: 2
+    # A permanent learner has no vote.
+    firing:
+      1 up: 1
+      2 up: 0
+      3 up: 0
+      4 up{learner="permanent"}: 1
+      5 up{learner="permanent"}: 1
+    quiet:
+      1 up: 1
+      2 up: 1
+      3 up: 0
+      4 up{learner="permanent"}: 0
+
+  - alert: EtcdInsufficientMembers
+    quiet_at: 1
+    fires_at: 2
     # Two of four members have no quorum, three do.
     firing:
       1 up: 1
@@ -112,6 +128,7 @@ cases:
       1 etcd_server_is_learner: 0
     quiet:
       3 etcd_server_is_learner: 1x30 0x300
+      4 etcd_server_is_learner{learner="permanent"}: 1
 
   - alert: EtcdVersionsDiffer
     quiet_at: 119

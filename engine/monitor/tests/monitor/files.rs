@@ -32,6 +32,15 @@ fn clusters_are_jobs_and_members_are_targets() {
 }
 
 #[test]
+fn a_permanent_learner_has_a_label() {
+    let mut members = three_members();
+    members[2].is_learner = true;
+    let config = parse(&text(&monitoring(members), PROMETHEUS));
+    let labels = &config["scrape_configs"][0]["static_configs"][2]["labels"];
+    assert_eq!(labels["learner"], "permanent");
+}
+
+#[test]
 fn separates_clusters() {
     let mut all = monitoring(three_members());
     let events = vec![member("ev1", "events", "2001:db8::1")];

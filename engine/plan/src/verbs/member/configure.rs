@@ -64,6 +64,15 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     if converts && let Err(why) = runtime::is_convertible(&context.installation(spec)) {
         return Ok(Work::skipped(format!("nothing is converted: {why}")));
     }
+    if spec.is_learner && state == "new" {
+        return crate::verbs::refuse(
+            format!(
+                "`{}` has `etcd_learner`, but etcd starts a new cluster only with voters",
+                spec.host
+            ),
+            "deploy without this host in the inventory; then add it, and run `scale-up.etcdrb`",
+        );
+    }
     if has_no_data(context, spec) {
         constraints::check_first_start(context, spec)?;
     }
