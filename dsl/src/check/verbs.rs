@@ -180,7 +180,10 @@ impl Checker<'_> {
             seen.push("text");
         }
         self.report_missing_arguments(entry, call, &seen);
-        self.check_alternatives(entry, call, &seen);
+        // An argument that was rejected may have been meant as something else.
+        if seen.iter().all(|name| arguments.contains_key(name)) {
+            self.check_alternatives(entry, call, &seen);
+        }
         arguments
     }
 

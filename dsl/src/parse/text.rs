@@ -153,7 +153,7 @@ impl TextParser<'_> {
                 open..open + length + 1,
                 "this expression is too complex for text",
                 "too complex",
-                "define it with `let` and use that name here",
+                "define it with `let` and use that name here; for literal braces, as in JSON, write `{{` and `}}`",
             );
             return;
         }

@@ -130,7 +130,10 @@ fn check_names(context: &VerbContext<'_>, wanted: &AccessChange) -> PlanResult<(
     {
         Some((kind, name, _)) => refuse(
             format!("`{host}` has no {kind} {}", quoted(name)),
-            format!("correct the name, or write `user {name}` above this line"),
+            match name.split_once(':') {
+                Some((owner, group)) => format!("write `owner {owner} group {group}`"),
+                None => format!("correct the name, or write `user {name}` above this line"),
+            },
         ),
         None => Ok(()),
     }
