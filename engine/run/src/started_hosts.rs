@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use runbook_model::action::{Action, Outcome};
+use runbook_model::action::{Action, Outcome, RunsOn};
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, Plan, PlanStep};
 use tokio::sync::Semaphore;
@@ -57,17 +57,20 @@ pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) 
     hosts
 }
 
-/// Hosts keep no receipts for cluster changes.
+/// Hosts keep no receipts for calls of etcd's API.
 fn leaves_receipt(work: &HostWork) -> bool {
-    let actions = &mut work.actions.iter().map(|a| &a.action);
-    actions.any(|a| !matches!(a, Action::ChangeCluster { .. }))
+    !work.actions.iter().all(|a| calls_api(&a.action))
 }
 
-/// If the last action is a cluster change, it is reported as failed, so that a resumed run checks
+fn calls_api(action: &Action) -> bool {
+    action.footprint().runs_on == RunsOn::EtcdApi
+}
+
+/// If the last action calls etcd's API, it is reported as failed, so that a resumed run checks
 /// again. That proves nothing.
 fn proves_start(receipt: &Receipt, order: &Order) -> bool {
     let may_be_assumed = |action: &Action, outcome: &Outcome| {
-        matches!(action, Action::ChangeCluster { .. }) && matches!(outcome, Outcome::Failed { .. })
+        calls_api(action) && matches!(outcome, Outcome::Failed { .. })
     };
     match receipt {
         Receipt::Never => false,
