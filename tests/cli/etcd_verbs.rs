@@ -244,6 +244,8 @@ fn a_key_is_put_once_resumed_and_rolled_back() {
     );
     let first = exec(&cluster, &lines, &secrets);
     assert_says(&first, 2, "absent -> secret value");
+    assert_says(&first, 2, "Does puts 2 keys");
+    assert_says(&first, 2, "Loses the old value of 1 key");
     assert!(!first.stdout.contains("hush"));
     sandbox.write("go", b"");
     cluster.succeeds(&[&["resume", "last"][..], &secrets].concat());
@@ -266,6 +268,28 @@ fn a_key_is_put_once_resumed_and_rolled_back() {
         "no changes were needed",
     );
     assert_eq!(fs::read(sandbox.path().join("told")).unwrap(), b"\n\n");
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_saved_plan_that_only_writes_keys_runs_once_and_only_on_the_keys_that_it_saw() {
+    let cluster = LocalCluster::new(1, 1);
+    let sandbox = &cluster.sandbox;
+    write(
+        sandbox,
+        r#"step "Put" on members { put-key "/nodes/etcd1" value member.address }"#,
+    );
+    let save = || cluster.succeeds(&["plan", "own.etcdrb", "-i", "1.inv", "-o", "a.plan"]);
+    let run = || sandbox.runbook(&["exec", "a.plan", "--yes"]);
+    let stored = || cluster.etcdctl(&["get", "--print-value-only", "/nodes/etcd1"]);
+    save();
+    cluster.etcdctl(&["put", "/nodes/etcd1", "a client's"]);
+    assert_says(&run(), 8, "the plan is stale");
+    assert_eq!(stored(), "a client's\n");
+    save();
+    run().assert_stderr(0, &[]);
+    assert_eq!(stored(), "127.0.0.1\n");
+    assert_says(&run(), 8, "already used");
 }
 
 #[runbook_test::needs(server)]
@@ -327,7 +351,7 @@ fn keys_with_a_lease_are_only_deleted_on_request_and_stay_deleted() {
     assert_says(
         &delete("leases delete"),
         0,
-        "no undo puts a key with a lease back",
+        "Loses 2 keys (1 with a lease, which no undo puts back)",
     );
     assert_eq!(keys(), "");
     roll_back();

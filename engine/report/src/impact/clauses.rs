@@ -27,9 +27,11 @@ pub(super) fn clauses<'a>(
     naming: Naming,
 ) -> Vec<String> {
     let mut kinds: Vec<(String, BTreeSet<&HostName>)> = Vec::new();
+    let actions = Vec::from_iter(actions);
+    let writes = key_writes(actions.iter().copied());
     for one in actions {
-        let phrases = one.planned.action.resources();
-        for (text, host) in phrases.filter_map(|resource| phrase(plan, one, resource, naming)) {
+        let phrase = |resource| phrase(plan, one, resource, &writes, naming);
+        for (text, host) in one.planned.action.resources().filter_map(phrase) {
             match kinds.iter_mut().find(|(known, _)| *known == text) {
                 Some((_, hosts)) => hosts.extend(host),
                 None => kinds.push((text, host.into_iter().collect())),
@@ -59,6 +61,7 @@ fn phrase<'a>(
     plan: &'a Plan,
     one: &'a PlacedAction<'a>,
     resource: Resource<'_>,
+    writes: &[&KeyRestore],
     naming: Naming,
 ) -> Option<(String, Option<&'a HostName>)> {
     let host = &one.work.host;
@@ -81,7 +84,7 @@ fn phrase<'a>(
         }
         Resource::Cluster(change) => return Some((cluster_phrase(change).to_owned(), None)),
         Resource::Auth(change) => return Some((auth_phrase(change).to_owned(), None)),
-        Resource::Keys { restore, .. } => return Some((keys_phrase(plan, restore), None)),
+        Resource::Keys { restore, .. } => return Some((keys_phrase(plan, restore, writes), None)),
         Resource::LocalFile { usage, .. } => {
             return Some((local_phrase(plan, usage, naming)?, None));
         }
@@ -189,8 +192,28 @@ fn local_phrase(plan: &Plan, usage: LocalUse<'_>, naming: Naming) -> Option<Stri
     Some(text.to_owned())
 }
 
-fn keys_phrase(plan: &Plan, restore: &KeyRestore) -> String {
-    let keys = counted(restore.keys.len() as u64, "key");
+pub(super) fn key_writes<'a>(
+    actions: impl Iterator<Item = &'a PlacedAction<'a>>,
+) -> Vec<&'a KeyRestore> {
+    let mut writes = Vec::new();
+    for resource in actions.flat_map(|one| one.planned.action.resources()) {
+        if let Resource::Keys { restore, .. } = resource {
+            writes.push(restore);
+        }
+    }
+    writes
+}
+
+/// Writes of the same kind share one phrase, which counts the keys of all of them.
+fn keys_phrase(plan: &Plan, restore: &KeyRestore, writes: &[&KeyRestore]) -> String {
+    let alike = writes.iter().filter(|other| {
+        (other.put.is_some(), &other.source, other.revision)
+            == (restore.put.is_some(), &restore.source, restore.revision)
+    });
+    let keys = counted(alike.map(|other| other.keys.len() as u64).sum(), "key");
+    if restore.put.is_some() {
+        return format!("puts {keys}");
+    }
     if restore.only_deletes() {
         return format!("deletes {keys}");
     }

@@ -10,6 +10,7 @@ use runbook_model::forecast::{CountedCopy, KeyCount, KeyLoss};
 use runbook_model::key_restore::{KeyRestore, KeyWrite};
 use runbook_model::plan::Plan;
 
+use super::clauses::key_writes;
 use super::{Measured, NOTHING, Statement, Work, and_list, counted, grouped};
 use crate::plan::host_list;
 use crate::review::Tone;
@@ -21,6 +22,7 @@ pub(super) fn describe(work: &Work<'_>) -> Part {
     let mut parts = member_data(work);
     let actions = work.actions.iter().map(|one| &one.planned.action);
     let resources = actions.flat_map(|action| action.resources());
+    parts.extend(of_written_keys(&key_writes(work.actions.iter())));
     parts.extend(resources.filter_map(of_resource));
     let keys = parts.iter().map(|(_, keys)| *keys).sum();
     parts.dedup();
@@ -46,9 +48,8 @@ fn of_resource(resource: Resource<'_>) -> Option<Part> {
         Resource::Auth(AuthChange::SetPassword { user, .. }) => {
             format!("the old password of {user}")
         }
-        Resource::Keys { restore, .. } => return Some(of_written_keys(restore)),
-        // `member_data` counts the former, and `describe` names the latter.
-        Resource::DataDir { .. } | Resource::Unknown => return None,
+        // `describe` counts or names these.
+        Resource::Keys { .. } | Resource::DataDir { .. } | Resource::Unknown => return None,
         // These hold none of the cluster's data, or an undo brings them back.
         Resource::File { .. }
         | Resource::Scratch { .. }
@@ -61,20 +62,43 @@ fn of_resource(resource: Resource<'_>) -> Option<Part> {
     Some((Statement::new(Tone::Warn, text), Some(0)))
 }
 
-fn of_written_keys(restore: &KeyRestore) -> Part {
-    if restore.only_deletes() {
-        let count = restore.keys.len() as u64;
-        let statement = Statement::new(Tone::Bad, counted(count, "key"));
-        return (statement, Some(count));
-    }
-    let count = |write| restore.keys.iter().filter(|key| key.write == write).count() as u64;
-    let loss = KeyLoss {
-        new: count(KeyWrite::Delete),
-        changed: count(KeyWrite::Overwrite),
-        deleted: count(KeyWrite::Create),
-        ..KeyLoss::default()
+/// One part each for all deletions, all puts and all restores of keys.
+fn of_written_keys(writes: &[&KeyRestore]) -> Vec<Part> {
+    let count = |is_kind: fn(&KeyRestore) -> bool, write| {
+        let keys = writes
+            .iter()
+            .filter(|one| is_kind(one))
+            .flat_map(|one| &one.keys);
+        keys.filter(|key| key.write == write).count() as u64
     };
-    of_keys(&loss, None)
+    let mut parts = Vec::new();
+    let leased = count(KeyRestore::only_deletes, KeyWrite::DeleteLeased);
+    let deleted = count(KeyRestore::only_deletes, KeyWrite::Delete) + leased;
+    if deleted > 0 {
+        let mut text = counted(deleted, "key");
+        if leased > 0 {
+            text += &format!(
+                " ({} with a lease, which no undo puts back)",
+                grouped(leased)
+            );
+        }
+        parts.push((Statement::new(Tone::Bad, text), Some(deleted)));
+    }
+    let replaced = count(|one| one.put.is_some(), KeyWrite::Overwrite);
+    if replaced > 0 {
+        let text = format!("the old value of {}", counted(replaced, "key"));
+        parts.push((Statement::new(Tone::Warn, text), Some(replaced)));
+    }
+    if writes.iter().any(|one| one.has_source()) {
+        let loss = KeyLoss {
+            new: count(KeyRestore::has_source, KeyWrite::Delete),
+            changed: count(KeyRestore::has_source, KeyWrite::Overwrite),
+            deleted: count(KeyRestore::has_source, KeyWrite::Create),
+            ..KeyLoss::default()
+        };
+        parts.push(of_keys(&loss, None));
+    }
+    parts
 }
 
 /// What goes with data directories, or with the members that are outvoted after a start.
