@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use runbook_etcd::Settings;
 use runbook_inventory::Overrides;
+use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::{Account, Dependents, HostFacts};
 use runbook_model::forecast::Reach;
 use runbook_model::guard::Guard;
@@ -81,6 +82,14 @@ fn planned_on(lines: &str, change: impl FnOnce(&mut View)) -> Result<Plan, Strin
         Some(refusal) => Err(refusal),
         None => Ok(plan),
     }
+}
+
+fn with_third_down(view: &mut View) {
+    let down = MemberProbe::Silent {
+        cause: SilentCause::Down,
+        detail: "connection refused".to_owned(),
+    };
+    view.cluster.members.insert(HostName::new("etcd3"), down);
 }
 
 fn step(line: &str) -> Result<Plan, String> {
@@ -166,8 +175,8 @@ fn a_side_effect_may_not_stop_a_majority() {
         assert!(refusal.contains("quorum"), "{line}: {refusal}");
     }
     let restart = "step \"Restart\" on first(members) { service tunnel restarted }";
-    let refusal = planned_on(restart, |view| view::make_unreachable(view, "etcd3"));
-    assert!(refusal.err().unwrap_or_default().contains("quorum"));
+    let refusal = planned_on(restart, with_third_down);
+    assert!(refusal.unwrap_err().starts_with("quorum-safe"));
 }
 
 const REBOOTS: &str = r#"for m in members {
@@ -200,8 +209,8 @@ fn a_round_counts_as_stopping_its_member() {
         (&first.map(str::to_owned)[..], 9)
     );
 
-    let refusal = planned_on(REBOOTS, |view| view::make_unreachable(view, "etcd3"));
-    assert!(refusal.err().unwrap_or_default().starts_with("quorum-safe"));
+    let refusal = planned_on(REBOOTS, with_third_down);
+    assert!(refusal.unwrap_err().starts_with("quorum-safe"));
 }
 
 #[test]
