@@ -259,6 +259,10 @@ impl Installation<'_> {
 
 fn is_directory(facts: &HostFacts, path: &str) -> bool {
     facts.dirs.get(path).is_some_and(|dir| dir.exists)
+        || facts
+            .files
+            .get(path)
+            .is_some_and(|file| file.kind == FileKind::Dir)
 }
 
 /// The owner, the group and the mode of a directory or a regular file.
@@ -267,7 +271,11 @@ fn access<'f>(facts: &'f HostFacts, path: &str) -> Option<(&'f str, &'f str, u32
         return Some((&dir.owner, &dir.group, dir.mode));
     }
     let file = facts.files.get(path)?;
-    (file.kind == FileKind::File).then_some((&file.owner, &file.group, file.mode))
+    matches!(file.kind, FileKind::File | FileKind::Dir).then_some((
+        &file.owner,
+        &file.group,
+        file.mode,
+    ))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use runbook_etcd::Settings;
 use runbook_inventory::Overrides;
 use runbook_model::cluster::{MemberProbe, SilentCause};
-use runbook_model::facts::{Account, Dependents, HostFacts};
+use runbook_model::facts::{Account, Dependents, FileKind, HostFacts};
 use runbook_model::forecast::Reach;
 use runbook_model::guard::Guard;
 use runbook_model::host::HostName;
@@ -42,6 +42,14 @@ fn with_dependencies(facts: &mut HostFacts) {
     for (unit, dependents) in ["tunnel", "rival", "chrony"].into_iter().zip(all) {
         facts.dependents.insert(unit.to_owned(), dependents);
     }
+    for (path, kind, mode, owner) in [
+        ("/etc/etcd/pki", FileKind::Dir, 0o755, "root"),
+        ("/etc/etcd/pki/server.key", FileKind::File, 0o600, "etcd"),
+    ] {
+        let file = facts.files.entry(path.to_owned()).or_default();
+        (file.kind, file.mode, file.owner) = (kind, mode, owner.to_owned());
+    }
+    facts.users.insert("root".to_owned(), true);
     for (name, service) in &mut facts.services {
         service.exists = true;
         if name != "rival" {
@@ -155,6 +163,8 @@ fn a_path_that_etcd_needs_is_never_taken_away() {
     for line in [
         "directory member.pki_dir mode 0700 owner root",
         r#"directory "/etc/etcd" mode 0750 owner root"#,
+        "file member.pki_dir mode 0700 owner root",
+        r#"file "/etc/etcd/pki/server.key" mode 0000"#,
         "directory member.data_dir mode 0500 owner etcd",
         r#"template "key" to "/etc/etcd/pki/server.key" mode 0600 owner root"#,
         r#"file "/etc/etcd/pki/server.key" absent"#,

@@ -219,7 +219,7 @@ fn compile_member(
 /// What a run has to know before it changes paths or services next to a running etcd.
 fn compile_dependencies(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {
     let files = request.files.iter().map(|file| &file.path);
-    let paths = normalize_paths(files.chain(&request.dirs));
+    let paths = normalize_paths(files.chain(&request.unread_files).chain(&request.dirs));
     call(calls, "real_paths", &paths)?;
     if !paths.is_empty() && !request.users.is_empty() {
         calls.push_str("accounts\n");

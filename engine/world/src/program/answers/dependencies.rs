@@ -36,6 +36,7 @@ impl ProbeAnswers<'_> {
         let is_wanted = |path: &String| {
             let mut settings = processes.iter().flat_map(|process| process.settings.iter());
             request.dirs.contains(path)
+                || request.unread_files.contains(path)
                 || request.files.iter().any(|file| file.path == *path)
                 || settings.any(|(flag, setting)| {
                     (flag.ends_with("-file") || flag.ends_with("-dir")) && setting.value == *path
