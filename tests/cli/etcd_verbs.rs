@@ -67,7 +67,6 @@ fn bad_input_names_its_line_and_its_fix() {
         ("delete-keys \"/a\" backup \"b.db\"", "save-snapshot"),
         ("put-key \"/a\"", "needs one value"),
         ("put-key \"/a\" from \"none.json\"", "none.json"),
-        ("put-key \"/{host.name}\" value 1", "from a loop"),
         ("put-key \"/registry/pods/a\" value 1", "kubectl apply"),
         (
             "for n in [1, 2] { put-key \"/a\" value n }",
@@ -277,7 +276,7 @@ fn a_saved_plan_that_only_writes_keys_runs_once_and_only_on_the_keys_that_it_saw
     let sandbox = &cluster.sandbox;
     write(
         sandbox,
-        r#"step "Put" on members { put-key "/nodes/etcd1" value member.address }"#,
+        r#"step "Put" on members { put-key "/nodes/{host.name}" value member.address }"#,
     );
     let save = || cluster.succeeds(&["plan", "own.etcdrb", "-i", "1.inv", "-o", "a.plan"]);
     let run = || sandbox.runbook(&["exec", "a.plan", "--yes"]);

@@ -59,8 +59,8 @@ impl PreparedRequest<'_> {
         let mut needs = self.needs.clone();
         for (step, host) in self.host_value_uses() {
             // Errors are reported when the step is planned.
-            if let Ok(request) = step_needs(self, step, &host, Some(view)) {
-                needs.hosts.entry(host).or_default().merge(&request);
+            if let Ok(of_step) = step_needs(self, step, &host, Some(view)) {
+                needs.merge(of_step);
             }
         }
         if walk::uses(&self.runbook, Verb::RestoreSecrets) {
@@ -561,7 +561,7 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
         // Steps don't work on hosts outside `--limit`, so these aren't probed.
         for host in hosts.into_iter().filter(|h| prepared.is_allowed(h)) {
             match step_needs(prepared, step, &host, None) {
-                Ok(request) => all.hosts.entry(host).or_default().merge(&request),
+                Ok(of_step) => all.merge(of_step),
                 Err(problem) => problems.push(problem),
             }
         }
@@ -603,14 +603,11 @@ fn read_calls<T>(
         .filter(|call| wanted.contains(&call.verb))
         .filter_map(|call| {
             let member = prepared.members.first()?;
-            // A key's value may depend on the host, and isn't needed here.
-            let mut call = call.clone();
-            call.arguments.remove("value");
             read(&verbs::VerbCall {
                 run: prepared.run_context(),
                 host: &member.host,
                 member: Some(member),
-                arguments: &eval_arguments(&scope, &call).ok()?,
+                arguments: &eval_arguments(&scope, call).ok()?,
                 locals: &BTreeMap::new(),
             })
         });
@@ -627,10 +624,6 @@ fn add_content_needs(prepared: &PreparedRequest<'_>, all: &mut Needs) {
         }
         all.keys.insert(query);
     }
-    all.keys
-        .extend(read_calls(prepared, &[Verb::PutKey], |call| {
-            verbs::put_key::query(call).ok()
-        }));
     if [Verb::EtcdRole, Verb::EtcdUser, Verb::Auth]
         .into_iter()
         .any(|verb| walk::uses(&prepared.runbook, verb))
@@ -692,7 +685,7 @@ fn step_needs(
     step: &Step,
     host: &HostName,
     view: Option<&View>,
-) -> PlanResult<ProbeRequest> {
+) -> PlanResult<Needs> {
     let values = prepared.values_on(&prepared.values, host);
     let scope = EvalScope {
         values: &values,
@@ -716,15 +709,20 @@ fn step_needs(
             Verb::Package | Verb::Sysctl | Verb::Line | Verb::Setting
         )
     });
+    let mut needs = Needs::default();
     for call in step.calls.iter().chain(undo) {
         let request = eval_arguments(&scope, call).and_then(|arguments| {
-            (verbs::definition(call.verb).needs)(&verbs::VerbCall {
+            let on_host = verbs::VerbCall {
                 run: prepared.run_context(),
                 host,
                 member: prepared.member(host),
                 arguments: &arguments,
                 locals: &template::locals(&scope, call)?,
-            })
+            };
+            if call.verb == Verb::PutKey {
+                needs.keys.insert(verbs::put_key::query(&on_host)?);
+            }
+            (verbs::definition(call.verb).needs)(&on_host)
         });
         match request {
             Ok(request) => all.merge(&request),
@@ -733,7 +731,8 @@ fn step_needs(
             Err(problem) => return Err(problem.at(call.span)),
         }
     }
-    Ok(all)
+    needs.hosts.insert(host.clone(), all);
+    Ok(needs)
 }
 
 /// The argument if it is a keyword of the verb, even if a parameter has the same name.

@@ -99,7 +99,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::Move => (member::move_data::needs, member::move_data::work, true),
         Verb::Download => (no_needs, download::file, false),
         Verb::DeleteKeys => (keys::needs, keys::delete, true),
-        Verb::PutKey => (put_key::needs, put_key::work, true),
+        Verb::PutKey => (no_needs, put_key::work, true),
         Verb::EtcdRole => (no_needs, auth::role, true),
         Verb::EtcdUser => (no_needs, auth::user, true),
         Verb::Auth => (no_needs, auth::switch, true),

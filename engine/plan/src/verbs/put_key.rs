@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::FileContent;
-use runbook_model::facts::ProbeRequest;
 use runbook_model::key_restore::{
     KeyFacts, KeyPut, KeyQuery, KeyRestore, KeyWrite, KeysProblem, PlannedKey, StoredKey,
     WrittenKeys, check_room, record_size,
@@ -24,11 +23,6 @@ const SIZE_LIMIT: usize = 1 << 20;
 /// Where API servers keep their objects, unless they are told otherwise.
 const KUBERNETES_PREFIX: &[u8] = b"/registry/";
 
-/// Only checks the arguments: the key isn't on a host.
-pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    query(call).map(|_| ProbeRequest::default())
-}
-
 pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
     match call.prefix("key")?.filter(|key| !key.0.is_empty()) {
         Some(prefix) => Ok(KeyQuery {
@@ -44,7 +38,6 @@ pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let query = query(&context.call)?;
     let key = &query.prefix;
-    context.check_single_host("put the same key")?;
     check_is_unwritten(context, key)?;
     let found = match context.observed.keys.get(&query) {
         _ if key.0.starts_with(KUBERNETES_PREFIX) => {
@@ -54,8 +47,8 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         Some(Err(problem)) => return keys::without_keys(context, &query, problem),
         None => {
             return refuse(
-                "the key depends on the step's host",
-                "take it from a parameter, or from a loop: `for m in members`, with `{m.name}`",
+                "the key depends on what the plan reads from a host",
+                "take it from a parameter, a loop, or a field of `host`",
             );
         }
     };
@@ -109,8 +102,8 @@ fn check_is_unwritten(context: &VerbContext<'_>, key: &KeyName) -> PlanResult<()
     let mut written = context.view.key_writes.iter().flat_map(|write| &write.keys);
     if written.any(|planned| planned.key == *key) {
         return refuse(
-            format!("an earlier line writes `{key}`, and a run can only write a key once"),
-            "keep one of the lines, or put the key in another run",
+            format!("an earlier line or host writes `{key}`, and a run can only write a key once"),
+            "choose one member, as in `on best(members)`, and keep one line for the key",
         );
     }
     Ok(())
