@@ -233,8 +233,8 @@ pub struct GuardUse {
     pub span: Span,
 }
 
-/// The name of the argument `unless-single` of `quorum-safe`.
-pub const UNLESS_SINGLE: &str = "single";
+/// The word that `quorum-safe` takes, and the name of that argument.
+pub const UNLESS_SINGLE: &str = "unless-single";
 
 impl GuardUse {
     /// Whether this is `quorum-safe(HOSTS, unless-single)`.

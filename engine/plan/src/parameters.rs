@@ -384,7 +384,9 @@ fn from_inventory(
             .into());
         }
         let from = var.origin.to_string();
-        let dir = request.inventory.dir_of(host);
+        // A path after `-e` starts from the working directory, whichever parameter it reaches.
+        let is_argument = request.arguments.contains_key(name);
+        let dir = request.inventory.dir_of(host).filter(|_| !is_argument);
         let value = parse(request, parameter, var.written(), dir, &from)?;
         found.push(HostValue {
             host: host.clone(),

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{BlockKind, CalledRunbook, CheckedRunbook, GuardUse, Item};
 use runbook_dsl::span::Span;
 use runbook_model::action::Action;
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::guard::{Guard, Verdict};
-use runbook_model::host::HostName;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::next_settings;
 use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
 use runbook_model::view::View;
 
@@ -92,10 +94,13 @@ impl PlanBuilder<'_> {
         }
         let later_line = self.calls.start.as_ref().map(|_| line);
         for index in called.requires.clone() {
+            self.refuse_stale_guard(called, index)
+                .map_err(|problem| problem.at(line))?;
             self.plan_require(index, later_line)?;
         }
         let first = self.step_count + 1;
-        self.plan_lines(items)?;
+        self.plan_lines(items)
+            .map_err(|problem| self.explain_early_tls(called, items, problem, line))?;
         self.refuse_conflicts(called, first)
             .map_err(|problem| problem.at(line))?;
         self.warn_about_earlier_backup(called, first);
@@ -204,6 +209,65 @@ impl PlanBuilder<'_> {
         }
     }
 
+    /// The run looks for the members' data where it is before the run, so it would see a guard about
+    /// moved data fail.
+    fn refuse_stale_guard(&self, called: &CalledRunbook, index: usize) -> PlanResult<()> {
+        let start = self.start_view();
+        if start.specs == self.observed.specs {
+            return Ok(());
+        }
+        let as_seen_by_run = View {
+            specs: self.observed.specs.clone(),
+            ..start.clone()
+        };
+        let used = &self.prepared.request.checked.requires()[index..=index];
+        for guard in self.plan_guards(used, start)? {
+            if guard.verdict.holds() && !guard.passes(&evaluate_planned(&guard, &as_seen_by_run)) {
+                let why = format!(
+                    "one of them moves the members' data, so the run can't check `{}`",
+                    guard.text
+                );
+                return Err(cannot_follow(called, &why));
+            }
+        }
+        Ok(())
+    }
+
+    /// A run that turns TLS on describes its members with https from the start. That is the cause if
+    /// a runbook before that point can't configure a member.
+    fn explain_early_tls(
+        &self,
+        called: &CalledRunbook,
+        items: &[Item],
+        problem: SpannedError,
+        line: Span,
+    ) -> SpannedError {
+        let calls = || Item::steps(items).into_iter().flat_map(|step| &step.calls);
+        let view = self.start_view();
+        let lacks_tls = |spec: &MemberSpec| {
+            let settings = view
+                .facts(&spec.host)
+                .map(|facts| next_settings(facts, spec));
+            spec.switches_to_tls && settings.is_some_and(|s| !s.is_empty() && !s.is_on("cert-file"))
+        };
+        let failed = calls().find(|call| problem.span == Some(call.span));
+        if !failed.is_some_and(|call| {
+            matches!(call.verb, Verb::Configure | Verb::AddMember | Verb::Service)
+        }) || calls().any(|call| call.verb == Verb::ServeTls)
+            || !view.specs.values().any(lacks_tls)
+        {
+            return problem;
+        }
+        let error = PlanErrorKind::Verb {
+            why: format!(
+                "`{}` can't configure members before a runbook that turns TLS on",
+                called.name
+            ),
+            help: "turn TLS on first, or in a command of its own".to_owned(),
+        };
+        SpannedError::from(error).at(line)
+    }
+
     /// Refuses steps from number `first` on that can't be in one run with the steps before.
     fn refuse_conflicts(&self, called: &CalledRunbook, first: usize) -> PlanResult<()> {
         let (mut earlier, own): (Vec<_>, Vec<_>) = self
@@ -276,9 +340,6 @@ fn conflict(earlier: &PlacedAction<'_>, later: &PlacedAction<'_>) -> Option<Stri
             Some(format!(
                 "moves the data of `{host}` away, and a run keeps only one old copy on a host"
             ))
-        }
-        (Action::RestoreDataDir { .. }, Action::RestoreKeys { .. }) => {
-            Some("replaces all keys, so the plan can't compare them".to_owned())
         }
         (Action::RestoreKeys { restore, .. }, Action::RestoreKeys { restore: next, .. }) => {
             let written: BTreeSet<_> = restore.keys.iter().map(|key| &key.key).collect();

@@ -26,6 +26,8 @@ pub(super) fn collect(
         (now, Some(then)) if now.unwrap_or(view.specs.len()) != then => {
             size_warning(then, "members afterwards")
         }
+        // The inventory has both the hosts that leave and those that take their place.
+        (_, Some(then)) if changes_hosts(view, afterwards) => size_warning(then, "members"),
         _ => size_warning(
             view.specs
                 .keys()
@@ -150,6 +152,14 @@ fn member_warnings(prepared: &PreparedRequest<'_>, view: &View) -> Vec<String> {
         }
     }
     out
+}
+
+/// Whether a host has a member only before the run, or only afterwards.
+fn changes_hosts(view: &View, afterwards: &View) -> bool {
+    let mut hosts = view.specs.keys();
+    hosts.any(|host| {
+        listed_member(host, view).is_some() != listed_member(host, afterwards).is_some()
+    })
 }
 
 fn voter_count(view: &View) -> Option<usize> {

@@ -57,11 +57,10 @@ pub(crate) fn refusal(
 }
 
 /// A string can stand for any other text, as in a message that names a version. A backup isn't just
-/// text: the run writes or restores it.
+/// text: it's a file that the run writes or restores.
 fn may_mean_same(a: &Type, b: &Type) -> bool {
-    match (a, b) {
-        (Type::Optional(a), b) | (b, Type::Optional(a)) => may_mean_same(a, b),
-        (Type::List(a), Type::List(b)) => may_mean_same(a, b),
+    match (a.item(), b.item()) {
+        (Type::Path, Type::Backup) | (Type::Backup, Type::Path) => true,
         (Type::Text, other) | (other, Type::Text) => *other != Type::Backup,
         (Type::Host | Type::HostOf(_), Type::Host | Type::HostOf(_))
         | (Type::Enum(_), Type::Enum(_)) => true,
@@ -82,8 +81,9 @@ mod tests {
             (Type::Text, Type::Version, true),
             (Type::Host, Type::HostOf("etcd".to_owned()), true),
             (Type::Text, Type::Backup, false),
-            (Type::Path, Type::Backup, false),
-            (Type::Host, hosts, false),
+            (Type::Path, Type::Backup, true),
+            (Type::Host, hosts.clone(), true),
+            (Type::Bool, hosts, false),
             (Type::Int, Type::Bytes, false),
         ] {
             assert_eq!(may_mean_same(&a, &b), expected, "{a}, {b}");

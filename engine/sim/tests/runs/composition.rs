@@ -341,8 +341,12 @@ fn exec_lines(lines: &str, start: Start, arguments: &[(&str, &str)]) -> (Ending,
     let pairs = arguments
         .iter()
         .map(|(name, value)| format!("{name}={value}"));
+    let names = arguments
+        .iter()
+        .map(|(name, _)| ((*name).to_owned(), false));
+    let (pairs, names): (Vec<_>, _) = (pairs.collect(), names.collect());
     inventory
-        .add_extra_vars(&pairs.collect::<Vec<_>>(), None, &StdFiles::default())
+        .add_extra_vars(&pairs, Some(&names), &StdFiles::default())
         .unwrap();
     let checked = check_lines(&format!("{lines}\non failure {{ pause }}"), "", 3).unwrap();
     let arguments = arguments
