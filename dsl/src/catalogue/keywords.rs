@@ -167,14 +167,14 @@ pub static KEYWORDS: &[KeywordEntry] = &[
         name: "run",
         places: &[Place::Runbook],
         form: "run PATH [on CLUSTER] [with NAME = VALUE, ...]",
-        doc: "Does what another runbook does, in the same plan and under the same lock. Its parameters that aren't set here become parameters of this runbook. Its guards are checked before the whole run begins. With `on`, it saves a snapshot of another cluster while this run is planned: CLUSTER is a group, or an inventory's path in quotation marks. In a value, `run.id` is the run's ID.",
+        doc: "Does what another runbook does, in the same plan and under the same lock. Its parameters that aren't set here become parameters of this runbook. It finds the cluster as the earlier steps leave it, and the plan is refused if its guards won't hold by then. With `on`, it saves a snapshot of another cluster while this run is planned: CLUSTER is a group, or an inventory's path in quotation marks. In a value, `run.id` is the run's ID.",
         example: "run \"rolling-restart.etcdrb\" with patience = 10m",
     },
     KeywordEntry {
         name: "finally",
         places: &[Place::Runbook],
         form: "finally { ... }",
-        doc: "Steps that run at the end of the block around them, also after a failure or a rollback. They don't run if no step of that block has begun, and they are never undone.",
+        doc: "Steps that run at the end of the block around them, also after a failure or a rollback. They don't run if no step of that block has begun, and they are never undone. A rollback of the block's work repeats its setup step first, and these steps afterwards.",
         example: "step \"Stop the timer\" on members {\n  service backup.timer stopped\n}\nfinally {\n  step \"Start the timer\" on members {\n    service backup.timer running\n  }\n}",
     },
     KeywordEntry {
@@ -251,7 +251,7 @@ pub static KEYWORDS: &[KeywordEntry] = &[
         name: "on unreachable",
         places: &[Place::StepOption],
         form: "on unreachable fail | wait DURATION | skip",
-        doc: "What to do if a host doesn't answer: fail, which is the default; keep trying for this long; or skip the host and say so at the end.",
+        doc: "What to do if a host doesn't answer: fail, which is the default; keep trying for this long, also if the host is off when the run starts; or skip the host and say so at the end.",
         example: "on unreachable wait 2m",
     },
     KeywordEntry {
