@@ -127,17 +127,17 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
     ),
     (
         "configure.etcdrb",
-        ("    require quorum-safe(members)\n", ""),
+        ("    require quorum-safe(members, unless-single)\n", ""),
         "stops_voters",
     ),
     (
         "enable-tls.etcdrb",
-        ("    require quorum-safe(members)\n", ""),
+        ("    require quorum-safe(members, unless-single)\n", ""),
         "stops_voters",
     ),
     (
         "move-data.etcdrb",
-        ("    require quorum-safe(members)\n", ""),
+        ("    require quorum-safe(members, unless-single)\n", ""),
         "stops_voters",
     ),
     (
@@ -181,7 +181,7 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
     (
         "rotate-certs.etcdrb",
         (
-            "rolling 1\n      leader last\n      timeout 5m\n      when certs-valid(members, 0s) {\n    require quorum-safe(members)\n    install-certificates\n",
+            "rolling 1\n      leader last\n      timeout 5m\n      when certs-valid(members, 0s) {\n    require quorum-safe(members, unless-single)\n    install-certificates\n",
             "parallel\n      when certs-valid(members, 0s) {\n    install-certificates\n    service etcd restarted\n",
         ),
         "stops_voters",
