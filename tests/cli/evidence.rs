@@ -124,3 +124,28 @@ fn users_and_authentication_are_data() {
     assert_has(&text, "with 2 keys; turns authentication off");
     assert_has(&text, "This turns authentication off.");
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn status_of_a_healthy_cluster_fetches_no_database() {
+    let cluster = deployed(3, "");
+    cluster.put_random_megabytes(8);
+    // What the members have written, also to sockets.
+    let megabytes_sent_for = |line| {
+        let written = || -> u64 {
+            let of_member = |n| {
+                let io = fs::read_to_string(format!("/proc/{}/io", cluster.pid(n).unwrap()));
+                let io = io.unwrap();
+                let bytes = io.lines().find_map(|line| line.strip_prefix("wchar: "));
+                bytes.unwrap().parse::<u64>().unwrap()
+            };
+            (1..=3).map(of_member).sum()
+        };
+        let before = written();
+        ends_with(0, &cluster, line);
+        (written() - before) / 1_000_000
+    };
+    // This also gives the members time to write the values to their disks.
+    assert!(megabytes_sent_for("exec backup") >= 8);
+    assert_eq!(megabytes_sent_for("status"), 0);
+}
