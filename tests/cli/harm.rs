@@ -101,7 +101,11 @@ fn a_plan_keeps_what_it_knows_next_to_programs() {
 
     let rounds = "for m in members {\nstep \"Drain {m.name}\" on here { shell \"drain-node {m.name}\" leaves etcd }\nstep \"Note\" on m { shell \"note-it\" leaves etcd }\n}";
     let text = plan(&cluster, rounds, &[]);
-    let (steps, _) = text.rsplit_once(" Does ").unwrap();
+    let (steps, lines) = text.rsplit_once(" Does ").unwrap();
+    assert!(
+        lines.starts_with("runs \"Drain {host}\" for etcd1, etcd2, etcd3"),
+        "{text}"
+    );
     assert_eq!(
         (
             steps.matches("drain-node").count(),

@@ -26,28 +26,35 @@ pub(super) fn clauses<'a>(
     actions: impl Iterator<Item = &'a PlacedAction<'a>>,
     naming: Naming,
 ) -> Vec<String> {
-    let mut kinds: Vec<(String, BTreeSet<&HostName>)> = Vec::new();
+    let mut kinds: Vec<(String, BTreeSet<&HostName>, &str)> = Vec::new();
     let actions = Vec::from_iter(actions);
     let writes = key_writes(actions.iter().copied());
     for one in actions {
         let phrase = |resource| phrase(plan, one, resource, &writes, naming);
+        // A round of a loop may work on this machine, for another host.
+        let preposition = if one.work.host.is_here() { "for" } else { "on" };
         for (text, host) in one.planned.action.resources().filter_map(phrase) {
-            match kinds.iter_mut().find(|(known, _)| *known == text) {
-                Some((_, hosts)) => hosts.extend(host),
-                None => kinds.push((text, host.into_iter().collect())),
+            match kinds.iter_mut().find(|(known, ..)| *known == text) {
+                Some((_, hosts, _)) => hosts.extend(host),
+                None => kinds.push((text, host.into_iter().collect(), preposition)),
             }
         }
     }
-    let groups = kinds.chunk_by(|a, b| a.1 == b.1).map(|group| {
-        let texts: Vec<_> = group.iter().map(|(text, _)| text.clone()).collect();
-        let hosts: Vec<_> = group[0].1.iter().copied().collect();
-        let text = and_list(&texts);
-        match naming {
-            _ if hosts.is_empty() => text,
-            Naming::Named => format!("{text} on {}", host_list(&hosts)),
-            Naming::Anonymous => format!("{text} on {}", counted(hosts.len() as u64, "host")),
-        }
-    });
+    let groups = kinds
+        .chunk_by(|a, b| (&a.1, a.2) == (&b.1, b.2))
+        .map(|group| {
+            let texts: Vec<_> = group.iter().map(|(text, ..)| text.clone()).collect();
+            let hosts: Vec<_> = group[0].1.iter().copied().collect();
+            let (text, preposition) = (and_list(&texts), group[0].2);
+            match naming {
+                _ if hosts.is_empty() => text,
+                Naming::Named => format!("{text} {preposition} {}", host_list(&hosts)),
+                Naming::Anonymous => format!(
+                    "{text} {preposition} {}",
+                    counted(hosts.len() as u64, "host")
+                ),
+            }
+        });
     let mut groups: Vec<_> = groups.collect();
     if groups.len() > MAX_CLAUSES + 1 {
         groups.truncate(MAX_CLAUSES);
