@@ -661,7 +661,7 @@ fn possible_api_servers(prepared: &PreparedRequest<'_>) -> Vec<HostName> {
     hosts
 }
 
-/// The members' hosts, and those in the usual groups for API servers.
+/// The members' hosts, and the hosts in the usual groups for API servers.
 fn control_plane(prepared: &PreparedRequest<'_>) -> Vec<HostName> {
     let inventory = prepared.request.inventory;
     let groups = ["apiserver"].into_iter().chain(CONTROL_PLANE_GROUPS);

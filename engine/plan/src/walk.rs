@@ -209,7 +209,7 @@ pub(crate) fn uses(runbook: &CheckedRunbook, verb: Verb) -> bool {
     calls.any(|call| call.verb == verb)
 }
 
-/// The hosts where a call may stop a member without saying so: those of its step, and those of the
+/// The hosts where a call may stop a member without saying so: the hosts of its step, and of the
 /// loops around it. The runbook's loops must be unrolled.
 pub(crate) fn disturbed_hosts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     let disturbs = |step: &&Step| step.calls.iter().any(may_disturb_member);

@@ -260,7 +260,7 @@ impl Action {
                 local(dest, LocalUse::Downloaded(source)),
             ),
             Action::ChangeCluster { change, .. } => {
-                let (format, needs_undo, resource) = of_cluster_change(change);
+                let (format, needs_undo, resource) = describe_cluster_change(change);
                 (EtcdApi, format, needs_undo, vec![resource])
             }
             Action::RestoreKeys { restore, undo } => {
@@ -314,7 +314,7 @@ fn newest<const N: usize>(features: [(u32, bool); N]) -> u32 {
 }
 
 /// The format, whether it needs an undo, and the resource.
-fn of_cluster_change(change: &ClusterChange) -> (u32, bool, Resource<'_>) {
+fn describe_cluster_change(change: &ClusterChange) -> (u32, bool, Resource<'_>) {
     let cluster = Resource::Cluster(change);
     match change {
         ClusterChange::Auth { auth } => {

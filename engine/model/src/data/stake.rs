@@ -116,7 +116,7 @@ impl Stage {
         let ends = starts.iter().skip(1).chain([&usize::MAX]);
         let stages = starts.iter().zip(ends).filter_map(|(start, end)| {
             let steps = *start..*end;
-            let stake = Stake::of_steps(plan, &steps)?;
+            let stake = Stake::from_steps(plan, &steps)?;
             Some(Self { steps, stake })
         });
         stages.collect()
@@ -141,7 +141,7 @@ impl Stake {
         stakes.min_by_key(|stake| stake.kept == Kept::Elected)
     }
 
-    fn of_steps(plan: &Plan, numbers: &Range<usize>) -> Option<Self> {
+    fn from_steps(plan: &Plan, numbers: &Range<usize>) -> Option<Self> {
         let (mut moved, mut started) = (Vec::new(), Vec::new());
         for (host, spec) in &plan.members {
             let steps = plan.all_steps().filter(|s| numbers.contains(&s.number));

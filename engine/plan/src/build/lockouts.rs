@@ -13,9 +13,9 @@ use super::PlanBuilder;
 /// The paths that the run has changed on a host.
 #[derive(Default)]
 pub(super) struct ChangedPaths {
-    /// Those that weren't checked yet, because the member is stopped. Each has its line.
+    /// The paths that weren't checked yet, because the member is stopped. Each has its line.
     unchecked: BTreeMap<String, Place>,
-    /// The member's unit is among them, so the member may have another user by now.
+    /// The member's unit file has changed, so the member may have another user by now.
     has_unit: bool,
 }
 

@@ -289,7 +289,11 @@ pub(super) fn draft(summary: String, restore: &KeyRestore, change: Change) -> Ac
     ActionDraft {
         summary,
         change,
-        undo: Vec::from_iter(restore.can_be_undone().then(|| action(true))),
+        undo: restore
+            .can_be_undone()
+            .then(|| action(true))
+            .into_iter()
+            .collect(),
         action: action(false),
     }
 }

@@ -129,7 +129,7 @@ pub(super) fn without_outage(work: &Work<'_>, lowest: Option<Quorum>) -> Measure
     with_programs(work, (statement, outage_ms))
 }
 
-/// Names the programs that may stop members, and then those of which the author says otherwise.
+/// Names the programs that may stop members, and then the programs with `leaves etcd`.
 fn with_programs(work: &Work<'_>, known: Measured) -> Measured {
     let plan = work.plan;
     let (mut statement, outage_ms) = work.except_programs(known, |one| !plan.leaves_etcd(one));
