@@ -125,6 +125,10 @@ impl Backups {
             TimelineRecord::decide(copy, &new, before.as_ref(), is_encrypted)
         });
         let file = name_of(is_encrypted);
+        // An earlier backup with this name may have another file, if only one of them is encrypted.
+        while names.all().contains(&manifest.id()) && manifest.taken_at().is_some() {
+            manifest.take_next_second();
+        }
         // Another machine may save one of the same revision in the same second.
         let mut names_taken = 0;
         let (id, name, mut stored) = loop {

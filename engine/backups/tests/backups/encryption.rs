@@ -201,3 +201,20 @@ fn unlocks_keys_with_a_passphrase() {
     let error = for_others.keys().unlock_identity().unwrap_err();
     assert!(matches!(error, BackupError::NotARecipient(_)), "{error}");
 }
+
+#[test]
+fn keeps_a_plain_and_an_encrypted_backup_of_the_same_second() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = |recipients: &[&str]| {
+        let keys = BackupKeys {
+            recipients: recipients.iter().map(|&key| key.to_owned()).collect(),
+            ..BackupKeys::default()
+        };
+        backups_with(dir.path(), "prod", &["10.0.0.2", "10.0.0.3"], keys)
+    };
+    let recipient = age::x25519::Identity::generate().to_public().to_string();
+    let plain = add(&store(&[]), "2026-12-17T10:00:00Z", 3).unwrap();
+    let encrypted = add(&store(&[&recipient]), "2026-12-17T10:00:00Z", 3).unwrap();
+    assert_eq!(plain, "2026-12-17T10-00-00Z-r3");
+    assert_eq!(encrypted, "2026-12-17T10-00-01Z-r3");
+}
