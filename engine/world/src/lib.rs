@@ -26,7 +26,7 @@ mod settings;
 mod text;
 mod transport;
 
-pub use pod::StatefulSet;
+pub use pod::{KubectlSessions, LoginOperator, StatefulSet};
 pub use real::{BrokenLock, LockTarget, RealWorld};
 pub use settings::{ConnectionLogger, WorldSettings};
 pub use transport::{

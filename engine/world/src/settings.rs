@@ -8,6 +8,7 @@ use runbook_model::host::{Connection, HostName, MemberSpec, Passwords};
 use runbook_model::secret::{AskSecret, SecretText};
 
 use crate::etcd::{CredentialFiles, EtcdUser};
+use crate::pod::KubectlSessions;
 use crate::transport::{ConnectionEvent, KnownLogins, SilentHosts};
 
 type LogFn = dyn Fn(&HostName, &ConnectionEvent) + Send + Sync;
@@ -84,6 +85,7 @@ pub struct WorldSettings {
     pub connection_logger: Option<ConnectionLogger>,
     pub silent_hosts: SilentHosts,
     pub known_logins: KnownLogins,
+    pub kubectl_sessions: KubectlSessions,
 }
 
 impl WorldSettings {
@@ -130,6 +132,7 @@ impl WorldSettings {
             connection_logger: None,
             silent_hosts: SilentHosts::default(),
             known_logins: KnownLogins::default(),
+            kubectl_sessions: KubectlSessions::default(),
         }
     }
 }

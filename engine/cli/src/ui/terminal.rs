@@ -42,10 +42,12 @@ impl Terminal {
 
 impl Ui for Terminal {
     fn notify(&self, notice: Notice<'_>) {
-        if !matches!(notice, Notice::Waiting(_)) || self.sink.is_watched() {
-            self.sink
-                .write(&notices::describe(notice, self.view, stderr_style()));
-        }
+        let sink = match notice {
+            Notice::Waiting(_) if !self.sink.is_watched() => return,
+            Notice::Login(_) => &Sink::Stderr,
+            _ => &self.sink,
+        };
+        sink.write(&notices::describe(notice, self.view, stderr_style()));
     }
 
     fn can_confirm(&self) -> bool {

@@ -3,6 +3,7 @@
 pub(crate) mod discovery;
 pub(crate) mod host_facts;
 pub mod host_snapshots;
+mod local_engine;
 pub(crate) mod machines;
 pub(crate) mod name_on_hosts;
 pub(crate) mod named_snapshot;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use runbook_backups::BackupKeys;
 use runbook_inventory::Inventory;
@@ -10,10 +10,11 @@ use runbook_model::facts::sha256;
 use runbook_model::host::{Connection, HostName, MemberSpec, Transport};
 use runbook_report::text::escape;
 use runbook_world::{
-    ConnectionEvent, ConnectionLogger, RealWorld, WorldSettings, preferred_cipher,
+    ConnectionEvent, ConnectionLogger, LoginOperator, RealWorld, WorldSettings, preferred_cipher,
     prepare_socket_dir,
 };
 
+use super::local_engine;
 use super::passwords::{etcd_user, passwords};
 use crate::context::{Context, Failure, Notice, Ui, this_machine};
 use crate::inputs::request::ConnectionOptions;
@@ -63,27 +64,7 @@ impl Cluster {
             backup_keys,
         } = target;
         let connections = inventories::connections(inventory, hosts, options)?;
-        if connections.values().any(|c| c.transport == Transport::Ssh) {
-            check_ssh(context)?;
-        }
-        if connections.values().any(|c| c.kubectl.is_some()) && !is_in_path("kubectl") {
-            let help =
-                "install it: runbook reaches pods with your own kubectl and its configuration";
-            return Err(Failure::input(
-                "this machine has no `kubectl` in its PATH",
-                help.to_owned(),
-            ));
-        }
-        // The programs that run on hosts need /proc and GNU's tools.
-        if let Some((host, _)) = connections
-            .iter()
-            .find(|(_, c)| c.transport == Transport::Local)
-        {
-            this_machine::require_linux(
-                &escape(&format!("the local connection of `{host}`")),
-                "reach a Linux host over SSH, or run this command in a Linux container or VM",
-            )?;
-        }
+        check_this_machine(&connections, inventory, context)?;
         let etcd_user = etcd_user(&members, context)?;
         let passwords = passwords(&connections, inventory, options, context)?;
         let mut settings =
@@ -112,12 +93,68 @@ impl Cluster {
         settings.credentials = context.environment.access.clone();
         settings.etcd_user = etcd_user;
         settings.connection_logger = Some(logger(options.is_logged, Arc::clone(&context.ui)));
+        settings.kubectl_sessions = context.cluster.kubectl_sessions.clone();
+        log_in_to_kubernetes(&settings, context);
         Ok(Self {
             connections,
             members,
             world: Arc::new(RealWorld::new(settings)),
         })
     }
+}
+
+/// Fails if this machine can't make one of the connections.
+fn check_this_machine(
+    connections: &BTreeMap<HostName, Connection>,
+    inventory: &Inventory,
+    context: &Context,
+) -> Result<(), Failure> {
+    if connections.values().any(|c| c.transport == Transport::Ssh) {
+        check_ssh(context)?;
+    }
+    if connections.values().any(|c| c.kubectl.is_some()) && !is_in_path("kubectl") {
+        let help = "install it: runbook reaches pods with your own kubectl and its configuration";
+        return Err(Failure::input(
+            "this machine has no `kubectl` in its PATH",
+            help.to_owned(),
+        ));
+    }
+    for (host, _) in connections.iter().filter(|(_, c)| c.is_container) {
+        let plugin = inventory.var(host, "ansible_connection");
+        let is_podman = plugin.is_some_and(|var| {
+            var.value
+                .as_str()
+                .is_some_and(|name| name.ends_with("podman"))
+        });
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        local_engine::check(is_podman, &context.environment.home, variable)?;
+    }
+    // The programs that run on hosts need /proc and GNU's tools.
+    let mut local = connections
+        .iter()
+        .filter(|(_, c)| c.transport == Transport::Local);
+    local.next().map_or(Ok(()), |(host, _)| {
+        this_machine::require_linux(
+            &escape(&format!("the local connection of `{host}`")),
+            "reach a Linux host over SSH, or run this command in a Linux container or VM",
+        )
+    })
+}
+
+/// The clusters of a fleet take turns at the terminal.
+#[derive(Default)]
+struct LoginTurn(Mutex<()>);
+
+/// A login plugin may need the operator for minutes, so it runs before anything with a time limit.
+fn log_in_to_kubernetes(settings: &WorldSettings, context: &Context) {
+    let turn = context.shared::<LoginTurn>();
+    let show = |text: &str| context.ui.notify(Notice::Login(text));
+    let operator = LoginOperator {
+        has_terminal: context.ui.can_ask_secret(),
+        turn: &turn.0,
+        show: &show,
+    };
+    settings.kubectl_sessions.log_in(settings, &operator);
 }
 
 fn logger(is_logged: bool, ui: Arc<dyn Ui>) -> ConnectionLogger {

@@ -19,7 +19,7 @@ use miette::Diagnostic;
 use runbook_backups::Memory;
 use runbook_report::diagnostic::render;
 use runbook_report::style::Style;
-use runbook_world::{KnownLogins, SilentHosts};
+use runbook_world::{KnownLogins, KubectlSessions, SilentHosts};
 
 use self::threads::{LazyRuntime, lock};
 
@@ -43,6 +43,7 @@ pub(crate) struct ClusterState {
     pub name_in_fleet: Option<String>,
     pub silent_hosts: SilentHosts,
     pub known_logins: KnownLogins,
+    pub kubectl_sessions: KubectlSessions,
     pub backups: Memory,
     /// The operator's answer, once a client certificate on a host was offered.
     pub may_use_host_certificate: OnceLock<bool>,
@@ -58,6 +59,7 @@ impl ClusterState {
             name_in_fleet,
             silent_hosts: SilentHosts::default(),
             known_logins: KnownLogins::default(),
+            kubectl_sessions: KubectlSessions::default(),
             backups: Memory::for_one_command(),
             may_use_host_certificate,
             has_locked: Arc::default(),

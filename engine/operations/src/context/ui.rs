@@ -21,6 +21,9 @@ pub enum Notice<'a> {
     Info(&'a str),
     /// Like `Info`, but only of use to someone who is watching.
     Waiting(&'a str),
+    /// What a login plugin of kubectl has printed, such as a code to enter. It isn't escaped, and is
+    /// never held back.
+    Login(&'a str),
     /// One line, which isn't escaped.
     Warning(&'a str),
     Diagnostic(&'a dyn Diagnostic),
@@ -109,7 +112,7 @@ pub trait RunUi: Send + Sync {
     fn finish(&self);
 }
 
-/// Holds back everything but the questions for secrets.
+/// Holds back everything but logins and the questions for secrets.
 pub trait ClusterUi: Ui {
     /// What was held back so far. Operations only pass it on.
     fn take_transcript(&self) -> String;

@@ -44,7 +44,7 @@ impl Pod {
     ) -> Result<(Box<dyn Stream>, PortForward), KubectlError> {
         let (pod, ports) = (format!("pod/{}", self.name), format!(":{port}"));
         let words = ["port-forward", "--address=127.0.0.1", &pod, &ports];
-        let (mut child, watchdog) = self.kubectl.start(&self.host, &words).await?;
+        let (mut child, watchdog) = self.kubectl.start(&self.host, &words)?;
         drop(child.stdin.take());
         let Some(local_port) = self.kubectl.in_time(local_port(&mut child)).await? else {
             return Err(KubectlError::parse(&last_words(&mut child).await));

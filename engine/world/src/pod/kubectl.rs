@@ -11,16 +11,17 @@ use runbook_model::pod::{KubectlFault, KubectlOptions};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
-use tokio::sync::{Mutex, OnceCell};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use super::session::Session;
 use crate::settings::WorldSettings;
 use crate::text::{escape_line, truncate};
 use crate::transport::ConnectionEvent;
 
 /// Seconds for one call, which may start a cloud's login plugin. kubectl's own `--request-timeout`
 /// would keep it from using the service account of a Job.
-const DEFAULT_LIMIT_S: u32 = 20;
+pub(super) const DEFAULT_LIMIT_S: u32 = 20;
 /// How long a failure stands for further attempts to read the same object.
 const ERROR_AGE: Duration = Duration::from_secs(2);
 
@@ -47,14 +48,8 @@ impl KubectlError {
         let lines = errors
             .lines()
             .map(str::trim)
-            .filter(|line| !line.is_empty() && !line.starts_with("Warning:"));
-        // Its libraries log each attempt, as in `E1228 10:00:00.000000 12 memcache.go:265] ...`.
-        let lines = lines.filter(|line| {
-            !line
-                .split_once("] ")
-                .is_some_and(|(head, _)| head.contains(".go:"))
-        });
-        let said = Vec::from_iter(lines).join(" ");
+            .filter(|line| !line.is_empty() && !line.starts_with("Warning:") && !is_log_line(line));
+        let said = lines.collect::<Vec<_>>().join(" ");
         if let Some((_, right)) = said.split_once("is forbidden: ") {
             return Self::new(
                 KubectlFault::Forbidden,
@@ -77,6 +72,12 @@ impl KubectlError {
     }
 }
 
+/// kubectl's libraries log each attempt, as in `E1228 10:00:00.000000 12 memcache.go:265] ...`.
+pub(super) fn is_log_line(line: &str) -> bool {
+    line.split_once("] ")
+        .is_some_and(|(head, _)| head.contains(".go:"))
+}
+
 impl From<io::Error> for KubectlError {
     fn from(error: io::Error) -> Self {
         Self::failed(format!("cannot run kubectl: {error}"))
@@ -91,27 +92,23 @@ type Answer = Result<Arc<Value>, KubectlError>;
 type LastAnswer = Arc<Mutex<Option<(Instant, Answer)>>>;
 
 pub(super) struct Kubectl {
-    pub options: KubectlOptions,
+    pub session: Arc<Session>,
     pub settings: Arc<WorldSettings>,
     limit_s: u32,
-    /// The kubeconfig's current context at the first call. `kubectl config use-context` in another
-    /// terminal must not lead a run to another cluster.
-    context: OnceCell<Option<String>>,
     /// By kind and name.
     objects: Mutex<HashMap<String, LastAnswer>>,
 }
 
 impl Kubectl {
     pub fn new(
-        options: KubectlOptions,
+        options: &KubectlOptions,
         limit_s: Option<u32>,
         settings: Arc<WorldSettings>,
     ) -> Self {
         Self {
-            options,
+            session: settings.kubectl_sessions.get(options, &settings),
             settings,
             limit_s: limit_s.unwrap_or(DEFAULT_LIMIT_S),
-            context: OnceCell::new(),
             objects: Mutex::default(),
         }
     }
@@ -149,42 +146,7 @@ impl Kubectl {
         words: &[&str],
         input: &str,
     ) -> Result<String, KubectlError> {
-        self.finish(self.start(host, words).await?, input).await
-    }
-
-    pub async fn start(
-        &self,
-        host: &HostName,
-        words: &[&str],
-    ) -> Result<(Child, Watchdog), KubectlError> {
-        let context = self
-            .current_context(host)
-            .await
-            .map(|name| format!("--context={name}"));
-        self.spawn(
-            host,
-            &Vec::from_iter(context.as_deref().into_iter().chain(words.iter().copied())),
-        )
-    }
-
-    /// None if the options name a context, or if there is none, as in a Job.
-    pub async fn current_context(&self, host: &HostName) -> Option<&str> {
-        if self
-            .options
-            .flags
-            .iter()
-            .any(|flag| flag.starts_with("--context"))
-        {
-            return None;
-        }
-        let read = || async {
-            let process = self.spawn(host, &["config", "current-context"]).ok()?;
-            Some(self.finish(process, "").await.ok()?.trim().to_owned())
-        };
-        self.context
-            .get_or_init(|| Box::pin(read()))
-            .await
-            .as_deref()
+        self.finish(self.start(host, words)?, input).await
     }
 
     pub async fn in_time<T>(&self, work: impl Future<Output = T>) -> Result<T, KubectlError> {
@@ -193,22 +155,25 @@ impl Kubectl {
         done.map_err(|_| KubectlError::failed(format!("kubectl got no answer within {limit_s} s")))
     }
 
-    fn spawn(&self, host: &HostName, words: &[&str]) -> Result<(Child, Watchdog), KubectlError> {
-        let arguments = self
-            .options
-            .flags
-            .iter()
-            .map(String::as_str)
-            .chain(words.iter().copied());
-        self.settings
-            .log_connection(host, || ConnectionEvent::Starting {
-                words: ["kubectl"]
-                    .into_iter()
-                    .chain(arguments.clone())
-                    .map(str::to_owned)
+    pub fn start(
+        &self,
+        host: &HostName,
+        words: &[&str],
+    ) -> Result<(Child, Watchdog), KubectlError> {
+        self.session.check_login()?;
+        let mut command = self.session.command();
+        command.args(words);
+        self.settings.log_connection(host, || {
+            let words = [command.get_program()]
+                .into_iter()
+                .chain(command.get_args());
+            ConnectionEvent::Starting {
+                words: words
+                    .map(|word| word.to_string_lossy().into_owned())
                     .collect(),
                 attempt: 1,
-            });
+            }
+        });
         // Their own group also keeps Ctrl-C from them: a run still has to finish its step.
         let watchdog = Command::new("/bin/sh")
             .args(["-c", "read -r _; kill -s KILL -- -$$"])
@@ -217,23 +182,13 @@ impl Kubectl {
             .stderr(Stdio::null())
             .process_group(0)
             .spawn()?;
-        let mut command = Command::new("kubectl");
+        let mut command = Command::from(command);
         command
-            .args(arguments)
-            .envs(
-                self.options
-                    .environment
-                    .iter()
-                    .map(|(name, value)| (name, value.expose())),
-            )
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .process_group(watchdog.id().and_then(|id| id.try_into().ok()).unwrap_or(0))
             .kill_on_drop(true);
-        if let Some(dir) = &self.settings.ssh_dir {
-            command.current_dir(dir);
-        }
         Ok((command.spawn()?, Watchdog(watchdog)))
     }
 

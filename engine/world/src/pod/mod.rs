@@ -4,6 +4,7 @@
 //! | module | does |
 //! |---|---|
 //! | `kubectl` | starts kubectl, and explains its errors |
+//! | `session`, `login` | the kubeconfig, and its login plugin |
 //! | `forward` | a connection to a port of a pod |
 //! | `probe` | a pod's facts |
 //! | `container`, `state`, `log` | what a pod's definition, status and log say about etcd |
@@ -15,8 +16,10 @@ mod forward;
 mod kubectl;
 mod lease;
 mod log;
+mod login;
 mod probe;
 mod records;
+mod session;
 mod state;
 mod stateful_set;
 
@@ -30,6 +33,8 @@ use tokio::sync::Mutex;
 
 pub use forward::PortForward;
 use kubectl::{Kubectl, KubectlError};
+pub use login::LoginOperator;
+pub use session::KubectlSessions;
 pub use stateful_set::StatefulSet;
 
 use crate::settings::WorldSettings;
@@ -64,10 +69,10 @@ impl Pod {
             let known = pods
                 .values()
                 .map(|pod| &pod.kubectl)
-                .find(|known| known.options == *options);
+                .find(|known| known.session.options == *options);
             let new = || {
                 Arc::new(Kubectl::new(
-                    options.clone(),
+                    options,
                     connection.connect_timeout_s,
                     Arc::clone(settings),
                 ))

@@ -30,7 +30,7 @@ impl StatefulSet {
         settings: WorldSettings,
     ) -> Result<Self, HostError> {
         let (kubectl, host) = (
-            Kubectl::new(options, limit_s, Arc::new(settings)),
+            Kubectl::new(&options, limit_s, Arc::new(settings)),
             HostName::new(name),
         );
         let object = match kubectl
@@ -49,7 +49,7 @@ impl StatefulSet {
         let first = object["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
         let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1);
         Ok(Self {
-            context: kubectl.current_context(&host).await.map(str::to_owned),
+            context: kubectl.session.current_context().map(str::to_owned),
             namespace: text(&object["metadata"]["namespace"]).to_owned(),
             pods: (first..first + replicas)
                 .map(|ordinal| format!("{name}-{ordinal}"))
