@@ -32,8 +32,8 @@ pub mod version;
 
 pub use client_certificates::{CertificateFiles, client_certificates};
 pub use container::{
-    ContainerDefinition, ContainerMount, ContainerNetwork, InspectedContainer, Reference,
-    References, UnitContainer,
+    ComposeProject, ComposeUnit, ContainerDefinition, ContainerMount, ContainerNetwork,
+    InspectedContainer, Reference, References, Storage, UnitContainer,
 };
 pub use flag_class::{BOOTSTRAP_FLAGS, FlagClass};
 pub use image_tool::IMAGE_TOOL;

@@ -13,6 +13,10 @@ pub struct Container {
     /// The unit that starts it, without `.service`; none: the engine does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unit: Option<String>,
+    /// The units that run `compose up` for its project, without `.service`. They start other
+    /// containers, too, so a run keeps them from reacting instead of stopping them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub compose_units: Vec<String>,
 }
 
 /// The member's container. Its settings and whether it runs are in the facts of the member's service.
@@ -29,6 +33,22 @@ pub struct ContainerFacts {
     /// The options of `run` for another container with its mounts, its etcd and its settings.
     pub twin_options: Vec<String>,
     pub image: String,
+    /// A script starts etcd, so only a running member shows its settings.
+    pub has_script: bool,
+    /// Whether the member's data directory is a directory of the host.
+    pub has_data_on_host: bool,
+    /// How ordinary work with the container would delete the data.
+    pub data_risk: Option<ContainerProblem>,
+    /// Why a stop would do harm.
+    pub stop_problem: Option<ContainerProblem>,
+    /// Why a stop can't outlast a reboot.
+    pub hold_problem: Option<ContainerProblem>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ContainerProblem {
+    pub what: String,
+    pub help: String,
 }
 
 /// Why the member's container is unknown, or can't be changed.

@@ -114,6 +114,9 @@ pub struct HostFacts {
     /// The containers with etcd, if none of them was taken for the member.
     #[serde(skip)]
     pub other_containers: Vec<String>,
+    /// The names of all containers with etcd, grouped by the clusters that their settings describe.
+    #[serde(skip)]
+    pub container_clusters: Vec<Vec<String>>,
     /// Requested paths that the user isn't allowed to read. The other facts about them prove nothing.
     #[serde(skip)]
     pub unreadable: BTreeSet<String>,

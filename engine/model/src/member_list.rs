@@ -111,8 +111,8 @@ impl View {
 
     /// The same, grouped by where they were found.
     pub fn member_sources(&self) -> Vec<(String, Vec<String>)> {
-        // An address doesn't name a pod.
-        if self.has_pods() {
+        // An address doesn't name a pod or a container.
+        if self.has_pods() || self.has_container_peers() {
             return Vec::new();
         }
         let reported = self.cluster.membership().unwrap_or_default();

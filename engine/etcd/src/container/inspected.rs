@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{ContainerDefinition, ContainerMount, ContainerNetwork, Reference, References};
+use super::{
+    ComposeProject, ContainerDefinition, ContainerMount, ContainerNetwork, Reference, References,
+    Storage,
+};
 
-pub(super) const IN_MEMORY: &str = "in memory, not on a volume";
+const IN_MEMORY: &str = "in memory, not on a volume";
 
 /// A container that exists.
 #[derive(Clone)]
@@ -23,10 +26,12 @@ pub struct InspectedContainer {
     pub error: String,
     pub restarts: u32,
     pub starts_at_boot: bool,
+    pub has_restart_policy: bool,
     /// `--rm`.
     pub is_removed_at_stop: bool,
     /// Only their names.
     pub labels: Vec<String>,
+    pub compose: Option<ComposeProject>,
 }
 
 pub(super) fn text(value: &Value) -> String {
@@ -142,10 +147,32 @@ impl InspectedContainer {
                     host["RestartPolicy"]["Name"].as_str(),
                     Some("always" | "unless-stopped")
                 ),
+            has_restart_policy: !matches!(
+                host["RestartPolicy"]["Name"].as_str(),
+                None | Some("" | "no")
+            ),
+            compose: compose_project(&config["Labels"]),
             is_removed_at_stop: host["AutoRemove"] == true,
             labels: entries(&config["Labels"])
                 .map(|(name, _)| name.clone())
                 .collect(),
+        }
+    }
+}
+
+fn compose_project(labels: &Value) -> Option<ComposeProject> {
+    Some(ComposeProject {
+        name: labels["com.docker.compose.project"].as_str()?.to_owned(),
+        dir: text(&labels["com.docker.compose.project.working_dir"]).into(),
+    })
+}
+
+impl ContainerMount {
+    pub(super) fn in_memory(target: &str) -> Self {
+        Self {
+            target: target.to_owned(),
+            source: Err(IN_MEMORY.to_owned()),
+            storage: Storage::Memory,
         }
     }
 }
@@ -159,21 +186,22 @@ fn mounts(engine: &str, found: &Value, references: &mut References) -> Vec<Conta
             &mount["SubPath"],
             |asked| &asked["VolumeOptions"]["Subpath"],
         ));
-        let source = match mount["Type"].as_str() {
-            Some("bind") => Ok(text(&mount["Source"])),
-            Some("volume") => volume_dir(engine, &text(&mount["Name"]), references)
-                .map(|dir| format!("{dir}/{subpath}")),
-            _ => Err(IN_MEMORY.to_owned()),
-        };
-        all.push(ContainerMount {
-            target: text(&mount["Destination"]),
-            source,
+        let (target, name) = (text(&mount["Destination"]), text(&mount["Name"]));
+        all.push(match mount["Type"].as_str() {
+            Some("bind") => ContainerMount {
+                target,
+                source: Ok(text(&mount["Source"])),
+                storage: Storage::HostDirectory,
+            },
+            Some("volume") => ContainerMount {
+                target,
+                source: volume_dir(engine, &name, references).map(|dir| format!("{dir}/{subpath}")),
+                storage: Storage::from_volume(&name),
+            },
+            _ => ContainerMount::in_memory(&target),
         });
     }
-    all.extend(entries(&host["Tmpfs"]).map(|(target, _)| ContainerMount {
-        target: target.clone(),
-        source: Err(IN_MEMORY.to_owned()),
-    }));
+    all.extend(entries(&host["Tmpfs"]).map(|(target, _)| ContainerMount::in_memory(target)));
     // Docker lists them in another order each time.
     all.sort_by(|a, b| a.target.cmp(&b.target));
     all

@@ -1,6 +1,7 @@
 //! How a container of Docker or Podman starts etcd: according to its engine, or to the unit that
 //! creates it.
 
+mod compose;
 mod inspected;
 mod run_command;
 mod unit;
@@ -8,6 +9,7 @@ mod unit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+pub use compose::{ComposeProject, ComposeUnit};
 pub use inspected::InspectedContainer;
 pub use unit::UnitContainer;
 
@@ -16,16 +18,21 @@ use crate::next_start::EtcdCall;
 use crate::{CONFIG_FILE, Format, Settings, SettingsFile};
 
 /// What the scripts in Bitnami's image set, unless the container does.
-const BITNAMI_DEFAULTS: [(&str, &str); 3] = [
-    ("ETCD_DATA_DIR", "/bitnami/etcd/data"),
+const BITNAMI_DEFAULTS: [(&str, &str); 2] = [
     ("ETCD_LISTEN_CLIENT_URLS", "http://0.0.0.0:2379"),
     ("ETCD_ADVERTISE_CLIENT_URLS", "http://127.0.0.1:2379"),
 ];
+/// Bitnami's scripts set this, whatever the container says.
+const BITNAMI_DATA_DIR: (&str, &str) = ("ETCD_DATA_DIR", "/bitnami/etcd/data");
+/// Bitnami's scripts pass this file to etcd if it exists.
+const BITNAMI_CONFIG_FILE: &str = "/opt/bitnami/etcd/conf/etcd.yaml";
 
 /// Something that a definition refers to, and that has to be read from the host.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reference {
     File(String),
+    /// Whether this data directory has a database.
+    Database(String),
     /// The engine, and the volume's name.
     Volume(String, String),
     /// The engine, and the image's name.
@@ -44,6 +51,10 @@ impl References {
         let text = self.texts.get(&reference).cloned();
         self.asked.insert(reference);
         text
+    }
+
+    pub fn has_database(&mut self, data_dir: &str) -> bool {
+        self.get(Reference::Database(data_dir.to_owned())).is_some()
     }
 
     fn file(&mut self, path: &str) -> Result<String, String> {
@@ -78,6 +89,30 @@ pub struct ContainerMount {
     pub target: String,
     /// The path on the host, or why there is none that outlasts the container.
     pub source: Result<String, String>,
+    pub storage: Storage,
+}
+
+/// What holds a container's file. That decides how long the file lasts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Storage {
+    /// The container itself.
+    Layer,
+    Memory,
+    AnonymousVolume,
+    /// With its name.
+    Volume(String),
+    HostDirectory,
+}
+
+impl Storage {
+    fn from_volume(name: &str) -> Self {
+        let is_generated = name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
+        if name.is_empty() || is_generated {
+            Self::AnonymousVolume
+        } else {
+            Self::Volume(name.to_owned())
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -115,17 +150,56 @@ impl ContainerDefinition {
             .any(|word| word.starts_with("/opt/bitnami/scripts/etcd/"))
     }
 
+    /// The words in front of the program that the command names: a shell with a script, other
+    /// scripts, and init programs.
+    fn entry_points(&self) -> &[String] {
+        let is_shell = |word: &String| matches!(program_name(word), "sh" | "bash" | "dash" | "ash");
+        let mut count = 0;
+        while let Some(word) = self.command.get(count) {
+            let has_file = || {
+                let next = self.command.get(count + 1);
+                next.is_some_and(|next| !next.starts_with('-'))
+            };
+            if is_shell(word) && has_file() {
+                count += 2;
+            } else if word.ends_with(".sh") || is_init(word) {
+                count += 1;
+            } else {
+                break;
+            }
+        }
+        &self.command[..count]
+    }
+
     /// None if the command doesn't name etcd.
     fn call(&self) -> Result<Option<EtcdCall>, String> {
-        if let Some(script) = script_position(&self.command).and_then(|at| self.command.get(at)) {
-            return EtcdCall::of_script(script, self.variables.clone());
+        let command = &self.command[self.entry_points().len()..];
+        match script_position(command).and_then(|at| command.get(at)) {
+            Some(script) => EtcdCall::of_script(script, self.variables.clone()),
+            None => Ok(EtcdCall::of_command(command)),
         }
-        // Entry points pass their arguments on.
-        let is_entry_point = |word: &&String| {
-            word.ends_with(".sh") || matches!(program_name(word), "tini" | "dumb-init" | "--")
+    }
+
+    /// Whether a script starts etcd. It may change any setting, so the definition proves none.
+    pub fn has_script(&self) -> bool {
+        !matches!(self.call(), Ok(Some(_))) || !self.entry_points().iter().all(|word| is_init(word))
+    }
+
+    /// Whether the data directory is more than a variable that a script may overwrite: a flag sets
+    /// it, or the scripts are known.
+    pub fn fixes_data_dir(&self) -> bool {
+        let is_flag = |word: &String| {
+            let name = word.trim_start_matches('-').split('=').next();
+            word.starts_with('-') && matches!(name, Some("data-dir" | CONFIG_FILE))
         };
-        let skipped = self.command.iter().take_while(is_entry_point).count();
-        Ok(EtcdCall::of_command(&self.command[skipped..]))
+        let arguments = self.call().ok().flatten().map(|call| call.arguments);
+        let mut words = arguments.iter().flatten().chain(&self.command);
+        self.is_bitnami() || words.any(is_flag)
+    }
+
+    /// Whether a part of the definition itself is unknown.
+    pub const fn has_gap(&self) -> bool {
+        self.gap.is_some()
     }
 
     /// The directory of etcd in the image, with a slash at its end. Empty if etcd is on the PATH.
@@ -151,8 +225,14 @@ impl ContainerDefinition {
             None => (&self.command, None),
         };
         let variables = self.variables.iter().chain(more.into_iter().flatten());
-        let defaults = BITNAMI_DEFAULTS.into_iter().filter(|_| self.is_bitnami());
-        let variables = defaults.chain(variables.map(|(name, value)| (&name[..], &value[..])));
+        let mut variables: Vec<_> = variables.map(|(k, v)| (&k[..], &v[..])).collect();
+        if self.is_bitnami() {
+            variables = [&BITNAMI_DEFAULTS[..], &variables, &[BITNAMI_DATA_DIR]].concat();
+            let file = self.host_path(BITNAMI_CONFIG_FILE);
+            if file.is_ok_and(|path| references.file(&path).is_ok()) {
+                variables.push(("ETCD_CONFIG_FILE", BITNAMI_CONFIG_FILE));
+            }
+        }
         let mut settings = Settings::from_flags(arguments.iter().map(String::as_str), &source)
             .or(Settings::from_variables(variables, &source));
         if let Some(path) = settings.get(CONFIG_FILE) {
@@ -164,7 +244,12 @@ impl ContainerDefinition {
                 "a script in its image starts etcd, and `ETCD_DATA_DIR` isn't set".to_owned(),
             );
         }
-        Ok(self.with_paths(&settings, |path| self.absolute(path)))
+        Ok(self.with_absolute_paths(&settings))
+    }
+
+    /// The same settings with absolute paths, and with etcd's default for the data directory.
+    pub fn with_absolute_paths(&self, settings: &Settings) -> Settings {
+        self.with_paths(settings, |path| self.absolute(path))
     }
 
     /// The same settings with the host's paths, as far as the host has the files.
@@ -199,19 +284,43 @@ impl ContainerDefinition {
     /// Why it has no such path.
     pub fn host_path(&self, path: &str) -> Result<String, String> {
         let path = self.absolute(path);
-        let below = |mount: &ContainerMount| Path::new(&path).strip_prefix(&mount.target).ok();
-        let mounts = self
-            .mounts
-            .iter()
-            .filter_map(|mount| Some((mount, below(mount)?)));
-        match mounts.max_by_key(|(mount, _)| mount.target.len()) {
-            Some((mount, rest)) => match &mount.source {
-                Ok(source) => Ok(plain_path(&Path::new(source).join(rest))),
-                Err(why) => Err(format!("{path} is {why}")),
-            },
-            None => Err(format!("{path} isn't on a volume")),
+        let (mount, rest) = self
+            .mount_of(&path)
+            .ok_or_else(|| format!("{path} isn't on a volume"))?;
+        match &mount.source {
+            Ok(source) => Ok(plain_path(&Path::new(source).join(rest))),
+            Err(why) => Err(format!("{path} is {why}")),
         }
     }
+
+    /// Where the container has a path of the host. None if it doesn't have it.
+    pub fn container_path(&self, on_host: &str) -> Option<String> {
+        self.mounts.iter().find_map(|mount| {
+            let rest = Path::new(on_host).strip_prefix(mount.source.as_ref().ok()?);
+            let path = plain_path(&Path::new(&mount.target).join(rest.ok()?));
+            // Another mount may hide it.
+            (self.host_path(&path).ok()? == on_host).then_some(path)
+        })
+    }
+
+    pub fn storage_of(&self, path: &str) -> Storage {
+        let path = self.absolute(path);
+        self.mount_of(&path)
+            .map_or(Storage::Layer, |(mount, _)| mount.storage.clone())
+    }
+
+    /// The innermost mount with an absolute path, and the rest of the path.
+    fn mount_of<'a>(&self, path: &'a str) -> Option<(&ContainerMount, &'a Path)> {
+        let mounts = self.mounts.iter();
+        mounts
+            .filter_map(|mount| Some((mount, Path::new(path).strip_prefix(&mount.target).ok()?)))
+            .max_by_key(|(mount, _)| mount.target.len())
+    }
+}
+
+/// Whether a word of a command only passes the following ones on.
+fn is_init(word: &str) -> bool {
+    matches!(program_name(word), "tini" | "dumb-init" | "--")
 }
 
 /// Without `.` and a slash at the end.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::inspected::{IN_MEMORY, inspect, text, texts, variables, volume_dir};
-use super::{ContainerDefinition, ContainerMount, Reference, References};
+use super::inspected::{inspect, text, texts, variables, volume_dir};
+use super::{ContainerDefinition, ContainerMount, Reference, References, Storage};
 use crate::next_start::UNKNOWN;
 
 /// The long options without a value.
@@ -172,10 +172,10 @@ impl ContainerDefinition {
                     references,
                 );
             }
-            "tmpfs" => self.mounts.push(ContainerMount {
-                target: value.split(':').next().unwrap_or(value).to_owned(),
-                source: Err(IN_MEMORY.to_owned()),
-            }),
+            "tmpfs" => {
+                let target = value.split(':').next().unwrap_or(value);
+                self.mounts.push(ContainerMount::in_memory(target));
+            }
             "net" | "network" => {
                 self.network.is_hosts = value == "host";
                 self.network.options.push(format!("--network={}", known()?));
@@ -206,6 +206,11 @@ impl ContainerDefinition {
     }
 
     fn mount(&mut self, source: &str, subpath: &str, target: &str, references: &mut References) {
+        let storage = if source.starts_with('/') {
+            Storage::HostDirectory
+        } else {
+            Storage::from_volume(source)
+        };
         let source = match source {
             "" => Err("on a volume that is new at each start".to_owned()),
             path if path.starts_with('/') => Ok(path.to_owned()),
@@ -216,6 +221,7 @@ impl ContainerDefinition {
         self.mounts.push(ContainerMount {
             target: target.to_owned(),
             source,
+            storage,
         });
     }
 }

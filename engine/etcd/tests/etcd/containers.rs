@@ -1,6 +1,9 @@
 //! How containers start etcd, from units and from the engines' descriptions.
 
-use runbook_etcd::{ContainerDefinition, InspectedContainer, Reference, References, UnitContainer};
+use runbook_etcd::{
+    ComposeProject, ComposeUnit, ContainerDefinition, InspectedContainer, Reference, References,
+    UnitContainer,
+};
 use serde_json::{Value, json};
 
 fn host_with(files: &[(&str, &str)]) -> References {
@@ -138,6 +141,14 @@ fn tells_members_from_other_containers() {
             Some("default /srv/data"),
         ),
         (
+            json!({"Cmd": [format!("{bitnami}/run.sh")], "Env": ["ETCD_DATA_DIR=/elsewhere"]}),
+            Some("default /srv/data"),
+        ),
+        (
+            json!({"Image": "app", "Entrypoint": ["/bin/sh"], "Cmd": ["/start", "etcd", "--data-dir=/bitnami/etcd/x"]}),
+            Some("default /srv/x"),
+        ),
+        (
             json!({"Cmd": ["sh", "-c", "exec etcd --name $N --data-dir /bitnami/etcd"], "Env": ["N=a"]}),
             Some("a /srv"),
         ),
@@ -171,4 +182,87 @@ fn tells_members_from_other_containers() {
             "{config}"
         );
     }
+}
+
+#[test]
+fn reads_the_file_that_bitnamis_scripts_pass_to_etcd() {
+    let mounts = [
+        ("/srv/conf", "/opt/bitnami/etcd/conf"),
+        ("/srv/disk", "/disk"),
+    ]
+    .map(|(source, target)| json!({"Type": "bind", "Source": source, "Destination": target}));
+    let output =
+        json!([{"Config": {"Cmd": ["/opt/bitnami/scripts/etcd/run.sh"]}, "Mounts": mounts}]);
+    for (files, expected) in [
+        (
+            &[("/srv/conf/etcd.yaml", "name: filed\ndata-dir: /disk/etcd\n")][..],
+            "filed /srv/disk/etcd",
+        ),
+        (&[], "/bitnami/etcd/data isn't on a volume"),
+    ] {
+        let mut host = host_with(files);
+        let found = InspectedContainer::read_all("docker", &output.to_string(), &mut host).unwrap();
+        assert_eq!(member(&found[0].definition, &mut host), expected);
+    }
+}
+
+#[test]
+fn finds_the_project_that_a_unit_starts() {
+    let project = ComposeProject {
+        name: "app".into(),
+        dir: "/srv/app".into(),
+    };
+    for (dir, commands, starts) in [
+        ("/srv/app/", "/usr/bin/docker compose up", true),
+        (
+            "!/srv/app",
+            "docker-compose up -d --remove-orphans etcd",
+            true,
+        ),
+        ("", "docker compose -f /srv/app/compose.yaml up", true),
+        ("/srv", "docker compose --file=app/compose.yaml up", true),
+        (
+            "",
+            "docker compose --project-directory /srv/app -f /etc/app.yaml up",
+            true,
+        ),
+        ("/etc", "podman-compose -p app up", true),
+        (
+            "",
+            "/bin/sh -c cd /srv/app && docker compose pull && docker compose up",
+            true,
+        ),
+        (
+            "",
+            "/srv/app/run\n#!/bin/sh\ncd \"$(dirname \"$0\")\"\nexec $COMPOSE \\\n up",
+            true,
+        ),
+        ("/srv/app", "docker compose -p other up", false),
+        (
+            "/srv/app",
+            "docker compose -f /srv/other/compose.yaml up",
+            false,
+        ),
+        (
+            "/srv/app",
+            "/bin/sh -c cd /srv/other; docker compose up",
+            false,
+        ),
+        ("/srv/app", "docker compose exec etcd etcdctl defrag", false),
+        (
+            "/srv/app",
+            "/bin/job\n# docker compose up\nip link set eth0 up",
+            false,
+        ),
+    ] {
+        let unit = ComposeUnit::read(&format!("app.service\n0\n{dir}\n\n{commands}\n"));
+        assert_eq!(
+            unit.is_some_and(|unit| unit.starts(&project)),
+            starts,
+            "{commands}"
+        );
+    }
+    let text = "app.service\n7\n/srv/app\n\ndocker compose up --exit-code-from=web\ndocker compose down -v\n";
+    let unit = ComposeUnit::read(text).unwrap();
+    assert!(unit.has_process && unit.aborts && unit.removes_volumes);
 }

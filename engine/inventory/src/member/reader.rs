@@ -80,7 +80,8 @@ impl<'a> MemberReader<'a> {
         let peer_scheme = self.vars.choice(&["etcd_peer_scheme"], &schemes);
         let (client_port, peer_port) = self.ports();
         let service = self.service(connection);
-        let paths = self.paths();
+        let container = self.container(connection);
+        let paths = self.paths(container.is_some());
         let control_pki_dir = self.control_pki_dir(&cluster);
         MemberSpec {
             host: host.clone(),
@@ -101,7 +102,7 @@ impl<'a> MemberReader<'a> {
             username: self.vars.text(&["etcd_username"]).map(|found| found.text),
             password_file: self.password_file(),
             config: paths.config,
-            container: self.container(connection),
+            container,
             unit: service.unit,
             manager: service.manager,
             bin_dir: self.path("etcd_bin_dir", PathPurpose::Read),
@@ -185,8 +186,15 @@ impl<'a> MemberReader<'a> {
         }
     }
 
-    fn paths(&mut self) -> MemberPaths {
-        let data_dir = self.path("etcd_data_dir", PathPurpose::DataDir);
+    /// A container's data directory is never moved as a whole, and has to be one of its mounts. So it
+    /// may be anywhere.
+    fn paths(&mut self, has_container: bool) -> MemberPaths {
+        let purpose = if has_container {
+            PathPurpose::Read
+        } else {
+            PathPurpose::DataDir
+        };
+        let data_dir = self.path("etcd_data_dir", purpose);
         let pki_dir = self.path("etcd_pki_dir", PathPurpose::WrittenDir);
         let config = self.path("etcd_config", PathPurpose::File);
         let paths = MemberPaths {
@@ -195,7 +203,9 @@ impl<'a> MemberReader<'a> {
             pki_dir: pki_dir.unwrap_or_else(|| "/etc/etcd/pki".into()),
             config: config.unwrap_or_else(|| "/etc/etcd/etcd.conf".into()),
         };
-        self.check_overlap(&paths);
+        if !has_container {
+            self.check_overlap(&paths);
+        }
         paths
     }
 

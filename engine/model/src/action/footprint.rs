@@ -172,8 +172,12 @@ impl Action {
             Action::Container {
                 service: name,
                 state,
+                container,
                 ..
-            } => (Host, 3, true, service(name, *state, None, None)),
+            } => {
+                let format = newest([(3, true), (4, !container.compose_units.is_empty())]);
+                (Host, format, true, service(name, *state, None, None))
+            }
             Action::ArchiveDataDir {
                 data_dir: path,
                 aside,

@@ -97,6 +97,8 @@ pub enum Cause {
     UnusedCopy,
     /// etcd runs, but its unit or static pod didn't start it.
     StartedByHand,
+    /// Its data would be gone with its container.
+    DataNotPersistent,
 }
 
 impl Cause {
@@ -156,6 +158,7 @@ impl Cause {
             Self::ManifestMoved => "manifest-moved",
             Self::UnusedCopy => "unused-copy",
             Self::StartedByHand => "started-by-hand",
+            Self::DataNotPersistent => "data-not-persistent",
         }
     }
 

@@ -72,8 +72,12 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
             Some(pod) => pod::restarts(pod, view.now),
             None => Supervisors { spec, facts }.restarts(),
         });
+        let risk = facts.and_then(|facts| facts.container.as_ref()?.data_risk.as_ref());
+        let risk = risk
+            .map(|risk| Finding::new(Cause::DataNotPersistent, &risk.what).with_task(&risk.help));
         let all = performance::warnings(&spec.host, view)
             .into_iter()
+            .chain(risk)
             .chain(restarts)
             .chain(by_hand::unsupervised(&spec.host, view))
             .chain(peers::refusal(spec, view));

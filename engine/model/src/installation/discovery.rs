@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 
-use super::container::use_container;
+use super::container::{keep_script_values, use_container};
 use super::differences::{differences, is_file_name};
 use super::urls::{former_addresses, use_peer_urls};
 use super::{Installation, Runtime};
@@ -149,6 +149,7 @@ impl View {
             let listed = listed.filter(|m| self.specs.len() == 1 || !m.has_default_peer_url());
             use_peer_urls(&mut found, settings, listed);
         }
+        keep_script_values(&mut found, installation, self.specs.len() > 1);
         found
     }
 

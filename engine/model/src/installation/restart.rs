@@ -95,6 +95,9 @@ fn hazards_of_action(
         };
     };
     let installation = Installation::new(spec, facts, view);
+    if let Some(hazard) = installation.container_hazard(&planned.action) {
+        return vec![hazard];
+    }
     let runs = installation.service().is_some_and(|s| s.is_running());
     match (state, runs) {
         (ServiceState::Running, true) | (ServiceState::Stopped, false) => Vec::new(),

@@ -116,7 +116,9 @@ impl Installation<'_> {
         ["etcd", &self.spec.unit].contains(&name)
             || matches!(launcher, Some(Launcher::Unit(unit)) if unit == name)
             || self.facts.container.as_ref().is_some_and(|found| {
-                found.container.name == name || found.container.unit.as_deref() == Some(name)
+                let container = &found.container;
+                let mut units = container.unit.iter().chain(&container.compose_units);
+                container.name == name || units.any(|unit| unit == name)
             })
             || is_supervised && SUPERVISORS.contains(&name)
     }

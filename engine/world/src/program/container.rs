@@ -8,12 +8,15 @@ use runbook_model::container::{Container, JoiningTwin};
 use runbook_model::host::MemberSpec;
 use runbook_model::systemd::unit_name;
 
-use super::names::{BadValue, check_name, normalize_path};
+use super::names::{BadValue, check_name, normalize_path, path_component};
 use super::{KnownTools, wrap_program};
 use crate::quote::{NulByte, word, words};
 
 pub(super) const ENGINE: &str = include_str!("sh/engine.sh");
-pub(super) const CONTAINER: &str = include_str!("sh/container.sh");
+pub(super) const CONTAINER: &str = concat!(
+    include_str!("sh/container.sh"),
+    include_str!("sh/compose.sh")
+);
 pub(super) const CONTAINER_PROBE: &str = include_str!("sh/container_probe.sh");
 
 /// What a probe reads about containers. Each answer may show more to read: a unit names a script, which
@@ -39,9 +42,12 @@ impl ContainerQuery {
             "containers {name}\ncontainer_units {}\n",
             word(&unit_name(&spec.unit))?
         );
+        let records = [&spec.cluster, spec.host.as_str()].map(path_component);
+        calls += &format!("earlier_member {}\n", word(&records.join("/"))?);
         for (at, reference) in self.references.iter().enumerate() {
             let (function, arguments) = match reference {
                 Reference::File(path) => ("referenced_file", word(path)),
+                Reference::Database(dir) => ("referenced_database", word(dir)),
                 Reference::Volume(engine, name) => {
                     ("referenced_object", words([engine, "volume", name]))
                 }
@@ -111,23 +117,27 @@ pub(super) fn compile_action(action: &Action) -> Result<String, BadValue> {
         .unit
         .as_ref()
         .map(|unit| check_name("unit", unit).map(unit_name));
+    let compose_units = container.compose_units.iter();
+    let compose_units = compose_units.map(|unit| check_name("unit", unit).map(unit_name));
     let arguments = words([
         check_name("engine", &container.engine)?,
         check_name("container", &container.name)?,
         &unit.transpose()?.unwrap_or_default(),
         &normalize_path(data_dir)?,
         &wait_s.to_string(),
+        &compose_units.collect::<Result<Vec<_>, _>>()?.join(" "),
     ])?;
     let join = join
         .as_deref()
         .map(compile_join)
         .transpose()?
         .unwrap_or_default();
+    let start = "release_container\nstart_container\nresume_compose_units start";
     let calls = match state {
-        ServiceState::Stopped if *is_held => "hold_container\nstop_container\nmask_generated_unit",
-        ServiceState::Stopped => "stop_container\nrelease_container",
-        ServiceState::Running | ServiceState::Reloaded => "release_container\nstart_container",
-        ServiceState::Restarted => "stop_container\nrelease_container\nstart_container",
+        ServiceState::Stopped if *is_held => "hold_container\nhalt_container\nmask_generated_unit",
+        ServiceState::Stopped => "halt_container\nrelease_container\nresume_compose_units stay",
+        ServiceState::Running | ServiceState::Reloaded => start,
+        ServiceState::Restarted => &format!("halt_container\n{start}"),
     };
     Ok(format!("use_container {arguments}\n{join}{calls}"))
 }

@@ -21,6 +21,8 @@ pub enum LockCommand<'a> {
     ShowRun,
     /// Answers `file` and its `piece`s for each history.
     ShowHistory,
+    /// Notes the member's container, as taking the lock does. Answers `unlocked`.
+    NoteContainer,
 }
 
 pub fn lock(context: &ProgramContext<'_>, command: LockCommand<'_>) -> Result<String, NulByte> {
@@ -31,6 +33,7 @@ pub fn lock(context: &ProgramContext<'_>, command: LockCommand<'_>) -> Result<St
         LockCommand::Break(paths) => format!("break_lock {}", words(paths)?),
         LockCommand::ShowRun => "show_run".to_owned(),
         LockCommand::ShowHistory => "show_history".to_owned(),
+        LockCommand::NoteContainer => "check_format\nnote_container && frame unlocked".to_owned(),
     };
     let body = format!(
         "{}{}{}state\n{call}\nframe end",

@@ -70,6 +70,8 @@ pub struct ProgramContext<'a> {
     pub data_dir: &'a str,
     /// The data directory of the host's member if it is in a container's volume, or else empty.
     pub volume: &'a str,
+    /// The name of that member's container, empty for none.
+    pub container: &'a str,
     /// Whether the host is the control host.
     pub is_local: bool,
     /// What a program stores before it relies on the lock.
@@ -93,9 +95,10 @@ impl ProgramContext<'_> {
     /// The variables of `member.sh`.
     fn member_variables(&self) -> Result<String, NulByte> {
         let data_dir = word(self.data_dir)?;
+        let container = word(self.container)?;
         let is_local = if self.is_local { "1" } else { "" };
         Ok(format!(
-            "DATA_DIR={data_dir}\nRESOLVED=\nIS_LOCAL={is_local}\n"
+            "DATA_DIR={data_dir}\nMEMBER_CONTAINER={container}\nRESOLVED=\nIS_LOCAL={is_local}\n"
         ))
     }
 

@@ -16,7 +16,7 @@ use super::lock::LockTarget;
 use super::receipt::HostReceipt;
 use super::world::RealWorld;
 use crate::frame;
-use crate::program::{self, ForwardOrder, OrderPart, PartKey, ProgramContext};
+use crate::program::{self, ForwardOrder, LockCommand, OrderPart, PartKey, ProgramContext};
 
 /// Time for a write to succeed and to be readable on every member.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
@@ -72,6 +72,9 @@ impl World for RealWorld {
         disconnect();
         if order.actions.iter().any(replaces_data) {
             self.members.log_out();
+        }
+        if order.actions.iter().any(saves_snapshot) {
+            Box::pin(self.note_found_containers(&order)).await;
         }
         outcomes
     }
@@ -152,9 +155,32 @@ impl World for RealWorld {
     }
 }
 
+impl RealWorld {
+    /// A backup takes no lock, which would note the members' containers on their hosts. The backup
+    /// doesn't depend on the notes, so their errors are ignored.
+    async fn note_found_containers(&self, order: &Order) {
+        let journal = JournalUpdate::default();
+        let specs = self.specs.values();
+        let found = specs.filter(|spec| spec.found.contains("etcd_container"));
+        let notes = found.map(|spec| {
+            let target = LockTarget {
+                host: &spec.host,
+                cluster: &spec.cluster,
+                run: &order.run,
+            };
+            self.change_lock(target, LockCommand::NoteContainer, &journal)
+        });
+        futures_util::future::join_all(notes).await;
+    }
+}
+
+const fn saves_snapshot(action: &Action) -> bool {
+    matches!(action, Action::SaveSnapshot { .. })
+}
+
 /// Whether an action only reads, or only works with the run's own files.
 fn spares_members(action: &Action, run: &str) -> bool {
-    matches!(action, Action::SaveSnapshot { .. }) || action.is_scratch_work(run)
+    saves_snapshot(action) || action.is_scratch_work(run)
 }
 
 /// Whether the member may be in another cluster afterwards.

@@ -171,6 +171,9 @@ impl RealWorld {
                 .get(host)
                 .filter(|spec| spec.container.is_some())
                 .map_or("", |spec| &spec.data_dir),
+            container: member
+                .and_then(|spec| spec.container.as_deref())
+                .unwrap_or(""),
             is_local: self.state.link(host).is_ok_and(|link| link.is_local()),
             journal: None,
         }

@@ -42,7 +42,7 @@ pub(super) fn change_state(
     let (word, summary) = match state {
         ServiceState::Stopped => (
             "stop",
-            (runs || !found.is_held).then(|| format!("{now} -> stopped, also after a reboot")),
+            (runs || !found.is_held).then(|| format!("{now} -> stopped, {}", how_long(found))),
         ),
         _ if join.is_some() => (
             "start",
@@ -75,6 +75,18 @@ pub(super) fn change_state(
         action: to(state, stops, join),
         undo,
     }
+}
+
+fn how_long(found: &ContainerFacts) -> String {
+    let units = found.container.compose_units.iter();
+    let units: Vec<_> = units.map(|unit| format!("{unit}.service")).collect();
+    if units.is_empty() {
+        return "also after a reboot".to_owned();
+    }
+    format!(
+        "also after a reboot; meanwhile {} can't start",
+        units.join(" and ")
+    )
 }
 
 /// None unless the member was added to the cluster, and has yet to join it.

@@ -1,9 +1,10 @@
 # Stops and starts a member's container. A stop outlasts a reboot: what it turns off is noted in
 # HELD, and the next start turns it on again, whichever run that start belongs to.
 
-# use_container ENGINE NAME UNIT DATA_DIR WAIT: UNIT is empty if the engine starts the container.
+# use_container ENGINE NAME UNIT DATA_DIR WAIT COMPOSE_UNITS: UNIT is empty if the engine starts the
+# container.
 use_container() {
-  ENGINE=$1 CONTAINER=$2 OWNER_UNIT=$3 DATA=$4 WAIT_S=$5
+  ENGINE=$1 CONTAINER=$2 OWNER_UNIT=$3 DATA=$4 WAIT_S=$5 COMPOSE_UNITS=$6
   HELD=${S%/*/*}/held/$ENGINE-$CONTAINER TWIN=$CONTAINER-runbook-join
   read_container
 }
@@ -76,6 +77,13 @@ stop_container() {
   read_container
 }
 
+# Stops the container in a way that no unit of Compose undoes.
+halt_container() {
+  suspend_compose_units
+  stop_container
+  end_idle_compose_units
+}
+
 container_failed() {
   engine logs --tail 20 -- "$CONTAINER" 2>&1
   [ -z "$OWNER_UNIT" ] || journalctl --unit="$OWNER_UNIT" --lines=20 --no-pager --output=cat 2>&1
@@ -117,7 +125,7 @@ needs_twin() { [ "$STATUS" != running ] && { [ -e "$DATA/.runbook-joining" ] || 
 # create_twin ARGUMENT...
 create_twin() {
   hold_container
-  stop_container
+  halt_container
   mask_generated_unit
   make_dir_above "$DATA"
   [ -d "$DATA" ] || must mkdir -m 700 -- "$DATA"

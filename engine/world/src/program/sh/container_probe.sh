@@ -4,25 +4,89 @@ ENGINE_LIMIT=10
 
 # containers NAME: inspects the containers that mention etcd, and the one with this name.
 containers() {
+  has_compose=
   for ENGINE in docker podman; do
     if ! is_in_use; then
       if [ "$ENGINE" = docker ] && grep -qs etcd /var/lib/docker/containers/*/config.v2.json; then frame engine-stopped; fi
     elif listed=$(engine ps -a --no-trunc --format '{{.ID}} {{.Names}} {{.Image}} {{.Command}}' 2>&1); then
       ids=$(printf '%s\n' "$listed" | grep -iF -e etcd -e "${1:-etcd}" | grep -oE '^[0-9a-f]{64}')
       [ -n "$ids" ] || { etcd_images; continue; }
-      frame containers "$ENGINE"
       # shellcheck disable=SC2086 # They are hexadecimal.
-      engine container inspect $ids 2>/dev/null
+      inspected=$(engine container inspect $ids 2>/dev/null)
+      frame containers "$ENGINE"
+      printf '%s' "$inspected"
+      case $inspected in *com.docker.compose.project*) has_compose=1 ;; esac
+      [ "$ENGINE" = docker ] || fixed_restart_policy
     else
       frame engine-error "$ENGINE"
       printf '%s' "$listed"
     fi
   done
+  [ -z "$has_compose" ] || compose_units
+  if [ -d /mnt/wsl/docker-desktop ] || [ -S "$HOME/.docker/desktop/docker.sock" ]; then frame docker-desktop; fi
   frame rootless-storage
   grep -ls etcd /home/*/.local/share/containers/storage/*-containers/containers.json /home/*/.local/share/docker/containers/*/config.v2.json
   state
   frame held-containers
   ls -- "$BOOKS/held" 2>/dev/null
+  printf '%s\n' /etc/systemd/system/*.d/zz-runbook-*.conf | sed 's,.*/zz-runbook-,,; s,\.conf$,,'
+}
+
+# earlier_member CLUSTER/HOST: the container and the data directory of the member in the last run.
+earlier_member() {
+  state
+  note=$BOOKS/$1/container
+  # Backups need no root, so the note may be in the home of the user who has called sudo.
+  if [ ! -e "$note" ] && [ -n "$SUDO_USER" ]; then
+    note=$(getent passwd "$SUDO_USER" | cut -d: -f6)/.local/state/runbook/$1/container
+  fi
+  if [ -f "$note" ] && [ ! -L "$note" ] && [ -r "$note" ]; then
+    frame earlier-container
+    head -n 2 -- "$note"
+  elif [ -r "$BOOKS/$1/member" ]; then
+    frame earlier-member
+    head -n 1 -- "$BOOKS/$1/member"
+  fi
+}
+
+# Reports if Podman starts containers at boot, and is too old to turn that off for one of them.
+fixed_restart_policy() {
+  systemctl -q is-enabled podman-restart 2>/dev/null || return 0
+  engine update --help 2>&1 | grep -q -e --restart || frame fixed-restart-policy
+}
+
+# Reports the loaded units whose commands or scripts mention Compose.
+compose_units() {
+  [ "$systemd" = 1 ] || return 0
+  unit='' pid=0 dir='' commands=''
+  {
+    systemctl show -p Id -p MainPID -p WorkingDirectory -p ExecStartPre -p ExecStart -p ExecStop -p ExecStopPost '*.service'
+    echo
+  } 2>/dev/null | while IFS= read -r line; do
+    case $line in
+      Id=*) unit=${line#*=} ;;
+      MainPID=*) pid=${line#*=} ;;
+      WorkingDirectory=*) dir=${line#*=} ;;
+      Exec*'argv[]='*) line=${line#*'argv[]='} && commands=$commands${line%% ; ignore_errors=*}$NL ;;
+      '') tell_compose_unit && unit='' pid=0 dir='' commands='' ;;
+    esac
+  done
+}
+
+tell_compose_unit() {
+  set -f
+  for word in $commands; do
+    case $word in /*.sh | /*.bash | /usr/local/* | /opt/* | /srv/* | /root/* | /home/*) ;; *) continue ;; esac
+    [ -f "$word" ] && [ -r "$word" ] && [ "$(head -c 2 -- "$word" | tr -d '\0')" = '#!' ] || continue
+    commands=$commands$(head -c 65536 -- "$word")$NL
+  done
+  set +f
+  case $commands in *[Cc]ompose* | *COMPOSE*) ;; *) return 0 ;; esac
+  frame compose-unit
+  printf '%s\n' "$unit" "$pid" "$dir" "$(readlink -- "/proc/$pid/cwd")" "$commands"
+  # systemd shows the commands with their variables, and the process has their values.
+  [ ! -r "/proc/$pid/cmdline" ] || tr '\0' ' ' <"/proc/$pid/cmdline"
+  return 0
 }
 
 # `docker compose down` removes a container, and leaves its image and its data.
@@ -57,6 +121,9 @@ referenced_file() {
   frame referenced "$1"
   head -c 65536 -- "$2" | grep -I ''
 }
+
+# referenced_database INDEX DATA_DIR
+referenced_database() { [ ! -f "$2/member/snap/db" ] || frame referenced "$1"; }
 
 # referenced_object INDEX ENGINE KIND NAME
 referenced_object() {

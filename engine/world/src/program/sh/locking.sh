@@ -24,6 +24,7 @@ take_lock() {
   [ -n "$is_new" ] || [ "$TURN" != 0 ] || is_mine "$S/lock" || give_up refuse_for "$S/lock"
   # Of two runs with different names for this member, the later one to get here sees the other.
   [ -z "$DATA_DIR" ] || { resolve_data_dir && printf '%s\n' "$RESOLVED" >"$S/member"; }
+  note_container
   ! find_other_lock || give_up refuse_for "$OTHER"
   [ -d "$K" ] || { prune_journals; mkdir -p "$K"; } || give_up cannot_write "$S"
   claim=$K/turn.$TURN
@@ -33,6 +34,13 @@ take_lock() {
   if [ -n "$is_new" ]; then rm -f -- "$mine"; else mv -f -- "$mine" "$S/lock"; fi
   sync "$S" "$K"
   frame locked
+}
+
+# Once this container is gone, later runs don't take another one for the member.
+note_container() {
+  [ -n "$MEMBER_CONTAINER" ] || return 0
+  umask 077
+  mkdir -p "$S" && printf '%s\n' "$MEMBER_CONTAINER" "$DATA_DIR" >"$S/container"
 }
 
 # Adds the line to the member's histories under other names, too. Only the order within one file

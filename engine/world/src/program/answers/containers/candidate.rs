@@ -1,10 +1,10 @@
 //! One container that runs etcd, with the unit that starts it.
 
 use runbook_etcd::{
-    BOOTSTRAP_FLAGS, ContainerDefinition, FlagClass, InspectedContainer, NextStart, References,
-    Settings, variable_of,
+    BOOTSTRAP_FLAGS, ComposeUnit, ContainerDefinition, FlagClass, InspectedContainer, NextStart,
+    References, Settings, variable_of,
 };
-use runbook_model::container::{Container, ContainerFacts, ContainerObstacle};
+use runbook_model::container::{Container, ContainerFacts, ContainerObstacle, ContainerProblem};
 use runbook_model::facts::{EtcdProcess, Launcher, ServiceFacts};
 
 use super::unknown;
@@ -34,6 +34,14 @@ pub(super) struct Candidate {
     /// None if its unit has removed it.
     pub found: Option<InspectedContainer>,
     pub unit: Option<OwnerUnit>,
+    /// The units that run `compose up` for its project.
+    pub compose_units: Vec<ComposeUnit>,
+    /// Whether the definition doesn't show etcd's settings.
+    pub is_opaque: bool,
+    /// Whether a part of the definition in its unit is unknown.
+    pub has_gap: bool,
+    /// Why the settings are unknown, and which variables would describe them.
+    pub doubt: Option<ContainerProblem>,
     is_defined_by_unit: bool,
 }
 
@@ -54,7 +62,11 @@ impl Candidate {
             .filter(|_| settings.is_err())
             .map(|found| found.definition.clone());
         Some(Self {
+            is_opaque: settings.is_err(),
+            has_gap: definition.has_gap(),
             definition: current.unwrap_or(definition),
+            compose_units: Vec::new(),
+            doubt: None,
             settings,
             found,
             unit,
@@ -82,6 +94,11 @@ impl Candidate {
             engine: self.definition.engine.clone(),
             name: self.name(),
             unit: self.unit.as_ref().map(|unit| unit.name.clone()),
+            compose_units: self
+                .compose_units
+                .iter()
+                .map(|unit| unit.name.clone())
+                .collect(),
         }
     }
 
@@ -166,7 +183,8 @@ impl Candidate {
         Some(format!("exit code {}", found.exit_code))
     }
 
-    pub fn facts(&self, is_held: bool) -> ContainerFacts {
+    /// Completes "the container".
+    pub fn state(&self) -> String {
         let mut state = match (&self.found, &self.unit) {
             (Some(found), _) if found.status == "exited" => {
                 format!("has exited with code {}", found.exit_code)
@@ -184,14 +202,23 @@ impl Candidate {
         {
             state += &format!(": {}", truncate(&escape_line(found.error.as_bytes()), 300));
         }
+        state
+    }
+
+    pub fn facts(&self, is_held: bool) -> ContainerFacts {
         ContainerFacts {
             container: self.container(),
-            state,
+            state: self.state(),
             is_held,
             keeps_owner: self.owner().is_none(),
             network: self.definition.network.clone(),
             twin_options: self.twin_options(),
             image: self.image(),
+            has_script: self.needs_evidence(),
+            has_data_on_host: self.data_dir().is_ok(),
+            data_risk: self.data_risk(),
+            stop_problem: self.stop_problem(),
+            hold_problem: None,
         }
     }
 
@@ -244,10 +271,13 @@ impl Candidate {
             .iter()
             .find(|(_, start)| labels().any(|label| label.starts_with(start)));
         let (what, help) = match (&self.settings, self.data_dir(), &self.unit) {
-            (Err(why), ..) => (
-                format!("it is unknown how the container {name} starts etcd: {why}"),
-                "correct that where the container is defined".to_owned(),
-            ),
+            (Err(why), ..) => match &self.doubt {
+                Some(doubt) => (doubt.what.clone(), doubt.help.clone()),
+                None => (
+                    format!("it is unknown how the container {name} starts etcd: {why}"),
+                    "correct that where the container is defined".to_owned(),
+                ),
+            },
             (_, Err(why), _) => (
                 format!("the data of the container {name} can't be reached from its host: {why}"),
                 "take a backup while it runs; then define the container with a directory of the host or a local volume for its data, and restore".to_owned(),
@@ -265,7 +295,7 @@ impl Candidate {
                 (Some((tool, _)), _) => (format!("the container {name} belongs to {tool}"), format!("use {tool} to stop and start it; `runbook backups get` gives you a snapshot file")),
                 (None, unit) => (
                     format!("{}.service runs, and may start the container {name} again", unit?),
-                    format!("let the unit call `{engine} run` or `{engine} start`, or start the container without a unit"),
+                    format!("let the unit call `{engine} run`, `{engine} start` or `{engine} compose up`, or start the container without a unit"),
                 ),
             },
         };

@@ -15,11 +15,22 @@ use crate::program::ProbedMember;
 pub(super) const IF_REMOVED: &str =
     "if the container was removed, create it without starting it, as `docker compose create` does";
 
+/// What the host has recorded about the member in the last run.
+#[derive(Default)]
+pub(super) struct EarlierMember {
+    /// Earlier releases didn't record it.
+    pub container: Option<String>,
+    pub data_dir: Option<String>,
+    /// Whether that directory still has a database.
+    pub has_data: bool,
+}
+
 /// None if the member isn't in a container. `failure` says why an engine's containers are unknown.
 pub(super) fn choose<'a>(
     all: &'a [Candidate],
     member: ProbedMember<'_>,
     facts: &HostFacts,
+    earlier: &EarlierMember,
     failure: Option<ContainerObstacle>,
 ) -> Result<Option<&'a Candidate>, ContainerObstacle> {
     let spec = member.spec;
@@ -45,7 +56,7 @@ pub(super) fn choose<'a>(
     ];
     let meeting =
         |rule: &dyn Fn(&Candidate) -> bool| Vec::from_iter(all.iter().filter(|c| rule(c)));
-    let found = match &spec.container {
+    let mut found = match &spec.container {
         Some(name) => meeting(&|c| c.is_called(name)),
         None => rules
             .into_iter()
@@ -53,6 +64,20 @@ pub(super) fn choose<'a>(
             .find(|found| !found.is_empty())
             .unwrap_or_default(),
     };
+    // Only the inventory can say that the member has moved to another container.
+    let is_declared = |c: &Candidate| {
+        spec.container.is_some()
+            || spec.is_declared("etcd_data_dir") && has_dir(c)
+            || c.unit.as_ref().is_some_and(|unit| unit.name == spec.unit)
+            || spec.is_declared("etcd_name") && sets(c, "name", &spec.name)
+    };
+    if !found.is_empty() && !found.iter().any(|c| is_declared(c)) && earlier.is_known() {
+        let same = meeting(&|c| earlier.is(c));
+        if same.is_empty() && failure.is_none() {
+            return Err(earlier.gone(&found));
+        }
+        found = same;
+    }
     match (&found[..], failure, &spec.container) {
         ([one], Some(failure), _) if one.found.is_none() && one.definition.engine == "docker" => {
             Err(failure)
@@ -68,6 +93,35 @@ pub(super) fn choose<'a>(
             ),
             "set `etcd_container` to the member's container; give each member a line of its own in the inventory",
         )),
+    }
+}
+
+impl EarlierMember {
+    const fn is_known(&self) -> bool {
+        self.container.is_some() || self.has_data
+    }
+
+    fn is(&self, candidate: &Candidate) -> bool {
+        let has_name = |name: &String| candidate.is_called(name);
+        self.container.as_ref().is_some_and(has_name)
+            || self.data_dir.is_some() && candidate.data_dir().ok() == self.data_dir
+    }
+
+    fn gone(&self, others: &[&Candidate]) -> ContainerObstacle {
+        let own = match (&self.container, &self.data_dir) {
+            (Some(name), _) => format!("the member's container, {name}, is gone"),
+            (None, dir) => format!(
+                "no container has the member's data, which is in {}",
+                dir.as_deref().unwrap_or_default()
+            ),
+        };
+        let others = names(others.iter().copied());
+        unknown(
+            format!("{own}; the etcd in {others} may be another application's"),
+            format!(
+                "{IF_REMOVED}; if the member is in another container now, set `etcd_container` to its name"
+            ),
+        )
     }
 }
 
@@ -152,6 +206,13 @@ fn missing(name: &str, others: &[Candidate], facts: &HostFacts) -> ContainerObst
             format!("correct the name in the inventory; {IF_REMOVED}"),
         ),
     }
+}
+
+pub(super) fn docker_desktop() -> ContainerObstacle {
+    unknown(
+        "Docker Desktop keeps containers and volumes in a virtual machine, which runbook can't look into".to_owned(),
+        "for `status` and backups, publish the client port, and name no container in the inventory; for the rest, use Docker Engine",
+    )
 }
 
 pub(super) fn rootless() -> ContainerObstacle {

@@ -2,16 +2,23 @@
 
 mod candidate;
 mod choice;
+mod clusters;
+mod risks;
+mod script;
+#[cfg(test)]
+mod tests;
 
-use runbook_etcd::{InspectedContainer, References, UnitContainer};
+use runbook_etcd::{ComposeUnit, InspectedContainer, References, UnitContainer};
 use runbook_model::container::ContainerObstacle;
 use runbook_model::facts::{EtcdProcess, Launcher, Listener};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::BECOME_HELP;
 
 use self::candidate::{Candidate, OwnerUnit};
+use self::choice::EarlierMember;
 use super::ProbeAnswers;
 use crate::frame::Frame;
+use crate::program::ProbedMember;
 use crate::program::container::{ContainerQuery, MemberImage};
 use crate::text::{escape_line, truncate};
 
@@ -26,6 +33,11 @@ pub(super) struct ContainerFrames {
     inspected: Vec<(String, String)>,
     /// Each unit, with its text.
     units: Vec<(OwnerUnit, String)>,
+    compose_units: Vec<ComposeUnit>,
+    earlier: EarlierMember,
+    has_docker_desktop: bool,
+    /// Podman starts containers at boot, and can't change their restart policies.
+    has_fixed_policies: bool,
     /// `ENGINE-NAME` of the containers that runs have stopped, on a line each.
     held: String,
     /// Why an engine's containers are unknown.
@@ -43,6 +55,10 @@ fn unknown(what: String, help: impl Into<String>) -> ContainerObstacle {
     }
 }
 
+fn first_line(text: &str) -> String {
+    escape_line(text.lines().next().unwrap_or_default().as_bytes())
+}
+
 impl ProbeAnswers<'_> {
     pub(super) fn read_container_frame(&mut self, frame: &Frame) {
         let (frames, text) = (&mut self.containers, frame.text());
@@ -51,7 +67,7 @@ impl ProbeAnswers<'_> {
             "engines" => frames.has_engine = !text.trim().is_empty(),
             "containers" => frames.inspected.push((engine, text)),
             "etcd-images" | "rootless-storage" if !text.trim().is_empty() => {
-                let first = escape_line(text.lines().next().unwrap_or_default().as_bytes());
+                let first = first_line(&text);
                 frames.trace = Some(match first.split_once("/.local/") {
                     Some((home, _)) => unknown(
                         format!(
@@ -67,6 +83,14 @@ impl ProbeAnswers<'_> {
                     ),
                 });
             }
+            "compose-unit" => frames.compose_units.extend(ComposeUnit::read(&text)),
+            "earlier-container" => {
+                frames.earlier.container = Some(first_line(&text));
+                frames.earlier.data_dir = text.lines().nth(1).map(first_line);
+            }
+            "earlier-member" => frames.earlier.data_dir = Some(first_line(&text)),
+            "docker-desktop" => frames.has_docker_desktop = true,
+            "fixed-restart-policy" => frames.has_fixed_policies = true,
             "held-containers" => frames.held = text,
             "engine-stopped" => {
                 let what = "Docker has a container with etcd, but Docker isn't running".to_owned();
@@ -137,7 +161,9 @@ impl ProbeAnswers<'_> {
         let Some(asked) = member.containers else {
             return Some(ContainerQuery::default());
         };
-        let candidates = self.candidates(spec);
+        let mut candidates = self.candidates(spec);
+        self.add_evidence(&mut candidates, member);
+        self.facts.container_clusters = clusters::group(&candidates);
         for unit in candidates
             .iter()
             .filter_map(|candidate| candidate.unit.as_ref())
@@ -148,6 +174,7 @@ impl ProbeAnswers<'_> {
             &candidates,
             member,
             &self.facts,
+            &self.containers.earlier,
             self.containers.failure.clone(),
         );
         let mut query = ContainerQuery {
@@ -170,6 +197,12 @@ impl ProbeAnswers<'_> {
                     && !self.tools.contains_key("etcd")
                     && choice::may_guess(spec, &self.facts);
                 self.facts.container_trace = self.containers.trace.take().filter(|_| is_bare);
+            }
+            Err(_)
+                if self.containers.has_docker_desktop && self.containers.inspected.is_empty() =>
+            {
+                self.facts.container_obstacle = Some(choice::docker_desktop());
+                self.hide_data();
             }
             Err(obstacle) => {
                 self.facts.container_obstacle = Some(obstacle);
@@ -250,11 +283,50 @@ impl ProbeAnswers<'_> {
                 .filter_map(|found| Candidate::new(None, Some(found), None, references)),
         );
         let processes = &self.facts.etcd_processes;
-        let is_started_member = |c: &Candidate| {
-            spec.container.as_ref() == Some(&c.name()) && processes.iter().any(|p| c.has(p))
+        // Its image may have any name, and a script may start etcd.
+        let is_named_member = |c: &Candidate| {
+            spec.container
+                .as_ref()
+                .is_some_and(|name| c.is_called(name))
+                && (!c.runs()
+                    || processes.iter().any(|p| c.has(p))
+                    || script::is_known(spec, "etcd_data_dir"))
         };
-        all.retain(|candidate| candidate.definition.runs_etcd() || is_started_member(candidate));
+        all.retain(|candidate| candidate.definition.runs_etcd() || is_named_member(candidate));
         all
+    }
+
+    /// Adds what the host shows about the containers besides their definitions.
+    fn add_evidence(&mut self, candidates: &mut [Candidate], member: ProbedMember<'_>) {
+        let frames = &mut self.containers;
+        if let (Some(dir), None) = (&frames.earlier.data_dir, &member.spec.container) {
+            let may_matter = !candidates.is_empty() && frames.earlier.container.is_none();
+            frames.earlier.has_data = may_matter && frames.references.has_database(dir);
+        }
+        for candidate in candidates {
+            let project = candidate.found.as_ref().and_then(|c| c.compose.as_ref());
+            if let (Some(project), None) = (project, &candidate.unit) {
+                let starts = |unit: &&ComposeUnit| {
+                    unit.starts(project)
+                        || member.spec.is_declared("etcd_unit") && unit.name == member.spec.unit
+                };
+                let units = frames.compose_units.iter().filter(starts);
+                candidate.compose_units = units.cloned().collect();
+                candidate.compose_units.sort_by(|a, b| a.name.cmp(&b.name));
+            }
+            if !candidate.needs_evidence() {
+                continue;
+            }
+            let shows_settings = |p: &&EtcdProcess| {
+                !p.has_hidden_settings && !self.etcd.scripts.contains(&p.pid) && candidate.has(p)
+            };
+            match self.facts.etcd_processes.iter().find(shows_settings) {
+                Some(process) => candidate.use_process(process),
+                None => {
+                    candidate.use_other_evidence(member, &frames.earlier, &mut frames.references)
+                }
+            }
+        }
     }
 
     fn use_container(&mut self, spec: &MemberSpec, chosen: &Candidate) {
@@ -278,7 +350,7 @@ impl ProbeAnswers<'_> {
                 .own_networks
                 .remove(&process.pid)
                 .unwrap_or_default();
-            process.launcher = Launcher::Container(Some(container.name));
+            process.launcher = Launcher::Container(Some(container.name.clone()));
             if let (Some(found), Some(next)) = (&chosen.found, &service.next_start) {
                 self.etcd.mounts.remove(&process.pid);
                 process.settings = match std::mem::take(&mut process.has_hidden_settings) {
@@ -313,12 +385,17 @@ impl ProbeAnswers<'_> {
         }
         let unit = self.facts.services.insert(spec.unit.clone(), service);
         let runs_otherwise = unit.is_some_and(|unit| unit.active == "active" && unit.pid != 0)
-            && self.facts.etcd_processes.len() == 1;
+            && self.facts.etcd_processes.len() == 1
+            && !container.compose_units.contains(&spec.unit);
         self.facts.unreadable_settings.remove(&spec.unit);
         self.facts.log.restarting_after = chosen.restarting_after();
         self.facts.container_obstacle =
             chosen.obstacle(is_held, runs_otherwise.then_some(&spec.unit));
-        self.facts.container = Some(Box::new(chosen.facts(is_held)));
+        let mut facts = chosen.facts(is_held);
+        if self.containers.has_fixed_policies {
+            facts.hold_problem = chosen.fixed_policy_problem();
+        }
+        self.facts.container = Some(Box::new(facts));
     }
 
     /// The directories that were looked at may not be the member's, so their emptiness proves nothing.
