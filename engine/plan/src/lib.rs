@@ -87,4 +87,4 @@ pub use saved_arguments::{SavedArguments, saved_arguments};
 pub use select::keep_earlier_choices;
 pub use stored_secrets::{SecretError, secrets_at_hand, supply_secrets};
 pub use verbs::certificate_requests;
-pub use walk::{guards as guards_of, may_start_anew, moves_peers, restores_keys};
+pub use walk::{guards as guards_of, may_start_anew, moves_peers, restores_keys, sets_members_up};

@@ -345,3 +345,21 @@ pub fn moves_peers(runbook: &CheckedRunbook) -> bool {
 pub fn may_start_anew(runbook: &CheckedRunbook) -> bool {
     uses(runbook, Verb::IssueCertificates) || uses(runbook, Verb::Configure)
 }
+
+/// Whether the runbook installs members, or changes their settings or certificates.
+pub fn sets_members_up(checked: &CheckedRunbook) -> bool {
+    use Verb::{
+        Configure, Install, InstallCertificates, Move, RotateCa, ServeTls, Setting, UpdateMember,
+    };
+    let verbs = [
+        Configure,
+        Install,
+        InstallCertificates,
+        Move,
+        RotateCa,
+        ServeTls,
+        Setting,
+        UpdateMember,
+    ];
+    verbs.into_iter().any(|verb| uses(checked, verb))
+}

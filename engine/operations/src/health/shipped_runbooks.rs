@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use runbook_model::guard::Guard;
 use runbook_model::version::Version;
 use runbook_model::view::View;
+use runbook_plan::sets_members_up;
 
 use crate::context::{Context, Failure, threads};
 use crate::inputs::inventories;
 use crate::inputs::library::{EMBEDDED, RUNBOOKS};
 use crate::inputs::request::{ClusterRequest, RunbookRequest};
+use crate::inputs::runbooks::read_with_hooks;
 use crate::plan::real_hosts::plan_dry_run;
 
 /// Plans that are made at the same time. Each opens up to three sessions on a host, and sshd
@@ -47,12 +49,12 @@ pub fn plan_all(
             .variables
             .extra
             .extend(example(name, view, member));
-        (name, plan_one(&request, context))
+        (name, plan_one(&request, view, context))
     });
     Ok(all.into_iter().collect())
 }
 
-fn plan_one(request: &RunbookRequest, context: &Context) -> Readiness {
+fn plan_one(request: &RunbookRequest, view: &View, context: &Context) -> Readiness {
     let plan = match plan_dry_run(request, context) {
         Ok(planned) => planned.plan,
         Err(failure) => {
@@ -60,6 +62,14 @@ fn plan_one(request: &RunbookRequest, context: &Context) -> Readiness {
             return Readiness::Refused(message.unwrap_or_default());
         }
     };
+    // With nothing to do, no guard refuses. But it couldn't make the changes that it is for.
+    let has_containers = view.specs.values().any(|spec| spec.container.is_some());
+    if has_containers
+        && !plan.has_changes()
+        && read_with_hooks(request, context).is_ok_and(|runbook| sets_members_up(&runbook))
+    {
+        return Readiness::Refused("runbook doesn't change a container's definition".to_owned());
+    }
     let refusing = plan.requires.iter().filter(|guard| guard.refuses());
     match refusing.collect::<Vec<_>>()[..] {
         _ if plan.converged.is_some() => Readiness::Now,

@@ -53,7 +53,7 @@ pub struct VariableOptions {
 
 impl VariableOptions {
     /// Removes the values with these names from `-e`, and returns them. Files aren't read.
-    pub(crate) fn take(&mut self, names: &[&str]) -> BTreeMap<String, String> {
+    pub fn take(&mut self, names: &[&str]) -> BTreeMap<String, String> {
         let mut taken = BTreeMap::new();
         self.extra.retain_mut(|text| {
             let (own, rest): (Vec<_>, Vec<_>) = inline_pairs(text)

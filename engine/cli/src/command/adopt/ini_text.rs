@@ -6,46 +6,90 @@ use std::fmt::Write as _;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 use runbook_operations::inputs::inventories::absolute_key;
-use runbook_operations::inputs::request::ConnectionOptions;
+use runbook_operations::inputs::request::{ClusterRequest, ConnectionOptions};
 use runbook_report::text::escape;
 
 /// The variable for a member's name, which each host has for itself.
 const NAME: &str = "etcd_name";
+const CONTAINER: &str = "etcd_container";
+const DATA_DIR: &str = "etcd_data_dir";
 
-/// An inventory that describes these members.
+/// How much an inventory says.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    Full,
+    /// Without containers' data directories and units, and without options for ssh. Version 0.2 writes
+    /// this, and its inventories still describe their clusters.
+    Basic,
+}
+
+/// The members, with the found variables that are written.
+fn adopted(view: &View, detail: Detail) -> BTreeMap<HostName, MemberSpec> {
+    let adopt = |spec: &MemberSpec| {
+        let mut adopted = view.adopted_member(spec);
+        if detail == Detail::Basic && spec.container.is_some() {
+            let basic = [NAME, CONTAINER, "etcd_scheme"];
+            adopted
+                .found
+                .retain(|variable| basic.contains(&variable.as_str()));
+        }
+        if adopted.found.contains(DATA_DIR)
+            && !is_safe(&adopted.data_dir)
+            && spec.container.is_some()
+        {
+            // An inventory can't have this path, but the container shows it.
+            adopted.found.remove(DATA_DIR);
+        }
+        adopted
+    };
+    let specs = view.specs.iter();
+    specs
+        .map(|(host, spec)| (host.clone(), adopt(spec)))
+        .collect()
+}
+
+/// An inventory that describes the view's members. `address` is that of their host, if they share one.
 pub fn whole_inventory(
-    members: &BTreeMap<HostName, MemberSpec>,
-    group: &str,
-    connection: &ConnectionOptions,
+    view: &View,
+    request: &ClusterRequest,
+    address: Option<&HostName>,
+    detail: Detail,
 ) -> String {
-    let Variables { shared, mut own } = found_variables(members);
+    let mut members = adopted(view, detail);
+    for spec in members.values_mut().filter(|spec| spec.container.is_some()) {
+        if detail == Detail::Full && spec.found.insert(CONTAINER.to_owned()) {
+            spec.origins.remove(CONTAINER);
+        }
+    }
+    let Variables { shared, mut own } = found_variables(&members);
     let mut hosts = String::new();
-    for (host, spec) in members {
+    for (host, spec) in &members {
         // A host reports its own name. Anything but a plain one could set variables here.
         let name = match is_plain(&spec.name) {
             true => spec.name.as_str(),
             false => host.as_str(),
         };
         let variables = own.remove(host).unwrap_or_default();
-        let address = quoted(host.as_str());
+        let address = quoted(address.unwrap_or(host).as_str());
         hosts += &own_sources(spec, &shared);
         hosts += &format!("{name} ansible_host={address}{variables}\n");
     }
-    let login = login(connection);
+    let (group, login) = (&request.group, login(&request.connection, detail));
     format!("[{group}]\n{hosts}\n[{group}:vars]\n{login}{shared}")
 }
 
 /// What an existing inventory lacks to describe these members; empty if it lacks nothing.
-pub fn missing_parts(view: &View, group: &str, connection: &ConnectionOptions) -> String {
-    let Variables { shared, mut own } = found_variables(&view.specs);
-    for (host, spec) in &view.specs {
+pub fn missing_parts(view: &View, request: &ClusterRequest, detail: Detail) -> String {
+    let (members, group) = (adopted(view, detail), &request.group);
+    let Variables { shared, mut own } = found_variables(&members);
+    for (host, spec) in &members {
         if spec.found.contains(NAME) && is_plain(&spec.name) {
             let _ = write!(own.entry(host).or_default(), " {NAME}={}", spec.name);
         }
     }
     let own = own.iter();
     let own = own.map(|(host, variables)| {
-        let sources = own_sources(&view.specs[*host], &shared);
+        let sources = own_sources(&members[*host], &shared);
         format!("{sources}{host}{variables}\n")
     });
     let others = view.other_members().into_iter();
@@ -55,7 +99,7 @@ pub fn missing_parts(view: &View, group: &str, connection: &ConnectionOptions) -
     if !hosts.is_empty() {
         text += &format!("[{group}]\n{hosts}");
     }
-    let shared = login(connection) + &shared;
+    let shared = login(&request.connection, detail) + &shared;
     if !shared.is_empty() {
         let gap = if text.is_empty() { "" } else { "\n" };
         text += &format!("{gap}[{group}:vars]\n{shared}");
@@ -63,18 +107,12 @@ pub fn missing_parts(view: &View, group: &str, connection: &ConnectionOptions) -
     text
 }
 
-/// The found variables. A container's paths and addresses are left to its definition.
-fn worth_writing(spec: &MemberSpec) -> impl Iterator<Item = &String> {
-    let is_wanted = |variable: &&String| {
-        spec.container.is_none()
-            || [NAME, "etcd_container", "etcd_scheme"].contains(&variable.as_str())
-    };
-    spec.found.iter().filter(is_wanted)
-}
-
 /// A comment for each value that was found on a member's host and isn't in the text `shared`.
 fn own_sources(spec: &MemberSpec, shared: &str) -> String {
-    let own = worth_writing(spec).filter(|variable| !shared.contains(&format!("\n{variable}=")));
+    let own = spec
+        .found
+        .iter()
+        .filter(|variable| !shared.contains(&format!("\n{variable}=")));
     own.filter_map(|variable| {
         Some(format!(
             "# {variable}: {}\n",
@@ -97,7 +135,7 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
     let found = members
         .values()
         .filter(|spec| !spec.is_pod)
-        .flat_map(worth_writing);
+        .flat_map(|spec| &spec.found);
     let found: BTreeSet<&String> = found.filter(|variable| *variable != NAME).collect();
     let mut shared = String::new();
     let mut own: BTreeMap<&HostName, String> = BTreeMap::new();
@@ -106,18 +144,16 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
             .values()
             .map(|spec| spec.found_value(variable))
             .collect();
-        let everywhere = members
-            .values()
-            .all(|spec| worth_writing(spec).any(|own| own == variable));
+        let everywhere = members.values().all(|spec| spec.found.contains(variable));
         if let (true, 1, Some(first)) = (everywhere, values.len(), members.values().next()) {
-            let source = first.origins.get(variable).unwrap_or_default();
+            let source = first.origins.get(variable).unwrap_or("the command line");
             let value = quoted(&first.found_value(variable));
             let _ = writeln!(shared, "# {}\n{variable}={value}", escape(source));
             continue;
         }
         for (host, spec) in members
             .iter()
-            .filter(|(_, spec)| worth_writing(spec).any(|own| own == variable))
+            .filter(|(_, spec)| spec.found.contains(variable))
         {
             let value = quoted(&spec.found_value(variable));
             let _ = write!(own.entry(host).or_default(), " {variable}={value}");
@@ -137,7 +173,7 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
 }
 
 /// The variables for the connection flags.
-fn login(connection: &ConnectionOptions) -> String {
+fn login(connection: &ConnectionOptions, detail: Detail) -> String {
     let key = connection.private_key.as_deref().map(absolute_key);
     let variables = [
         ("ansible_user", connection.user.clone()),
@@ -147,8 +183,18 @@ fn login(connection: &ConnectionOptions) -> String {
             connection.r#become.then(|| "true".to_owned()),
         ),
     ];
+    let more = [
+        ("ansible_become_user", connection.become_user.clone()),
+        ("ansible_connection", connection.transport.clone()),
+        (
+            "ansible_ssh_common_args",
+            connection.ssh_common_args.clone(),
+        ),
+        ("ansible_ssh_extra_args", connection.ssh_extra_args.clone()),
+    ];
     let set = variables
         .into_iter()
+        .chain(more.into_iter().filter(|_| detail == Detail::Full))
         .filter_map(|(name, value)| Some((name, value?)));
     set.map(|(name, value)| format!("{name}={}\n", quoted(&value)))
         .collect()
@@ -156,11 +202,16 @@ fn login(connection: &ConnectionOptions) -> String {
 
 /// A value as an INI inventory reads it.
 pub fn quoted(value: &str) -> String {
-    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_-./:@%+,".contains(c);
-    if value.chars().all(is_safe) {
+    if is_safe(value) {
         return value.to_owned();
     }
     format!("{value:?}")
+}
+
+fn is_safe(value: &str) -> bool {
+    value
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "_-./:@%+,".contains(c))
 }
 
 fn is_plain(name: &str) -> bool {
@@ -180,8 +231,12 @@ mod tests {
             name: "x ansible_ssh_common_args=-oProxyCommand=id".to_owned(),
             ..MemberSpec::default()
         };
-        let members = BTreeMap::from([(host, spec)]);
-        let text = whole_inventory(&members, "etcd", &ConnectionOptions::default());
+        let view = View {
+            specs: BTreeMap::from([(host, spec)]),
+            ..View::default()
+        };
+        let request = ClusterRequest::offline(Default::default(), "etcd");
+        let text = whole_inventory(&view, &request, None, Detail::Full);
         assert_eq!(
             text,
             "[etcd]\n10.0.0.11 ansible_host=10.0.0.11\n\n[etcd:vars]\n"

@@ -1,5 +1,6 @@
 //! `runbook adopt`.
 
+mod containers;
 mod ini_text;
 mod stateful_set;
 
@@ -21,6 +22,8 @@ use runbook_operations::inputs::request::{ClusterRequest, InventoryRequest};
 use runbook_report::text::escape;
 use runbook_text::file::replace;
 
+use self::containers::Containers;
+use self::ini_text::Detail;
 use self::stateful_set::{Pods, StatefulSetArgs};
 use super::status::StatusFormat;
 use super::{CommandResult, status};
@@ -32,6 +35,7 @@ use crate::ui::output::print;
 Examples:
   runbook adopt 10.0.0.11 -o prod.inv
   runbook adopt 10.0.0.11 -u ops --become -o prod.inv
+  runbook adopt localhost -c local -o app.inv    # containers on this machine
   runbook adopt -i hosts.ini -o etcd.inv         # only what hosts.ini lacks
   runbook adopt --statefulset etcd -n milvus -o milvus.inv
 
@@ -63,56 +67,55 @@ pub struct AdoptArgs {
     pub yes: bool,
 }
 
+impl AdoptArgs {
+    fn cluster(&self, inventory: Vec<String>) -> ClusterRequest {
+        ClusterRequest {
+            inventory: InventoryRequest::new(inventory, &self.variables.options()),
+            connection: self.connection.options(),
+            group: self.group.clone(),
+        }
+    }
+}
+
 /// Exits like `runbook status` with the new inventory, or with 3 if an existing one differs.
 pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
-    let cluster_of = |inventory| ClusterRequest {
-        inventory: InventoryRequest::new(inventory, &args.variables.options()),
-        connection: args.connection.options(),
-        group: args.group.clone(),
-    };
-    let show_status = |cluster| {
-        status::show(
-            &examine(cluster, Depth::Quick, context)?,
-            StatusFormat::Table,
-            context,
-        )
-    };
     if args.yes {
         context.allow_host_certificate();
     }
-    let pods = Pods::find(&args.stateful_set, &cluster_of(Vec::new()), context)?;
+    let pods = Pods::find(&args.stateful_set, &args.cluster(Vec::new()), context)?;
     let own = &match pods {
         Some(_) => Vec::new(),
         None => own_inventory(args, context)?,
     };
-    let known = match &pods {
-        Some(pods) => pods.request(&cluster_of(Vec::new())),
-        None if own.is_empty() => cluster_of(vec![format!("{},", args.addresses.join(","))]),
-        None => cluster_of(own.clone()),
+    let mut known = match &pods {
+        Some(pods) => pods.request(&args.cluster(Vec::new())),
+        None if own.is_empty() => args.cluster(vec![format!("{},", args.addresses.join(","))]),
+        None => args.cluster(own.clone()),
     };
-    let view = observe_cluster(&known, context)?;
-    check_readable(&view)?;
-    if let Some((code, why)) = obstacle(&view) {
-        show_status(&known)?;
-        return Err(Failure::with_message(
-            code,
-            format!("{why}, so there is nothing to write"),
-            "fix what is shown above, then run the same command again".to_owned(),
+    let mut view = observe_cluster(&known, context)?;
+    let containers = if own.is_empty() {
+        Containers::find(&view)?
+    } else {
+        None
+    };
+    if let Some(containers) = &containers {
+        known = containers.request(&known);
+        view = observe_cluster(&known, context)?;
+    }
+    check_found(&view, &known, context)?;
+    if pods.is_none() && own.is_empty() && view.has_pods() {
+        return Err(Failure::usage(
+            "pods have no address to adopt",
+            "pass `--statefulset NAME`",
         ));
     }
-    let text = match &pods {
+    let address = containers.as_ref().map(|containers| &containers.host);
+    let text_with = |detail| match &pods {
         Some(pods) => pods.inventory(&view, &args.group),
-        None if own.is_empty() && view.has_pods() => {
-            return Err(Failure::usage(
-                "pods have no address to adopt",
-                "pass `--statefulset NAME`",
-            ));
-        }
-        None if own.is_empty() => {
-            ini_text::whole_inventory(&view.specs, &args.group, &known.connection)
-        }
-        None => ini_text::missing_parts(&view, &args.group, &known.connection),
+        None if own.is_empty() => ini_text::whole_inventory(&view, &known, address, detail),
+        None => ini_text::missing_parts(&view, &known, detail),
     };
+    let text = text_with(Detail::Full);
     let Some(out) = &args.out else {
         print(&text)?;
         return Ok(exit::OK);
@@ -125,7 +128,15 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
         );
     } else {
         match std::fs::read(out) {
-            Ok(existing) => return compare(&String::from_utf8_lossy(&existing), &text, out),
+            Ok(existing) => {
+                let existing = String::from_utf8_lossy(&existing);
+                let basic = text_with(Detail::Basic);
+                return compare(
+                    &existing,
+                    if existing == basic { &basic } else { &text },
+                    out,
+                );
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => {
                 let message = format!("cannot read `{}`: {error}", out.display());
@@ -139,13 +150,35 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
         eprintln!("{}: written\n", out.display());
     }
     // Shows that the inventory is enough.
-    let cluster = cluster_of(inventory);
-    let code = show_status(&cluster)?;
+    let mut cluster = args.cluster(inventory);
+    if containers.is_some() {
+        cluster.inventory.variables.take(&["etcd_container"]);
+    }
+    let code = show_status(&cluster, context)?;
     // In an outage, the last line is the advice.
     if code == exit::OK {
         show_runbooks(&cluster, &view, context)?;
     }
     Ok(code)
+}
+
+/// Fails if the hosts don't show enough for an inventory.
+fn check_found(view: &View, cluster: &ClusterRequest, context: &Context) -> Result<(), Failure> {
+    check_readable(view)?;
+    let Some((code, why)) = obstacle(view) else {
+        return Ok(());
+    };
+    show_status(cluster, context)?;
+    Err(Failure::with_message(
+        code,
+        format!("{why}, so there is nothing to write"),
+        "fix what is shown above, then run the same command again".to_owned(),
+    ))
+}
+
+fn show_status(cluster: &ClusterRequest, context: &Context) -> CommandResult {
+    let examined = examine(cluster, Depth::Quick, context)?;
+    status::show(&examined, StatusFormat::Table, context)
 }
 
 fn show_runbooks(cluster: &ClusterRequest, view: &View, context: &Context) -> Result<(), Failure> {
