@@ -7,7 +7,7 @@ use super::check::{
     CheckResult, combine, holds, list, unknown, unknown_help, violated, violated_help,
 };
 use super::{hints, membership, voters};
-use crate::cluster::{Alarm, MemberProbe, MemberStatus, SilentCause};
+use crate::cluster::{Alarm, Member, MemberProbe, MemberStatus, SilentCause};
 use crate::host::HostName;
 use crate::quorum::{Quorum, quorum};
 use crate::view::View;
@@ -280,18 +280,15 @@ fn member_healthy(
         return incomplete(&format!("`{host}` doesn't report its member list"), status);
     };
     if let Some(own) = listed.iter().find(|m| m.id == status.member_id)
-        && view
-            .specs
-            .get(host)
-            .is_some_and(|spec| spec.name != own.name)
+        && expected_name(host, listed, view).is_some_and(|name| name != own.name)
     {
         return CheckResult::Failed(format!("the member on `{host}` is named `{}`", own.name));
     }
     let known: BTreeSet<_> = members
         .iter()
-        .filter_map(|h| view.specs.get(h))
-        .map(|s| s.name.as_str())
+        .filter_map(|host| expected_name(host, listed, view))
         .collect();
+
     match listed.iter().find(|m| !known.contains(m.name.as_str())) {
         Some(member) if member.name.is_empty() => {
             match membership::unexpected_member(member, view) {
@@ -315,6 +312,16 @@ fn member_healthy(
         }
         None => CheckResult::Passed,
     }
+}
+
+/// A name that was read from a container's definition gives way to the name that its member reports:
+/// a script may have changed it.
+fn expected_name<'a>(host: &HostName, listed: &'a [Member], view: &'a View) -> Option<&'a str> {
+    let spec = view.specs.get(host)?;
+    let is_assumed = spec.container.is_some() && spec.found.contains("etcd_name");
+    let id = serving(host, view).map(|status| status.member_id);
+    let own = listed.iter().find(|m| is_assumed && Some(m.id) == id);
+    Some(own.map_or(&spec.name, |member| &member.name))
 }
 
 pub(super) fn same_hash(members: &[HostName], view: &View) -> Verdict {

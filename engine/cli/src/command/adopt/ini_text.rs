@@ -69,7 +69,12 @@ pub fn whole_inventory(
             true => spec.name.as_str(),
             false => host.as_str(),
         };
-        let variables = own.remove(host).unwrap_or_default();
+        let mut variables = own.remove(host).unwrap_or_default();
+        // Once its container has stopped, etcd's default name would be assumed.
+        let container = view.facts(host).and_then(|facts| facts.container.as_ref());
+        if detail == Detail::Full && container.is_some_and(|c| c.has_script) && name == spec.name {
+            variables += &format!(" {NAME}={name}");
+        }
         let address = quoted(address.unwrap_or(host).as_str());
         hosts += &own_sources(spec, &shared);
         hosts += &format!("{name} ansible_host={address}{variables}\n");
