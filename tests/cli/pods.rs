@@ -9,7 +9,7 @@ use crate::support::{PATH, Sandbox};
 
 const STATUS: [&str; 3] = ["status", "-i", "pods.inv"];
 const RECORDING: &str = r#"echo "$PROFILE $*" >>calls
-case "$*" in *current-context) echo prod; exit ;; esac
+case "$*" in *'config view'*) echo '{"current-context": "prod"}'; exit ;; esac
 echo 'error: You must be logged in to the server (Unauthorized)' >&2; exit 1"#;
 
 /// A sandbox with `pods.inv`, and a PATH whose kubectl is this script.
@@ -39,7 +39,7 @@ fn variables_reach_kubectl_and_its_failure_is_no_outage() {
     );
     let calls = fs::read_to_string(sandbox.path().join("calls")).unwrap();
     assert!(
-        calls.contains("eu --namespace=milvus --as ops --context=prod get pod/db-etcd-2"),
+        calls.contains("eu --namespace=milvus --as ops --context=prod proxy"),
         "{calls}"
     );
 }
@@ -90,7 +90,7 @@ fn runbooks_that_need_hosts_are_refused_with_another_way() {
 fn kubectl_and_its_plugin_end_when_runbook_is_killed() {
     let (sandbox, path) = with_kubectl(
         "ansible_timeout=600",
-        "exec >alive; (sleep 60; echo outlived) & wait",
+        "case $* in *config*) exit ;; esac; exec >alive; (sleep 60; echo outlived) & wait",
     );
     let pipe = sandbox.path().join("alive");
     assert!(

@@ -1,10 +1,11 @@
-"""Runs the kubectl that is its first argument, and kills a `port-forward` once it has delivered a megabyte."""
+"""Runs the kubectl that is its first argument, and kills a `port-forward` once a connection has delivered a megabyte."""
 
 import os
 import select
 import socket
 import subprocess
 import sys
+import threading
 
 LIMIT = 1 << 20
 
@@ -15,12 +16,21 @@ def forward(command: list[str]) -> None:
     port = line.split(":")[1].split()[0]
     server = socket.create_server(("127.0.0.1", 0))
     print(line.replace(port, str(server.getsockname()[1])), end="", flush=True)
-    client, pod = server.accept()[0], socket.create_connection(("127.0.0.1", int(port)))
+    threading.Thread(target=accept, args=(server, int(port), kubectl), daemon=True).start()
+    kubectl.wait()
+
+
+def accept(server: socket.socket, port: int, kubectl: subprocess.Popen[str]) -> None:
+    while True:
+        threading.Thread(target=relay, args=(server.accept()[0], socket.create_connection(("127.0.0.1", port)), kubectl), daemon=True).start()
+
+
+def relay(client: socket.socket, pod: socket.socket, kubectl: subprocess.Popen[str]) -> None:
     delivered = 0
     while delivered < LIMIT:
         source = select.select([client, pod], [], [])[0][0]
         if not (data := source.recv(65536)):
-            break
+            return
         (client if source is pod else pod).sendall(data)
         delivered += len(data)
     kubectl.kill()

@@ -46,7 +46,7 @@ pub(crate) use key_api::{MemberKeys, RangeError};
 pub use login::{EtcdUser, Login};
 pub use members::Members;
 pub use probe::member_probe;
-pub use route::{ContainerPlace, Forward, NoForward, PodConnection, Routes};
+pub use route::{ContainerPlace, Forward, NoForward, PodConnection, Routes, Sharing};
 pub use snapshot::{
     Destination, SaveError, SavedSnapshot, SourceCluster, TransferProgress, save_from_disk,
     save_snapshot,

@@ -40,6 +40,13 @@ const PIPES_BEFORE_GIVING_UP: u8 = 2;
 /// A stream to a port of a pod, and the kubectl that carries it.
 pub type PodConnection = Result<(Box<dyn Stream>, PortForward), ConnectError>;
 
+/// Whether a connection to a pod may use the same `kubectl port-forward` as others.
+#[derive(Clone, Copy, Debug)]
+pub enum Sharing {
+    Shared,
+    Alone,
+}
+
 /// Reaches the ports of a host over its SSH connection.
 pub trait Forward: Send + Sync {
     /// None if the host isn't a pod.
@@ -47,6 +54,7 @@ pub trait Forward: Send + Sync {
         &self,
         _: &HostName,
         _port: u16,
+        _: Sharing,
     ) -> impl Future<Output = Option<PodConnection>> + Send {
         async { None }
     }
@@ -210,7 +218,10 @@ impl<F: Forward> Routes<F> {
                 let socket = self.forward.forward(host, address, port).await.ok()?;
                 Some(Box::new(UnixStream::connect(socket).await.ok()?))
             }
-            Route::Kubectl => Some(self.forward.to_pod(host, port).await?.ok()?.0),
+            Route::Kubectl => {
+                let connected = self.forward.to_pod(host, port, Sharing::Shared).await?;
+                Some(connected.ok()?.0)
+            }
             Route::Piped => Box::pin(self.forward.pipe(host, address, port)).await.ok(),
         }
     }
@@ -241,19 +252,37 @@ impl<F: Forward> Routes<F> {
         credentials: &Arc<Credentials>,
         limit: Duration,
     ) -> Result<MemberConnection, ConnectError> {
+        Box::pin(self.connect_as(Sharing::Shared, spec, credentials, limit)).await
+    }
+
+    pub(super) async fn connect_as(
+        &self,
+        sharing: Sharing,
+        spec: &MemberSpec,
+        credentials: &Arc<Credentials>,
+        limit: Duration,
+    ) -> Result<MemberConnection, ConnectError> {
         let place = Box::pin(self.locate(spec)).await?;
-        let to_pod = self.forward.to_pod(&spec.host, spec.client_port).await;
-        let attempt = Attempt {
+        let attempt = || Attempt {
             spec,
             credentials,
             deadline: Instant::now() + limit,
         };
-        if let Some((stream, forward)) = to_pod.transpose()? {
-            return match attempt.establish(stream, Route::Kubectl).await {
-                Err(error) => Err(Box::pin(forward.explain(error)).await),
-                connected => connected,
+        while let Some(to_pod) = self
+            .forward
+            .to_pod(&spec.host, spec.client_port, sharing)
+            .await
+        {
+            let (stream, forward) = to_pod?;
+            let error = match attempt().establish(stream, Route::Kubectl).await {
+                Err(error) => Box::pin(forward.explain(error)).await,
+                connected => return connected,
             };
+            if !forward.has_expired() {
+                return Err(error);
+            }
         }
+        let attempt = attempt();
         if let Some(place) = place {
             return Box::pin(self.connect_container(&attempt, place)).await;
         }

@@ -220,7 +220,8 @@ pub(super) async fn temporary_snapshot<F: Forward>(
     credentials: &Arc<Credentials>,
     idle: Duration,
 ) -> Result<TemporaryFile, SaveError> {
-    let connected = routes.connect(spec, credentials, CALL_LIMIT).await;
+    let connecting = routes.connect_as(super::Sharing::Alone, spec, credentials, CALL_LIMIT);
+    let connected = Box::pin(connecting).await;
     let connection = connected.map_err(|error| SaveError::Call {
         member: spec.name.clone(),
         source: error.into(),

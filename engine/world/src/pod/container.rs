@@ -10,13 +10,11 @@ use runbook_etcd::{CONFIG_FILE, CertificateFiles, Format, PodCommand, SettingsFi
 use runbook_model::pod::{KubectlFault, PodFacts};
 use serde_json::Value;
 
-use super::kubectl::KubectlError;
+use super::kubectl::{Kind, KubectlError};
 use super::{Pod, items, text};
 
 /// How long a ConfigMap or a Secret isn't read again.
 const MAX_AGE: Duration = Duration::from_secs(300);
-const CONFIG_MAP: &str = "configmap";
-const SECRET: &str = "secret";
 
 pub(super) struct Container<'a> {
     pod: &'a Pod,
@@ -136,15 +134,17 @@ impl<'a> Container<'a> {
         let Some(name) = reference["name"].as_str() else {
             return Arc::default();
         };
-        self.get(CONFIG_MAP, name).await.unwrap_or_else(|error| {
-            let is_optional =
-                error.fault == KubectlFault::NotFound && reference["optional"] == true;
-            unread.extend((!is_optional).then_some(error));
-            Arc::default()
-        })
+        self.get(Kind::ConfigMap, name)
+            .await
+            .unwrap_or_else(|error| {
+                let is_optional =
+                    error.fault == KubectlFault::NotFound && reference["optional"] == true;
+                unread.extend((!is_optional).then_some(error));
+                Arc::default()
+            })
     }
 
-    async fn get(&self, kind: &str, name: &str) -> Result<Arc<Value>, KubectlError> {
+    async fn get(&self, kind: Kind, name: &str) -> Result<Arc<Value>, KubectlError> {
         Box::pin(self.pod.kubectl.get(&self.pod.host, kind, name, MAX_AGE)).await
     }
 
@@ -161,7 +161,7 @@ impl<'a> Container<'a> {
                 .map_err(|failure| error = failure)
                 .unwrap_or_default();
             let found = object["data"][&key].as_str().and_then(|data| match kind {
-                SECRET => String::from_utf8(BASE64_STANDARD.decode(data).ok()?).ok(),
+                Kind::Secret => String::from_utf8(BASE64_STANDARD.decode(data).ok()?).ok(),
                 _ => Some(data.to_owned()),
             });
             if let Some(text) = found {
@@ -188,7 +188,7 @@ fn file_sources<'a>(
     object: &'a Value,
     container: &Value,
     path: &str,
-) -> Option<Vec<(&'static str, &'a str, String)>> {
+) -> Option<Vec<(Kind, &'a str, String)>> {
     let mounts = items(&container["volumeMounts"]);
     let mounts = mounts.filter_map(|mount| {
         Some((
@@ -208,8 +208,8 @@ fn file_sources<'a>(
         .chain(items(&volume["projected"]["sources"]));
     let sources = sources.flat_map(|source| {
         [
-            (SECRET, &source["secret"]),
-            (CONFIG_MAP, &source["configMap"]),
+            (Kind::Secret, &source["secret"]),
+            (Kind::ConfigMap, &source["configMap"]),
         ]
     });
     let found = sources.filter_map(|(kind, source)| {
@@ -247,15 +247,15 @@ mod tests {
         let sources = |path| file_sources(&pod, &container, path).unwrap_or_default();
         assert_eq!(
             sources("/etcd/tls/server/cert.pem"),
-            [(SECRET, "server", "tls.crt".to_owned())]
+            [(Kind::Secret, "server", "tls.crt".to_owned())]
         );
         assert_eq!(
             sources("/etcd/tls/ca.crt"),
-            [(CONFIG_MAP, "trust", "bundle".to_owned())]
+            [(Kind::ConfigMap, "trust", "bundle".to_owned())]
         );
         assert_eq!(
             sources("/etcd/etcd.yml"),
-            [(CONFIG_MAP, "settings", "main".to_owned())]
+            [(Kind::ConfigMap, "settings", "main".to_owned())]
         );
         assert_eq!(sources("/etcd/tls2/ca.crt"), []);
     }

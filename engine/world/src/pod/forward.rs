@@ -1,7 +1,7 @@
 //! A connection to a port of a pod.
 //!
-//! Each connection has a `kubectl port-forward` of its own. kubectl exits when any of its connections
-//! is reset, so a shared one would let a finished query break a backup.
+//! kubectl exits when any of its connections is reset. So connections that share a `kubectl
+//! port-forward` are closed gently, and a backup gets a forward of its own.
 
 use std::io;
 use std::pin::Pin;
@@ -10,92 +10,100 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use runbook_model::cluster::SilentCause;
-use tokio::io::{
-    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader, ReadBuf,
-};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::process::Child;
+use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::Pod;
-use super::kubectl::{KubectlError, Watchdog};
-use crate::etcd::{ConnectError, Stream};
+use super::kubectl::KubectlError;
+use super::listener::Listener;
+use crate::etcd::{ConnectError, PodConnection, Sharing};
 
-/// How long kubectl gets to say why it has closed a connection.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+/// How long the pod gets to close its side of a connection.
+const CLOSE_LIMIT: Duration = Duration::from_secs(5);
+
+pub(super) type SharedForward = Arc<Mutex<Option<PortForward>>>;
 
 /// A running `kubectl port-forward`. It ends with its last clone.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct PortForward {
-    process: Arc<Mutex<(Child, Watchdog)>>,
+    listener: Arc<Listener>,
+    local_port: u16,
     port: u16,
+    /// It was started for an earlier connection, so its pod may have been replaced since.
+    is_reused: bool,
 }
 
 impl Pod {
-    pub async fn forward(&self, port: u16) -> Result<(Box<dyn Stream>, PortForward), ConnectError> {
-        let opened = Box::pin(self.open_forward(port)).await;
+    pub async fn forward(&self, port: u16, sharing: Sharing) -> PodConnection {
+        let opened = async {
+            let forward = match sharing {
+                Sharing::Shared => self.shared_forward(port).await?,
+                Sharing::Alone => self.start_forward(port).await?,
+            };
+            forward.connect().await
+        };
+        let opened = Box::pin(opened).await;
         opened.map_err(|error| ConnectError::new(SilentCause::NoForward, error.detail))
     }
 
-    async fn open_forward(
-        &self,
-        port: u16,
-    ) -> Result<(Box<dyn Stream>, PortForward), KubectlError> {
+    async fn shared_forward(&self, port: u16) -> Result<PortForward, KubectlError> {
+        let mut all = self.kubectl.session.forwards.lock().await;
+        let shared = Arc::clone(all.entry((self.name.clone(), port)).or_default());
+        drop(all);
+        let mut shared = shared.lock().await;
+        if let Some(known) = shared.clone().filter(|known| known.listener.is_running()) {
+            return Ok(PortForward {
+                is_reused: true,
+                ..known
+            });
+        }
+        Ok(shared.insert(self.start_forward(port).await?).clone())
+    }
+
+    async fn start_forward(&self, port: u16) -> Result<PortForward, KubectlError> {
         let (pod, ports) = (format!("pod/{}", self.name), format!(":{port}"));
         let words = ["port-forward", "--address=127.0.0.1", &pod, &ports];
-        let (mut child, watchdog) = self.kubectl.start(&self.host, &words)?;
-        drop(child.stdin.take());
-        let Some(local_port) = self.kubectl.in_time(local_port(&mut child)).await? else {
-            return Err(KubectlError::parse(&last_words(&mut child).await));
-        };
-        let tcp = TcpStream::connect(("127.0.0.1", local_port)).await;
-        let tcp = tcp.map_err(|_| KubectlError::failed("`kubectl port-forward` ended at once"))?;
-        tcp.set_nodelay(true)?;
-        let process = Arc::new(Mutex::new((child, watchdog)));
-        let forward = PortForward { process, port };
-        Ok((
-            Box::new(ForwardedStream {
-                tcp,
-                _forward: forward.clone(),
-            }),
-            forward,
-        ))
+        let command = self.kubectl.command(&self.host, &words)?;
+        let started = Listener::start(command, "Forwarding from 127.0.0.1:", None);
+        let (listener, rest) = self.kubectl.in_time(started).await??;
+        let local_port = rest.split(' ').next().and_then(|port| port.parse().ok());
+        Ok(PortForward {
+            listener: Arc::new(listener),
+            local_port: local_port
+                .ok_or_else(|| KubectlError::failed("`kubectl port-forward` names no port"))?,
+            port,
+            is_reused: false,
+        })
     }
-}
-
-/// None if kubectl ends without listening.
-async fn local_port(child: &mut Child) -> Option<u16> {
-    let mut lines = BufReader::new(child.stdout.as_mut()?).lines();
-    loop {
-        if let Some(rest) = lines
-            .next_line()
-            .await
-            .ok()??
-            .strip_prefix("Forwarding from 127.0.0.1:")
-        {
-            return rest.split(' ').next()?.parse().ok();
-        }
-    }
-}
-
-async fn last_words(child: &mut Child) -> String {
-    let mut errors = Vec::new();
-    if let Some(stderr) = &mut child.stderr {
-        let _ = timeout(LAST_WORDS, stderr.take(64 << 10).read_to_end(&mut errors)).await;
-    }
-    String::from_utf8_lossy(&errors).into_owned()
 }
 
 impl PortForward {
+    async fn connect(self) -> Result<(Box<dyn crate::etcd::Stream>, Self), KubectlError> {
+        let tcp = TcpStream::connect(("127.0.0.1", self.local_port)).await;
+        let tcp = tcp.map_err(|_| KubectlError::failed("`kubectl port-forward` ended at once"))?;
+        tcp.set_nodelay(true)?;
+        let stream = ForwardedStream {
+            tcp: Some(tcp),
+            _forward: self.clone(),
+        };
+        Ok((Box::new(stream), self))
+    }
+
+    /// Whether a connection may have failed because of an earlier one, or because of an earlier pod.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.is_reused && !self.listener.is_running()
+    }
+
     /// kubectl accepts a connection before the pod does. So only its message shows whether it was the
     /// member that closed the connection.
     pub(crate) async fn explain(&self, error: ConnectError) -> ConnectError {
         if !matches!(error.cause, SilentCause::Scheme | SilentCause::Error) {
             return error;
         }
-        let child = &mut self.process.lock().await.0;
-        let said = last_words(child).await;
+        let said = self.listener.last_words().await;
         let says = |text| said.to_ascii_lowercase().contains(text);
         if says("connection refused") {
             return ConnectError::new(
@@ -103,17 +111,43 @@ impl PortForward {
                 format!("port {} of its pod refuses connections", self.port),
             );
         }
-        let still_forwards = said.is_empty() && matches!(child.try_wait(), Ok(None));
-        match still_forwards || says("reset by peer") || says("broken pipe") {
-            true => error,
-            false => ConnectError::new(SilentCause::NoForward, KubectlError::parse(&said).detail),
+        let still_forwards = said.is_empty() && self.listener.is_running();
+        if still_forwards || says("reset by peer") || says("broken pipe") {
+            error
+        } else {
+            ConnectError::new(SilentCause::NoForward, KubectlError::parse(&said).detail)
         }
     }
 }
 
 struct ForwardedStream {
-    tcp: TcpStream,
+    /// None once it is dropped.
+    tcp: Option<TcpStream>,
     _forward: PortForward,
+}
+
+impl ForwardedStream {
+    fn poll<T>(
+        &mut self,
+        poll: impl FnOnce(Pin<&mut TcpStream>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        match &mut self.tcp {
+            Some(tcp) => poll(Pin::new(tcp)),
+            None => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
+        }
+    }
+}
+
+impl Drop for ForwardedStream {
+    /// Reads what the member still sends. Otherwise the connection would be reset.
+    fn drop(&mut self) {
+        if let (Some(mut tcp), Ok(runtime)) = (self.tcp.take(), Handle::try_current()) {
+            runtime.spawn(timeout(CLOSE_LIMIT, async move {
+                tcp.shutdown().await?;
+                tokio::io::copy(&mut tcp, &mut tokio::io::sink()).await
+            }));
+        }
+    }
 }
 
 impl AsyncRead for ForwardedStream {
@@ -122,7 +156,7 @@ impl AsyncRead for ForwardedStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.tcp).poll_read(cx, buf)
+        self.poll(|tcp| tcp.poll_read(cx, buf))
     }
 }
 
@@ -132,14 +166,14 @@ impl AsyncWrite for ForwardedStream {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.tcp).poll_write(cx, buf)
+        self.poll(|tcp| tcp.poll_write(cx, buf))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.tcp).poll_flush(cx)
+        self.poll(|tcp| tcp.poll_flush(cx))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.tcp).poll_shutdown(cx)
+        self.poll(|tcp| tcp.poll_shutdown(cx))
     }
 }

@@ -1,27 +1,37 @@
-//! Starts kubectl, and explains its errors.
+//! Calls Kubernetes' API through `kubectl proxy`, and explains its errors.
+//!
+//! One proxy serves a whole command, so a login plugin is started once and not for each call.
 
 use std::collections::HashMap;
 use std::io;
-use std::process::Stdio;
+use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::header::{CONTENT_TYPE, HOST};
+use http::{Method, Request};
+use http_body_util::BodyExt as _;
+use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use runbook_model::host::HostName;
 use runbook_model::pod::{KubectlFault, KubectlOptions};
 use serde_json::Value;
-use tokio::io::AsyncWriteExt as _;
-use tokio::process::{Child, Command};
+use tokio::net::UnixStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use super::listener::Listener;
 use super::session::Session;
+use super::text;
 use crate::settings::WorldSettings;
 use crate::text::{escape_line, truncate};
-use crate::transport::ConnectionEvent;
+use crate::transport::{ConnectionEvent, prepare_socket_dir};
 
 /// Seconds for one call, which may start a cloud's login plugin. kubectl's own `--request-timeout`
 /// would keep it from using the service account of a Job.
 pub(super) const DEFAULT_LIMIT_S: u32 = 20;
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
 /// How long a failure stands for further attempts to read the same object.
 const ERROR_AGE: Duration = Duration::from_secs(2);
 
@@ -41,6 +51,18 @@ impl KubectlError {
 
     pub fn failed(detail: impl AsRef<str>) -> Self {
         Self::new(KubectlFault::Failed, detail)
+    }
+
+    /// From the API server's refusal, or from the proxy's own error.
+    fn from_answer(status: &str, body: &str) -> Self {
+        let answer: Value = serde_json::from_str(body).unwrap_or_default();
+        match (text(&answer["reason"]), text(&answer["message"])) {
+            (_, "") => Self::failed(format!("kubectl: {} (status {status})", body.trim())),
+            ("Unauthorized", _) => {
+                Self::failed("kubectl: You must be logged in to the server (Unauthorized)")
+            }
+            (reason, message) => Self::parse(&format!("Error from server ({reason}): {message}")),
+        }
     }
 
     /// From kubectl's standard error.
@@ -84,9 +106,29 @@ impl From<io::Error> for KubectlError {
     }
 }
 
-/// Ends kubectl and its plugins when it is dropped, and also when runbook is killed: it is a shell in
-/// their process group that waits for its input to close.
-pub(super) struct Watchdog(Child);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    ConfigMap,
+    Lease,
+    Pod,
+    Secret,
+    StatefulSet,
+}
+
+impl Kind {
+    const fn api_and_resource(self) -> (&'static str, &'static str) {
+        match self {
+            Self::ConfigMap => ("api/v1", "configmaps"),
+            Self::Lease => ("apis/coordination.k8s.io/v1", "leases"),
+            Self::Pod => ("api/v1", "pods"),
+            Self::Secret => ("api/v1", "secrets"),
+            Self::StatefulSet => ("apis/apps/v1", "statefulsets"),
+        }
+    }
+}
+
+/// A running `kubectl proxy`, and its socket.
+pub(super) type Proxy = (Listener, PathBuf);
 
 type Answer = Result<Arc<Value>, KubectlError>;
 type LastAnswer = Arc<Mutex<Option<(Instant, Answer)>>>;
@@ -95,7 +137,7 @@ pub(super) struct Kubectl {
     pub session: Arc<Session>,
     pub settings: Arc<WorldSettings>,
     limit_s: u32,
-    /// By kind and name.
+    /// By path.
     objects: Mutex<HashMap<String, LastAnswer>>,
 }
 
@@ -113,10 +155,19 @@ impl Kubectl {
         }
     }
 
+    /// The path of an object, or of its kind if `name` is empty.
+    pub fn path(&self, kind: Kind, name: &str) -> String {
+        let (api, resource) = kind.api_and_resource();
+        let namespace = utf8_percent_encode(self.session.namespace(), ESCAPED);
+        let name = utf8_percent_encode(name, ESCAPED);
+        let path = format!("/{api}/namespaces/{namespace}/{resource}/{name}");
+        path.trim_end_matches('/').to_owned()
+    }
+
     /// An object, which may have been read up to `max_age` ago.
-    pub async fn get(&self, host: &HostName, kind: &str, name: &str, max_age: Duration) -> Answer {
-        let object = format!("{kind}/{name}");
-        let last = Arc::clone(self.objects.lock().await.entry(object.clone()).or_default());
+    pub async fn get(&self, host: &HostName, kind: Kind, name: &str, max_age: Duration) -> Answer {
+        let path = self.path(kind, name);
+        let last = Arc::clone(self.objects.lock().await.entry(path.clone()).or_default());
         let mut last = last.lock().await;
         if let Some((at, answer)) = &*last
             && at.elapsed() < max_age
@@ -124,29 +175,89 @@ impl Kubectl {
         {
             return answer.clone();
         }
-        let output = self.run(host, &["get", &object, "--output=json"], "").await;
-        let answer = output.and_then(|text| {
-            let parsed = serde_json::from_str(&text).map(Arc::new);
-            parsed.map_err(|_| {
-                KubectlError::failed(format!("`kubectl get {object}` printed no JSON"))
-            })
-        });
-        last.insert((Instant::now(), answer)).1.clone()
+        let answer = self.call(host, Method::GET, &path, &Value::Null).await;
+        last.insert((Instant::now(), answer.map(Arc::new)))
+            .1
+            .clone()
     }
 
-    /// For an object that has just been changed.
-    pub async fn forget(&self, kind: &str, name: &str) {
-        self.objects.lock().await.remove(&format!("{kind}/{name}"));
-    }
-
-    /// Returns what kubectl prints.
-    pub async fn run(
+    /// Replaces, patches or deletes an object, or creates one if `name` is empty.
+    pub async fn write(
         &self,
         host: &HostName,
-        words: &[&str],
-        input: &str,
+        method: Method,
+        (kind, name): (Kind, &str),
+        body: &Value,
+    ) -> Result<Value, KubectlError> {
+        let answer = self.call(host, method, &self.path(kind, name), body).await;
+        let name = body["metadata"]["name"].as_str().unwrap_or(name);
+        self.objects.lock().await.remove(&self.path(kind, name));
+        answer
+    }
+
+    pub async fn call(
+        &self,
+        host: &HostName,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<Value, KubectlError> {
+        let answer = self.send(host, method, path, body).await?;
+        serde_json::from_str(&answer)
+            .map_err(|_| KubectlError::failed(format!("Kubernetes' answer to {path} isn't JSON")))
+    }
+
+    /// Returns the text of the answer. `body` may be null.
+    pub async fn send(
+        &self,
+        host: &HostName,
+        method: Method,
+        path: &str,
+        body: &Value,
     ) -> Result<String, KubectlError> {
-        self.finish(self.start(host, words)?, input).await
+        let content_type = if method == Method::PATCH {
+            "application/strategic-merge-patch+json"
+        } else {
+            "application/json"
+        };
+        let body = (!body.is_null()).then(|| body.to_string());
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(HOST, "localhost")
+            .header(CONTENT_TYPE, content_type)
+            .body(body.unwrap_or_default())
+            .map_err(|error| KubectlError::failed(format!("cannot ask for {path}: {error}")))?;
+        let proxy = Box::pin(self.proxy(host)).await?;
+        self.in_time(exchange(&proxy, request)).await?
+    }
+
+    async fn proxy(&self, host: &HostName) -> Result<Arc<Proxy>, KubectlError> {
+        let mut last = self.session.proxy.lock().await;
+        match &*last {
+            Some((_, Ok(proxy))) if proxy.0.is_running() => return Ok(Arc::clone(proxy)),
+            Some((at, Err(error))) if at.elapsed() < ERROR_AGE => return Err(error.clone()),
+            _ => {}
+        }
+        let started = self.start_proxy(host).await.map(Arc::new);
+        last.insert((Instant::now(), started)).1.clone()
+    }
+
+    /// Whoever can open the socket has the operator's rights, so it is in a private directory.
+    async fn start_proxy(&self, host: &HostName) -> Result<Proxy, KubectlError> {
+        let dir = &self.settings.control_state_dir;
+        prepare_socket_dir(dir).map_err(|error| KubectlError::failed(error.to_string()))?;
+        let socket = dir.join(format!("k{:.12}", crate::frame::nonce()?));
+        let option = format!("--unix-socket={}", socket.display());
+        let mut words = vec!["proxy", &option];
+        words.extend(
+            self.session
+                .has_server_path()
+                .then_some("--append-server-path"),
+        );
+        let command = self.command(host, &words)?;
+        let started = Listener::start(command, "Starting to serve on ", Some(&socket));
+        Ok((self.in_time(started).await??.0, socket))
     }
 
     pub async fn in_time<T>(&self, work: impl Future<Output = T>) -> Result<T, KubectlError> {
@@ -155,11 +266,8 @@ impl Kubectl {
         done.map_err(|_| KubectlError::failed(format!("kubectl got no answer within {limit_s} s")))
     }
 
-    pub fn start(
-        &self,
-        host: &HostName,
-        words: &[&str],
-    ) -> Result<(Child, Watchdog), KubectlError> {
+    /// A kubectl that is about to start.
+    pub fn command(&self, host: &HostName, words: &[&str]) -> Result<Command, KubectlError> {
         self.session.check_login()?;
         let mut command = self.session.command();
         command.args(words);
@@ -174,42 +282,40 @@ impl Kubectl {
                 attempt: 1,
             }
         });
-        // Their own group also keeps Ctrl-C from them: a run still has to finish its step.
-        let watchdog = Command::new("/bin/sh")
-            .args(["-c", "read -r _; kill -s KILL -- -$$"])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .process_group(0)
-            .spawn()?;
-        let mut command = Command::from(command);
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .process_group(watchdog.id().and_then(|id| id.try_into().ok()).unwrap_or(0))
-            .kill_on_drop(true);
-        Ok((command.spawn()?, Watchdog(watchdog)))
+        Ok(command)
     }
+}
 
-    async fn finish(
-        &self,
-        (mut child, mut watchdog): (Child, Watchdog),
-        input: &str,
-    ) -> Result<String, KubectlError> {
-        let stdin = child.stdin.take();
-        // If kubectl exits before it has read its input, its message says more than a broken pipe.
-        let write = async { stdin?.write_all(input.as_bytes()).await.ok() };
-        let output = self
-            .in_time(async { tokio::join!(write, child.wait_with_output()).1 })
-            .await??;
-        // A login plugin may have opened a browser, which has to stay.
-        let _ = watchdog.0.start_kill();
-        match output.status.success() {
-            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            false => Err(KubectlError::parse(&String::from_utf8_lossy(
-                &output.stderr,
-            ))),
-        }
+async fn exchange(proxy: &Proxy, request: Request<String>) -> Result<String, KubectlError> {
+    let lost = |error: hyper::Error| KubectlError::failed(format!("`kubectl proxy`: {error}"));
+    let stream = TokioIo::new(UnixStream::connect(&proxy.1).await?);
+    let handshake = hyper::client::conn::http1::handshake(stream);
+    let (mut sender, transfer) = handshake.await.map_err(lost)?;
+    // It ends with the response.
+    tokio::spawn(transfer);
+    let (head, body) = sender
+        .send_request(request)
+        .await
+        .map_err(lost)?
+        .into_parts();
+    let body = body.collect().await.map_err(lost)?.to_bytes();
+    let body = String::from_utf8_lossy(&body).into_owned();
+    if head.status.is_success() {
+        Ok(body)
+    } else {
+        Err(KubectlError::from_answer(head.status.as_str(), &body))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_kubernetes_own_answer_says_that_an_object_is_missing() {
+        let missing = r#"{"kind":"Status","reason":"NotFound","message":"pods \"a\" not found"}"#;
+        let fault = |body| KubectlError::from_answer("404", body).fault;
+        assert_eq!(fault(missing), KubectlFault::NotFound);
+        assert_eq!(fault("404 page not found"), KubectlFault::Failed);
     }
 }

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use http::Method;
 use jiff::Timestamp;
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Format;
@@ -14,12 +15,11 @@ use runbook_model::pod::KubectlFault;
 use runbook_run::world::{JournalUpdate, KeptHistory, KeptJournal, KeptRun};
 use serde_json::{Value, json};
 
-use super::kubectl::KubectlError;
+use super::kubectl::{Kind, KubectlError};
 use super::records::{Claim, Fenced, Records, journal_id};
 use super::{Pod, text};
 use crate::BrokenLock;
 
-const KIND: &str = "leases.coordination.k8s.io";
 const RECORDS: &str = "runbook/records";
 const FORMAT: &str = "runbook/format";
 /// How often a change starts over because another process was faster.
@@ -118,7 +118,8 @@ impl Pod {
 
     async fn read_lease(&self, max_age: Duration) -> Result<(Option<Value>, Records), HostError> {
         let name = self.lease_name();
-        let lease = match Box::pin(self.kubectl.get(&self.host, KIND, &name, max_age)).await {
+        let lease = match Box::pin(self.kubectl.get(&self.host, Kind::Lease, &name, max_age)).await
+        {
             Ok(lease) => Value::clone(&lease),
             // In a wrong namespace, no Lease doesn't mean no lock.
             Err(error) if error.fault == KubectlFault::NotFound => {
@@ -127,16 +128,18 @@ impl Pod {
             Err(error) => return Err(self.error(error)),
         };
         let annotations = &lease["metadata"]["annotations"];
-        let format = Format::POD_RECORDS.check(text(&annotations[FORMAT]).parse().unwrap_or(1));
+        let edited = || {
+            self.error(KubectlError::failed(format!(
+                "the Lease `{name}` was edited, or isn't runbook's: delete it if no run is at work"
+            )))
+        };
+        let format = text(&annotations[FORMAT]).parse().map_err(|_| edited())?;
+        let format = Format::POD_RECORDS.check(format);
         format.map_err(|newer| HostError::NewerRecords {
             host: self.host.clone(),
             detail: newer.to_string(),
         })?;
-        let records = serde_json::from_str(text(&annotations[RECORDS])).map_err(|_| {
-            self.error(KubectlError::failed(format!(
-                "the Lease `{name}` was edited, or isn't runbook's: delete it if no run is at work"
-            )))
-        })?;
+        let records = serde_json::from_str(text(&annotations[RECORDS])).map_err(|_| edited())?;
         Ok((Some(lease), records))
     }
 
@@ -149,12 +152,12 @@ impl Pod {
             let written = match lease {
                 _ if records == before => return Ok(answer),
                 Some(lease) => self
-                    .write("replace", lease, &records)
+                    .write_lease(Method::PUT, &self.lease_name(), lease, &records)
                     .await
                     .map(|()| Some(answer)),
                 // A new Lease is empty, so that a user who may not update it can't leave it locked.
                 None => self
-                    .write("create", self.new_lease(), &before)
+                    .write_lease(Method::POST, "", self.new_lease(), &before)
                     .await
                     .map(|()| None),
             };
@@ -178,9 +181,10 @@ impl Pod {
         })
     }
 
-    async fn write(
+    async fn write_lease(
         &self,
-        verb: &str,
+        method: Method,
+        name: &str,
         mut lease: Value,
         records: &Records,
     ) -> Result<(), KubectlError> {
@@ -189,9 +193,8 @@ impl Pod {
         annotations[RECORDS] = records.to_json().into();
         // For `kubectl get leases`. It has no duration, because a half-done run must keep its lock.
         lease["spec"] = json!({"holderIdentity": records.lock.as_ref().map(|lock| &lock.run)});
-        let words = [verb, "--filename=-", "--validate=false"];
-        let written = Box::pin(self.kubectl.run(&self.host, &words, &lease.to_string())).await;
-        self.kubectl.forget(KIND, &self.lease_name()).await;
+        let object = (Kind::Lease, name);
+        let written = Box::pin(self.kubectl.write(&self.host, method, object, &lease)).await;
         written.map(drop)
     }
 }

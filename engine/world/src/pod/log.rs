@@ -1,13 +1,15 @@
 //! The end of the log of a pod's etcd.
 
+use http::Method;
 use jiff::Timestamp;
 use runbook_etcd::redaction::LogFilter;
 use runbook_model::diagnosis::log_patterns;
 use runbook_model::facts::{LogFacts, LogLine, Speaker};
 use runbook_model::pod::PodFacts;
+use serde_json::Value;
 
 use super::Pod;
-use super::kubectl::KubectlError;
+use super::kubectl::{Kind, KubectlError};
 use crate::program::is_leaderless;
 use crate::text::escape_line;
 
@@ -20,22 +22,18 @@ impl Pod {
         if facts.started_s.is_none() && facts.last_exit.is_none() {
             return Ok(LogFacts::default());
         }
-        let (pod, container) = (
-            format!("pod/{}", self.name),
-            format!("--container={}", facts.container),
-        );
-        let mut words = vec!["logs", &pod, &container, "--timestamps", "--tail=500"];
+        let (pod, container) = (self.kubectl.path(Kind::Pod, &self.name), &facts.container);
+        let read = async |is_previous: bool| {
+            let options = format!("timestamps=true&tailLines=500&previous={is_previous}");
+            let path = format!("{pod}/log?container={container}&{options}");
+            let (kubectl, none) = (&self.kubectl, Value::Null);
+            kubectl.send(&self.host, Method::GET, &path, &none).await
+        };
         // While a container waits for its restart, this is the log of its last start.
-        let mut text = self.kubectl.run(&self.host, &words, "").await?;
+        let mut text = read(false).await?;
         if facts.started_s.is_some() && facts.restarts > 0 {
-            words.push("--previous");
             // The kubelet may have removed that container.
-            text = self
-                .kubectl
-                .run(&self.host, &words, "")
-                .await
-                .unwrap_or_default()
-                + &text;
+            text = read(true).await.unwrap_or_default() + &text;
         }
         let mut filter = LogFilter::default();
         filter.learn_settings(&facts.etcd.settings);

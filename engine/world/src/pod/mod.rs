@@ -3,7 +3,7 @@
 //!
 //! | module | does |
 //! |---|---|
-//! | `kubectl` | starts kubectl, and explains its errors |
+//! | `kubectl`, `listener` | calls Kubernetes' API through kubectl, and explains its errors |
 //! | `session`, `login` | the kubeconfig, and its login plugin |
 //! | `forward` | a connection to a port of a pod |
 //! | `probe` | a pod's facts |
@@ -15,6 +15,7 @@ mod container;
 mod forward;
 mod kubectl;
 mod lease;
+mod listener;
 mod log;
 mod login;
 mod probe;

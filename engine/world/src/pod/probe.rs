@@ -9,7 +9,7 @@ use runbook_pki::file_not_after;
 use serde_json::Value;
 
 use super::container::Container;
-
+use super::kubectl::Kind;
 use super::{Pod, items, state, text};
 
 /// The rounds of one observation share a pod and its Lease. Taking the lock always reads it again.
@@ -19,7 +19,7 @@ const DEFINITION_AGE: Duration = Duration::from_secs(60);
 
 impl Pod {
     async fn object(&self, max_age: Duration) -> Result<Arc<Value>, HostError> {
-        let object = Box::pin(self.kubectl.get(&self.host, "pod", &self.name, max_age)).await;
+        let object = Box::pin(self.kubectl.get(&self.host, Kind::Pod, &self.name, max_age)).await;
         object.map_err(|error| self.error(error))
     }
 

@@ -1,15 +1,24 @@
 //! What one command knows about a way to reach Kubernetes, however many times it connects.
 
+use std::collections::HashMap;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use runbook_model::pod::KubectlOptions;
 use serde_json::Value;
+use tokio::time::Instant;
 
-use super::kubectl::KubectlError;
+use super::forward::SharedForward;
+use super::kubectl::{KubectlError, Proxy};
 use super::login::{LoginOperator, log_in};
 use crate::settings::WorldSettings;
+
+/// kubectl uses this namespace if it runs in a pod and has no kubeconfig.
+const OWN_NAMESPACE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
+
+/// The last attempt to start a proxy.
+type LastProxy = Option<(Instant, Result<Arc<Proxy>, KubectlError>)>;
 
 /// Clones share their state.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +32,10 @@ pub(super) struct Session {
     config: OnceLock<Value>,
     /// A plugin that has failed isn't started again: it would ask its questions again.
     login: OnceLock<Result<(), KubectlError>>,
+    namespace: OnceLock<String>,
+    pub proxy: tokio::sync::Mutex<LastProxy>,
+    /// By pod and port.
+    pub forwards: tokio::sync::Mutex<HashMap<(String, u16), SharedForward>>,
 }
 
 impl KubectlSessions {
@@ -52,6 +65,9 @@ impl KubectlSessions {
             dir: settings.ssh_dir.clone(),
             config: OnceLock::new(),
             login: OnceLock::new(),
+            namespace: OnceLock::new(),
+            proxy: tokio::sync::Mutex::default(),
+            forwards: tokio::sync::Mutex::default(),
         });
         all.push(Arc::clone(&new));
         new
@@ -81,6 +97,29 @@ impl Session {
             .filter(|_| !is_named)
     }
 
+    /// The namespace that kubectl would use.
+    pub fn namespace(&self) -> &str {
+        self.namespace.get_or_init(|| {
+            let context = &self.config()["contexts"][0]["context"];
+            let named = flag_value(&self.options.flags, "--namespace", "-n");
+            let of_job = || {
+                let variable = std::env::var("POD_NAMESPACE").ok();
+                variable.or_else(|| std::fs::read_to_string(OWN_NAMESPACE).ok())
+            };
+            let found = named.or(context["namespace"].as_str()).map(str::to_owned);
+            let found = found.or_else(|| context.is_null().then(of_job).flatten());
+            found.map_or("default".to_owned(), |name| name.trim().to_owned())
+        })
+    }
+
+    /// Whether the API server is below a path, as it is behind Rancher.
+    pub fn has_server_path(&self) -> bool {
+        let configured = self.config()["clusters"][0]["cluster"]["server"].as_str();
+        let server = flag_value(&self.options.flags, "--server", "-s").or(configured);
+        let url = server.and_then(|server| server.parse::<http::Uri>().ok());
+        url.is_some_and(|url| url.path().len() > 1)
+    }
+
     pub fn check_login(&self) -> Result<(), KubectlError> {
         self.login.get().cloned().unwrap_or(Ok(()))
     }
@@ -106,5 +145,37 @@ impl Session {
             command.current_dir(dir);
         }
         command
+    }
+}
+
+/// The last value of one of kubectl's flags, in any of its spellings.
+fn flag_value<'a>(words: &'a [String], long: &str, short: &str) -> Option<&'a str> {
+    let mut values = words.iter().enumerate().filter_map(|(at, word)| {
+        if word == long || word == short {
+            return words.get(at + 1).map(String::as_str);
+        }
+        let attached = word.strip_prefix(short);
+        let attached = attached.map(|rest| rest.trim_start_matches('='));
+        attached.or_else(|| word.strip_prefix(long)?.strip_prefix('='))
+    });
+    values.next_back()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_spelling_of_a_flag_counts() {
+        for (line, expected) in [
+            ("--namespace=a", Some("a")),
+            ("--namespace=a -n b", Some("b")),
+            ("-na --as ops", Some("a")),
+            ("-n=a --namespace b", Some("b")),
+            ("--namespaces=a --no-headers", None),
+        ] {
+            let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
+            assert_eq!(flag_value(&words, "--namespace", "-n"), expected, "{line}");
+        }
     }
 }

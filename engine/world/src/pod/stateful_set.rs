@@ -7,7 +7,7 @@ use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use runbook_model::pod::KubectlOptions;
 
-use super::kubectl::{Kubectl, KubectlError};
+use super::kubectl::{Kind, Kubectl, KubectlError};
 use super::text;
 use crate::settings::WorldSettings;
 
@@ -34,7 +34,7 @@ impl StatefulSet {
             HostName::new(name),
         );
         let object = match kubectl
-            .get(&host, "statefulsets.apps", name, Duration::ZERO)
+            .get(&host, Kind::StatefulSet, name, Duration::ZERO)
             .await
         {
             Ok(object) => object,

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::receipt::connection_error;
 use super::world::RealWorldState;
-use crate::etcd::{ContainerPlace, Forward, PipeError, PodConnection, Stream};
+use crate::etcd::{ContainerPlace, Forward, PipeError, PodConnection, Sharing, Stream};
 use crate::frame::FrameReader;
 use crate::program::locate_container;
 use crate::transport::{LinkError, SilentHosts};
@@ -70,8 +70,8 @@ impl Forward for SshForwarder {
         self.state.link(host).is_ok_and(|link| !link.is_local())
     }
 
-    async fn to_pod(&self, host: &HostName, port: u16) -> Option<PodConnection> {
-        self.state.access(host).ok()?.forward(port).await
+    async fn to_pod(&self, host: &HostName, port: u16, sharing: Sharing) -> Option<PodConnection> {
+        self.state.access(host).ok()?.forward(port, sharing).await
     }
 
     async fn log_in(&self, host: &HostName) -> Result<(), HostError> {

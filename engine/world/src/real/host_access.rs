@@ -13,7 +13,7 @@ use runbook_run::world::{JournalUpdate, KeptHistory, KeptRun};
 use super::client_certificate::ClientCertificateError;
 use super::lock::{BrokenLock, LockTarget};
 use super::world::RealWorld;
-use crate::etcd::{Credentials, PodConnection};
+use crate::etcd::{Credentials, PodConnection, Sharing};
 use crate::pod::Pod;
 use crate::program::LockCommand;
 use crate::transport::Link;
@@ -35,10 +35,10 @@ impl HostAccess {
     }
 
     /// None if the host's own routes lead to the port.
-    pub async fn forward(&self, port: u16) -> Option<PodConnection> {
+    pub async fn forward(&self, port: u16, sharing: Sharing) -> Option<PodConnection> {
         match self {
             Self::Shell(_) => None,
-            Self::Pod(pod) => Some(pod.forward(port).await),
+            Self::Pod(pod) => Some(pod.forward(port, sharing).await),
         }
     }
 
