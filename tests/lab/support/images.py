@@ -4,6 +4,9 @@ import hashlib
 import io
 import json
 import platform
+import re
+import shutil
+import subprocess
 import tarfile
 from pathlib import Path
 
@@ -35,3 +38,14 @@ def etcd_image(name: str, bin_dir: str) -> bytes:
     """Like etcd's own image: three programs, and no shell."""
     files = {f"usr/local/bin/{tool}": Path(bin_dir, tool).read_bytes() for tool in ("etcd", "etcdctl", "etcdutl")}
     return image(name, files, {"Cmd": ["/usr/local/bin/etcd"], "Env": ["PATH=/usr/local/bin"]})
+
+
+def tools_image(name: str) -> bytes:
+    """Like Debian's slim image: this machine's shell and basic tools."""
+    listed = subprocess.run(["dpkg", "-L", "coreutils", "findutils", "grep", "sed", "gzip"], capture_output=True, text=True, check=True).stdout
+    tools = re.findall(r"^(?:/usr)?/bin/(.+)", listed, re.MULTILINE)
+    programs = {f"bin/{tool}": str(shutil.which(tool, path="/usr/bin")) for tool in (*tools, "sh", "flock", "setsid", "getent")}
+    linked = subprocess.run(["ldd", *programs.values()], capture_output=True, text=True, check=False).stdout
+    libraries = {path[1:]: path for path in (*re.findall(r"\s(/\S+) \(", linked), *re.findall(r".*libstdbuf.so", listed))}
+    files = {path: Path(source).read_bytes() for path, source in (programs | libraries).items()}
+    return image(name, files | {"etc/passwd": b"root:x:0:0:root:/root:/bin/sh\n"}, {"Env": ["PATH=/bin"]})
