@@ -81,6 +81,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
     ),
     ("etcd_data_dir", "Data directory. Default: `/var/lib/etcd`."),
     (
+        "etcd_tools_image",
+        "For a pod: an image with `sh`, GNU coreutils and util-linux, in which runs work on its claim. Default: `docker.io/library/debian:12-slim`.",
+    ),
+    (
         "etcd_data_copy",
         "A copy of the data directory that `recover-majority.etcdrb` reads instead, without changing it. Pass it with `-e`, for one command.",
     ),

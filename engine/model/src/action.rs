@@ -385,6 +385,18 @@ pub enum Action {
         /// Seconds to wait for that state; zero: a start doesn't wait.
         wait_s: u64,
     },
+    /// Stops, starts or restarts a member's pod. A stopped pod is deleted, and kept by a finalizer.
+    Pod {
+        /// The member's `etcd_unit`, which stands for the member in a run.
+        service: String,
+        /// The state to reach.
+        state: ServiceState,
+        /// Set if the member has to join the cluster first.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        join: Option<Box<crate::pod::PodJoin>>,
+        /// Seconds to wait for that state; zero: a start doesn't wait for the container.
+        wait_s: u64,
+    },
     /// systemd reloads its unit files.
     DaemonReload,
     /// Times small synced writes on the file system of a data directory. The times are kept in the

@@ -24,9 +24,7 @@ const UNKNOWN_PID: u32 = 0;
 /// requested stay unknown.
 pub fn apply(host: &mut HostFacts, action: &Action) {
     match action {
-        Action::User { name, .. } => {
-            host.users.insert(name.clone(), true);
-        }
+        Action::User { name, .. } => host.users.extend([(name.clone(), true)]),
         Action::Directory { path, access } => create_directory(host, path, access),
         Action::WriteFile {
             path,
@@ -77,6 +75,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
             name, aside, state, ..
         } => move_manifest(host, name, aside, *state),
         Action::Container { is_held, .. } => set_container(host, action, *is_held),
+        Action::Pod { service, state, .. } => set_service(host, service, *state, None),
         Action::MoveDataDir { from, to, aside } => move_data_dir(host, from, to, aside),
         Action::ArchiveDataDir { data_dir, aside } => archive_data_dir(host, data_dir, aside),
         Action::RestoreDataDir {
@@ -405,6 +404,7 @@ fn restore_data_dir(
     }
     let data = host.data_dirs.entry(data_dir.clone()).or_default();
     data.has_member = true;
+    data.is_unreadable = false;
     owner.clone_into(&mut data.owner);
     data.origin = Some(origin.clone());
     let created = DirFacts {

@@ -44,10 +44,10 @@ impl Format {
         newest: 2,
     };
 
-    /// The lock and the history in the Lease of a pod.
+    /// The lock and the history in the Lease of a pod. Only the receipt of a restore needs version 2.
     pub const POD_RECORDS: Self = Self {
         subject: "their format",
-        newest: 1,
+        newest: 2,
     };
 
     const fn of_file(newest: u32) -> Self {
@@ -150,6 +150,16 @@ const NEW_IN_PLAN_4: &[fn(&Plan) -> bool] = &[
     foresees_side_effects,
     saves_several_backups,
     |plan| plan.members.values().any(|member| member.is_learner),
+    |plan| {
+        plan.members
+            .values()
+            .any(|member| member.tools_image.is_some())
+    },
+    |plan| {
+        plan.members
+            .values()
+            .any(|member| member.has_maintenance_pod)
+    },
     |plan| plan.all_steps().any(|step| step.role.reacts_to.is_some()),
 ];
 

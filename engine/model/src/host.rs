@@ -250,10 +250,15 @@ pub struct MemberSpec {
     /// The run turns TLS on, so the member may still use http.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub switches_to_tls: bool,
-    /// The host is a pod, so only etcd's API reaches the member. Its directories, unit and user mean
-    /// nothing.
+    /// The host is a pod. Its directories are paths in its container, and its user means nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_pod: bool,
+    /// `etcd_tools_image`: the image of its maintenance pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tools_image: Option<String>,
+    /// The run works on the pod's claim, in a second pod that exists while it holds the lock.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_maintenance_pod: bool,
     /// `etcd_learner`: it is meant to stay a learner.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_learner: bool,

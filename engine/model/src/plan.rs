@@ -315,9 +315,14 @@ impl PlannedGuard {
         self.otherwise.as_deref().filter(|_| is_violated)
     }
 
+    /// Whether it would refuse the run without an override.
+    pub fn is_open(&self) -> bool {
+        !self.warn_only && !self.verdict.holds() && !self.verdict.is_checked_later()
+    }
+
     /// Whether the verdict at plan time refuses the run.
     pub fn refuses(&self) -> bool {
-        !self.passes(&self.verdict)
+        !self.passes(&self.verdict) && !self.verdict.is_checked_later()
     }
 }
 

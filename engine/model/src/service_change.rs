@@ -18,6 +18,12 @@ macro_rules! service_fields {
                 wait_s,
                 ..
             }
+            | Action::Pod {
+                service: name,
+                state,
+                wait_s,
+                ..
+            }
             | Action::StaticPod {
                 name,
                 state,

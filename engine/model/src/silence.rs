@@ -199,14 +199,15 @@ fn explain_in_pod(
     pod: &PodFacts,
     facts: &HostFacts,
 ) -> Option<(SilentCause, String)> {
-    if pod.is_down(cause) {
+    let elsewhere = pod.listens_elsewhere(spec);
+    if pod.is_down(cause) && (elsewhere.is_none() || pod.started_s.is_none()) {
         return Some((
             SilentCause::Down,
             format!("its pod's state is {}", pod.state),
         ));
     }
     match cause {
-        SilentCause::Refused => Some((SilentCause::Elsewhere, pod.listens_elsewhere(spec)?)),
+        SilentCause::Refused => Some((SilentCause::Elsewhere, elsewhere?)),
         SilentCause::Timeout if !facts.log.leaderless.is_empty() => {
             Some((SilentCause::NoLeader, WAITS_FOR_LEADER.to_owned()))
         }

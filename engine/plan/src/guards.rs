@@ -10,6 +10,7 @@ use runbook_model::data::DISCARD_DATA;
 use runbook_model::guard::{Guard, Verdict, evaluate};
 use runbook_model::host::HostName;
 use runbook_model::plan::PlannedGuard;
+use runbook_model::pod::STOP_HOOK;
 use runbook_model::program::{LOSE_QUORUM, Program};
 use runbook_model::sizing::SizeClass;
 use runbook_model::view::View;
@@ -433,6 +434,7 @@ pub(crate) fn implied_guard(
         Guard::SnapshotUncorrupted { .. } => Some(CORRUPT_SNAPSHOT),
         Guard::SnapshotGrantsAccess { .. } => Some(WITHOUT_LOGIN),
         Guard::DataKept { .. } => Some(DISCARD_DATA),
+        Guard::NoStopHook { .. } => Some(STOP_HOOK),
         Guard::FilesUsable { .. } => Some(LOSE_QUORUM),
         Guard::OneCluster { .. } => Some(SEVERAL_CLUSTERS_OVERRIDE),
         _ => None,
@@ -457,6 +459,7 @@ pub(crate) fn implied_guard(
         Guard::CertificatesUsable { members } => {
             format!("certificates-usable({})", join_names(members))
         }
+        Guard::NoStopHook { members } => format!("no-stop-hook({})", join_names(members)),
         Guard::DefinitionKept { host, .. } => format!("definition-kept({host})"),
         Guard::FilesUsable { members, .. } => format!("files-usable({})", join_names(members)),
         Guard::SafeToRestart { members } => format!("safe-to-restart({})", join_names(members)),

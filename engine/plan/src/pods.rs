@@ -1,23 +1,28 @@
-//! Refuses a runbook that needs more of a pod than etcd's API.
+//! What runbooks can do on pods: call etcd's API, restart members, and give them new data.
 
 use runbook_dsl::catalogue::{GuardName, Verb};
 use runbook_dsl::checked::{Call, CheckedRunbook};
-use runbook_model::host::Transport;
-use runbook_model::pod::RESTORE_HELP;
+use runbook_model::facts::Tool;
+use runbook_model::host::{HostName, Transport};
+use runbook_model::pod::PROGRAM_DIR;
+use runbook_model::view::View;
 
 use crate::error::{PlanErrorKind, SpannedError};
 use crate::eval::eval_hosts;
 use crate::prepare::{PreparedRequest, scope_before_probe};
-use crate::rehearse::restores_data;
 use crate::walk;
 
-const WHAT_WORKS: &str = "`backup.etcdrb`, `maintain.etcdrb`, `recover-nospace.etcdrb` and `restore-keys.etcdrb` work on pods";
+const WHAT_WORKS: &str = "docs/guides/statefulsets.md lists the runbooks that work on pods";
+const NO_PROGRAMS: &str = "a run starts no program in a pod; a step `on here` can run `kubectl`";
 
 /// The first verb or guard that can't work on a pod that it is used for.
 pub(crate) fn refusal(
     prepared: &PreparedRequest<'_>,
     runbook: &CheckedRunbook,
 ) -> Option<SpannedError> {
+    if only_renews_members(runbook) {
+        return None;
+    }
     let request = &prepared.request;
     let scope = scope_before_probe(prepared, &prepared.cluster);
     let verbs = walk::all_steps(runbook).into_iter().filter_map(|step| {
@@ -56,6 +61,69 @@ pub(crate) fn refusal(
         };
         Some(SpannedError::from(kind).at(span))
     })
+}
+
+/// Whether a runbook restores, replaces or restarts members, and leaves their definitions alone.
+/// `verbs/runtime/pod.rs` then decides on each verb.
+fn only_renews_members(runbook: &CheckedRunbook) -> bool {
+    use Verb::{
+        AddMember, Archive, Configure, Install, InstallCertificates, IssueCertificates,
+        PromoteMember, RemoveMember, RemoveUpload, Restore, RestoreSecrets, SaveSnapshot, Service,
+        Shell, Template, TrialRestore, Upload, User,
+    };
+    let uses = |verb| walk::uses(runbook, verb);
+    let gives_data = uses(Restore) || uses(RemoveMember) && uses(AddMember);
+    let is_for_data = |verb| {
+        matches!(
+            verb,
+            AddMember
+                | Archive
+                | Configure
+                | Install
+                | InstallCertificates
+                | IssueCertificates
+                | PromoteMember
+                | RemoveMember
+                | RemoveUpload
+                | Restore
+                | RestoreSecrets
+                | SaveSnapshot
+                | Template
+                | TrialRestore
+                | Upload
+                | User
+        )
+    };
+    let steps = walk::all_steps(runbook);
+    let mut calls = steps.iter().flat_map(|step| &step.calls);
+    uses(Service)
+        && calls.all(|call| {
+            works_through_api(call)
+                || matches!(call.verb, Service | Shell)
+                || gives_data && is_for_data(call.verb)
+        })
+}
+
+pub(crate) fn needs_host(verb: Verb, pod: &HostName) -> PlanErrorKind {
+    PlanErrorKind::NeedsHost {
+        word: verb.as_str(),
+        pod: pod.to_string(),
+        help: NO_PROGRAMS.to_owned(),
+    }
+}
+
+/// Adds the programs that maintenance pods will have. The run checks them before it stops a member.
+pub(crate) fn add_programs(view: &mut View) {
+    let hosts = view.hosts.values_mut().flatten();
+    for facts in hosts.filter(|facts| facts.pod.is_some() && facts.tools.is_empty()) {
+        facts.tools.extend(["etcd", "etcdutl"].map(|name| Tool {
+            name: name.to_owned(),
+            path: format!("{PROGRAM_DIR}/{name}"),
+            version: String::new(),
+            restore_bump: name == "etcdutl",
+            can_restore: name == "etcdutl",
+        }));
+    }
 }
 
 /// Changes of the membership aren't among these: a StatefulSet decides which members exist.
@@ -112,10 +180,8 @@ const fn asks_only_api(guard: GuardName) -> bool {
 
 fn instead(runbook: &CheckedRunbook) -> String {
     let uses = |verbs: &[Verb]| verbs.iter().any(|verb| walk::uses(runbook, *verb));
-    let advice = if restores_data(runbook) {
-        return RESTORE_HELP.to_owned();
-    } else if uses(&[Verb::AddMember, Verb::RemoveMember, Verb::UpdateMember]) {
-        "add, remove or replace members as the StatefulSet's chart or operator describes"
+    let advice = if uses(&[Verb::AddMember, Verb::RemoveMember, Verb::UpdateMember]) {
+        "add or remove members as the StatefulSet's chart or operator describes"
     } else if uses(&[
         Verb::Service,
         Verb::Install,
@@ -123,9 +189,9 @@ fn instead(runbook: &CheckedRunbook) -> String {
         Verb::Setting,
         Verb::InstallCertificates,
     ]) {
-        "change the image, settings or certificates where the StatefulSet is defined, such as in its chart's values; `kubectl rollout restart statefulset NAME` restarts its pods"
+        "change the image, settings or certificates where the StatefulSet is defined, such as in its chart's values"
     } else {
-        "a run starts no program in a pod, and reads none of its disks; a step `on here` can run `kubectl`"
+        NO_PROGRAMS
     };
     format!("{advice}. {WHAT_WORKS}")
 }

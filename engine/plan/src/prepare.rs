@@ -307,7 +307,9 @@ pub fn override_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
 fn check_overrides(request: &Request<'_>, problems: &mut Vec<SpannedError>) {
     let known = override_names(request.checked);
     for name in request.overrides.keys() {
-        if !known.contains(name) && ![WITHOUT_HOOKS, LOSE_QUORUM].contains(&name.as_str()) {
+        if !known.contains(name)
+            && ![WITHOUT_HOOKS, LOSE_QUORUM, runbook_model::pod::STOP_HOOK].contains(&name.as_str())
+        {
             problems.push(
                 PlanErrorKind::UnknownOverride {
                     name: name.clone(),

@@ -40,6 +40,10 @@ pub enum RehearseError {
     /// It doesn't restore a data directory.
     #[error("`{runbook}` has nothing to rehearse: it doesn't restore a data directory")]
     NothingToRestore { runbook: String },
+    #[error(
+        "`{host}` is a pod, where nothing can be rehearsed; a restore tests its snapshot there before it stops a member"
+    )]
+    Pod { host: HostName },
     /// A token and peer URL that give no cluster id.
     #[error("the cluster id for the copy on `{host}` is unknown: {why}")]
     Id { host: HostName, why: String },
@@ -75,6 +79,10 @@ pub fn rehearsal_cluster(cluster: &str) -> String {
 /// # Errors
 /// The plan has nothing to rehearse.
 pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
+    if let Some(spec) = plan.members.values().find(|spec| spec.is_pod) {
+        let host = spec.host.clone();
+        return Err(RehearseError::Pod { host });
+    }
     let builder = RehearsalBuilder { plan, view };
     let mut steps = Vec::new();
     let mut has_copy = false;

@@ -6,18 +6,19 @@ use runbook_model::host::MemberSpec;
 /// Whether the member's data directory is a container's volume. Only etcd's own files move then, and
 /// they stay within it.
 pub(crate) const fn has_volume(spec: &MemberSpec) -> bool {
-    spec.container.is_some()
+    spec.container.is_some() || spec.is_pod
 }
 
 /// Whether the member's programs are on its host, and not in an image.
 pub(crate) const fn has_programs_on_host(spec: &MemberSpec) -> bool {
-    spec.container.is_none()
+    spec.container.is_none() && !spec.is_pod
 }
 
 /// The container whose definition has the member's settings. Runs never change it, so a member without
 /// data always joins, whatever those settings say.
 pub(crate) fn defining_container(spec: &MemberSpec) -> Option<&str> {
-    spec.container.as_deref()
+    let pod = spec.is_pod.then(|| spec.host.as_str());
+    spec.container.as_deref().or(pod)
 }
 
 /// Whether a run can read the member's files and disks.

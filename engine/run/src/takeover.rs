@@ -8,7 +8,7 @@ use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 
 use crate::survey::{CopyError, JournalCopy, Survey, keepers};
-use crate::world::Observe;
+use crate::world::{Observe, journal_id};
 
 /// Milliseconds between two looks at a lock that may still be touched.
 const POLL_MS: u64 = 2_000;
@@ -71,9 +71,10 @@ impl Takeover<'_> {
             true => survey.newest(self.local)?,
             false => survey.newest_sound(self.local),
         };
-        let (with, without): (Vec<_>, Vec<_>) = survey
-            .answers()
-            .partition(|(_, kept)| !kept.journals.is_empty());
+        let id = newest.as_ref().and_then(|newest| journal_id(&newest.text));
+        let (with, without): (Vec<_>, Vec<_>) = survey.answers().partition(|(_, kept)| {
+            !kept.journals.is_empty() || id.is_some() && kept.journal_id == id
+        });
         let unconfirmed = || {
             let hosts = without.iter().map(|(host, _)| (*host).clone());
             TakeoverError::Unconfirmed(hosts.collect())

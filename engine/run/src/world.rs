@@ -187,6 +187,8 @@ pub struct KeptRun {
     pub turn: Option<u32>,
     /// One for each turn.
     pub journals: Vec<KeptJournal>,
+    /// The [`journal_id`] that a pod's Lease has. It vouches for a journal that another pod keeps.
+    pub journal_id: Option<String>,
 }
 
 /// A member's history on its host.
@@ -363,4 +365,12 @@ pub trait World: Observe {
         &self,
         members: &[MemberSpec],
     ) -> impl Future<Output = Result<String, String>> + Send;
+}
+
+/// The digest of a journal's first line, which has the plan. It also tells the journals of two machines
+/// apart that have started the same saved plan.
+pub fn journal_id(text: &str) -> Option<String> {
+    Some(runbook_model::facts::sha256(
+        text.lines().next()?.as_bytes(),
+    ))
 }

@@ -185,7 +185,9 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             state,
             ..
         } => move_manifest(host, manifest, aside, *state),
-        Action::Container { .. } => Err("simulated hosts have no containers".into()),
+        Action::Container { .. } | Action::Pod { .. } => {
+            Err("simulated hosts have no containers".into())
+        }
         Action::MeasureDisk { .. } => {
             host.measured_by.insert(order.run.clone());
             Ok(false)

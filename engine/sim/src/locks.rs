@@ -99,6 +99,7 @@ impl SimHost {
             text,
         });
         KeptRun {
+            journal_id: None,
             lock: self.locks.values().find(|lock| lock.run == run).cloned(),
             touched_s: stored.touched_ms / 1_000,
             now_s: now_ms / 1_000,

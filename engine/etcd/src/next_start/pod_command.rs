@@ -52,6 +52,11 @@ impl PodCommand {
         self.call().is_some()
     }
 
+    /// The path of etcd, if the command has it.
+    pub fn program(&self) -> Option<String> {
+        self.call()?.0.program.filter(|path| is_known(path))
+    }
+
     /// The settings, and whether they are all that etcd gets.
     pub fn settings(&self, source: &str) -> (Settings, bool) {
         let (call, is_understood) = self.call().unwrap_or_else(|| {

@@ -22,7 +22,7 @@ pub use backup_settings::BackupSettings;
 pub(crate) use near_miss::near_miss;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 42] = [
+pub const VARIABLES: [&str; 43] = [
     "backup_conditional_writes",
     "backup_identity",
     "backup_keep",
@@ -59,6 +59,7 @@ pub const VARIABLES: [&str; 42] = [
     "etcd_scheme",
     "etcd_service_manager",
     "etcd_stage",
+    "etcd_tools_image",
     "etcd_unit",
     "etcd_user",
     "etcd_username",

@@ -112,6 +112,11 @@ impl<'a> MemberReader<'a> {
             extra: self.extra(),
             control_pki_dir,
             is_pod: connection.kubectl.is_some(),
+            tools_image: self
+                .vars
+                .word(&["etcd_tools_image"], "as the name of an image", |c| {
+                    c.is_ascii_alphanumeric() || "._-/:@".contains(c)
+                }),
             is_learner: self.vars.boolean(&["etcd_learner"]).unwrap_or(false),
             origins: self.origins(),
             ..MemberSpec::default()

@@ -178,6 +178,11 @@ impl Action {
                 let format = newest([(3, true), (4, !container.compose_units.is_empty())]);
                 (Host, format, true, service(name, *state, None, None))
             }
+            Action::Pod {
+                service: name,
+                state,
+                ..
+            } => (Host, 4, true, service(name, *state, None, None)),
             Action::ArchiveDataDir {
                 data_dir: path,
                 aside,

@@ -109,6 +109,9 @@ pub struct Loss {
     pub lacks: Option<String>,
     /// None if all writes until the member stops are given up, too.
     pub until: Option<Mark>,
+    /// The member didn't answer, and only the run can read its disk.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_read_in_run: bool,
 }
 
 /// Identifies the last write of a copy, without revealing keys or values.
@@ -119,10 +122,23 @@ pub struct Mark {
     pub database: Option<String>,
     /// The same for the write-ahead log.
     pub log: Option<String>,
+    /// Set instead of both if the member answered, and its disk couldn't be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision: Option<i64>,
 }
 
 impl Mark {
     pub fn of(host: &HostName, view: &View) -> Self {
+        if let Some(status) = view
+            .cluster
+            .status(host)
+            .filter(|_| view.is_read_in_run(host))
+        {
+            return Self {
+                revision: Some(status.revision),
+                ..Self::default()
+            };
+        }
         view.held_data(host)
             .as_ref()
             .map(Self::from_copy)
@@ -153,6 +169,7 @@ impl Mark {
         Self {
             database: (!copy.database.is_blank()).then_some(database),
             log: last.map(|write| format!("entry {} ({:x})", write.index, write.request)),
+            revision: None,
         }
     }
 }
@@ -164,7 +181,11 @@ impl Loss {
             return true;
         };
         if unread(&self.host, view).is_some() {
-            return self.lacks.is_some() && *then == Mark::default();
+            return !self.is_read_in_run && self.lacks.is_some() && *then == Mark::default();
+        }
+        if let Some(revision) = then.revision {
+            let now = view.held_data(&self.host);
+            return now.is_none_or(|copy| copy.database.revision <= revision);
         }
         let now = Mark::of(&self.host, view);
         let is_within = |now: &Option<String>, then| now.is_none() || now == then;
@@ -175,8 +196,12 @@ impl Loss {
     /// Whether the member has neither gained nor lost a write. It may have applied its log.
     pub fn is_unchanged(&self, view: &View) -> bool {
         let (now, copy) = (Mark::of(&self.host, view), view.held_data(&self.host));
+        let revision = copy.as_ref().map(|copy| copy.database.revision);
         let follows_log = copy.is_some_and(|c| c.log.is_some_and(|log| log.continues(&c.database)));
         self.until.as_ref().is_none_or(|then| {
+            if then.revision.is_some() {
+                return revision == then.revision;
+            }
             now == *then || now.log.is_some() && now.log == then.log && follows_log
         })
     }
@@ -360,6 +385,20 @@ impl View {
         let mut copies: Vec<_> = copies.map(|copy| DataCopy { source, ..copy }).collect();
         copies.sort_by_key(|copy| Reverse(copy.database.revision));
         copies
+    }
+
+    /// Whether one of the `others` has all that this host has.
+    pub fn is_contained_in<'h>(
+        &self,
+        host: &HostName,
+        others: impl Iterator<Item = &'h HostName>,
+    ) -> bool {
+        let others: Vec<_> = others.cloned().collect();
+        let kept: Vec<_> = others
+            .iter()
+            .filter_map(|other| self.held_data(other))
+            .collect();
+        !kept.is_empty() && self.gaps(&kept, [host]).is_empty()
     }
 
     /// What these hosts have that none of the kept copies contains.

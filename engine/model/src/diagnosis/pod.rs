@@ -1,24 +1,31 @@
-//! What is wrong with members in pods, and what helps if no run may stop or start them.
+//! What is wrong with members in pods, and which runs can help.
 
 use super::clues::quote;
 use super::log::{RECENT_S, complaint};
 use super::member::cannot_start;
 use super::peers::refusal;
-use super::{Cause, Finding, Remedies, Remedy};
+use super::{Cause, Finding, Override, Remedies, Remedy};
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::LogFacts;
 use crate::host::MemberSpec;
-use crate::pod::{PodFacts, RESTORE_HELP};
+use crate::pod::{FINALIZER, PodFacts, STOP_HOOK};
 use crate::units::age;
 use crate::view::View;
 
-/// The remedies that only use etcd's API.
-const THROUGH_API: [&str; 3] = [
+/// The remedies that change no definition.
+const ON_PODS: [&str; 7] = [
     "maintain.etcdrb",
     "recover-corrupt.etcdrb",
+    "recover-majority.etcdrb",
     "recover-nospace.etcdrb",
+    "replace.etcdrb",
+    "restore.etcdrb",
+    "start.etcdrb",
 ];
-const REPLACE: &str = "if the other members have quorum and all data, replace this member as the StatefulSet's chart or operator describes";
+const WITH_HOOKS: Override = (
+    STOP_HOOK,
+    "the pods' `preStop` hooks run, and can't be undone",
+);
 
 /// `of_api` is the finding that etcd's own answers support.
 pub(super) fn findings(spec: &MemberSpec, view: &View, of_api: Option<Finding>) -> Vec<Finding> {
@@ -34,6 +41,8 @@ pub(super) fn findings(spec: &MemberSpec, view: &View, of_api: Option<Finding>) 
     // If the pod couldn't be read, the member's name is only a default.
     let is_known = view.pod(&spec.host).is_some();
     all.extend(of_api.filter(|found| silence.is_none() || is_known && is_about_membership(found)));
+    let pod = view.pod(&spec.host).filter(|pod| !pod.is_stopped());
+    all.extend(pod.and_then(|pod| held(pod, Cause::PodFails, "its pod has runbook's finalizer")));
     all.extend(refusal(spec, view).filter(|_| !view.is_led(&spec.host)));
     all.into_iter().map(|found| found.on(&spec.host)).collect()
 }
@@ -48,6 +57,9 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
     let settings = &pod.etcd.settings;
     let is_self_signed = settings.is_on("auto-tls") && !settings.is_on("cert-file");
     let finding = match cause {
+        SilentCause::Down if pod.is_stopped() => {
+            return stopped(spec, pod, view).unwrap_or(finding);
+        }
         SilentCause::Down => down(pod, log),
         SilentCause::Timeout | SilentCause::Refused | SilentCause::Error => {
             finding.with_task(format!("if this lasts, {}", describe(pod)))
@@ -77,6 +89,34 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
                 .last()
                 .map(|line| format!("last log line of {}", quote(line)))
         }))
+}
+
+fn stopped(spec: &MemberSpec, pod: &PodFacts, view: &View) -> Option<Finding> {
+    let dir = view.data_dir(&spec.host).filter(|dir| !dir.is_unreadable);
+    if dir.is_some_and(|dir| !dir.has_member) {
+        held(
+            pod,
+            Cause::NoData,
+            "down: a run has stopped its pod, and it has no data",
+        )
+    } else {
+        held(pod, Cause::Stopped, "down: a run has stopped its pod")
+    }
+}
+
+/// None if the pod doesn't have the finalizer.
+fn held(pod: &PodFacts, cause: Cause, summary: &str) -> Option<Finding> {
+    let evidence = [
+        format!(
+            "run {} has added the finalizer `{FINALIZER}`, so the StatefulSet can't create the pod anew",
+            pod.held_by.as_ref()?
+        ),
+        format!(
+            "without runbook, this releases it: {}",
+            pod.release_command()
+        ),
+    ];
+    Some(Finding::new(cause, summary).shown_by(evidence))
 }
 
 fn down(pod: &PodFacts, log: &LogFacts) -> Finding {
@@ -158,40 +198,29 @@ pub(super) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
         Cause::PeerRefused => {
             "check the members' peer URLs and certificates, the headless Service, and any NetworkPolicy"
         }
-        Cause::NotAMember | Cause::UnfinishedJoin => {
-            "let it join as the StatefulSet's chart or operator describes"
-        }
+        Cause::NotAMember => "let it join as the StatefulSet's chart or operator describes",
         Cause::DataDiffers if finding.host.is_none() => {
             "compare their keys with `etcdctl get --consistency=s`, and decide whose data is right"
         }
-        cause if cause.needs_new_data() => REPLACE,
         _ => return finding,
     };
     finding.task = Some(task.to_owned());
     finding
 }
 
-/// `on_hosts` are the remedies for a cluster with quorum whose members run on hosts.
-pub(super) fn remedies(
-    view: &View,
-    findings: &[Finding],
-    on_hosts: impl FnOnce() -> Vec<Remedy>,
-) -> Remedies {
-    let mut out = Remedies::default();
+/// Keeps those remedies for hosts that work on pods, too.
+pub(super) fn adapt_remedies(view: &View, mut out: Remedies) -> Remedies {
+    for remedies in out.choices.iter_mut().chain([&mut out.candidates]) {
+        remedies.retain(|remedy| ON_PODS.contains(&remedy.runbook.as_str()));
+        for Remedy { may_override, .. } in remedies {
+            may_override.push(WITH_HOOKS);
+        }
+    }
+    out.choices.retain(|choice| !choice.is_empty());
+    // Snapshots are only searched for on hosts.
+    out.needs_snapshot = false;
     if view.cluster.has_separate_clusters() {
         out.task = Some("check that all pods in the inventory belong to one StatefulSet; if they do, compare their keys before you replace any member".to_owned());
-    } else if view.quorum().is_lost() {
-        out.task = Some(format!(
-            "get a majority of the members running and connected. If their data is lost, {RESTORE_HELP}"
-        ));
-    } else if view.quorum().holds() {
-        out.candidates = on_hosts();
-        out.candidates
-            .retain(|remedy| THROUGH_API.contains(&remedy.runbook.as_str()));
-        let is_behind = findings
-            .iter()
-            .any(|found| found.cause == Cause::BehindBackup);
-        out.task = is_behind.then(|| format!("to return to the backup, {RESTORE_HELP}"));
     }
     out
 }

@@ -128,6 +128,8 @@ fn reading_task(host: &HostName, view: &View) -> Option<String> {
     }
     match view.stored.get(host) {
         _ if view.cluster.status(host).is_some() || view.stranded_dir(host).is_some() => None,
+        // The run compares it before it stops anything.
+        _ if view.is_read_in_run(host) => None,
         Some(Err(_)) => Some(format!(
             "make the data of {host} readable: it may be the newest"
         )),

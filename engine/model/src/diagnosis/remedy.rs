@@ -88,7 +88,7 @@ impl Remedy {
         }
         let (mut needed, mut refusals) = (Vec::new(), Vec::new());
         let guards = plan.requires.iter();
-        for guard in guards.filter(|guard| !guard.warn_only && !guard.verdict.holds()) {
+        for guard in guards.filter(|guard| guard.is_open()) {
             let mut known = self.may_override.iter();
             let found = known.find(|(name, _)| guard.override_name.as_deref() == Some(name));
             match found {
@@ -159,8 +159,13 @@ pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
         return Remedies::default();
     }
     if view.has_pods() {
-        return super::pod::remedies(view, findings, || situation.with_quorum());
+        return super::pod::adapt_remedies(view, remedies_on_hosts(&situation));
     }
+    remedies_on_hosts(&situation)
+}
+
+fn remedies_on_hosts(situation: &Situation<'_>) -> Remedies {
+    let view = situation.view;
     if (is_scattered(view) || situation.has(Cause::UnusedCopy)) && view.quorum().holds() {
         let mut out = Remedies::default();
         rebuild(view, &mut out);

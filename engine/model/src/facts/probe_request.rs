@@ -88,6 +88,9 @@ pub struct ProbeRequest {
     /// Programs of the runbook to run.
     #[serde(default)]
     pub programs: Vec<Program>,
+    /// Whether to fill [`crate::pod::PodFacts::obstacles`], which takes more rights than a backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pod_obstacles: bool,
 }
 
 impl ProbeRequest {
@@ -137,6 +140,7 @@ impl ProbeRequest {
         add(&mut self.services, &other.services);
         add(&mut self.dependents_of, &other.dependents_of);
         self.tools |= other.tools;
+        self.pod_obstacles |= other.pod_obstacles;
         add(&mut self.bin_dirs, &other.bin_dirs);
         self.etcdutl_version |= other.etcdutl_version;
         add(&mut self.users, &other.users);

@@ -87,6 +87,7 @@ pub(super) fn unknown_help(why: impl Into<String>, help: Option<&str>) -> Verdic
 pub(super) fn why_unknown(host: &HostName, view: &View) -> String {
     match view.hosts.get(host) {
         Some(Err(error)) => error.to_string(),
+        _ if view.is_read_in_run(host) => format!("`{host}` has no maintenance pod to ask"),
         _ => format!("`{host}` wasn't queried"),
     }
 }

@@ -56,6 +56,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::ClusterAbsent { members } => cluster_absent(members, view),
         Guard::AccessGranted { members } => access::granted(members, view),
         Guard::DefinitionKept { host, change } => installation::definition_kept(host, change, view),
+        Guard::NoStopHook { members } => view.without_stop_hooks(members),
         Guard::FilesUsable { problem, .. } => installation::files_usable(problem),
         Guard::SafeToRestart { members } => installation::safe_to_restart(members, view),
         Guard::ForeignFilesKept { files } => installation::foreign_files(files, view),
@@ -80,7 +81,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         }
         Guard::AllUnlisted { joining } => membership::all_unlisted(joining, view),
         Guard::FurthestAhead { members, chosen } => data::furthest_ahead(members, chosen, view),
-        Guard::DataPresent { members } => check_each(members, view, "have data", data::present),
+        Guard::DataPresent { members } => check_by_shell(members, view, "have data", data::present),
         Guard::DataReadable { members } => data::readable(members, view),
         Guard::DataKept { stake } => data::verdict_on_gaps(&stake.gaps(view)),
         Guard::BelowQuota { members } => data::below_quota(members, view),
@@ -137,6 +138,22 @@ fn check_each(
         })
         .collect();
     combine(results, all)
+}
+
+/// Like [`check_each`], for what only a program on the host can show.
+fn check_by_shell(
+    members: &[HostName],
+    view: &View,
+    all: &str,
+    mut check: impl FnMut(&MemberSpec, &HostFacts) -> CheckResult,
+) -> Verdict {
+    check_each(members, view, all, |spec, facts| {
+        if view.is_read_in_run(&spec.host) {
+            CheckResult::unknown(why_unknown(&spec.host, view))
+        } else {
+            check(spec, facts)
+        }
+    })
 }
 
 fn reachable(hosts: &[HostName], view: &View) -> Verdict {
@@ -203,7 +220,7 @@ fn snapshot_fits(members: &[HostName], path: &str, view: &View) -> Verdict {
     let Some(found) = view.snapshots.get(path) else {
         return unknown(format!("`{path}` was not read"));
     };
-    check_each(members, view, "can restore and read it", |spec, facts| {
+    check_by_shell(members, view, "can restore and read it", |spec, facts| {
         let host = &spec.host;
         if !facts.tools.iter().any(|tool| tool.can_restore) {
             return CheckResult::Failed(format!(
@@ -237,7 +254,7 @@ fn revision_bumps(members: &[HostName], watchers: &[HostName], bump: i64, view: 
             "leave `bump` at its default",
         );
     }
-    let verdict = check_each(members, view, "can bump revisions", |spec, facts| {
+    let verdict = check_by_shell(members, view, "can bump revisions", |spec, facts| {
         let restores = |t: &&Tool| t.can_restore;
         match facts.tools.iter().filter(restores).collect::<Vec<_>>()[..] {
             [] => CheckResult::Failed(format!(
@@ -286,6 +303,7 @@ fn stopped(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
                 "the container `{}` still runs on `{host}`",
                 found.container.name
             ),
+            None if spec.is_pod => format!("the kubelet may still run the pod `{host}`"),
             None => format!("`{}` still runs on `{host}`", spec.unit),
         });
     }
@@ -336,6 +354,9 @@ fn data_dir_empty(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
         let host = &spec.host;
         match facts.data_dirs.get(&path) {
             None => return CheckResult::unknown(format!("`{path}` wasn't checked on `{host}`")),
+            Some(dir) if dir.is_unreadable => {
+                return CheckResult::unknown(format!("`{path}` can't be read on `{host}`"));
+            }
             Some(dir) if !dir.exists || dir.empty => {}
             Some(dir) => {
                 let size = bytes(dir.bytes);
@@ -404,7 +425,7 @@ fn ports_free(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
 }
 
 fn tools_present(members: &[HostName], tools: &[String], view: &View) -> Verdict {
-    let verdict = check_each(members, view, "with the tools", |spec, facts| {
+    let verdict = check_by_shell(members, view, "with the tools", |spec, facts| {
         let missing = tools.iter().filter(|tool| !facts.has_program(tool));
         let missing: Vec<_> = missing.map(|tool| format!("`{tool}`")).collect();
         match missing.is_empty() {
@@ -429,19 +450,21 @@ fn clocks_agree(hosts: &[HostName], view: &View) -> Verdict {
     let mut offsets = Vec::new();
     let mut results = Vec::new();
     for host in hosts {
-        results.push(match view.facts(host) {
-            None => CheckResult::unknown(why_unknown(host, view)),
-            Some(facts) if facts.clock_offset_ms.abs() > CLOCK_LIMIT_MS => {
-                CheckResult::Failed(format!(
-                    "the clock of `{host}` is {} ms off this machine's",
-                    facts.clock_offset_ms
-                ))
-            }
-            Some(facts) => {
-                offsets.push(facts.clock_offset_ms);
-                CheckResult::Passed
-            }
-        });
+        results.push(
+            match view.facts(host).filter(|_| !view.is_read_in_run(host)) {
+                None => CheckResult::unknown(why_unknown(host, view)),
+                Some(facts) if facts.clock_offset_ms.abs() > CLOCK_LIMIT_MS => {
+                    CheckResult::Failed(format!(
+                        "the clock of `{host}` is {} ms off this machine's",
+                        facts.clock_offset_ms
+                    ))
+                }
+                Some(facts) => {
+                    offsets.push(facts.clock_offset_ms);
+                    CheckResult::Passed
+                }
+            },
+        );
     }
     let spread = offsets
         .iter()

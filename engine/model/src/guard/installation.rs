@@ -21,6 +21,10 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
     let (mut rows, mut variables, mut unknowns) = (vec![], vec![], vec![]);
     let (mut broken, mut foreign) = (vec![], vec![]);
     for host in members {
+        if view.pod(host).is_some() {
+            broken.extend(unlike_pod(host, view));
+            continue;
+        }
         let Some(installation) = view.installation(host) else {
             unknowns.push(why_unknown(host, view));
             continue;
@@ -77,6 +81,14 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
     }
 }
 
+/// A script in the image may give etcd another data directory than the pod's definition does.
+fn unlike_pod(host: &HostName, view: &View) -> Option<String> {
+    let (dir, path) = (view.data_dir(host)?, &view.specs.get(host)?.data_dir);
+    (view.pod(host)?.is_ready && !dir.is_unreadable && !dir.is_locked).then(|| {
+        format!("`{host}` is ready, but its etcd doesn't use {path}: set `etcd_data_dir` to its data directory")
+    })
+}
+
 /// Why the member's unit wouldn't start etcd, or why that is unknown.
 fn broken_unit(installation: &Installation<'_>) -> Option<String> {
     let problem = installation.service()?.problem.as_ref();
@@ -94,7 +106,7 @@ fn unsupported(installation: &Installation<'_>) -> Option<(String, String)> {
             ),
             BECOME_HELP.to_owned(),
         ),
-        Runtime::Unit | Runtime::Process | Runtime::Container(_) => return None,
+        Runtime::Unit | Runtime::Process | Runtime::Container(_) | Runtime::Pod(_) => return None,
         Runtime::StaticPod(_) => {
             let problem = installation.service()?.problem.as_ref()?;
             let why = format!("runs in a static pod that runbook can't change: {problem}");
@@ -120,6 +132,12 @@ fn distribution(name: &str, unit: &str) -> (String, String) {
 }
 
 pub(super) fn definition_kept(host: &HostName, change: &str, view: &View) -> Verdict {
+    if view.specs.get(host).is_some_and(|spec| spec.is_pod) {
+        return violated_help(
+            format!("`{host}` is a pod, and runbook doesn't change {change}"),
+            "make the change where the StatefulSet is defined, such as in its chart's values",
+        );
+    }
     match view
         .specs
         .get(host)

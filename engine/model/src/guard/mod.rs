@@ -151,6 +151,8 @@ pub enum Guard {
     },
     /// Nothing on these hosts would do harm when a member stops or starts, or keep it from starting.
     SafeToRestart { members: Vec<HostName> },
+    /// None of these pods has a `preStop` hook.
+    NoStopHook { members: Vec<HostName> },
     /// The member isn't in a container, whose definition the run would have to change.
     DefinitionKept {
         host: HostName,

@@ -29,7 +29,9 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         needs
     };
     match guard {
-        Guard::Reachable { hosts } | Guard::ClocksAgree { hosts } => hosts_only(hosts),
+        Guard::Reachable { hosts }
+        | Guard::ClocksAgree { hosts }
+        | Guard::NoStopHook { members: hosts } => hosts_only(hosts),
         Guard::SnapshotVerified { path, sha256 } => snapshot(path, sha256.clone()),
         Guard::SnapshotHashed { path } | Guard::MembersStartable { path, .. } => {
             snapshot(path, None)
@@ -171,10 +173,11 @@ pub(crate) fn peers<'a>(
 ) -> impl Iterator<Item = (&'a HostName, Endpoint)> {
     let others = members.iter().filter(|host| **host != spec.host);
     others.filter_map(|host| {
-        // A container's peer URL may only mean something within its network.
+        // A container's peer URL may only mean something within its network, and a maintenance pod
+        // isn't subject to its member's network policies.
         let other = specs
             .get(host)
-            .filter(|other| other.container_port.is_none())?;
+            .filter(|other| other.container_port.is_none() && !other.is_pod)?;
         let endpoint = Endpoint {
             address: other.peer_address().to_owned(),
             port: other.peer_port,
@@ -249,6 +252,12 @@ pub fn installation_probe(spec: &MemberSpec) -> ProbeRequest {
             ServiceManager::Systemd => Vec::new(),
             ServiceManager::Process => vec![config],
         },
+        data_dirs: spec
+            .data_dirs()
+            .into_iter()
+            .filter(|_| spec.has_maintenance_pod)
+            .collect(),
+        pod_obstacles: spec.has_maintenance_pod,
         services: vec![service(spec)],
         cluster: Some(spec.cluster.clone()),
         ..ProbeRequest::default()

@@ -1,6 +1,7 @@
 //! Verdicts on a state that doesn't exist yet. Their texts say so.
 
-use super::Verdict;
+use super::{Guard, Verdict};
+use crate::view::View;
 
 /// Before values that earlier steps of the run change.
 const PREDICTED: &str = "by then: ";
@@ -40,5 +41,24 @@ impl Verdict {
     /// Whether only the run can decide.
     pub fn is_checked_later(&self) -> bool {
         self.text() == CHECKED_LATER
+    }
+}
+
+impl Guard {
+    /// Whether it is about the clock, the programs or the disk of a pod that only a run can read.
+    pub fn needs_maintenance_pod(&self, view: &View) -> bool {
+        match self {
+            Self::ClocksAgree { hosts }
+            | Self::DiskFree { hosts, .. }
+            | Self::DataPresent { members: hosts }
+            | Self::DataReadable { members: hosts }
+            | Self::FurthestAhead { members: hosts, .. }
+            | Self::RevisionBumps { members: hosts, .. }
+            | Self::SnapshotFits { members: hosts, .. }
+            | Self::ToolsPresent { members: hosts, .. } => {
+                hosts.iter().any(|host| view.is_read_in_run(host))
+            }
+            _ => false,
+        }
     }
 }

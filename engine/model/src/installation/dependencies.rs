@@ -230,6 +230,7 @@ impl Installation<'_> {
             Runtime::Unit | Runtime::Process => self.next_start().map(|next| &next.settings),
             Runtime::StaticPod(_)
             | Runtime::Container(_)
+            | Runtime::Pod(_)
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => None,
         };

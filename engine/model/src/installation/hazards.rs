@@ -107,6 +107,7 @@ impl Installation<'_> {
             Runtime::StaticPod(pod) => Hazard::of_pod(&self.spec.host, pod),
             Runtime::Process
             | Runtime::Container(_)
+            | Runtime::Pod(_)
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => None,
         });

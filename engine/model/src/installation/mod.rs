@@ -34,6 +34,7 @@ pub use urls::{listens_at, moved_urls};
 use crate::container::ContainerFacts;
 use crate::facts::{EtcdProcess, FileKind, HostFacts, Launcher, ServiceFacts, StaticPodFacts};
 use crate::host::{HostName, Install, MemberSpec, Scheme, ServiceManager};
+use crate::pod::PodFacts;
 use crate::view::View;
 
 /// A member as it is installed on its host, or as a run would install it there.
@@ -58,6 +59,8 @@ pub enum Runtime<'a> {
     StaticPod(&'a StaticPodFacts),
     /// Docker or Podman, perhaps through a unit.
     Container(&'a ContainerFacts),
+    /// A StatefulSet.
+    Pod(&'a PodFacts),
     /// Another engine, or a kubelet whose manifest wasn't found. runbook can't change it.
     Unmanaged(&'a Launcher),
     /// A Kubernetes distribution. runbook can't change it.
@@ -87,6 +90,9 @@ impl<'a> Runtime<'a> {
         facts: &'a HostFacts,
         process: Option<&'a EtcdProcess>,
     ) -> Self {
+        if let Some(pod) = &facts.pod {
+            return Self::Pod(pod);
+        }
         if spec.manager == ServiceManager::Process {
             return Self::Process;
         }
@@ -115,7 +121,7 @@ impl<'a> Runtime<'a> {
 impl<'a> SettingsOwner<'a> {
     pub fn of(spec: &'a MemberSpec) -> Self {
         match spec.settings_files.as_slice() {
-            _ if spec.container.is_some() => Self::Fixed,
+            _ if spec.container.is_some() || spec.is_pod => Self::Fixed,
             [] => Self::Ours,
             files => Self::Theirs(files),
         }
@@ -160,7 +166,9 @@ impl<'a> Installation<'a> {
             Runtime::Unit | Runtime::StaticPod(_) | Runtime::Container(_) => {
                 self.service()?.next_start.as_ref()
             }
-            Runtime::Process | Runtime::Unmanaged(_) | Runtime::Embedded(_) => None,
+            Runtime::Process | Runtime::Pod(_) | Runtime::Unmanaged(_) | Runtime::Embedded(_) => {
+                None
+            }
         }
     }
 
@@ -213,6 +221,7 @@ impl<'a> Installation<'a> {
             Runtime::Process => false,
             Runtime::StaticPod(_)
             | Runtime::Container(_)
+            | Runtime::Pod(_)
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => return false,
         };
@@ -254,6 +263,9 @@ impl<'a> Installation<'a> {
 /// The settings with which a member will start next time. A file of runbook's own is read from its
 /// text, because a run may write the file before there is a unit.
 pub fn next_settings(facts: &HostFacts, spec: &MemberSpec) -> Settings {
+    if let Some(pod) = &facts.pod {
+        return pod.etcd.settings.clone();
+    }
     let service = facts.services.get(&spec.unit);
     let of_service = || Some(service?.next_start.as_ref()?.settings.clone());
     match SettingsOwner::of(spec) {

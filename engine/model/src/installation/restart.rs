@@ -79,6 +79,13 @@ fn hazards_of_action(
         }];
     }
     let member = view.specs.get(host);
+    let of_pod = member
+        .filter(|spec| spec.is_pod)
+        .map(|spec| Installation::new(spec, facts, view));
+    let of_pod = of_pod.map(|found| found.pod_hazards(&planned.action));
+    if let Some(hazards) = of_pod.filter(|hazards| !hazards.is_empty()) {
+        return hazards;
+    }
     let reboot = member.filter(|_| planned.action.is_reboot() && planned.may_change());
     let reboot = reboot.map(|spec| (spec.unit.as_str(), ServiceState::Restarted));
     let Some((name, state)) = state_change(planned).or(reboot) else {
@@ -90,6 +97,7 @@ fn hazards_of_action(
             Runtime::Unit
             | Runtime::Process
             | Runtime::Container(_)
+            | Runtime::Pod(_)
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => Vec::new(),
         };

@@ -61,6 +61,7 @@ impl Installation<'_> {
             Runtime::Unit
             | Runtime::StaticPod(_)
             | Runtime::Container(_)
+            | Runtime::Pod(_)
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => unreadable_settings.get(&self.spec.unit),
         };

@@ -33,6 +33,9 @@ impl View {
             name.filter(|name| is_file_name(name)),
         );
 
+        set(&mut member, "etcd_data_dir", directory(setting("data-dir")));
+        set(&mut member, "etcd_wal_dir", directory(setting("wal-dir")));
+
         let advertised = setting("advertise-client-urls")
             .into_iter()
             .flat_map(|urls| urls.split(','));
@@ -58,7 +61,7 @@ impl View {
         member
     }
 
-    fn listed_pod(&self, spec: &MemberSpec, name: &str) -> Option<&Member> {
+    pub(crate) fn listed_pod(&self, spec: &MemberSpec, name: &str) -> Option<&Member> {
         let status = self.cluster.status(&spec.host);
         let own_list = status.and_then(|status| status.members.as_deref());
         let mut members = own_list.or(self.cluster.membership())?.iter();
@@ -72,6 +75,10 @@ impl View {
             members.find(|member| member.peer_urls.iter().any(|url| url.contains(&dns_name)))
         })
     }
+}
+
+fn directory(path: Option<&str>) -> Option<&str> {
+    Some(path?.trim_end_matches('/')).filter(|path| path.starts_with('/'))
 }
 
 fn parse(url: &str) -> Option<EndpointUrl> {

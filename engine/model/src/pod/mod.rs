@@ -1,7 +1,7 @@
-//! Members in pods that `kubectl` reaches. runbook only reads such a pod and calls etcd's API, so the
-//! member has no [`crate::installation::Installation`].
+//! Members in pods that `kubectl` reaches. Their definitions are read, and never changed.
 
 mod discovery;
+mod maintenance;
 mod silence;
 
 use std::collections::BTreeSet;
@@ -15,8 +15,9 @@ use crate::host::HostName;
 use crate::secret::SecretText;
 use crate::view::View;
 
-pub const RESTORE_HELP: &str = "`runbook backups get latest -i INV -o FILE` writes a plain snapshot: start the StatefulSet from it as its chart or operator describes (`startFromSnapshot` in Bitnami's chart). \
-    While the cluster has quorum, `restore-keys.etcdrb` brings keys back";
+pub use maintenance::{
+    DISK_UNREAD, FINALIZER, PROGRAM_DIR, PodJoin, PodObstacle, PodWork, STOP_HOOK, TOOLS_IMAGE,
+};
 
 /// How `kubectl` reaches a pod, from Ansible's `ansible_kubectl_*` variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +43,8 @@ pub enum KubectlFault {
     Container,
     /// The work needs a program or a file in the pod.
     NeedsHost,
+    /// The pod that works on the member's claim doesn't start.
+    MaintenancePod,
     /// Such as a wrong context, an expired login, or an API server that doesn't answer.
     Failed,
 }
@@ -61,6 +64,9 @@ impl KubectlFault {
             }
             Self::NeedsHost => {
                 "use only verbs and guards that work through etcd's API, or steps `on here`"
+            }
+            Self::MaintenancePod => {
+                "`etcd_tools_image` must name an image that the node can pull, with `sh`, GNU coreutils and util-linux, such as Debian's"
             }
             Self::Failed => {
                 "`kubectl get pods` must work from this machine with the same kubeconfig and context; -v shows kubectl's arguments"
@@ -87,6 +93,16 @@ pub struct PodFacts {
     pub started_s: Option<i64>,
     pub restarts: u64,
     pub last_exit: Option<ContainerExit>,
+    /// The run whose finalizer keeps the StatefulSet from creating the pod anew.
+    pub held_by: Option<String>,
+    /// Whether its maintenance pod runs. Only then are its clock, programs and disk known.
+    #[serde(default, skip_serializing)]
+    pub has_shell: bool,
+    #[serde(default, skip_serializing)]
+    pub has_stop_hook: bool,
+    /// Known only if the probe has asked for them.
+    #[serde(default, skip_serializing)]
+    pub obstacles: Vec<PodObstacle>,
     /// The settings in the pod's definition.
     #[serde(skip)]
     pub etcd: EtcdProcess,
@@ -125,6 +141,9 @@ impl PodFacts {
 impl fmt::Display for PodFacts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.state)?;
+        if self.held_by.is_some() {
+            f.write_str(", held")?;
+        }
         if self.started_s.is_some() && !self.is_ready {
             f.write_str(", not ready")?;
         }

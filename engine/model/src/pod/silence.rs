@@ -10,7 +10,14 @@ impl PodFacts {
     /// So the member of a running pod is only down if the node has also just refused a connection.
     pub(crate) fn is_down(&self, cause: SilentCause) -> bool {
         let is_outside_lifetime = matches!(self.phase.as_str(), "Pending" | "Succeeded" | "Failed");
-        self.started_s.is_none() && (is_outside_lifetime || cause == SilentCause::Refused)
+        // In a crash loop, the report is outdated for a moment after each start.
+        let keeps_crashing = self.restarts > 1
+            && !self.is_ready
+            && self.last_exit.as_ref().is_some_and(|exit| exit.code != 0);
+        match cause {
+            SilentCause::Refused => self.started_s.is_none() || keeps_crashing,
+            _ => self.started_s.is_none() && is_outside_lifetime,
+        }
     }
 
     /// Why no forward can reach a member that runs.

@@ -140,6 +140,7 @@ impl PlanBuilder<'_> {
     fn plan_require(&mut self, index: usize, later_line: Option<Span>) -> PlanResult<()> {
         let used = &self.prepared.request.checked.requires()[index..=index];
         for guard in self.plan_guards(used, self.start_view())? {
+            let guard = super::pods::defer(guard, self.observed);
             let at_start = match later_line {
                 Some(line) => self.plan_later_require(&used[0], guard, line),
                 None => Some(guard),

@@ -11,6 +11,7 @@ use runbook_model::plan::{Place, Plan, PlanItem, PlannedGuard};
 use runbook_model::view::View;
 
 use crate::guards::implied_guard;
+use crate::targets::join_names;
 
 pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, String>) {
     for stage in Stage::all(plan) {
@@ -19,7 +20,18 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
 }
 
 fn add_stake(plan: &mut Plan, stake: Stake, view: &View, overrides: &BTreeMap<String, String>) {
-    let gaps = stake.gaps(view);
+    let mut gaps = stake.gaps(view);
+    let is_later =
+        |host: &HostName| view.is_read_in_run(host) && view.cluster.status(host).is_none();
+    gaps.retain(|gap| !gap.host.as_ref().is_some_and(is_later));
+    let later: Vec<_> = stake
+        .hosts
+        .iter()
+        .filter(|host| is_later(host))
+        .cloned()
+        .collect();
+    plan.warnings
+        .extend(compared_later(&later, overrides.contains_key(DISCARD_DATA)));
     let is_open = |gap: &Gap| gap.needs_consent && !has_other_consent(gap, &stake, plan, view);
     let (open, settled): (Vec<_>, Vec<_>) = gaps.iter().cloned().partition(is_open);
     plan.warnings.extend(warnings(&settled, view));
@@ -35,6 +47,21 @@ fn add_stake(plan: &mut Plan, stake: Stake, view: &View, overrides: &BTreeMap<St
         let verdict = verdict_on_gaps(&open);
         plan.requires.push(PlannedGuard { verdict, ..guard });
     }
+}
+
+fn compared_later(pods: &[HostName], discards: bool) -> Option<String> {
+    let disks = match pods {
+        [] => return None,
+        [one] => format!("the disk of {one} is"),
+        several => format!("the disks of {} are", join_names(several)),
+    };
+    Some(if discards {
+        format!("{disks} given up unread, because of `--override {DISCARD_DATA}`")
+    } else {
+        format!(
+            "{disks} only compared during the run, which refuses to lose more than this plan shows"
+        )
+    })
 }
 
 fn record_consent(plan: &mut Plan, given_up: &GivenUp) {
@@ -122,12 +149,18 @@ fn losses(plan: &Plan, stake: &Stake, gaps: &[Gap], view: &View, discards: bool)
         let is_fixed =
             !matches!(stake.kept, Kept::Others | Kept::Elected) && stake.hosts.contains(host);
         let is_working = view.held_data(host).is_some_and(|copy| copy.is_working);
-        let is_open =
-            is_over_live || is_working && (stake.is_chosen() || discards || gap.is_some());
-        (is_fixed || gap.is_some()).then(|| Loss {
+        // The plan can't show this loss, so the reason for a restore doesn't cover it.
+        let is_read_in_run = view.is_read_in_run(host) && view.cluster.status(host).is_none();
+        let is_open = if is_read_in_run {
+            discards
+        } else {
+            is_over_live || is_working && (stake.is_chosen() || discards || gap.is_some())
+        };
+        (is_fixed || gap.is_some() || is_read_in_run && stake.hosts.contains(host)).then(|| Loss {
             host: host.clone(),
-            lacks: gap.map(Gap::consequence),
+            lacks: gap.map(Gap::consequence).filter(|_| !is_read_in_run),
             until: (!is_open).then(|| Mark::of(host, view)),
+            is_read_in_run,
         })
     };
     plan.members.keys().filter_map(loss).collect()

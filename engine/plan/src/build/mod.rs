@@ -12,6 +12,7 @@ mod later_programs;
 mod lockouts;
 mod losses;
 mod pacing;
+mod pods;
 mod rounds;
 mod single_member;
 mod snapshot_warnings;
@@ -95,6 +96,7 @@ fn plan_on(
         Ok((mut plan, needs_members)) if problems.is_empty() => {
             crate::restore_once::connect(&mut plan);
             crate::patches::add_other_bases(&mut plan, observed);
+            pods::add(&mut plan, observed, prepared.request.overrides);
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, prepared.request.now);
             plan.version = plan_version(&plan);
@@ -600,7 +602,9 @@ impl<'a> PlanBuilder<'a> {
     }
 
     fn implied_guard(&self, guard: Guard, place: Place) -> PlannedGuard {
-        guards::implied_guard(guard, self.observed, place, self.prepared.request.overrides)
+        let overrides = self.prepared.request.overrides;
+        let planned = guards::implied_guard(guard, self.observed, place, overrides);
+        pods::defer(planned, self.observed)
     }
 }
 

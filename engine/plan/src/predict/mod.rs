@@ -48,8 +48,10 @@ impl Prediction {
             .serving()
             .map(|(host, status)| (host.clone(), status.clone()))
             .collect();
+        let mut view = view.clone();
+        crate::pods::add_programs(&mut view);
         Self {
-            view: view.clone(),
+            view,
             last_status,
             members_changed: false,
             restarted: Vec::new(),
@@ -72,7 +74,10 @@ impl Prediction {
             } => self.restore_secrets(source, dir, files),
             Action::RotateCa { dir, to, .. } => self.rotate_ca(dir, *to),
             Action::ChangeCluster { change, .. } => self.change_cluster(change),
-            Action::Service { .. } | Action::StaticPod { .. } | Action::Container { .. } => {
+            Action::Service { .. }
+            | Action::StaticPod { .. }
+            | Action::Container { .. }
+            | Action::Pod { .. } => {
                 if let Some((unit, state)) = action.service_state() {
                     self.change_service(host, action, unit, state);
                 }
@@ -374,7 +379,7 @@ impl Prediction {
             return last_status.or_else(|| self.status_after_rejoin(spec, version));
         }
         let settings = next_settings(facts, spec);
-        if settings.is_empty() {
+        if settings.is_empty() && !spec.is_pod {
             return None;
         }
         let always_joins = crate::runtime_limits::defining_container(spec).is_some();

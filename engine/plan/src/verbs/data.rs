@@ -156,6 +156,10 @@ fn archive_dir(context: &VerbContext<'_>, dir: &str) -> ActionDraft {
         None => Change::Unknown {
             why: "the data directory wasn't checked".to_owned(),
         },
+        Some(d) if d.is_unreadable && d.mount_point => {
+            changes(format!("any data -> {}", aside_within(dir, &backup_dir)))
+        }
+        Some(d) if d.is_unreadable => changes(format!("any data -> {backup_dir}")),
         Some(d) if !d.exists => unchanged("there is no data directory"),
         Some(d) if d.empty => unchanged("the data directory is empty"),
         Some(d) if d.mount_point => {

@@ -79,8 +79,10 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measur
                 ", {about} {took} by the rehearsal of {day}{size}, plus the stop and an election"
             )
         }
-        (Some(_), None) => " (`runbook rehearse` estimates how long)".to_owned(),
-        (None, _) => " (duration unknown)".to_owned(),
+        (Some(_), None) if !plan.members.values().any(|member| member.is_pod) => {
+            " (`runbook rehearse` estimates how long)".to_owned()
+        }
+        _ => " (duration unknown)".to_owned(),
     };
     let estimate = forecast.rehearsal.map(|rehearsal| rehearsal.took_ms);
     (

@@ -167,7 +167,15 @@ impl<W: World> Executor<W> {
             .hosts
             .retain(|host| is_bounded(host) && !self.has_moved_in(&steps, host));
         let is_over_live = stake.is_chosen() && self.reasons().any(|guard| self.is_waived(guard));
-        (!stake.hosts.is_empty() && !is_over_live).then_some(stake)
+        stake
+            .hosts
+            .retain(|host| !is_over_live || self.is_read_in_run(host));
+        (!stake.hosts.is_empty()).then_some(stake)
+    }
+
+    fn is_read_in_run(&self, host: &HostName) -> bool {
+        let mut losses = self.plan.losses.iter();
+        losses.any(|loss| loss.host == *host && loss.is_read_in_run)
     }
 
     /// Whether the run has moved the host's data away, or has sent the order to.
@@ -241,7 +249,11 @@ impl<W: World> Executor<W> {
                 .is_some_and(|host| self.is_accepted(host, stake, &view))
         });
         self.gate.forward = Look::on(&view, stake);
-        Ok(self.judge(step, &gaps)?.map(|why| {
+        let mut hosts = gaps.iter().filter_map(|gap| gap.host.as_ref());
+        let help = hosts.find(|host| self.is_read_in_run(host)).map(|host| {
+            format!("to keep that data, run `recover-majority.etcdrb -e survivor={host}`; to give it up, add `--override {DISCARD_DATA}`")
+        });
+        Ok(self.judge_with(step, &gaps, help)?.map(|why| {
             RunFailure::WouldLoseData(format!("this isn't the loss that the plan showed: {why}"))
         }))
     }
@@ -311,7 +323,13 @@ impl<W: World> Executor<W> {
         };
         // Plans before format 3 don't record what the operator has accepted.
         let is_unrecorded = stake.is_chosen() && self.plan.losses.is_empty();
+        let shown = self.plan.losses.iter();
+        let shown = shown.filter(|loss| !loss.is_read_in_run && loss.still_holds(view));
+        let was_shown_elsewhere = stake.is_chosen()
+            && self.is_read_in_run(host)
+            && view.is_contained_in(host, shown.map(|loss| &loss.host));
         is_unrecorded
+            || was_shown_elsewhere
             || is_kept_as_planned && loss_of(host).is_some_and(|loss| loss.still_holds(view))
     }
 
@@ -321,6 +339,15 @@ impl<W: World> Executor<W> {
         step: Option<usize>,
         gaps: &[Gap],
     ) -> Result<Option<String>, RunError> {
+        self.judge_with(step, gaps, None)
+    }
+
+    fn judge_with(
+        &mut self,
+        step: Option<usize>,
+        gaps: &[Gap],
+        help: Option<String>,
+    ) -> Result<Option<String>, RunError> {
         let verdict = verdict_on_gaps(gaps);
         if verdict.holds() {
             return Ok(None);
@@ -329,7 +356,7 @@ impl<W: World> Executor<W> {
         let why = format!(
             "{}; {}",
             verdict.headline(),
-            verdict.help().unwrap_or_default()
+            help.as_deref().or(verdict.help()).unwrap_or_default()
         );
         let refusal = overridden.is_none().then_some(why);
         let (host, text) = (None, "data-kept".to_owned());

@@ -413,7 +413,8 @@ impl<W: World> Executor<W> {
         let fresh = self.state.locked.is_empty() && self.state.unresolved().is_empty();
         let is_idle = read_only && fresh && !self.state.touched_anything();
         // A killed backup must not block the next one, or a restore.
-        (is_idle || self.plan.is_backup()) && !self.has_write_test()
+        let reads_claims = self.plan.members.values().any(|m| m.has_maintenance_pod);
+        (is_idle || self.plan.is_backup()) && !self.has_write_test() && !reads_claims
     }
 
     /// Whether a guard tests writes to the cluster. That must not happen while another run works on

@@ -1,4 +1,4 @@
-//! What differs between units, plain processes, static pods and containers. No other part of the
+//! What differs between units, plain processes, static pods, containers and pods. No other part of the
 //! planner branches on the runtime.
 //!
 //! Other engines and distributions are planned like units: `installation-matches` refuses such a plan,
@@ -11,6 +11,7 @@
 )]
 
 mod container;
+mod pod;
 mod process;
 mod static_pod;
 mod unit;
@@ -57,6 +58,7 @@ pub(super) fn service_needs(service: &Service<'_>) -> ProbeRequest {
             .collect(),
         // A plain process is started through its binary.
         tools: process.is_some(),
+        pod_obstacles: member.is_some_and(|member| member.is_pod),
         bin_dirs: member.and_then(|m| m.bin_dir.clone()).into_iter().collect(),
         ..ProbeRequest::default()
     }
@@ -82,6 +84,12 @@ pub(super) fn change_state(
             found,
             state,
         )),
+        Runtime::Pod(found) => Ok(pod::change_state(
+            context,
+            context.call.member()?,
+            found,
+            state,
+        )),
         Runtime::Unit | Runtime::Unmanaged(_) | Runtime::Embedded(_) => {
             unit::change_state(context, service, state, None)
         }
@@ -99,6 +107,7 @@ pub(crate) fn instead_of(verb: Verb, context: &VerbContext<'_>) -> PlanResult<Op
         .member
         .filter(|spec| SettingsOwner::of(spec) == SettingsOwner::Fixed)
     {
+        Some(spec) if spec.is_pod => pod::instead_of(verb, context, spec),
         Some(spec) => container::instead_of(verb, context, spec),
         None => Ok(None),
     }
@@ -132,6 +141,7 @@ pub(super) fn can_reload(context: &VerbContext<'_>, service: &Service<'_>) -> bo
             Runtime::Process
             | Runtime::StaticPod(_)
             | Runtime::Container(_)
+            | Runtime::Pod(_)
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => false,
         }
@@ -149,6 +159,7 @@ pub(super) fn may_exist(installation: &Installation<'_>) -> bool {
         Runtime::Unit
         | Runtime::StaticPod(_)
         | Runtime::Container(_)
+        | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => installation.service().is_none_or(|service| service.exists),
     }
@@ -172,6 +183,7 @@ pub(super) fn install(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Pl
         Runtime::Unit
         | Runtime::Process
         | Runtime::Container(_)
+        | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => {
             let path = static_pod::staging_path(&context.call, spec)?;
@@ -201,6 +213,7 @@ pub(super) fn later_tool(
         Runtime::Unit
         | Runtime::Process
         | Runtime::Container(_)
+        | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => {
             let etcd = member::binary(installation.spec, Some(installation.facts), "etcd");
@@ -213,7 +226,11 @@ pub(super) fn later_tool(
 pub(crate) fn binaries_need_root(installation: &Installation<'_>) -> bool {
     match installation.runtime {
         Runtime::StaticPod(_) | Runtime::Container(_) => true,
-        Runtime::Unit | Runtime::Process | Runtime::Unmanaged(_) | Runtime::Embedded(_) => false,
+        Runtime::Unit
+        | Runtime::Process
+        | Runtime::Pod(_)
+        | Runtime::Unmanaged(_)
+        | Runtime::Embedded(_) => false,
     }
 }
 
@@ -226,6 +243,7 @@ pub(super) fn needs_account(installation: &Installation<'_>) -> bool {
 pub(super) fn keeps_owner(installation: &Installation<'_>) -> bool {
     installation.has_dynamic_user()
         || matches!(installation.runtime, Runtime::Container(found) if found.keeps_owner)
+        || matches!(installation.runtime, Runtime::Pod(_))
 }
 
 /// Why the member needs no user of its own.
@@ -243,6 +261,7 @@ pub(super) fn without_user(installation: &Installation<'_>) -> Option<String> {
         Runtime::Unit
         | Runtime::StaticPod(_)
         | Runtime::Container(_)
+        | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => None,
     }
@@ -259,7 +278,9 @@ pub(super) fn instead_of_unit(
     let why = match context.installation(spec).runtime {
         Runtime::Process => "etcd runs as a plain process, without systemd",
         _ if !is_members || context.writes_own_files(spec) => return None,
-        Runtime::StaticPod(_) | Runtime::Container(_) => return Some(Work::default()),
+        Runtime::StaticPod(_) | Runtime::Container(_) | Runtime::Pod(_) => {
+            return Some(Work::default());
+        }
         Runtime::Unit | Runtime::Unmanaged(_) | Runtime::Embedded(_) => {
             "another tool installed etcd, and its unit is kept"
         }
@@ -271,7 +292,7 @@ pub(super) fn instead_of_unit(
 pub(super) fn is_convertible(installation: &Installation<'_>) -> Result<(), &'static str> {
     match installation.runtime {
         Runtime::StaticPod(_) => Err("the kubelet runs etcd in a static pod"),
-        Runtime::Container(_) => Err("etcd runs in a container"),
+        Runtime::Container(_) | Runtime::Pod(_) => Err("etcd runs in a container"),
         Runtime::Unit | Runtime::Process | Runtime::Unmanaged(_) | Runtime::Embedded(_) => Ok(()),
     }
 }
@@ -283,6 +304,7 @@ pub(super) fn watched_file<'a>(installation: &Installation<'a>) -> Option<&'a st
         Runtime::Unit
         | Runtime::Process
         | Runtime::Container(_)
+        | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => None,
     }
@@ -296,6 +318,7 @@ pub(super) fn place(installation: &Installation<'_>, path: &str) -> String {
         | Runtime::Unit
         | Runtime::Process
         | Runtime::Container(_)
+        | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => path.to_owned(),
     }
@@ -315,6 +338,7 @@ pub(super) fn stop_before_edit(
         Runtime::Unit
         | Runtime::Process
         | Runtime::Container(_)
+        | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => None,
     }

@@ -99,6 +99,7 @@ fn is_preparation(action: &Action) -> bool {
         | Action::Reboot { .. }
         | Action::StaticPod { .. }
         | Action::Container { .. }
+        | Action::Pod { .. }
         | Action::MeasureDisk { .. }
         | Action::ArchiveDataDir { .. }
         | Action::ReinstateDataDir { .. }

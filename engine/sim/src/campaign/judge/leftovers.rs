@@ -99,7 +99,9 @@ fn changed_item(action: &Action) -> Option<&str> {
         Action::Upload { dest, .. } => Some(dest),
         Action::Sysctl { name, .. } => Some(name),
         Action::CopyFile { copy, .. } => Some(copy),
-        Action::Service { unit, .. } | Action::Container { service: unit, .. } => Some(unit),
+        Action::Service { unit, .. }
+        | Action::Container { service: unit, .. }
+        | Action::Pod { service: unit, .. } => Some(unit),
         Action::StaticPod { manifest, .. } => Some(manifest),
         Action::Shell { creates, .. } => creates.as_deref(),
         Action::User { .. }

@@ -1,0 +1,111 @@
+//! What a run needs to stop a member's pod and to work on its claim.
+//!
+//! A StatefulSet creates no pod while the old one exists, so a finalizer keeps a member stopped. The
+//! programs of a run work in a second pod that mounts the same claim.
+
+use serde::{Deserialize, Serialize};
+
+use super::PodFacts;
+use crate::action::Action;
+use crate::guard::Verdict;
+use crate::host::HostName;
+use crate::installation::{Hazard, Installation, Runtime};
+use crate::view::View;
+
+pub const FINALIZER: &str = "runbook/hold";
+/// The default of `etcd_tools_image`.
+pub const TOOLS_IMAGE: &str = "docker.io/library/debian:12-slim";
+/// Where a maintenance pod has the programs of the member's image.
+pub const PROGRAM_DIR: &str = "/runbook/bin";
+/// The override that lets a run stop pods that have a `preStop` hook.
+pub const STOP_HOOK: &str = "stop-hook";
+pub const DISK_UNREAD: &str = "a pod's disk can only be read during a run";
+
+/// Why a run can't do something with a pod.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PodObstacle {
+    pub prevents: PodWork,
+    pub what: String,
+    pub help: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PodWork {
+    /// Any stop, start, or work on its claim.
+    Any,
+    Restore,
+    Join,
+}
+
+/// How a member without data joins its cluster from the maintenance pod. Its own container would try
+/// to found a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PodJoin {
+    pub data_dir: String,
+    /// etcd's flags.
+    pub flags: Vec<String>,
+}
+
+impl PodFacts {
+    /// Whether all its containers have ended, and nothing can start them again.
+    pub fn is_stopped(&self) -> bool {
+        self.held_by.is_some() && matches!(self.phase.as_str(), "Succeeded" | "Failed")
+    }
+
+    /// The command that removes the finalizer without runbook.
+    pub fn release_command(&self) -> String {
+        format!(
+            r#"kubectl -n {} patch pod {} -p '{{"metadata":{{"$deleteFromPrimitiveList/finalizers":["{FINALIZER}"]}}}}'"#,
+            self.namespace, self.name
+        )
+    }
+}
+
+impl View {
+    /// Whether the host is a pod whose clock, programs and disk only a run can see.
+    pub fn is_read_in_run(&self, host: &HostName) -> bool {
+        self.pod(host).is_some_and(|pod| !pod.has_shell)
+    }
+
+    /// The verdict of `no-stop-hook`.
+    pub(crate) fn without_stop_hooks(&self, members: &[HostName]) -> Verdict {
+        let has_hook = |host: &&HostName| self.pod(host).is_some_and(|pod| pod.has_stop_hook);
+        match members.iter().find(has_hook) {
+            Some(host) => Verdict::Violated {
+                observed: format!(
+                    "`{host}` has a `preStop` hook, which may remove the member from its cluster: its stop can't be undone"
+                ),
+                help: Some(format!(
+                    "read the hook, run `backup.etcdrb` if a member answers, and add `--override {STOP_HOOK}`"
+                )),
+            },
+            None => Verdict::Holds {
+                observed: "no pod has a `preStop` hook".to_owned(),
+            },
+        }
+    }
+}
+
+impl Installation<'_> {
+    /// Why this action would go wrong on the member's pod.
+    pub(crate) fn pod_hazards(&self, action: &Action) -> Vec<Hazard> {
+        let Runtime::Pod(pod) = self.runtime else {
+            return Vec::new();
+        };
+        let is_done = |work| match work {
+            PodWork::Any => matches!(action, Action::Pod { .. }),
+            PodWork::Restore => matches!(action, Action::RestoreDataDir { .. }),
+            PodWork::Join => matches!(action, Action::Pod { join: Some(_), .. }),
+        };
+        let found = pod.obstacles.iter().filter(|found| is_done(found.prevents));
+        let hazards = found.map(|found| Hazard {
+            host: self.spec.host.clone(),
+            what: found.what.clone(),
+            help: found.help.clone(),
+            command: None,
+        });
+        hazards.collect()
+    }
+}

@@ -1,0 +1,99 @@
+//! Adds to a plan what its work on pods needs: maintenance pods, and consent to their hooks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use runbook_model::action::{Action, RunsOn, ServiceState};
+use runbook_model::guard::{CHECKED_LATER, Guard, Verdict};
+use runbook_model::host::HostName;
+use runbook_model::plan::{Place, Plan, PlanItem, PlanStep, PlannedGuard};
+use runbook_model::pod::TOOLS_IMAGE;
+use runbook_model::view::View;
+
+use crate::guards::implied_guard;
+use crate::targets::join_names;
+
+/// Leaves a requirement to the run if only a maintenance pod can decide it. The run checks all
+/// requirements again once it has started these pods.
+pub(super) fn defer(mut planned: PlannedGuard, view: &View) -> PlannedGuard {
+    if matches!(planned.verdict, Verdict::Unknown { .. })
+        && planned.guard.needs_maintenance_pod(view)
+    {
+        planned.verdict = Verdict::unknown(CHECKED_LATER);
+    }
+    planned
+}
+
+pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, String>) {
+    let work = plan.all_steps().flat_map(|step| &step.work);
+    let on_hosts = work.filter(|work| {
+        let mut actions = work.actions.iter();
+        actions.any(|planned| planned.action.footprint().runs_on == RunsOn::Host)
+    });
+    let mut pods: BTreeSet<_> = on_hosts.map(|work| work.host.clone()).collect();
+    pods.retain(|host| view.pod(host).is_some());
+    let mut images = BTreeSet::new();
+    for spec in plan.members.values_mut() {
+        spec.has_maintenance_pod = pods.contains(&spec.host);
+        let image = spec.tools_image.as_deref().unwrap_or(TOOLS_IMAGE);
+        images.extend(spec.has_maintenance_pod.then(|| image.to_owned()));
+    }
+    let pods: Vec<_> = pods.into_iter().collect();
+    if pods.is_empty() {
+        return;
+    }
+    plan.warnings.push(format!(
+        "the run first starts a maintenance pod from {} on the claim of {}, and deletes it at its end",
+        images.into_iter().collect::<Vec<_>>().join(" or "),
+        join_names(&pods)
+    ));
+    let left = left_stopped(plan);
+    plan.warnings.extend((!left.is_empty()).then(|| {
+        format!(
+            "{} will stay held by a finalizer, which blocks drains; `runbook status` then shows the next run",
+            join_names(&left)
+        )
+    }));
+    ask_for_hooks(plan, view, overrides);
+}
+
+/// The pods whose state a step changes, each with its new state.
+fn changed_pods(step: &PlanStep) -> impl Iterator<Item = (&HostName, ServiceState)> {
+    step.work.iter().flat_map(|work| {
+        let changes = work.actions.iter().filter(|planned| planned.may_change());
+        changes.filter_map(|planned| match planned.action {
+            Action::Pod { state, .. } => Some((&work.host, state)),
+            _ => None,
+        })
+    })
+}
+
+fn left_stopped(plan: &Plan) -> Vec<HostName> {
+    let last: BTreeMap<_, _> = plan.steps().flat_map(changed_pods).collect();
+    let stopped = last
+        .into_iter()
+        .filter(|(_, state)| *state == ServiceState::Stopped);
+    stopped.map(|(host, _)| host.clone()).collect()
+}
+
+/// A hook may do anything, so the first stop that runs one is a point of no return.
+fn ask_for_hooks(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, String>) {
+    let with_hooks = |step: &PlanStep| -> Vec<HostName> {
+        let stops = changed_pods(step).filter(|(_, state)| *state != ServiceState::Running);
+        let hosts = stops.map(|(host, _)| host.clone());
+        hosts
+            .filter(|host| view.pod(host).is_some_and(|pod| pod.has_stop_hook))
+            .collect()
+    };
+    let members: BTreeSet<_> = plan.steps().flat_map(with_hooks).collect();
+    let runs_hook =
+        |item: &PlanItem| matches!(item, PlanItem::Step(step) if !with_hooks(step).is_empty());
+    let Some(first) = plan.items.iter().position(runs_hook) else {
+        return;
+    };
+    let prompt = "the pods' `preStop` hooks run".to_owned();
+    plan.items.insert(first, PlanItem::Irreversible { prompt });
+    let members = members.into_iter().collect();
+    let guard = Guard::NoStopHook { members };
+    plan.requires
+        .push(implied_guard(guard, view, Place::default(), overrides));
+}
