@@ -156,7 +156,7 @@ pub fn no_journal(survey: &Survey, request: &RunHosts) -> Failure {
         return Failure::input(
             format!("run `{run}` holds a lock, but the hosts have no journal of it"),
             format!(
-                "runs on pods and runs of earlier releases can only be continued on the machine that started them; `runbook unlock {run}{flags}` gives the run up"
+                "a run of an earlier release, or a run on pods without a maintenance pod, can only be continued on the machine that started it; `runbook unlock {run}{flags}` gives the run up"
             ),
         );
     }
@@ -165,7 +165,7 @@ pub fn no_journal(survey: &Survey, request: &RunHosts) -> Failure {
         None => Failure::input(
             format!("there is no journal of run `{run}`, neither here nor on the hosts"),
             format!(
-                "`runbook runs{flags}` lists the hosts' runs. Hosts keep the last 20 journals, for the user that the run worked as. The journal of a run on pods is only on the machine that started it"
+                "`runbook runs{flags}` lists the hosts' runs. Hosts keep the last 20 journals, for the user that the run worked as. Once a run on pods has no maintenance pod, its journal is only on the machine that started it"
             ),
         ),
     }

@@ -123,6 +123,7 @@ async fn derive_plan(
     let real = plan_cluster(&inputs.request(), &mut hosts).await?.plan;
     let plan = rehearse(&real, &hosts.view).map_err(|error| match error {
         RehearseError::NothingToRestore { runbook } => nothing_to_rehearse(&runbook, request),
+        RehearseError::Pod { .. } => Failure::with_message(exit::REFUSED, error, None),
         RehearseError::Id { .. } => Failure::input(error, None),
     })?;
     Ok(PlannedRun {

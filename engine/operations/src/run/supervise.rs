@@ -99,6 +99,7 @@ impl Supervision<'_> {
                 connections,
             } => {
                 (options.plan_digest, options.connections) = (digest, Some(connections));
+                let world = Arc::new(world.with_maintenance_pods(&plan));
                 runbook_run::execute(world, journal, *plan, options).await
             }
             Work::Resume {

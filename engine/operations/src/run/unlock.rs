@@ -145,6 +145,11 @@ fn report(answers: &Answers, summary: &RunSummary, request: &RunRequest, context
             context.inform(format!("{host}: the run has left {path}"));
             has_left_files = true;
         }
+        if let Some(command) = &found.release_command {
+            context.inform(format!(
+                "{host}: a finalizer still holds its pod, which blocks drains. `runbook status` shows the run that releases it; without runbook: {command}"
+            ));
+        }
     }
     if has_left_files {
         context.inform(

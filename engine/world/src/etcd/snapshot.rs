@@ -20,7 +20,7 @@ use super::connection::MemberConnection;
 use super::credentials::{Credentials, CredentialsError};
 use super::error::{CallError, ShortDuration};
 use super::part_file::PartFile;
-use super::route::{Forward, Routes};
+use super::route::{Forward, Routes, Sharing};
 
 /// Time for connecting, and for each call except the stream and HashKV.
 const CALL_LIMIT: Duration = Duration::from_secs(10);
@@ -185,7 +185,10 @@ pub async fn save_snapshot<F: Forward>(
         Ok((connection, status))
     };
     let asked = routes.reusing(spec, credentials, CALL_LIMIT, ask_status);
-    let (connection, status) = asked.await.map_err(call_error)?;
+    let (mut connection, status) = asked.await.map_err(call_error)?;
+    if spec.is_pod {
+        connection = connect_alone(routes, spec, credentials).await?;
+    }
     let part = PartFile::create(destination.path)?;
     part.check_room(u64::try_from(status.db_size()).unwrap_or(0))?;
     let digest = receive(&connection, spec, &part, destination.idle, progress).await?;
@@ -213,6 +216,19 @@ pub async fn save_snapshot<F: Forward>(
     store(backups, part, snapshot, spec, destination, manifest).await
 }
 
+/// A connection that no other one can break.
+async fn connect_alone<F: Forward>(
+    routes: &Routes<F>,
+    spec: &MemberSpec,
+    credentials: &Arc<Credentials>,
+) -> Result<MemberConnection, SaveError> {
+    let connecting = routes.connect_as(Sharing::Alone, spec, credentials, CALL_LIMIT);
+    Box::pin(connecting).await.map_err(|error| SaveError::Call {
+        member: spec.name.clone(),
+        source: error.into(),
+    })
+}
+
 /// Streams a member's snapshot to a file without a name, and doesn't verify it: for reading its keys.
 pub(super) async fn temporary_snapshot<F: Forward>(
     routes: &Routes<F>,
@@ -220,12 +236,7 @@ pub(super) async fn temporary_snapshot<F: Forward>(
     credentials: &Arc<Credentials>,
     idle: Duration,
 ) -> Result<TemporaryFile, SaveError> {
-    let connecting = routes.connect_as(super::Sharing::Alone, spec, credentials, CALL_LIMIT);
-    let connected = Box::pin(connecting).await;
-    let connection = connected.map_err(|error| SaveError::Call {
-        member: spec.name.clone(),
-        source: error.into(),
-    })?;
+    let connection = connect_alone(routes, spec, credentials).await?;
     let part = PartFile::Temporary(TemporaryFile::create()?);
     let (mut activity, mut reported) = (None, 0);
     let mut progress = |done, total| {

@@ -11,6 +11,7 @@ use runbook_model::pod::{KubectlFault, PodFacts};
 use serde_json::Value;
 
 use super::kubectl::{Kind, KubectlError};
+use super::maintenance_definition::Template;
 use super::{Pod, items, text};
 
 /// How long a ConfigMap or a Secret isn't read again.
@@ -23,7 +24,7 @@ pub(super) struct Container<'a> {
     spec: &'a Value,
 }
 
-fn command_of(container: &Value) -> PodCommand {
+pub(super) fn command_of(container: &Value) -> PodCommand {
     let words = items(&container["command"]).chain(items(&container["args"]));
     PodCommand::new(words.map(|word| text(word).to_owned()).collect())
 }
@@ -66,8 +67,21 @@ impl<'a> Container<'a> {
         Ok(Self { pod, object, spec })
     }
 
+    pub fn template(&self) -> Template<'a> {
+        Template {
+            pod: self.object,
+            container: self.spec,
+        }
+    }
+
     pub fn name(&self) -> &'a str {
         text(&self.spec["name"])
+    }
+
+    /// The value of a variable that doesn't come from a Secret.
+    pub async fn variable(&self, name: &str) -> Option<String> {
+        let command = self.command(&mut Vec::new()).await;
+        command.variable(name).map(str::to_owned)
     }
 
     pub async fn read_settings(&self, facts: &mut PodFacts) {
@@ -183,26 +197,33 @@ fn field<'a>(object: &'a Value, path: &str) -> Option<&'a str> {
         .as_str()
 }
 
+/// The innermost mount that contains a path, and its volume.
+pub(super) fn mount_of<'a>(
+    object: &'a Value,
+    container: &'a Value,
+    path: &str,
+) -> Option<(&'a Value, &'a Value)> {
+    let place = |mount: &'a Value| Path::new(text(&mount["mountPath"]));
+    let mount = items(&container["volumeMounts"])
+        .filter(|mount| Path::new(path).starts_with(place(mount)))
+        .max_by_key(|mount| place(mount).components().count())?;
+    let mut volumes = items(&object["spec"]["volumes"]);
+    Some((
+        mount,
+        volumes.find(|volume| volume["name"] == mount["name"])?,
+    ))
+}
+
 /// The kind, name and key of each object that may provide a file.
 fn file_sources<'a>(
     object: &'a Value,
-    container: &Value,
+    container: &'a Value,
     path: &str,
 ) -> Option<Vec<(Kind, &'a str, String)>> {
-    let mounts = items(&container["volumeMounts"]);
-    let mounts = mounts.filter_map(|mount| {
-        Some((
-            mount,
-            Path::new(path)
-                .strip_prefix(text(&mount["mountPath"]))
-                .ok()?,
-        ))
-    });
-    let (mount, rest) = mounts.min_by_key(|(_, rest)| rest.as_os_str().len())?;
-    let in_volume = Path::new(text(&mount["subPath"])).join(rest);
+    let (mount, volume) = mount_of(object, container, path)?;
+    let rest = Path::new(path).strip_prefix(text(&mount["mountPath"]));
+    let in_volume = Path::new(text(&mount["subPath"])).join(rest.ok()?);
     let in_volume = in_volume.to_str()?.trim_end_matches('/');
-    let volume =
-        items(&object["spec"]["volumes"]).find(|volume| volume["name"] == mount["name"])?;
     let sources = [volume]
         .into_iter()
         .chain(items(&volume["projected"]["sources"]));

@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use runbook_model::host::HostName;
 use runbook_model::pod::{KubectlFault, KubectlOptions};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
@@ -108,16 +108,22 @@ impl From<io::Error> for KubectlError {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
+    Claim,
     ConfigMap,
     Lease,
+    Node,
     Pod,
     Secret,
+    Service,
     StatefulSet,
 }
 
 impl Kind {
     const fn api_and_resource(self) -> (&'static str, &'static str) {
         match self {
+            Self::Claim => ("api/v1", "persistentvolumeclaims"),
+            Self::Node => ("api/v1", "nodes"),
+            Self::Service => ("api/v1", "services"),
             Self::ConfigMap => ("api/v1", "configmaps"),
             Self::Lease => ("apis/coordination.k8s.io/v1", "leases"),
             Self::Pod => ("api/v1", "pods"),
@@ -160,7 +166,11 @@ impl Kubectl {
         let (api, resource) = kind.api_and_resource();
         let namespace = utf8_percent_encode(self.session.namespace(), ESCAPED);
         let name = utf8_percent_encode(name, ESCAPED);
-        let path = format!("/{api}/namespaces/{namespace}/{resource}/{name}");
+        let path = if kind == Kind::Node {
+            format!("/{api}/{resource}/{name}")
+        } else {
+            format!("/{api}/namespaces/{namespace}/{resource}/{name}")
+        };
         path.trim_end_matches('/').to_owned()
     }
 
@@ -193,6 +203,25 @@ impl Kubectl {
         let name = body["metadata"]["name"].as_str().unwrap_or(name);
         self.objects.lock().await.remove(&self.path(kind, name));
         answer
+    }
+
+    /// Whether RBAC lets this user do something with a pod, as `kubectl auth can-i` says.
+    pub async fn may(
+        &self,
+        host: &HostName,
+        (verb, subresource): (&str, &str),
+        pod: &str,
+    ) -> Result<bool, KubectlError> {
+        let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+        let review = json!({"spec": {"resourceAttributes": {
+            "namespace": self.session.namespace(),
+            "verb": verb,
+            "resource": "pods",
+            "subresource": subresource,
+            "name": pod,
+        }}});
+        let answer = self.call(host, Method::POST, path, &review).await?;
+        Ok(answer["status"]["allowed"] == true)
     }
 
     pub async fn call(

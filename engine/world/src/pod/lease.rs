@@ -1,8 +1,8 @@
 //! A pod's lock and history, in the Lease `runbook-POD`. Kubernetes only replaces the version of an
 //! object that was read, so one of two runs wins.
 //!
-//! The journal stays on the machine that started the run. Many controllers may write Leases, and a
-//! journal from there could make another machine run any program.
+//! A Lease only identifies the journal. Many controllers may write Leases, and a journal from there
+//! could make another machine run any program.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Format;
 use runbook_model::history::RunSummary;
 use runbook_model::pod::KubectlFault;
-use runbook_run::world::{JournalUpdate, KeptHistory, KeptJournal, KeptRun};
+use runbook_run::world::{JournalUpdate, KeptHistory, KeptJournal, KeptRun, journal_id};
 use serde_json::{Value, json};
 
 use super::kubectl::{Kind, KubectlError};
-use super::records::{Claim, Fenced, Records, journal_id};
+use super::records::{Claim, Fenced, Records, RestoreReceipt};
 use super::{Pod, text};
 use crate::BrokenLock;
 
@@ -51,6 +51,17 @@ impl Pod {
         )
     }
 
+    /// Whether this process holds the lock.
+    pub async fn holds_lock(&self, run: &str, turn: u32) -> Result<bool, HostError> {
+        let records = self.records(Duration::ZERO).await?;
+        Ok(records.is_held_by(run) && records.check_turn(run, turn).is_ok())
+    }
+
+    pub async fn keep_receipt(&self, receipt: Option<RestoreReceipt>) -> Result<(), HostError> {
+        self.change(|records| records.restore.clone_from(&receipt))
+            .await
+    }
+
     pub async fn release_lock(&self, run: &str, turn: u32) -> Result<(), HostError> {
         self.unless_fenced(self.change(|records| records.release(run, turn)).await?)
     }
@@ -59,20 +70,31 @@ impl Pod {
         self.change(|records| BrokenLock {
             was_held: records.give_up(summary),
             other: records.lock.clone(),
-            left: Vec::new(),
+            ..BrokenLock::default()
         })
         .await
     }
 
-    pub async fn kept_run(&self, run: &str) -> Result<KeptRun, HostError> {
+    /// `journals` are those on the pod's claim. They only count if the Lease identifies them.
+    pub async fn kept_run(
+        &self,
+        run: &str,
+        mut journals: Vec<KeptJournal>,
+    ) -> Result<KeptRun, HostError> {
         let records = self.records(Duration::ZERO).await?;
         let claim = records.claim(run);
+        journals.extend(claim.and_then(|claim| self.local_journal(claim)));
+        journals.retain(|journal| {
+            let id = journal_id(&String::from_utf8_lossy(&journal.text));
+            claim.is_some_and(|claim| claim.journal == id)
+        });
         Ok(KeptRun {
             lock: records.lock.clone().filter(|lock| lock.run == run),
             touched_s: claim.map_or(0, |claim| claim.touched_s),
             now_s: now_s(),
             turn: claim.map(|claim| claim.turn),
-            journals: Vec::from_iter(claim.and_then(|claim| self.local_journal(claim))),
+            journals,
+            journal_id: claim.and_then(|claim| claim.journal.clone()),
         })
     }
 
@@ -84,7 +106,7 @@ impl Pod {
         })
     }
 
-    /// The journal that a claim names, if it is on this machine.
+    /// The journal of a claim's run on this machine.
     fn local_journal(&self, claim: &Claim) -> Option<KeptJournal> {
         let path = self
             .kubectl
@@ -97,8 +119,7 @@ impl Pod {
         // The run may be writing a record right now.
         text.truncate(text.iter().rposition(|byte| *byte == b'\n')? + 1);
         let path = path.display().to_string();
-        (journal_id(&String::from_utf8_lossy(&text)) == claim.journal)
-            .then_some(KeptJournal { path, text })
+        Some(KeptJournal { path, text })
     }
 
     fn unless_fenced(&self, answer: Result<(), Fenced>) -> Result<(), HostError> {
@@ -189,7 +210,7 @@ impl Pod {
         records: &Records,
     ) -> Result<(), KubectlError> {
         let annotations = &mut lease["metadata"]["annotations"];
-        annotations[FORMAT] = Format::POD_RECORDS.newest.to_string().into();
+        annotations[FORMAT] = records.format().to_string().into();
         annotations[RECORDS] = records.to_json().into();
         // For `kubectl get leases`. It has no duration, because a half-done run must keep its lock.
         lease["spec"] = json!({"holderIdentity": records.lock.as_ref().map(|lock| &lock.run)});

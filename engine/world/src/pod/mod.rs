@@ -1,5 +1,4 @@
-//! Reaches members in pods with the user's own `kubectl`. Nothing here starts a program in a pod, and
-//! the only objects that it writes are its own Leases.
+//! Reaches members in pods with the user's own `kubectl`.
 //!
 //! | module | does |
 //! |---|---|
@@ -9,15 +8,22 @@
 //! | `probe` | a pod's facts |
 //! | `container`, `state`, `log` | what a pod's definition, status and log say about etcd |
 //! | `lease`, `records` | the lock and the history |
+//! | `obstacles` | whether a run can stop a pod and work on its claim |
+//! | `maintenance`, `maintenance_definition` | the pod in which it works on the claim |
+//! | `hold` | stops and starts a member |
 //! | `stateful_set` | the pods of a StatefulSet |
 
 mod container;
 mod forward;
+mod hold;
 mod kubectl;
 mod lease;
 mod listener;
 mod log;
 mod login;
+mod maintenance;
+mod maintenance_definition;
+mod obstacles;
 mod probe;
 mod records;
 mod session;
@@ -26,6 +32,7 @@ mod stateful_set;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
@@ -35,10 +42,14 @@ use tokio::sync::Mutex;
 pub use forward::PortForward;
 use kubectl::{Kubectl, KubectlError};
 pub use login::LoginOperator;
+pub(crate) use maintenance_definition::STATE_ROOT;
+pub(crate) use probe::MAX_AGE;
+pub(crate) use records::RestoreReceipt;
 pub use session::KubectlSessions;
 pub use stateful_set::StatefulSet;
 
 use crate::settings::WorldSettings;
+use crate::transport::Link;
 
 /// A host of the inventory that is a pod.
 pub(crate) struct Pod {
@@ -48,15 +59,24 @@ pub(crate) struct Pod {
     kubectl: Arc<Kubectl>,
     /// Held while this process changes the pod's Lease.
     changing_lease: Mutex<()>,
+    /// To the maintenance pod.
+    link: Arc<Link>,
+    has_shell: AtomicBool,
+    /// The maintenance pod that this process has prepared. Held while one is started or deleted.
+    prepared_uid: Mutex<String>,
 }
 
 impl Pod {
+    pub const fn host(&self) -> &HostName {
+        &self.host
+    }
+
     /// The error for anything that needs a program.
     pub fn lacks_shell(&self) -> HostError {
         HostError::Kubectl {
             host: self.host.clone(),
             fault: runbook_model::pod::KubectlFault::NeedsHost,
-            detail: "a run starts no program in a pod".to_owned(),
+            detail: runbook_model::pod::DISK_UNREAD.to_owned(),
         }
     }
 
@@ -78,12 +98,33 @@ impl Pod {
                     Arc::clone(settings),
                 ))
             };
+            let kubectl = known.cloned().unwrap_or_else(new);
+            let (launcher, of, name) = (
+                Arc::clone(&kubectl),
+                host.clone(),
+                connection.address.clone(),
+            );
+            let launch = move || {
+                let container = format!("--container={}", maintenance_definition::TOOLS_CONTAINER);
+                let words = [
+                    "exec",
+                    "--stdin",
+                    &format!("{name}-runbook"),
+                    &container,
+                    "--",
+                ];
+                launcher.command(&of, &words).map_err(std::io::Error::other)
+            };
+            let link = Link::in_pod(host.clone(), Arc::clone(settings), Box::new(launch));
             let pod = Self {
                 host: host.clone(),
                 name: connection.address.clone(),
                 container: options.container.clone(),
-                kubectl: known.cloned().unwrap_or_else(new),
+                kubectl,
                 changing_lease: Mutex::default(),
+                link: Arc::new(link),
+                has_shell: AtomicBool::new(false),
+                prepared_uid: Mutex::default(),
             };
             pods.insert(host.clone(), pod);
         }

@@ -1,26 +1,31 @@
-//! A pod's facts. Its disks, ports, units and data directories are unknown, so they have no entries.
+//! The facts that Kubernetes' API has about a pod.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
-
+use runbook_model::facts::{DataDirFacts, HostError, HostFacts, ProbeRequest, ServiceFacts};
+use runbook_model::host::MemberSpec;
+use runbook_model::pod::PodFacts;
 use runbook_pki::file_not_after;
 use serde_json::Value;
 
 use super::container::Container;
-use super::kubectl::Kind;
+use super::kubectl::{Kind, KubectlError};
+use super::records::Records;
 use super::{Pod, items, state, text};
 
 /// The rounds of one observation share a pod and its Lease. Taking the lock always reads it again.
-const MAX_AGE: Duration = Duration::from_secs(2);
+pub(crate) const MAX_AGE: Duration = Duration::from_secs(2);
 /// A pod's containers and volumes only change when it is replaced.
 const DEFINITION_AGE: Duration = Duration::from_secs(60);
 
 impl Pod {
+    pub(super) async fn read(&self, max_age: Duration) -> Result<Arc<Value>, KubectlError> {
+        Box::pin(self.kubectl.get(&self.host, Kind::Pod, &self.name, max_age)).await
+    }
+
     async fn object(&self, max_age: Duration) -> Result<Arc<Value>, HostError> {
-        let object = Box::pin(self.kubectl.get(&self.host, Kind::Pod, &self.name, max_age)).await;
-        object.map_err(|error| self.error(error))
+        self.read(max_age).await.map_err(|error| self.error(error))
     }
 
     /// Fails unless the pod exists, and it's clear which container runs etcd.
@@ -37,11 +42,20 @@ impl Pod {
         read.await.map_err(|error| self.error(error))
     }
 
-    pub async fn probe(&self, request: &ProbeRequest) -> Result<HostFacts, HostError> {
+    pub async fn probe(
+        &self,
+        request: &ProbeRequest,
+        spec: Option<&MemberSpec>,
+    ) -> Result<HostFacts, HostError> {
         let object = self.object(MAX_AGE).await?;
         let container = Container::of(self, &object).map_err(|error| self.error(error))?;
         let mut pod = state::read(&object, container.name());
         container.read_settings(&mut pod).await;
+        pod.has_stop_hook = items(&object["spec"]["containers"])
+            .any(|container| !container["lifecycle"]["preStop"].is_null());
+        if let Some(spec) = spec.filter(|_| request.pod_obstacles) {
+            pod.obstacles = Box::pin(self.obstacles(&container, &pod, spec)).await;
+        }
         let metadata = &object["metadata"];
         let owner = items(&metadata["ownerReferences"]).find(|owner| owner["controller"] == true);
         let addresses =
@@ -51,6 +65,10 @@ impl Pod {
             machine_id: text(&owner.unwrap_or(metadata)["uid"]).to_owned(),
             hostname: pod.name.clone(),
             addresses: addresses.collect(),
+            services: spec
+                .map(|spec| (spec.unit.clone(), service(&pod)))
+                .into_iter()
+                .collect(),
             ..HostFacts::default()
         };
         for path in &request.certificates {
@@ -68,16 +86,31 @@ impl Pod {
                 Err(_) => {}
             }
         }
-        if request.cluster.is_some() {
-            let records = self.records(MAX_AGE).await.map_err(|error| match error {
-                HostError::Kubectl { detail, .. } => detail,
-                error => error.to_string(),
-            });
-            pod.unread
-                .extend(records.as_ref().err().map(|why| ("the lock", why.clone())));
-            let mut records = records.unwrap_or_default();
-            (facts.lock, facts.last_run) = (records.lock, records.history.pop().map(Box::new));
+        let mut records = Records::default();
+        if request.cluster.is_some() || !request.data_dirs.is_empty() {
+            match self.records(MAX_AGE).await {
+                Ok(found) => records = found,
+                Err(HostError::Kubectl { detail, .. }) => pod.unread.extend([("the lock", detail)]),
+                Err(error) => pod.unread.extend([("the lock", error.to_string())]),
+            }
         }
+        for path in &request.data_dirs {
+            let claim = container.template().claim(path);
+            let restore = records
+                .restore
+                .clone()
+                .filter(|restore| restore.data_dir == *path);
+            let unread = DataDirFacts {
+                exists: true,
+                is_unreadable: true,
+                mount_point: claim.is_some_and(|(_, mount)| mount == path),
+                restored_s: restore.as_ref().and_then(|restore| restore.restored_s),
+                origin: restore.map(|restore| restore.origin),
+                ..DataDirFacts::default()
+            };
+            facts.data_dirs.insert(path.clone(), unread);
+        }
+        (facts.lock, facts.last_run) = (records.lock, records.history.pop().map(Box::new));
         if request.log_of.is_some() || request.evidence.is_some() {
             let log = Box::pin(self.log(&pod)).await;
             pod.unread
@@ -86,6 +119,21 @@ impl Pod {
         }
         facts.pod = Some(Box::new(pod));
         Ok(facts)
+    }
+}
+
+/// The kubelet keeps starting a container that has exited, so only a held pod counts as stopped.
+fn service(pod: &PodFacts) -> ServiceFacts {
+    let active = match pod.started_s {
+        _ if pod.is_stopped() => "inactive",
+        Some(_) => "active",
+        None => "activating",
+    };
+    ServiceFacts {
+        exists: true,
+        enabled: true,
+        active: active.to_owned(),
+        ..ServiceFacts::default()
     }
 }
 

@@ -1,8 +1,8 @@
 //! What a pod's Lease remembers of runs. It follows the same rules as `sh/locking.sh` on a host.
 
-use runbook_model::facts::{LockFacts, sha256};
+use runbook_model::facts::{DataDirOrigin, LockFacts};
 use runbook_model::history::{RunSummary, TOUCH_INTERVAL_S};
-use runbook_run::world::JournalUpdate;
+use runbook_run::world::{JournalUpdate, journal_id};
 use serde::{Deserialize, Serialize};
 
 /// Kubernetes allows 256 KiB for all annotations of an object.
@@ -18,6 +18,16 @@ pub(super) struct Records {
     /// One for each run, the latest last.
     pub claims: Vec<Claim>,
     pub history: Vec<RunSummary>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<RestoreReceipt>,
+}
+
+/// A copy of the receipt on the claim, which only a run can read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RestoreReceipt {
+    pub data_dir: String,
+    pub origin: DataDirOrigin,
+    pub restored_s: Option<i64>,
 }
 
 /// The latest process of a run.
@@ -31,21 +41,21 @@ pub(super) struct Claim {
     pub journal: Option<String>,
 }
 
-/// Tells the journals of two machines apart that have started the same saved plan.
-pub(super) fn journal_id(text: &str) -> Option<String> {
-    Some(sha256(text.lines().next()?.as_bytes()))
-}
-
 impl Records {
     pub fn claim(&self, run: &str) -> Option<&Claim> {
         self.claims.iter().find(|claim| claim.process.run == run)
+    }
+
+    /// The oldest format that can express them.
+    pub const fn format(&self) -> u32 {
+        if self.restore.is_some() { 2 } else { 1 }
     }
 
     pub fn is_held_by(&self, run: &str) -> bool {
         self.lock.as_ref().is_some_and(|lock| lock.run == run)
     }
 
-    fn check_turn(&self, run: &str, turn: u32) -> Result<(), Fenced> {
+    pub fn check_turn(&self, run: &str, turn: u32) -> Result<(), Fenced> {
         let later = self.claim(run).filter(|claim| claim.turn > turn);
         later.map_or(Ok(()), |claim| Err(Some(claim.process.clone())))
     }

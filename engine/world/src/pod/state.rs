@@ -5,6 +5,7 @@ use runbook_etcd::redaction::LogFilter;
 use runbook_model::pod::{ContainerExit, PodFacts};
 use serde_json::Value;
 
+use super::hold::{HELD_BY, has_finalizer};
 use super::{items, text};
 use crate::text::{escape_line, truncate};
 
@@ -44,6 +45,7 @@ pub(super) fn read(object: &Value, container: &str) -> PodFacts {
                 at_s: seconds(&exit["finishedAt"]),
             })
         }),
+        held_by: has_finalizer(object).then(|| shown(&metadata["annotations"][HELD_BY])),
         ..PodFacts::default()
     }
 }

@@ -7,6 +7,8 @@ use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use runbook_model::pod::KubectlOptions;
 
+use serde_json::Value;
+
 use super::kubectl::{Kind, Kubectl, KubectlError};
 use super::text;
 use crate::settings::WorldSettings;
@@ -46,14 +48,21 @@ impl StatefulSet {
                 });
             }
         };
-        let first = object["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
-        let replicas = object["spec"]["replicas"].as_u64().unwrap_or(1);
         Ok(Self {
             context: kubectl.session.current_context().map(str::to_owned),
             namespace: text(&object["metadata"]["namespace"]).to_owned(),
-            pods: (first..first + replicas)
-                .map(|ordinal| format!("{name}-{ordinal}"))
-                .collect(),
+            pods: pod_names(&object),
         })
     }
+}
+
+/// The pods that a StatefulSet should have.
+pub(super) fn pod_names(set: &Value) -> Vec<String> {
+    let name = text(&set["metadata"]["name"]);
+    let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
+    let replicas = set["spec"]["replicas"].as_u64().unwrap_or(1);
+    let ordinals = first..first + replicas;
+    ordinals
+        .map(|ordinal| format!("{name}-{ordinal}"))
+        .collect()
 }

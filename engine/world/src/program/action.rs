@@ -5,6 +5,7 @@ use runbook_model::action::{
 };
 use runbook_model::host::ServiceManager;
 use runbook_model::package::PackageChange;
+use runbook_model::pod::PodJoin;
 use runbook_model::program::OUTPUT_LIMIT;
 use runbook_model::program_values::{LateValues, SecretVariable};
 use runbook_model::systemd::unit_name;
@@ -31,6 +32,7 @@ const TRIAL: &str = include_str!("sh/trial.sh");
 const REHEARSE: &str = include_str!("sh/rehearse.sh");
 const MOVE_DATA: &str = include_str!("sh/move_data.sh");
 const STATIC_POD: &str = include_str!("sh/static_pod.sh");
+const POD: &str = include_str!("sh/pod.sh");
 const MEASURE: &str = include_str!("sh/measure.sh");
 const SHELL: &str = include_str!("sh/shell.sh");
 
@@ -85,6 +87,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             vec![FILES, ENGINE, SERVICE, DATA_DIR, CONTAINER],
             container::compile_action(action)?,
         ),
+        Action::Pod { join, .. } => (vec![FILES, POD], compile_join(join.as_deref())?),
         Action::MeasureDisk { data_dir } => (
             vec![MEASURE],
             call("measure_disk", [normalize_path(data_dir)?])?,
@@ -365,6 +368,14 @@ fn compile_service(action: &Action) -> Result<String, BadValue> {
             ))
         }
     }
+}
+
+fn compile_join(join: Option<&PodJoin>) -> Result<String, BadValue> {
+    let Some(PodJoin { data_dir, flags }) = join else {
+        return Ok(":".to_owned());
+    };
+    let arguments = [normalize_path(data_dir)?].into_iter();
+    call("join_from_pod", arguments.chain(flags.iter().cloned()))
 }
 
 fn compile_static_pod(action: &Action) -> Result<String, BadValue> {

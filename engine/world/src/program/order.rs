@@ -29,6 +29,8 @@ pub enum OrderPart {
     Uploads(std::ops::Range<usize>),
     /// An action on the control host.
     Control(usize),
+    /// A stop or a start of a pod. Only a join runs a program.
+    Pod(usize),
     /// A reboot, and the seconds that it may take.
     Reboot(usize, u64),
 }
@@ -40,6 +42,7 @@ pub fn parts(actions: &[Action]) -> Vec<OrderPart> {
         let is_upload = uploaded_file(action).is_some();
         match (action, parts.last_mut()) {
             (action, _) if is_control_action(action) => parts.push(OrderPart::Control(at)),
+            (Action::Pod { .. }, _) => parts.push(OrderPart::Pod(at)),
             (Action::Reboot { wait_s }, _) => parts.push(OrderPart::Reboot(at, *wait_s)),
             (_, Some(OrderPart::Uploads(range))) if is_upload => range.end = at + 1,
             (_, Some(part)) if is_upload && has_only_directories(part, actions) => {

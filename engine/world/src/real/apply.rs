@@ -12,6 +12,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use super::delivery::ProgramKind;
+use super::host_access::HostAccess;
 use super::lock::LockTarget;
 use super::receipt::HostReceipt;
 use super::world::RealWorld;
@@ -51,9 +52,8 @@ impl World for RealWorld {
         // Connections are closed before the order, because etcd waits for its clients when it stops.
         // They are closed again after it, because only a new connection shows the order's effect.
         let disconnect = || {
-            // No order stops a member in a pod.
-            let access = self.state.access(host).ok();
-            if access.is_none_or(|access| access.link().is_some())
+            let is_pod = matches!(self.state.access(host), Ok(HostAccess::Pod(_)));
+            if (!is_pod || order.actions.iter().any(|a| a.service_state().is_some()))
                 && !order.actions.iter().all(|a| spares_members(a, &order.run))
             {
                 self.members.routes().close_kept();
@@ -205,6 +205,7 @@ impl OrderExecutor<'_> {
         if self.host.is_here() {
             return Ok(Box::pin(self.run_here()).await);
         }
+        Box::pin(self.follow_pod()).await?;
         let actions = &self.order.actions;
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(actions.len());
         for (number, part) in program::parts(actions).into_iter().enumerate() {
@@ -213,6 +214,9 @@ impl OrderExecutor<'_> {
                 OrderPart::Detached(range) => self.run_detached(&key, range, &outcomes).await,
                 OrderPart::Uploads(range) => self.upload(&key, range).await,
                 OrderPart::Reboot(at, wait_s) => self.reboot(&key, at, wait_s).await,
+                OrderPart::Pod(at) => Box::pin(self.change_pod(&key, at))
+                    .await
+                    .map(|outcome| vec![outcome]),
                 OrderPart::Control(at) => self
                     .run_on_control_host(at)
                     .await
@@ -275,7 +279,7 @@ impl OrderExecutor<'_> {
     }
 
     /// Runs actions in a program that continues when the connection is lost.
-    async fn run_detached(
+    pub(super) async fn run_detached(
         &self,
         key: &PartKey,
         range: Range<usize>,

@@ -90,7 +90,7 @@ impl OrderExecutor<'_> {
     }
 
     /// Checks that this process still holds the cluster's lock. Programs on hosts do this themselves.
-    async fn check_lock(&self) -> Result<(), HostError> {
+    pub(super) async fn check_lock(&self) -> Result<(), HostError> {
         let Order {
             cluster,
             run,

@@ -30,7 +30,7 @@ impl HostAccess {
     pub fn link(&self) -> Option<&Arc<Link>> {
         match self {
             Self::Shell(link) => Some(link),
-            Self::Pod(_) => None,
+            Self::Pod(pod) => pod.link(),
         }
     }
 
@@ -49,7 +49,9 @@ impl HostAccess {
     ) -> Result<HostFacts, HostError> {
         match self {
             Self::Shell(link) => Box::pin(world.probe_by_shell(link, request)).await,
-            Self::Pod(pod) if request.programs.is_empty() => Box::pin(pod.probe(request)).await,
+            Self::Pod(pod) if request.programs.is_empty() => {
+                Box::pin(world.probe_pod(pod, request)).await
+            }
             Self::Pod(pod) => Err(pod.lacks_shell()),
         }
     }
@@ -89,7 +91,7 @@ impl HostAccess {
     ) -> Result<Result<(), LockFacts>, HostError> {
         match self {
             Self::Shell(link) => world.take_lock(link.host(), cluster, lock, journal).await,
-            Self::Pod(pod) => Box::pin(pod.take_lock(lock, journal)).await,
+            Self::Pod(pod) => Box::pin(world.lock_pod(pod, cluster, lock, journal)).await,
         }
     }
 
@@ -101,7 +103,7 @@ impl HostAccess {
     ) -> Result<(), HostError> {
         match self {
             Self::Shell(_) => world.change_lock(target, LockCommand::Touch, journal).await,
-            Self::Pod(pod) => Box::pin(pod.touch_lock(target.run, journal)).await,
+            Self::Pod(pod) => Box::pin(world.touch_pod(pod, target, journal)).await,
         }
     }
 
@@ -121,7 +123,7 @@ impl HostAccess {
                     .change_lock(target, LockCommand::Release, &journal)
                     .await
             }
-            Self::Pod(pod) => Box::pin(pod.release_lock(target.run, turn)).await,
+            Self::Pod(pod) => Box::pin(world.unlock_pod(pod, target, &journal)).await,
         }
     }
 
@@ -134,7 +136,7 @@ impl HostAccess {
     ) -> Result<BrokenLock, HostError> {
         match self {
             Self::Shell(_) => world.break_lock_by_shell(target, summary, paths).await,
-            Self::Pod(pod) => Box::pin(pod.break_lock(summary)).await,
+            Self::Pod(pod) => Box::pin(world.break_pod_lock(pod, target, summary, paths)).await,
         }
     }
 
@@ -146,7 +148,7 @@ impl HostAccess {
     ) -> Result<KeptRun, HostError> {
         match self {
             Self::Shell(link) => world.read_run(link.host(), cluster, run).await,
-            Self::Pod(pod) => Box::pin(pod.kept_run(run)).await,
+            Self::Pod(pod) => Box::pin(world.kept_run_of_pod(pod, cluster, run)).await,
         }
     }
 

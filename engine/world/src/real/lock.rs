@@ -32,6 +32,8 @@ pub struct BrokenLock {
     pub other: Option<LockFacts>,
     /// The run's files that are still there, escaped.
     pub left: Vec<String>,
+    /// Set if the host is a pod that a finalizer still holds.
+    pub release_command: Option<String>,
 }
 
 impl RealWorld {

@@ -43,6 +43,8 @@ mod lost_keys;
 mod masking;
 mod observe;
 mod packed_blocks;
+mod pod_action;
+mod pod_claim;
 mod pod_member;
 mod reboot;
 mod receipt;

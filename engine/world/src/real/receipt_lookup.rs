@@ -27,7 +27,7 @@ impl OrderExecutor<'_> {
         let mut pending = Vec::new();
         for (number, part) in program::parts(&self.order.actions).into_iter().enumerate() {
             let (range, is_upload) = match part.clone() {
-                OrderPart::Control(at) => {
+                OrderPart::Control(at) | OrderPart::Pod(at) => {
                     pending.push(at);
                     continue;
                 }
@@ -71,7 +71,7 @@ impl OrderExecutor<'_> {
     fn changes_cluster(&self, at: usize) -> bool {
         matches!(
             self.order.actions[at],
-            Action::ChangeCluster { .. } | Action::RestoreKeys { .. }
+            Action::ChangeCluster { .. } | Action::RestoreKeys { .. } | Action::Pod { .. }
         )
     }
 

@@ -8,6 +8,7 @@ use runbook_backups::TemporaryFile;
 use runbook_etcd::redaction::LogFilter;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::plan::Plan;
 use runbook_model::secret::SecretText;
 use runbook_text::file::replace;
 use tokio::sync::{Mutex, Semaphore};
@@ -91,7 +92,7 @@ impl RealWorldState {
     pub(crate) fn link(&self, host: &HostName) -> Result<Arc<Link>, HostError> {
         match self.access(host)? {
             HostAccess::Shell(link) => Ok(Arc::clone(link)),
-            HostAccess::Pod(pod) => Err(pod.lacks_shell()),
+            HostAccess::Pod(pod) => pod.link().cloned().ok_or_else(|| pod.lacks_shell()),
         }
     }
 }
@@ -161,7 +162,10 @@ impl RealWorld {
         let member = self.specs.get(host).filter(|spec| spec.cluster == cluster);
         ProgramContext {
             nonce,
-            state_root: self.state.settings.host_state_root.as_deref(),
+            state_root: match self.state.access(host) {
+                Ok(HostAccess::Pod(_)) => Some(crate::pod::STATE_ROOT),
+                _ => self.state.settings.host_state_root.as_deref(),
+            },
             cluster,
             host: host.as_str(),
             run,
@@ -187,6 +191,18 @@ impl RealWorld {
             specs,
             ..self.clone()
         }
+    }
+
+    /// The same connections, for a run of a new plan: the plan decides which claims it works on.
+    #[must_use]
+    pub fn with_maintenance_pods(&self, plan: &Plan) -> Self {
+        let mut members = BTreeMap::clone(&self.specs);
+        let planned = plan
+            .members
+            .iter()
+            .filter(|(_, spec)| spec.has_maintenance_pod);
+        members.extend(planned.map(|(host, spec)| (host.clone(), spec.clone())));
+        self.with_members(members)
     }
 
     /// Connects to all these hosts at the same time; hosts that are already connected cost nothing.

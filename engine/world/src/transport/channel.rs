@@ -41,6 +41,7 @@ pub struct Channel {
 pub(super) enum ShellProcess {
     Ssh(Box<openssh::Child<Arc<Session>>>),
     Local(Box<tokio::process::Child>),
+    Kubectl(Box<tokio::process::Child>),
 }
 
 impl Channel {
@@ -62,6 +63,8 @@ impl Channel {
         let wait = async {
             match process {
                 ShellProcess::Local(mut child) => child.wait().await.is_ok(),
+                // kubectl also exits when its connection is lost.
+                ShellProcess::Kubectl(_) => false,
                 ShellProcess::Ssh(child) => match child.wait().await {
                     Ok(_) => true,
                     // How openssh reports status 127.

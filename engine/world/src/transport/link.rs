@@ -42,6 +42,9 @@ pub enum LinkError {
     Lost(String),
 }
 
+/// Makes the command that runs its further arguments in a pod.
+pub type Launcher = Box<dyn Fn() -> std::io::Result<std::process::Command> + Send + Sync>;
+
 /// The connection to one host.
 pub struct Link {
     host: HostName,
@@ -61,6 +64,7 @@ pub struct Link {
     forks: Arc<Semaphore>,
     /// Whether the first shell was logged.
     logged_first_shell: AtomicBool,
+    launcher: Option<Launcher>,
 }
 
 impl Link {
@@ -83,7 +87,24 @@ impl Link {
             idle: std::sync::Mutex::default(),
             forks,
             logged_first_shell: AtomicBool::new(false),
+            launcher: None,
         }
+    }
+
+    pub fn in_pod(host: HostName, settings: Arc<WorldSettings>, launcher: Launcher) -> Self {
+        let connection = Connection {
+            transport: Transport::Kubectl,
+            address: host.to_string(),
+            ..Connection::default()
+        };
+        Self {
+            launcher: Some(launcher),
+            ..Self::new(host, connection, settings, Arc::new(Semaphore::new(1)))
+        }
+    }
+
+    fn uses_ssh(&self) -> bool {
+        self.connection.transport == Transport::Ssh
     }
 
     pub fn host(&self) -> &HostName {
@@ -101,7 +122,7 @@ impl Link {
             host: self.host.clone(),
             detail: e.to_string(),
         })?;
-        if !self.is_local() {
+        if self.uses_ssh() {
             self.session().await?;
         }
         Ok(())
@@ -179,7 +200,7 @@ impl Link {
     /// Ends the host's ssh master, if there is one.
     pub async fn stop(&self) {
         while self.take_idle().is_some() {}
-        if !self.is_local() {
+        if self.uses_ssh() {
             *self.session.lock().await = None;
             master::stop(&master::MasterFiles::of(&self.settings, &self.connection)).await;
         }
@@ -364,9 +385,13 @@ impl Link {
                 detail,
             })
         };
-        if self.is_local() {
-            let mut child = tokio::process::Command::new(&words[0])
-                .args(&words[1..])
+        if !self.uses_ssh() {
+            let (command, words) = match &self.launcher {
+                Some(launch) => (launch().map_err(|e| failed(e.to_string()))?, words),
+                None => (std::process::Command::new(&words[0]), &words[1..]),
+            };
+            let mut child = tokio::process::Command::from(command)
+                .args(words)
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .stderr(Stdio::piped())
@@ -382,7 +407,10 @@ impl Link {
                 input: Box::pin(input),
                 output: Box::pin(output),
                 errors: Box::pin(errors),
-                process: ShellProcess::Local(Box::new(child)),
+                process: match self.launcher {
+                    Some(_) => ShellProcess::Kubectl(Box::new(child)),
+                    None => ShellProcess::Local(Box::new(child)),
+                },
                 permit: None,
             });
         }

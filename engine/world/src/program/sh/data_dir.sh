@@ -87,7 +87,10 @@ rename() {
 }
 
 rename_origin() {
-  [ ! -e "$1.runbook.json" ] || must mv -fT -- "$1.runbook.json" "$2.runbook.json"
+  origin_of "$1"
+  set -- "$ORIGIN" "$2"
+  origin_of "$2"
+  [ ! -e "$1" ] || must mv -fT -- "$1" "$ORIGIN"
 }
 
 # A rename takes the mounts below a directory along, and the next boot puts them back.
@@ -180,6 +183,9 @@ give() { [ -z "$2" ] || [ "$(id -u)" = "${2%:*}" ] || must chown -R -- "$2" "$1"
 data_owner() {
   if [ -n "$2" ]; then
     ids_of "$2" "$1" "$1".*/
+  elif [ -n "$RUNBOOK_ORIGINS" ]; then
+    # A maintenance pod runs as the member's user.
+    IDS=
   elif [ ! -e "$1" ] && [ -d "/var/lib/private/${1#/var/lib/}" ]; then
     fail "the link \`$1\` is gone, but \`/var/lib/private/${1#/var/lib/}\` may have data: link it again"
   else
@@ -212,7 +218,8 @@ restore() {
   r_tool=$1 r_snapshot=$2 data_dir=$3 wal_dir=$4 owner=$5 origin=$6 r_scratch=$7
   shift 7
   protected "$data_dir"
-  place=$REAL receipt=$data_dir.runbook.json
+  origin_of "$data_dir"
+  place=$REAL receipt=$ORIGIN
   # A link may outlive its directory.
   [ ! -L "$data_dir" ] || [ -e "$place" ] || must mkdir -m 700 -- "$place"
   data_owner "$data_dir" "$owner"

@@ -35,6 +35,12 @@ state() {
   S=$BOOKS/$CLUSTER/$HOST
 }
 
+# origin_of DATA_DIR: sets ORIGIN to the path of its receipt. In a pod, the directory above it may not be on the claim.
+origin_of() {
+  ORIGIN=$1.runbook.json
+  [ -z "$RUNBOOK_ORIGINS" ] || ORIGIN=$RUNBOOK_ORIGINS/${ORIGIN##*/}
+}
+
 # may_be_unlisted RUN-DIRECTORY: whether the run may have written files that aren't listed in
 # `written`. Only the first release has `made-files`, and later ones create `kept` before any file.
 may_be_unlisted() { [ -e "$1/made-files" ] || [ ! -d "$1/kept" ]; }

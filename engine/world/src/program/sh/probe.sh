@@ -567,9 +567,10 @@ data_dir() {
     frame unreadable-dir "$1"
   fi
   missing_mounts "$1" "$2" "$member"
-  if [ -f "$2.runbook.json" ] && [ -r "$2.runbook.json" ]; then
-    frame origin "$1" "$(stat -L -c %Y -- "$2.runbook.json")"
-    head -c 65536 -- "$2.runbook.json"
+  origin_of "$2"
+  if [ -f "$ORIGIN" ] && [ -r "$ORIGIN" ]; then
+    frame origin "$1" "$(stat -L -c %Y -- "$ORIGIN")"
+    head -c 65536 -- "$ORIGIN"
   fi
   nearby_dirs "$1" "$2"
   index=$1 path=$2

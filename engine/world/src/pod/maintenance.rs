@@ -1,0 +1,268 @@
+//! Starts and deletes the pod in which a run works on a member's claim.
+
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use http::Method;
+use runbook_model::facts::HostError;
+use runbook_model::host::MemberSpec;
+use runbook_model::pod::{KubectlFault, TOOLS_IMAGE};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use super::container::Container;
+use super::kubectl::{Kind, KubectlError};
+use super::maintenance_definition::{LABEL, TOOLS_CONTAINER};
+use super::{Pod, items, text};
+use crate::transport::Link;
+
+const PREPARE: &str = include_str!("../program/sh/prepare_pod.sh");
+pub(super) const POLL: Duration = Duration::from_millis(200);
+/// Time to pull two images.
+const START_LIMIT: Duration = Duration::from_secs(300);
+const DELETE_LIMIT: Duration = Duration::from_secs(60);
+/// A container that waits for one of these reasons is on its way.
+const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+
+impl Pod {
+    pub(super) fn maintenance_name(&self) -> String {
+        format!("{}-runbook", self.name)
+    }
+
+    /// None unless the maintenance pod was running at the last look.
+    pub fn link(&self) -> Option<&Arc<Link>> {
+        self.has_shell.load(Ordering::Relaxed).then_some(&self.link)
+    }
+
+    /// None if there is none.
+    pub(super) async fn maintenance_pod(
+        &self,
+        max_age: Duration,
+    ) -> Result<Option<Arc<Value>>, KubectlError> {
+        let name = self.maintenance_name();
+        match self
+            .kubectl
+            .get(&self.host, Kind::Pod, &name, max_age)
+            .await
+        {
+            Ok(found) if found["metadata"]["labels"][LABEL] == self.name => Ok(Some(found)),
+            Ok(_) => Err(failed(format!("the pod `{name}` isn't runbook's"))),
+            Err(error) if error.fault == KubectlFault::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Looks for a maintenance pod, which another process may have started.
+    pub async fn find_shell(&self, max_age: Duration) -> Option<&Arc<Link>> {
+        let found = self.maintenance_pod(max_age).await.ok().flatten();
+        let is_usable = found.is_some_and(|pod| is_running(&pod) && is_prepared(&pod));
+        self.has_shell.store(is_usable, Ordering::Relaxed);
+        self.link()
+    }
+
+    /// Makes sure that a maintenance pod runs on the member's node. `run` must hold the Lease.
+    pub async fn open_shell(&self, spec: &MemberSpec, run: &str) -> Result<(), HostError> {
+        let mut prepared = self.prepared_uid.lock().await;
+        let opened = async {
+            let mut ids = None;
+            for _ in 0..2 {
+                let (uid, mount) = self.start_maintenance_pod(spec, ids).await?;
+                if *prepared != uid {
+                    ids = self.prepare(&mount, run).await?;
+                }
+                if *prepared == uid || ids.is_none() {
+                    *prepared = uid;
+                    return Ok(());
+                }
+                self.delete_maintenance_pod().await?;
+            }
+            Err(failed("its maintenance pod can't run as the member's user"))
+        };
+        let opened = Box::pin(opened).await;
+        self.has_shell.store(opened.is_ok(), Ordering::Relaxed);
+        opened.map_err(|error| self.error(error))
+    }
+
+    pub async fn close_shell(&self) -> Result<(), HostError> {
+        let _turn = self.prepared_uid.lock().await;
+        let deleted = Box::pin(self.delete_maintenance_pod()).await;
+        deleted.map_err(|error| self.error(error))
+    }
+
+    /// Returns its UID, and where it has mounted the claim.
+    async fn start_maintenance_pod(
+        &self,
+        spec: &MemberSpec,
+        ids: Option<(u64, u64)>,
+    ) -> Result<(String, String), KubectlError> {
+        let member = self.read(Duration::ZERO).await?;
+        let template = Container::of(self, &member)?.template();
+        let no_claim = || failed(format!("{} isn't on a claim", spec.data_dir));
+        let (_, mount) = template.claim(&spec.data_dir).ok_or_else(no_claim)?;
+        let is_usable = |pod: &Arc<Value>| {
+            is_running(pod) && pod["spec"]["nodeName"] == member["spec"]["nodeName"]
+        };
+        let mut found = self.maintenance_pod(Duration::ZERO).await?;
+        if !found.as_ref().is_some_and(is_usable) {
+            self.delete_maintenance_pod().await?;
+            let image = spec.tools_image.as_deref().unwrap_or(TOOLS_IMAGE);
+            let definition = template.definition(image, ids);
+            let create =
+                (self.kubectl).write(&self.host, Method::POST, (Kind::Pod, ""), &definition);
+            create.await?;
+            found = Some(self.await_maintenance_pod().await?);
+        }
+        let uid = found.map(|pod| text(&pod["metadata"]["uid"]).to_owned());
+        Ok((uid.unwrap_or_default(), mount.to_owned()))
+    }
+
+    async fn await_maintenance_pod(&self) -> Result<Arc<Value>, KubectlError> {
+        let (name, deadline) = (self.maintenance_name(), Instant::now() + START_LIMIT);
+        loop {
+            let found = self.maintenance_pod(Duration::ZERO).await?;
+            let pod =
+                found.ok_or_else(|| failed(format!("someone has deleted the pod `{name}`")))?;
+            if is_running(&pod) {
+                return Ok(pod);
+            }
+            if let Some(why) = start_failure(&pod) {
+                return Err(failed(format!("the pod `{name}` doesn't start: {why}")));
+            }
+            if Instant::now() > deadline {
+                let limit_s = START_LIMIT.as_secs();
+                return Err(failed(format!(
+                    "the pod `{name}` didn't start within {limit_s} s: `kubectl get events` may show why"
+                )));
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// Returns the user and the group that the pod has to run as instead.
+    async fn prepare(&self, mount: &str, run: &str) -> Result<Option<(u64, u64)>, KubectlError> {
+        let (name, container) = (
+            self.maintenance_name(),
+            format!("--container={TOOLS_CONTAINER}"),
+        );
+        let mut command = self
+            .kubectl
+            .command(&self.host, &["exec", &name, &container])?;
+        command.args(["--", "/bin/sh", "-c", PREPARE, "prepare", mount, run]);
+        let mut command = tokio::process::Command::from(command);
+        let command = command
+            .stdin(Stdio::null())
+            .process_group(0)
+            .kill_on_drop(true);
+        let output = self.kubectl.in_time(command.output()).await??;
+        if !output.status.success() {
+            let error = KubectlError::parse(&String::from_utf8_lossy(&output.stderr));
+            return Err(match error.fault {
+                KubectlFault::Forbidden => error,
+                _ => failed(format!("the pod `{name}` can't be used: {error}")),
+            });
+        }
+        let said = String::from_utf8_lossy(&output.stdout);
+        let mut ids = said.split_whitespace().filter_map(|word| word.parse().ok());
+        let ids = ids.next().zip(ids.next());
+        if ids.is_none() {
+            let mark = json!({"metadata": {"annotations": {PREPARED: "true"}}});
+            self.patch(&name, &mark).await?;
+        }
+        Ok(ids)
+    }
+
+    /// Waits until it is gone, because its claim may be needed on another node.
+    pub(super) async fn delete_maintenance_pod(&self) -> Result<(), KubectlError> {
+        self.has_shell.store(false, Ordering::Relaxed);
+        self.link.stop().await;
+        let (name, deadline) = (self.maintenance_name(), Instant::now() + DELETE_LIMIT);
+        while let Some(pod) = self.maintenance_pod(Duration::ZERO).await? {
+            if Instant::now() > deadline {
+                return Err(failed(format!("the pod `{name}` doesn't end")));
+            }
+            self.delete(&pod).await?;
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    /// Gives the maintenance pod the member's labels, and so its DNS name, or takes them back.
+    pub async fn lend_labels(&self, is_lent: bool) -> Result<(), HostError> {
+        let change = async {
+            let Some(pod) = self.maintenance_pod(Duration::ZERO).await? else {
+                return Ok(());
+            };
+            let mut labels = json!({});
+            if is_lent {
+                labels = self.read(Duration::ZERO).await?["metadata"]["labels"].clone();
+            }
+            labels[LABEL] = self.name.as_str().into();
+            if labels != pod["metadata"]["labels"] {
+                labels["$patch"] = "replace".into();
+                let patch = json!({"metadata": {"labels": labels}});
+                self.patch(&self.maintenance_name(), &patch).await?;
+            }
+            Ok(())
+        };
+        Box::pin(change).await.map_err(|error| self.error(error))
+    }
+}
+
+/// Without this annotation, a maintenance pod has neither etcd's programs nor the claim's records.
+const PREPARED: &str = "runbook/prepared";
+
+fn is_prepared(pod: &Value) -> bool {
+    pod["metadata"]["annotations"][PREPARED] == "true"
+}
+
+fn failed(detail: impl AsRef<str>) -> KubectlError {
+    KubectlError::new(KubectlFault::MaintenancePod, detail)
+}
+
+fn is_running(pod: &Value) -> bool {
+    let mut statuses = items(&pod["status"]["containerStatuses"]).peekable();
+    pod["metadata"]["deletionTimestamp"].is_null()
+        && statuses.peek().is_some()
+        && statuses.all(|status| !status["state"]["running"].is_null())
+}
+
+/// Why there is no point in waiting.
+fn start_failure(pod: &Value) -> Option<String> {
+    let status = &pod["status"];
+    let containers =
+        items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
+    let states = containers.flat_map(|container| {
+        let (now, last) = (&container["state"], &container["lastState"]);
+        [&now["terminated"], &last["terminated"], &now["waiting"]]
+    });
+    let has_failed = |state: &&Value| {
+        let reason = state["reason"].as_str();
+        reason.is_some_and(|reason| reason != "Completed" && !STARTING.contains(&reason))
+    };
+    let state = [status].into_iter().chain(states).find(has_failed)?;
+    Some(format!(
+        "{} ({})",
+        text(&state["message"]).trim(),
+        text(&state["reason"])
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waits_only_for_containers_that_are_on_their_way() {
+        let with = |state| json!({"status": {"containerStatuses": [{"state": state}]}});
+        let creating = with(json!({"waiting": {"reason": "ContainerCreating"}}));
+        assert_eq!(
+            (start_failure(&creating), is_running(&creating)),
+            (None, false)
+        );
+        let unpulled = with(json!({"waiting": {"reason": "ErrImagePull", "message": "denied"}}));
+        assert_eq!(start_failure(&unpulled).unwrap(), "denied (ErrImagePull)");
+        assert!(is_running(&with(json!({"running": {}}))) && !is_running(&json!({})));
+    }
+}

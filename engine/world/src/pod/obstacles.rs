@@ -1,0 +1,399 @@
+//! Finds out whether a run can stop a pod and work on its claim. It changes nothing: all writes are
+//! dry runs, which pass through RBAC and admission.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use http::Method;
+use runbook_model::host::MemberSpec;
+use runbook_model::pod::{KubectlFault, PodFacts, PodObstacle, PodWork, TOOLS_IMAGE};
+use runbook_model::version::Version;
+use serde_json::{Value, json};
+
+use super::container::Container;
+use super::hold::{has_finalizer, hold_patch, is_deleted};
+use super::kubectl::{Kind, KubectlError};
+use super::maintenance_definition::Template;
+use super::{Pod, items, text};
+use crate::text::escape_line;
+
+/// The pods of one observation share their StatefulSet and their nodes.
+const MAX_AGE: Duration = Duration::from_secs(2);
+const ROLE_HELP: &str = "give this user the Role for restores in docs/guides/statefulsets.md";
+const PEER_FILES: [&str; 6] = [
+    "peer-cert-file",
+    "peer-key-file",
+    "peer-trusted-ca-file",
+    "peer-crl-file",
+    "peer-client-cert-file",
+    "peer-client-key-file",
+];
+
+/// Each check stops at its first obstacle.
+type Checked = Result<(), PodObstacle>;
+
+fn unless(is_fine: bool, what: impl AsRef<str>, help: impl AsRef<str>) -> Checked {
+    if is_fine {
+        return Ok(());
+    }
+    Err(obstacle(what, help))
+}
+
+fn obstacle(what: impl AsRef<str>, help: impl AsRef<str>) -> PodObstacle {
+    PodObstacle {
+        prevents: PodWork::Any,
+        what: escape_line(what.as_ref().as_bytes()),
+        help: escape_line(help.as_ref().as_bytes()),
+    }
+}
+
+impl From<KubectlError> for PodObstacle {
+    fn from(error: KubectlError) -> Self {
+        match error.fault {
+            KubectlFault::Forbidden => obstacle(error.detail, ROLE_HELP),
+            fault => obstacle(error.detail, fault.help()),
+        }
+    }
+}
+
+impl Pod {
+    pub(super) async fn obstacles(
+        &self,
+        container: &Container<'_>,
+        facts: &PodFacts,
+        spec: &MemberSpec,
+    ) -> Vec<PodObstacle> {
+        let template = container.template();
+        let any = async {
+            check_pod(template, facts, spec)?;
+            let (node, set, claims, rights) = tokio::join!(
+                self.check_node(template.pod),
+                self.check_stateful_set(template.pod),
+                self.check_claims(template, spec),
+                self.check_rights(template, spec)
+            );
+            node.and(set).and(claims).and(rights)
+        };
+        if let Err(found) = any.await {
+            return vec![found];
+        }
+        let (restore, join) = tokio::join!(
+            self.check_restore(container),
+            self.check_join(template, facts, spec)
+        );
+        let found = [(PodWork::Restore, restore), (PodWork::Join, join)].into_iter();
+        let found = found.filter_map(|(prevents, checked)| {
+            Some(PodObstacle {
+                prevents,
+                ..checked.err()?
+            })
+        });
+        found.collect()
+    }
+
+    async fn get(&self, kind: Kind, name: &Value) -> Result<Arc<Value>, KubectlError> {
+        Box::pin(self.kubectl.get(&self.host, kind, text(name), MAX_AGE)).await
+    }
+
+    async fn check_node(&self, pod: &Value) -> Checked {
+        check_node(&*self.get(Kind::Node, &pod["spec"]["nodeName"]).await?)
+    }
+
+    async fn stateful_set(&self, pod: &Value) -> Result<Arc<Value>, PodObstacle> {
+        let mut owners = items(&pod["metadata"]["ownerReferences"]);
+        let owner = owners.find(|owner| {
+            owner["controller"] == true
+                && owner["kind"] == "StatefulSet"
+                && owner["apiVersion"] == "apps/v1"
+        });
+        let owner = owner.ok_or_else(|| {
+            obstacle(
+                "no StatefulSet would create its pod anew",
+                "use the tool that has created the pod",
+            )
+        })?;
+        Ok(self.get(Kind::StatefulSet, &owner["name"]).await?)
+    }
+
+    async fn check_stateful_set(&self, pod: &Value) -> Checked {
+        let set = self.stateful_set(pod).await?;
+        let names = super::stateful_set::pod_names(&set);
+        let connections = self.kubectl.settings.connections.values();
+        let known: Vec<_> = connections.map(|known| &known.address).collect();
+        if let Some(name) = names.iter().find(|name| !known.contains(name)) {
+            let what = format!("its StatefulSet has the pod {name}, which the inventory lacks");
+            return Err(obstacle(what, "add that pod to the inventory"));
+        }
+        let reads = names
+            .iter()
+            .map(async |name| self.get(Kind::Pod, &json!(name)).await);
+        let pods: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+        check_stateful_set(&set, &pods)
+    }
+
+    async fn check_claims(&self, template: Template<'_>, spec: &MemberSpec) -> Checked {
+        for dir in spec.data_dirs() {
+            let (name, _) = template.claim(&dir).ok_or_else(|| {
+                obstacle(
+                    format!("{dir} isn't on a PersistentVolumeClaim, so it is lost with the pod"),
+                    "turn on persistence in the chart; `restore-keys.etcdrb` brings keys back without it",
+                )
+            })?;
+            check_claim(&*self.get(Kind::Claim, &json!(name)).await?)?;
+        }
+        Ok(())
+    }
+
+    async fn check_rights(&self, template: Template<'_>, spec: &MemberSpec) -> Checked {
+        let other = self.maintenance_name();
+        let rights = [
+            ("create", "", ""),
+            ("patch", "", &self.name),
+            ("delete", "", &self.name),
+            ("patch", "", &other),
+            ("delete", "", &other),
+            ("create", "exec", &other),
+        ];
+        let checks = rights.map(async |(verb, subresource, name)| {
+            let resource = format!("pods/{subresource}");
+            let what = format!(
+                "this user may not {verb} {}",
+                resource.trim_end_matches('/')
+            );
+            let may = self
+                .kubectl
+                .may(&self.host, (verb, subresource), name)
+                .await?;
+            unless(may, what, ROLE_HELP)
+        });
+        join_all(checks).await.into_iter().collect::<Checked>()?;
+        let image = spec.tools_image.as_deref().unwrap_or(TOOLS_IMAGE);
+        let writes = [
+            (
+                Method::POST,
+                "",
+                template.definition(image, None),
+                "a maintenance pod",
+            ),
+            (
+                Method::PATCH,
+                &self.name,
+                hold_patch(template.pod, ""),
+                "a finalizer on its pod",
+            ),
+            // With a body, the server ignores the options in the URL.
+            (
+                Method::DELETE,
+                &self.name,
+                json!({"dryRun": ["All"]}),
+                "the deletion of its pod",
+            ),
+        ];
+        let tries = writes.map(async |(method, name, body, what)| {
+            let path = format!("{}?dryRun=All", self.kubectl.path(Kind::Pod, name));
+            match self.kubectl.call(&self.host, method, &path, &body).await {
+                Err(error) if error.fault != KubectlFault::Conflict => Err(obstacle(
+                    format!("{what} isn't admitted: {error}"),
+                    "ask for an exception to that policy, or set `etcd_tools_image` to an image that it allows",
+                )),
+                _ => Ok(()),
+            }
+        });
+        join_all(tries).await.into_iter().collect()
+    }
+
+    async fn check_restore(&self, container: &Container<'_>) -> Checked {
+        let set = self.stateful_set(container.template().pod).await?;
+        unless(
+            set["spec"]["podManagementPolicy"] == "Parallel" || set["spec"]["replicas"] == 1,
+            "its StatefulSet starts pods one at a time (`OrderedReady`), and the first one has no quorum",
+            "create the StatefulSet anew with `podManagementPolicy: Parallel`, after `kubectl delete statefulset NAME --cascade=orphan`",
+        )?;
+        let recovery = container.variable("ETCD_DISASTER_RECOVERY").await;
+        unless(
+            !matches!(recovery.as_deref(), Some("yes" | "true" | "1")),
+            "with `ETCD_DISASTER_RECOVERY`, its image would replace the restored data",
+            "turn `disasterRecovery` off in the chart, or restore as the chart describes",
+        )
+    }
+
+    async fn check_join(
+        &self,
+        template: Template<'_>,
+        facts: &PodFacts,
+        spec: &MemberSpec,
+    ) -> Checked {
+        check_peer_certificates(template, facts, spec)?;
+        let set = self.stateful_set(template.pod).await?;
+        let name = &set["spec"]["serviceName"];
+        unless(
+            self.get(Kind::Service, name).await?["spec"]["publishNotReadyAddresses"] == true,
+            format!(
+                "the Service {} gives a pod no DNS name until it has joined",
+                text(name)
+            ),
+            "set `publishNotReadyAddresses: true` in that Service",
+        )
+    }
+}
+
+fn check_pod(template: Template<'_>, facts: &PodFacts, spec: &MemberSpec) -> Checked {
+    let (pod, settings) = (template.pod, &facts.etcd.settings);
+    unless(
+        !is_deleted(pod) || has_finalizer(pod),
+        "its pod is being deleted",
+        "wait until the StatefulSet has created it anew",
+    )?;
+    unless(
+        pod["spec"]["nodeName"].is_string(),
+        "its pod isn't on a node",
+        format!("`kubectl describe pod {}` shows why", facts.name),
+    )?;
+    match settings.get("data-dir").filter(|dir| dir.starts_with('/')) {
+        Some(dir) => unless(
+            dir.trim_end_matches('/') == spec.data_dir
+                || facts.etcd.has_hidden_settings
+                || !spec.is_declared("etcd_data_dir"),
+            format!("its data directory is {dir}, not {}", spec.data_dir),
+            "remove `etcd_data_dir` from the inventory",
+        ),
+        None => unless(
+            spec.is_declared("etcd_data_dir") || spec.has_maintenance_pod,
+            "its pod doesn't show its data directory",
+            "set `etcd_data_dir` to that path in the container",
+        ),
+    }?;
+    let advertised = settings.get("initial-advertise-peer-urls");
+    unless(
+        advertised.is_some()
+            || spec.peer_address() != spec.host.as_str()
+            || spec.is_declared("etcd_peer_address"),
+        "neither its pod nor the member list shows its peer URL",
+        "set `etcd_peer_address`, `etcd_peer_port` and `etcd_peer_scheme`",
+    )?;
+    unless(
+        pod["status"]["podIP"] != spec.peer_address() || pod["spec"]["hostNetwork"] == true,
+        "its peer URL has the pod's IP address, which the next pod won't have",
+        "use the pod's DNS name in the peer URL",
+    )
+}
+
+/// Only a kubelet that works can prove that a pod has ended.
+fn check_node(node: &Value) -> Checked {
+    let (name, status) = (text(&node["metadata"]["name"]), &node["status"]);
+    unless(
+        items(&status["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True"),
+        format!("its node {name} isn't Ready, so nothing would prove that the member has stopped"),
+        "bring the node back, or delete the Node once it is off for good",
+    )?;
+    let kubelet = text(&status["nodeInfo"]["kubeletVersion"]);
+    unless(
+        Version::parse(kubelet).is_some_and(|version| version.series() >= (1, 27)),
+        format!("the kubelet {kubelet} on {name} doesn't report when a deleted pod has ended"),
+        "upgrade that node to Kubernetes 1.27 or later",
+    )
+}
+
+fn check_stateful_set(set: &Value, pods: &[Arc<Value>]) -> Checked {
+    let name = text(&set["metadata"]["name"]);
+    if let Some(owner) = items(&set["metadata"]["ownerReferences"]).next() {
+        let (kind, owner) = (text(&owner["kind"]), text(&owner["name"]));
+        let what = format!("the StatefulSet {name} belongs to the {kind} {owner}");
+        return Err(obstacle(
+            what,
+            "use that object's operator, which could undo a run's work",
+        ));
+    }
+    let revision = |pod: &Value| pod["metadata"]["labels"]["controller-revision-hash"].clone();
+    unless(
+        set["metadata"]["generation"] == set["status"]["observedGeneration"]
+            && pods
+                .iter()
+                .all(|pod| has_finalizer(pod) || revision(pod) == set["status"]["updateRevision"]),
+        format!("the StatefulSet {name} is in a rollout"),
+        format!(
+            "finish it, or take it back with `kubectl rollout undo statefulset {name}`; a pod that keeps crashing only gets the new definition when you delete it"
+        ),
+    )
+}
+
+fn check_claim(claim: &Value) -> Checked {
+    let name = text(&claim["metadata"]["name"]);
+    unless(
+        claim["status"]["phase"] == "Bound" && !is_deleted(claim),
+        format!("its claim {name} isn't Bound, or is being deleted"),
+        format!("`kubectl describe pvc {name}` shows why; a deleted claim only goes with its pod"),
+    )?;
+    unless(
+        items(&claim["spec"]["accessModes"]).all(|mode| mode != "ReadWriteOncePod"),
+        format!("its claim {name} is `ReadWriteOncePod`, so no maintenance pod can mount it"),
+        "use `ReadWriteOnce` for the claims, or do as the chart describes",
+    )
+}
+
+fn check_peer_certificates(template: Template<'_>, facts: &PodFacts, spec: &MemberSpec) -> Checked {
+    let (settings, help) = (
+        &facts.etcd.settings,
+        "replace the member as its chart describes",
+    );
+    unless(
+        !spec.peer_url().starts_with("https")
+            || settings.is_on("peer-cert-file")
+            || settings.is_on("peer-auto-tls"),
+        "its pod doesn't show its peer certificate",
+        help,
+    )?;
+    let mut files = PEER_FILES.iter().filter_map(|flag| settings.get(flag));
+    files.try_for_each(|path| {
+        let what = format!("{path} only exists in its own pod, so no other pod can join for it");
+        unless(template.shares(path), what, help)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn what(checked: Checked) -> String {
+        checked.err().map(|found| found.what).unwrap_or_default()
+    }
+
+    #[test]
+    fn a_node_has_to_be_ready_and_recent() {
+        let node = |ready, version| {
+            let conditions = json!([{"type": "Ready", "status": ready}]);
+            what(check_node(
+                &json!({"status": {"conditions": conditions, "nodeInfo": {"kubeletVersion": version}}}),
+            ))
+        };
+        assert_eq!(node("True", "v1.27.0"), "");
+        assert_eq!(node("True", "v1.30.4-eks-a737599"), "");
+        assert_eq!(node("True", "v1.31.2+k3s1"), "");
+        assert!(node("True", "v1.26.15").contains("v1.26.15"));
+        assert!(node("Unknown", "v1.34.0").contains("isn't Ready"));
+    }
+
+    #[test]
+    fn operators_and_rollouts_are_in_the_way() {
+        let mut set = json!({"metadata": {"generation": 2}, "status": {"observedGeneration": 2, "updateRevision": "new"}});
+        let pod =
+            |hash| Arc::new(json!({"metadata": {"labels": {"controller-revision-hash": hash}}}));
+        assert_eq!(what(check_stateful_set(&set, &[pod("new")])), "");
+        assert!(what(check_stateful_set(&set, &[pod("new"), pod("old")])).contains("rollout"));
+        set["metadata"]["ownerReferences"] = json!([{"kind": "Etcd", "name": "main"}]);
+        assert!(what(check_stateful_set(&set, &[])).contains("the Etcd main"));
+    }
+
+    #[test]
+    fn a_claim_has_to_be_bound_and_shareable() {
+        let claim = |phase, mode| {
+            what(check_claim(
+                &json!({"spec": {"accessModes": [mode]}, "status": {"phase": phase}}),
+            ))
+        };
+        assert_eq!(claim("Bound", "ReadWriteOnce"), "");
+        assert!(claim("Lost", "ReadWriteOnce").contains("isn't Bound"));
+        assert!(claim("Bound", "ReadWriteOncePod").contains("no maintenance pod"));
+    }
+}

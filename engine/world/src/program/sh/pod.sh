@@ -1,0 +1,41 @@
+# Lets a member without data join its cluster from the maintenance pod.
+
+# join_from_pod DATA_DIR FLAG...: runs etcd until the cluster has accepted its name.
+join_from_pod() {
+  data=$1 log=$D/$I.log
+  shift
+  # An interrupted attempt may still be running.
+  if [ -s /runbook/joining ] && read -r pid start </runbook/joining; then
+    while alive "$pid" "$start"; do kill "$pid"; sleep 0.2; done
+  fi
+  [ -e "$data/.runbook-joining" ] || [ ! -d "$data/member" ] || return 0
+  make_dir_above "$data"
+  [ -d "$data" ] || must mkdir -m 700 -- "$data"
+  must touch -- "$data/.runbook-joining"
+  changed
+  attempts=0 start=
+  until grep -qs 'ready to serve client requests' "$log"; do
+    if [ -z "$start" ] || ! alive "$pid" "$start"; then start_joining "$@"; fi
+    sleep 0.2
+  done
+  kill "$pid"
+  wait "$pid"
+  must rm -f -- "$data/.runbook-joining" "$log"
+}
+
+# etcd exits if it can't resolve the members' names, and the name of this pod is new to DNS.
+start_joining() {
+  if [ "$attempts" != 0 ]; then
+    if [ "$attempts" = 30 ] || ! grep -qE 'no such host|failed to resolve|cannot fetch cluster info' "$log"; then
+      tail -n 20 -- "$log"
+      fail 'etcd exited before it had joined the cluster'
+    fi
+    sleep 2
+  fi
+  attempts=$((attempts + 1))
+  (cd /tmp && exec env -i /runbook/bin/etcd "$@") >"$log" 2>&1 &
+  pid=$!
+  start_of "$pid"
+  start=$START
+  printf '%s %s\n' "$pid" "$start" >/runbook/joining
+}

@@ -1,0 +1,85 @@
+//! Carries out the action that stops or starts a member's pod.
+
+use std::time::Duration;
+
+use runbook_model::action::{Action, Outcome, ServiceState};
+use runbook_model::facts::HostError;
+use runbook_run::world::{Order, Progress};
+use tokio::time::Instant;
+
+use super::apply::OrderExecutor;
+use super::control_host::failed;
+use super::host_access::HostAccess;
+use crate::pod::Pod;
+use crate::program::PartKey;
+
+impl OrderExecutor<'_> {
+    /// Starts the maintenance pod again if it was lost, or if the member has moved to another node.
+    pub(super) async fn follow_pod(&self) -> Result<(), HostError> {
+        match (
+            self.world.state.access(self.host),
+            self.world.maintained(self.host),
+        ) {
+            (Ok(HostAccess::Pod(pod)), Some(spec)) => {
+                // Its preparation would remove the lock of a later run from the claim.
+                let Order { run, journal, .. } = self.order;
+                pod.touch_lock(run, journal).await?;
+                pod.open_shell(spec, run).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// `Err` means that nothing was started.
+    pub(super) async fn change_pod(&self, key: &PartKey, at: usize) -> Result<Outcome, HostError> {
+        let HostAccess::Pod(pod) = self.world.state.access(self.host)? else {
+            return Ok(failed("the host isn't a pod".to_owned()));
+        };
+        self.check_lock().await?;
+        let _ = self.progress.send(Progress::Started(at));
+        let changed = self.reach_state(pod, key, at).await;
+        Ok(changed.unwrap_or_else(|error| failed(error.to_string())))
+    }
+
+    async fn reach_state(&self, pod: &Pod, key: &PartKey, at: usize) -> Result<Outcome, HostError> {
+        // INVARIANT: `parts` only makes such a part of this action.
+        let Action::Pod {
+            state,
+            join,
+            wait_s,
+            ..
+        } = &self.order.actions[at]
+        else {
+            unreachable!("not a pod")
+        };
+        let deadline = match wait_s {
+            0 => self.deadline,
+            _ => self
+                .deadline
+                .min(Instant::now() + Duration::from_secs(*wait_s)),
+        };
+        if *state == ServiceState::Stopped {
+            let changed = pod.hold(&self.order.run, deadline).await?;
+            return Ok(Outcome::Done { changed });
+        }
+        // A pod that isn't held has been released by an earlier attempt, after its join.
+        if join.is_some() && pod.is_held().await? {
+            pod.lend_labels(true).await?;
+            let joined = self.run_detached(key, at..at + 1, &[]).await?.pop();
+            if let Some(failure) = joined.filter(|it| !matches!(it, Outcome::Done { .. })) {
+                pod.lend_labels(false).await?;
+                return Ok(failure);
+            }
+        }
+        // With these labels, the member's anti-affinity would keep it off its node.
+        pod.lend_labels(false).await?;
+        let changed = pod
+            .release(*state == ServiceState::Restarted, deadline)
+            .await?;
+        self.follow_pod().await?;
+        if *wait_s > 0 {
+            pod.await_start(deadline).await?;
+        }
+        Ok(Outcome::Done { changed })
+    }
+}
