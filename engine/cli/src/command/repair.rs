@@ -49,7 +49,7 @@ pub struct RepairArgs {
 }
 
 /// The overrides that remedies may need.
-const OVERRIDES: [&str; 12] = [
+const OVERRIDES: [&str; 13] = [
     "without-hash",
     "discard-data",
     "behind-another",
@@ -62,6 +62,7 @@ const OVERRIDES: [&str; 12] = [
     "without-bump",
     "without-hooks",
     "replace-files",
+    "stop-hook",
 ];
 
 impl RepairArgs {
