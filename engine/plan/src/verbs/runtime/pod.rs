@@ -121,7 +121,7 @@ pub(super) fn instead_of(
     match verb {
         Verb::Configure if call.required_text("state")? == "existing" => Ok(Some(Work::default())),
         Verb::RestoreSecrets => Ok(Some(Work::skipped(
-            "a pod has its certificates from Secrets",
+            "a pod has its certificates from Secrets".to_owned(),
         ))),
         Verb::Template if call.text("dest")? == Some(spec.unit_file()) => Ok(Some(Work::default())),
         Verb::Shell | Verb::Template => Err(crate::pods::needs_host(verb, &spec.host).into()),
