@@ -7,10 +7,33 @@ use runbook_model::guard::{CHECKED_LATER, Guard, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::plan::{Place, Plan, PlanItem, PlanStep, PlannedGuard};
 use runbook_model::pod::TOOLS_IMAGE;
-use runbook_model::view::View;
+use runbook_model::view::{Needs, View};
 
 use crate::guards::implied_guard;
 use crate::targets::join_names;
+
+/// A plan can't look at a claim, but no path that is named after a new run exists there.
+pub(super) fn add_own_paths(view: &mut View, needs: &Needs, run: &str) {
+    for (host, request) in &needs.hosts {
+        let facts = view
+            .hosts
+            .get_mut(host)
+            .and_then(|facts| facts.as_mut().ok());
+        let Some(facts) = facts.filter(|facts| facts.pod.is_some()) else {
+            continue;
+        };
+        let files = request.files.iter().map(|file| &file.path);
+        for path in files
+            .chain(&request.unread_files)
+            .filter(|path| path.contains(run))
+        {
+            facts.files.entry(path.clone()).or_default();
+        }
+        for path in request.dirs.iter().filter(|path| path.contains(run)) {
+            facts.dirs.entry(path.clone()).or_default();
+        }
+    }
+}
 
 /// Leaves a requirement to the run if only a maintenance pod can decide it. The run checks all
 /// requirements again once it has started these pods.

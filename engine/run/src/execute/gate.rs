@@ -107,6 +107,14 @@ impl<W: World> Executor<W> {
         self.pass_gate(Some(step.number), &effects).await
     }
 
+    /// Does first what the plan couldn't do, so that a refusal has nothing to undo.
+    pub(super) async fn compare_unread_disks(&mut self) -> Result<Option<RunFailure>, RunError> {
+        if !self.plan.losses.iter().any(|loss| loss.is_read_in_run) {
+            return Ok(None);
+        }
+        self.pass_gate(None, &[DataEffect::Starts]).await
+    }
+
     /// After a point of no return, a refusal couldn't leave the cluster as it was.
     pub(super) async fn pass_point_of_no_return(&mut self) -> Result<Option<RunFailure>, RunError> {
         let failure = self.pass_gate(None, &[DataEffect::Moves]).await?;

@@ -503,7 +503,10 @@ impl<W: World> Executor<W> {
         let Some(view) = self.fresh_view(&guards, more).await? else {
             return Ok(Flow::Failed(RunFailure::Interrupted));
         };
-        Ok(self.check_guards(None, &guards, &[], &view)?.into())
+        match self.check_guards(None, &guards, &[], &view)? {
+            Some(failure) => Ok(Flow::Failed(failure)),
+            None => Ok(Box::pin(self.compare_unread_disks()).await?.into()),
+        }
     }
 
     /// The operator's answer; none: interrupted with Ctrl-C, which is no answer.
