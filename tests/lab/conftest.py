@@ -22,6 +22,7 @@ MARKERS = {
     "container": "kubernetes",
     "objects": "kubernetes",
     "statefulsets": "kubernetes",
+    "claims": "kubernetes",
     "tasks::reconfigure-kubeadm": "kubernetes",
     "markers::kubeadm": "kubernetes",
     "tasks::api-server": "kubernetes",

@@ -3,14 +3,16 @@
 import json
 import re
 import subprocess
+from collections.abc import Callable
 from pathlib import Path
 
 from layouts import authority, certificate
-from scenario import RUNBOOK, TOP
-from whole_kubernetes import IMAGE, Kubernetes, Object
+from measure import until
+from scenario import RUNBOOK, TOP, fact
+from whole_kubernetes import IMAGE, NODES, Kubernetes, Object
 
 GUIDE = (TOP / "docs/guides/statefulsets.md").read_text()
-ROLE = GUIDE.split("```yaml\n")[1].split("```")[0]
+ROLE, RESTORE_ROLE = (block.split("```")[0] for block in GUIDE.split("```yaml\n")[1:])
 PASSWORD = "correct-horse-battery"
 POD_NAME = {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
 
@@ -22,7 +24,7 @@ def named(kind: str, name: str, **fields: object) -> Object:
 class Chart:
     """The StatefulSet `etcd`, whose settings are flags. runbook has the guide's Role in its namespace."""
 
-    scheme, port = "http", 2379
+    scheme, peer_scheme, port = "http", "http", 2379
 
     def __init__(self, lab: Kubernetes, namespace: str, replicas: int = 3) -> None:
         self.lab, self.namespace, self.replicas = lab, namespace, replicas
@@ -30,15 +32,18 @@ class Chart:
         self.inventory = lab.dir / f"{namespace}.inv"
         # etcdctl's options.
         self.login: list[str] = []
+        # The node and the directory of each pod's volume.
+        self.volumes: list[tuple[str, str]] = []
+        self.manifests: list[Object] = []
 
     def settings(self) -> dict[str, str]:
         return {
             "name": "$(POD)", "data-dir": "/data/etcd", "quota-backend-bytes": str(16 << 20),
-            "listen-client-urls": f"{self.scheme}://0.0.0.0:{self.port}", "listen-peer-urls": "http://0.0.0.0:2380",
+            "listen-client-urls": f"{self.scheme}://0.0.0.0:{self.port}", "listen-peer-urls": f"{self.peer_scheme}://0.0.0.0:2380",
             "listen-metrics-urls": "http://0.0.0.0:2381",
             "advertise-client-urls": f"{self.scheme}://$(POD).{self.domain}:{self.port},{self.scheme}://{self.domain}:{self.port}",
-            "initial-advertise-peer-urls": f"http://$(POD).{self.domain}:2380",
-            "initial-cluster": ",".join(f"etcd-{n}=http://etcd-{n}.{self.domain}:2380" for n in range(self.replicas)),
+            "initial-advertise-peer-urls": f"{self.peer_scheme}://$(POD).{self.domain}:2380",
+            "initial-cluster": ",".join(f"etcd-{n}={self.peer_scheme}://etcd-{n}.{self.domain}:2380" for n in range(self.replicas)),
         }
 
     def define(self, pod: Object, etcd: Object) -> None:
@@ -53,13 +58,18 @@ class Chart:
         self.define(pod, etcd)
         labels = {"app": "etcd"}
         claim = {"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
-        self.lab.apply(
-            self.namespace,
+        self.manifests = [
             named("Service", "etcd", spec={"clusterIP": "None", "publishNotReadyAddresses": True, "selector": labels, "ports": [{"port": self.port}]}),
             named("StatefulSet", "etcd", apiVersion="apps/v1", spec={
                 "replicas": self.replicas, "serviceName": "etcd", "podManagementPolicy": "Parallel", "selector": {"matchLabels": labels},
-                "volumeClaimTemplates": [claim], "template": {"metadata": {"labels": labels}, "spec": pod}}))
+                "volumeClaimTemplates": [claim], "template": {"metadata": {"labels": labels}, "spec": pod}})]
+        self.add_volumes()
+        self.lab.apply(self.namespace, *self.manifests)
         self.wait("statefulset/etcd", ".status.readyReplicas", str(self.replicas))
+
+    def add_volumes(self) -> None:
+        nodes = [list(NODES)[n % len(NODES)] for n in range(self.replicas)]
+        self.volumes = [(node, self.lab.add_volume(node, self.namespace, f"data-etcd-{n}")) for n, node in enumerate(nodes)]
 
     def mount_certificates(self, pod: Object, etcd: Object) -> None:
         """From a Secret like those of cert-manager."""
@@ -78,8 +88,8 @@ class Chart:
     def wait(self, name: str, path: str, value: str) -> None:
         self.kubectl("wait", name, f"--for=jsonpath={{{path}}}={value}", "--timeout=600s")
 
-    def ctl(self, *words: str, text: str = "", check: bool = True) -> str:
-        return self.kubectl("exec", "-i", "etcd-0", "-c", "etcd", "--", "etcdctl", f"--endpoints={self.scheme}://127.0.0.1:{self.port}",
+    def ctl(self, *words: str, text: str = "", check: bool = True, pod: int = 0) -> str:
+        return self.kubectl("exec", "-i", f"etcd-{pod}", "-c", "etcd", "--", "etcdctl", f"--endpoints={self.scheme}://127.0.0.1:{self.port}",
                             "--command-timeout=60s", "--dial-timeout=60s", *self.login, *words, text=text, check=check)
 
     def workload(self) -> list[object]:
@@ -147,3 +157,49 @@ class ConfigFileChart(Chart):
         etcd["volumeMounts"].append({"name": "config", "mountPath": "/config"})
         etcd["args"] = ["etcd", "--config-file", "/config/etcd.yml"]
         pod["containers"].append({"name": "gateway", "image": IMAGE, "imagePullPolicy": "Never", "command": ["etcd", "gateway", "start"]})
+
+
+class RestrictedChart(Chart):
+    """TLS among the members too, a user without rights, and Pod Security's strictest level. The claim is the data directory."""
+
+    scheme, peer_scheme = "https", "https"
+
+    def settings(self) -> dict[str, str]:
+        files = {"cert-file": "/certs/tls.crt", "key-file": "/certs/tls.key", "trusted-ca-file": "/certs/ca.crt", "client-cert-auth": "true"}
+        return super().settings() | {"data-dir": "/data"} | files | {f"peer-{flag}": value for flag, value in files.items()}
+
+    def define(self, pod: Object, etcd: Object) -> None:
+        super().define(pod, etcd)
+        self.mount_certificates(pod, etcd)
+        self.kubectl("label", f"namespace/{self.namespace}", "pod-security.kubernetes.io/enforce=restricted")
+        pod["securityContext"] = {"runAsUser": 1001, "runAsNonRoot": True, "fsGroup": 1001, "seccompProfile": {"type": "RuntimeDefault"}}
+        etcd["securityContext"] = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True, "capabilities": {"drop": ["ALL"]}}
+
+
+def expect(chart: Chart, what: str, line: str, code: int, *texts: str, **variables: str) -> str:
+    """Runs runbook, and checks its exit code and output. A text that starts with `!` must be absent."""
+    ended, output = chart.runbook(line, **variables)
+    wrong = [text for text in (*texts, f"!{PASSWORD}") if (text.removeprefix("!") in output) == text.startswith("!")]
+    fact(what, ended == code and not wrong, f"{output}\nexit code {ended}; {wrong}")
+    return output
+
+
+def adopt(chart: Chart, options: str = "") -> None:
+    expect(chart, f"adopt writes the inventory of {chart.namespace}", f"adopt --statefulset etcd -n {chart.namespace} -o INV {options}", 0,
+           f"{chart.replicas} of {chart.replicas} members healthy", "!not checked")
+
+
+def fill(chart: Chart) -> str:
+    for number in range(3):
+        chart.ctl("put", f"/app/{number}", f"value {number}")
+    return chart.ctl("get", "--prefix", "/app/")
+
+
+def nothing_outlives(chart: Chart) -> None:
+    fact("no kubectl is left", until(lambda: not chart.kubectl_processes()))
+
+
+def in_kubernetes(scenario: Callable[[Kubernetes], None], version: str) -> None:
+    with Kubernetes("pods", version) as lab:
+        lab.start()
+        scenario(lab)
