@@ -101,6 +101,15 @@ impl PlainSnapshot {
         })
     }
 
+    /// A snapshot that this process has written itself. `digest` has seen all of its bytes.
+    pub fn from_temporary(file: TemporaryFile, digest: StreamDigest) -> Self {
+        Self {
+            path: file.path(),
+            origin: file.path(),
+            copy: Some(Arc::new((file, digest))),
+        }
+    }
+
     pub(crate) fn copy(content: Content<'_>, origin: &Path) -> Result<Self, BackupError> {
         let mut file = TemporaryFile::create()?;
         let digest = content.copy_into(Some(&mut file), origin)?;

@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, RestoredMember};
+use runbook_model::cluster::DEFAULT_QUOTA;
+use runbook_model::data::{Kept, Stake};
 use runbook_model::plan::{Plan, PlanItem, PlannedAction};
+use runbook_model::view::View;
 
 use crate::verbs::changes;
 
@@ -41,6 +44,28 @@ pub(crate) fn connect(plan: &mut Plan) {
                 }
             }
             keep_trial(&mut actions, &mut last.action);
+        }
+    }
+}
+
+/// A survivor makes the upload from its own database, so nothing is sent back to it. That takes the
+/// same bytes, free pages included, which is only done if they leave plenty of the quota.
+pub(crate) fn keep_survivors_pages(plan: &mut Plan, view: &View) {
+    let Some(Kept::Survivor { host, .. }) = Stake::of(plan).map(|stake| stake.kept) else {
+        return;
+    };
+    let quota = view.quota(&host).unwrap_or(DEFAULT_QUOTA);
+    let data = view.recovery_data(&host);
+    if data.is_none_or(|data| data.database.size > quota / 2) {
+        return;
+    }
+    for item in &mut plan.items {
+        let PlanItem::Step(step) = item else { continue };
+        let own = step.work.iter_mut().filter(|work| work.host == host);
+        for planned in own.flat_map(|work| &mut work.actions) {
+            if let Action::Upload { defragment, .. } = &mut planned.action {
+                *defragment = false;
+            }
         }
     }
 }

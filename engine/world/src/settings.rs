@@ -86,6 +86,7 @@ pub struct WorldSettings {
     pub silent_hosts: SilentHosts,
     pub known_logins: KnownLogins,
     pub kubectl_sessions: KubectlSessions,
+    pub fetched_databases: crate::FetchedDatabases,
 }
 
 impl WorldSettings {
@@ -133,6 +134,7 @@ impl WorldSettings {
             silent_hosts: SilentHosts::default(),
             known_logins: KnownLogins::default(),
             kubectl_sessions: KubectlSessions::default(),
+            fetched_databases: crate::FetchedDatabases::default(),
         }
     }
 }

@@ -93,6 +93,7 @@ impl Cluster {
         settings.credentials = context.environment.access.clone();
         settings.etcd_user = etcd_user;
         settings.connection_logger = Some(logger(options.is_logged, Arc::clone(&context.ui)));
+        settings.fetched_databases = context.cluster.fetched_databases.clone();
         settings.kubectl_sessions = context.cluster.kubectl_sessions.clone();
         log_in_to_kubernetes(&settings, context);
         Ok(Self {

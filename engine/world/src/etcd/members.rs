@@ -241,8 +241,27 @@ impl<F: Forward> Members<F> {
         destination: Destination<'_>,
         progress: TransferProgress<'_>,
     ) -> Result<SavedSnapshot, SaveError> {
+        self.save_known(spec, destination, None, progress).await
+    }
+
+    /// The same, for a member whose database this machine may have already.
+    pub(crate) async fn save_known(
+        &self,
+        spec: &MemberSpec,
+        destination: Destination<'_>,
+        on_disk: Option<(Arc<TemporaryFile>, i64)>,
+        progress: TransferProgress<'_>,
+    ) -> Result<SavedSnapshot, SaveError> {
         let credentials = self.credentials(spec)?;
-        save_snapshot(&self.routes, spec, &credentials, destination, progress).await
+        save_snapshot(
+            &self.routes,
+            spec,
+            &credentials,
+            destination,
+            on_disk,
+            progress,
+        )
+        .await
     }
 
     /// One member's snapshot, in a file without a name. `idle` is how long the stream may stall.

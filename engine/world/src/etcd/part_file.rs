@@ -57,6 +57,13 @@ impl PartFile {
         Err(self.error("write", std::io::Error::new(ErrorKind::StorageFull, why)))
     }
 
+    pub(super) fn into_temporary(self) -> Option<TemporaryFile> {
+        match self {
+            Self::Named(_) => None,
+            Self::Temporary(file) => Some(file),
+        }
+    }
+
     pub(super) fn path(&self) -> PathBuf {
         match self {
             Self::Named(file) => file.path().to_owned(),

@@ -78,6 +78,8 @@ pub struct SavedSnapshot {
     pub snapshot: VerifiedSnapshot,
     /// False if this run had already saved it.
     pub changed: bool,
+    /// The plain file of a backup that was made from a disk. A recovery goes on to restore it.
+    pub copy: Option<PlainSnapshot>,
 }
 
 /// Why no snapshot was saved. No partial file is left behind.
@@ -163,12 +165,14 @@ impl SaveError {
 }
 
 /// Streams a member's snapshot to a file, and gives the file its final name only after verifying
-/// it. Works without quorum, with a NOSPACE alarm, and on a learner.
+/// it. Works without quorum, with a NOSPACE alarm, and on a learner. `on_disk` is a copy of its database
+/// with its revision, which replaces the stream while the member has no leader.
 pub async fn save_snapshot<F: Forward>(
     routes: &Routes<F>,
     spec: &MemberSpec,
     credentials: &Arc<Credentials>,
     destination: Destination<'_>,
+    on_disk: Option<(Arc<TemporaryFile>, i64)>,
     progress: TransferProgress<'_>,
 ) -> Result<SavedSnapshot, SaveError> {
     let backups = open_store(spec, destination).await?;
@@ -191,11 +195,17 @@ pub async fn save_snapshot<F: Forward>(
     }
     let part = PartFile::create(destination.path)?;
     part.check_room(u64::try_from(status.db_size()).unwrap_or(0))?;
-    let digest = receive(&connection, spec, &part, destination.idle, progress).await?;
+    let expected = status.header().map_or(0, |h| h.revision());
+    let on_disk = on_disk.filter(|(_, revision)| status.leader() == 0 && *revision == expected);
+    let is_from_disk = on_disk.is_some();
+    let digest = match on_disk {
+        Some((database, _)) => copy_from_disk(database, &part).await?,
+        None => receive(&connection, spec, &part, destination.idle, progress).await?,
+    };
     let taken_at = now();
+    let kept = is_from_disk.then(|| digest.clone());
     let snapshot = verify(spec, &part.path(), digest).await?;
     let database = snapshot.database();
-    let expected = status.header().map_or(0, |h| h.revision());
     // A database that was never written to is at revision 1, but contains no record of it.
     if database.current_revision().max(1) < expected {
         return Err(SaveError::Stale {
@@ -213,7 +223,8 @@ pub async fn save_snapshot<F: Forward>(
         proven_by_member: proven,
         ..Manifest::default()
     };
-    store(backups, part, snapshot, spec, destination, manifest).await
+    let saved = store(backups, part, snapshot, spec, destination, manifest).await?;
+    Ok(with_copy(saved, kept))
 }
 
 /// A connection that no other one can break.
@@ -256,7 +267,7 @@ pub(super) async fn temporary_snapshot<F: Forward>(
 pub async fn save_from_disk(
     spec: &MemberSpec,
     destination: Destination<'_>,
-    salvage: impl Future<Output = Result<(TemporaryFile, Wal), String>>,
+    salvage: impl Future<Output = Result<(Arc<TemporaryFile>, Wal), String>>,
 ) -> Result<SavedSnapshot, SaveError> {
     let backups = open_store(spec, destination).await?;
     if let Some(saved) = reuse_existing(destination).await? {
@@ -267,10 +278,8 @@ pub async fn save_from_disk(
         why,
     })?;
     let part = PartFile::create(destination.path)?;
-    let file = part.file().map_err(|source| part.error("write", source))?;
-    let copied = run_blocking(destination.path, move || copy_with_hash(&database, file)).await?;
-    let digest = copied.map_err(|source| part.error("write", source))?;
-    let snapshot = verify(spec, &part.path(), digest).await?;
+    let digest = copy_from_disk(database, &part).await?;
+    let snapshot = verify(spec, &part.path(), digest.clone()).await?;
     let manifest = Manifest {
         cluster_id: format!("{:x}", wal.cluster_id),
         member_id: format!("{:x}", wal.member_id),
@@ -282,13 +291,42 @@ pub async fn save_from_disk(
         taken_at: now(),
         ..Manifest::default()
     };
-    store(backups, part, snapshot, spec, destination, manifest).await
+    let saved = store(backups, part, snapshot, spec, destination, manifest).await?;
+    Ok(with_copy(saved, Some(digest)))
+}
+
+fn with_copy(
+    (saved, file): (SavedSnapshot, Option<TemporaryFile>),
+    digest: Option<StreamDigest>,
+) -> SavedSnapshot {
+    let copy = file.zip(digest);
+    SavedSnapshot {
+        copy: copy.map(|(file, digest)| PlainSnapshot::from_temporary(file, digest)),
+        ..saved
+    }
+}
+
+async fn copy_from_disk(
+    database: Arc<TemporaryFile>,
+    part: &PartFile,
+) -> Result<StreamDigest, SaveError> {
+    let failed = |source| part.error("write", source);
+    let (file, is_kept) = (
+        part.file().map_err(failed)?,
+        matches!(part, PartFile::Named(_)),
+    );
+    let copy = move || {
+        let digest = copy_with_hash(&database, &file)?;
+        is_kept.then(|| file.sync_all()).transpose()?;
+        Ok(digest)
+    };
+    run_blocking(&part.path(), copy).await?.map_err(failed)
 }
 
 /// A snapshot is a database followed by its SHA-256. Returns the SHA-256 of both.
 fn copy_with_hash(
     database: &TemporaryFile,
-    mut to: std::fs::File,
+    mut to: &std::fs::File,
 ) -> std::io::Result<StreamDigest> {
     use std::io::{BufRead as _, Write as _};
 
@@ -302,7 +340,6 @@ fn copy_with_hash(
     }
     let trailer = hash.sha256();
     to.write_all(&trailer)?;
-    to.sync_all()?;
     hash.update(&trailer);
     Ok(hash)
 }
@@ -313,6 +350,7 @@ fn now() -> String {
 }
 
 /// Gives a verified snapshot its place. `of_member` has the fields that only the member knows.
+/// Also returns the plain file if the snapshot went into a store.
 async fn store(
     backups: Option<Backups>,
     part: PartFile,
@@ -320,7 +358,7 @@ async fn store(
     spec: &MemberSpec,
     destination: Destination<'_>,
     of_member: Manifest,
-) -> Result<SavedSnapshot, SaveError> {
+) -> Result<(SavedSnapshot, Option<TemporaryFile>), SaveError> {
     let (database, source) = (snapshot.database(), destination.source);
     let cluster_id = u64::from_str_radix(&of_member.cluster_id, 16).unwrap_or(0);
     let is_own = |receipt: &DataDirOrigin| receipt.is_of(cluster_id, database.current_revision());
@@ -354,18 +392,23 @@ async fn store(
         ..of_member
     }
     .with_format();
-    let manifest = match backups {
-        Some(backups) => add_to_store(backups, &part, manifest).await?,
+    let (manifest, file) = match backups {
+        Some(backups) => (
+            add_to_store(backups, &part, manifest).await?,
+            part.into_temporary(),
+        ),
         None => {
             part.finish(destination.path, destination.replace, &manifest)?;
-            manifest
+            (manifest, None)
         }
     };
-    Ok(SavedSnapshot {
+    let saved = SavedSnapshot {
         manifest,
         snapshot,
         changed: true,
-    })
+        copy: None,
+    };
+    Ok((saved, file))
 }
 
 /// Refuses a store that another cluster uses before anything is written to it. None if the
@@ -435,6 +478,7 @@ async fn reuse_existing(destination: Destination<'_>) -> Result<Option<SavedSnap
         manifest,
         snapshot,
         changed: false,
+        copy: None,
     }))
 }
 

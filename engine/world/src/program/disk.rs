@@ -1,5 +1,7 @@
 //! Compiles the programs that send a member's data to the control host.
 
+use std::ops::Range;
+
 use runbook_model::facts::V2Query;
 use runbook_model::host::MemberSpec;
 
@@ -12,9 +14,10 @@ const DISK: &str = include_str!("sh/disk.sh");
 
 fn program(context: &ProgramContext<'_>, call: &[String]) -> Result<String, BadValue> {
     let (assignments, call) = (context.assignments()?, words(call)?);
+    let member = context.member_variables()?;
     Ok(wrap_program(
         &[ENGINE, DISK],
-        &format!("{assignments}{call}\nexit"),
+        &format!("{assignments}{member}{call}\nexit"),
     ))
 }
 
@@ -24,7 +27,8 @@ pub enum DatabasePart {
     None,
     /// The size of a block in bytes, and its number.
     Block(u64, u64),
-    Whole,
+    /// Only what tells whether it has changed.
+    Stamp,
 }
 
 /// A program that sends a part of the database, and then the log from the file with the entry
@@ -42,12 +46,23 @@ pub fn send_data(
         match part {
             DatabasePart::None => String::new(),
             DatabasePart::Block(size, number) => format!("{size}:{number}"),
-            DatabasePart::Whole => "whole".to_owned(),
+            DatabasePart::Stamp => "stamp".to_owned(),
         },
         normalize_path(&wal_dir)?,
         log_from.map_or_else(String::new, |index| index.to_string()),
     ];
     program(context, &call)
+}
+
+/// A program that sends some bytes of a file, compressed if that is worth it.
+pub fn send_part(
+    context: &ProgramContext<'_>,
+    path: &str,
+    part: &Range<u64>,
+) -> Result<String, BadValue> {
+    let (offset, length) = (part.start.to_string(), (part.end - part.start).to_string());
+    let call = ["packed", &length, "send_part", path, &offset, &length];
+    program(context, &call.map(str::to_owned))
 }
 
 /// A program that sends a file that a run has uploaded, as if it were a database.
@@ -101,8 +116,10 @@ pub struct Replay<'a> {
     /// The tool that restores snapshots.
     pub tool: &'a str,
     pub log_bytes: u64,
-    /// Zero for an empty database.
+    /// Zero for an empty database, and for one that the host has.
     pub database_bytes: u64,
+    /// The path and the SHA-256 of the database, if the host has it.
+    pub own: Option<(&'a str, &'a str)>,
     pub limit_s: u64,
 }
 
@@ -129,6 +146,8 @@ pub fn replay(
         replay.log_bytes.to_string(),
         replay.database_bytes.to_string(),
         replay.limit_s.to_string(),
+        replay.own.unwrap_or_default().0.to_owned(),
+        replay.own.unwrap_or_default().1.to_owned(),
     ];
     program(context, &call)
 }

@@ -33,12 +33,14 @@ mod rehearse;
 pub(crate) use answers::parse_lock;
 pub use answers::{KnownTools, ProbeAnswers, is_leaderless};
 pub use container::{ContainerQuery, locate_container};
-pub use disk::{DatabasePart, Replay, list_files, replay, send_block, send_data, send_upload};
+pub use disk::{
+    DatabasePart, Replay, list_files, replay, send_block, send_data, send_part, send_upload,
+};
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
 pub use order::{
-    FileUpload, ForwardOrder, OrderPart, PartKey, RebootMode, SMALL_UPLOAD, UploadStep, check,
-    detached, parts, reboot, receipt, uploaded_file, uploads,
+    FileUpload, ForwardOrder, OrderPart, OwnFiles, PartKey, RebootMode, SMALL_UPLOAD, UploadStep,
+    check, detached, parts, reboot, receipt, uploaded_file, uploads,
 };
 pub use probe::{ProbedMember, probe};
 #[cfg(test)]

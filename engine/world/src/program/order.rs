@@ -282,6 +282,20 @@ pub struct FileUpload<'a> {
     pub access: &'a Access,
     /// It is rendered from a template with secrets.
     pub is_secret: bool,
+    pub own: Option<&'a OwnFiles>,
+}
+
+/// Files on the host that may have the content of an upload, or all of it but a snapshot's hash.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OwnFiles {
+    pub paths: Vec<String>,
+    /// Of the upload's first [`Self::HEAD_BYTES`].
+    pub head_sha256: String,
+    pub tail: [u8; 32],
+}
+
+impl OwnFiles {
+    pub const HEAD_BYTES: usize = 128 << 10;
 }
 
 /// A program that reads files from its standard input. On failure, returns the index of the action.
@@ -335,5 +349,14 @@ fn upload_arguments(file: &FileUpload<'_>) -> Result<String, BadValue> {
         file.size.to_string(),
     ];
     arguments.extend(access_words(file.access, "644")?);
+    if let Some(own) = file.own {
+        let tail = own.tail.map(|byte| format!("\\0{byte:o}")).concat();
+        arguments.extend([own.head_sha256.clone(), tail]);
+        arguments.extend(
+            own.paths
+                .iter()
+                .filter_map(|path| normalize_path(path).ok()),
+        );
+    }
     Ok(words(arguments)?)
 }

@@ -72,6 +72,7 @@ impl World for RealWorld {
         disconnect();
         if order.actions.iter().any(replaces_data) {
             self.members.log_out();
+            self.state.settings.fetched_databases.forget(host).await;
         }
         if order.actions.iter().any(saves_snapshot) {
             Box::pin(self.note_found_containers(&order)).await;

@@ -135,10 +135,11 @@ impl OrderExecutor<'_> {
         let mut report = transfer_reporter(progress);
         let saving = async {
             let Some(etcd) = from_disk_with else {
-                return world
+                let on_disk = Box::pin(world.known_database(spec)).await;
+                let saving = world
                     .members
-                    .save_snapshot(spec, destination, &mut report)
-                    .await;
+                    .save_known(spec, destination, on_disk, &mut report);
+                return saving.await;
             };
             let limit = Duration::from_millis(self.order.timeout_ms);
             let run = &self.order.run;
@@ -153,10 +154,7 @@ impl OrderExecutor<'_> {
         };
         match timeout_at(self.deadline, saving).await {
             Ok(Ok(saved)) => {
-                world
-                    .state
-                    .snapshots
-                    .note_saved(Path::new(dest), saved.snapshot.report());
+                world.state.snapshots.note_saved(Path::new(dest), &saved);
                 Outcome::Done {
                     changed: saved.changed,
                 }

@@ -19,15 +19,17 @@ use crate::text::escape_line;
 const LAST_ENTRY: u64 = i64::MAX.unsigned_abs();
 
 impl RealWorld {
-    /// Also returns the database, if all of it was fetched.
     pub(super) async fn read_disk(
         &self,
         spec: &MemberSpec,
         query: DiskQuery,
-    ) -> Result<(StoredData, Option<TemporaryFile>), String> {
-        let mut transfer = self.transfer();
+    ) -> Result<StoredData, String> {
+        let (mut transfer, mut whole) = (self.transfer(), None);
         let (part, from) = match query {
-            DiskQuery::Whole => (DatabasePart::Whole, Some(0)),
+            DiskQuery::Whole => {
+                whole = self.fetch_whole(spec).await?;
+                (DatabasePart::None, Some(0))
+            }
             DiskQuery::Header => (DatabasePart::Block(BLOCK_BYTES, 0), Some(LAST_ENTRY)),
             DiskQuery::DatabaseHeader => (DatabasePart::Block(BLOCK_BYTES, 0), None),
             DiskQuery::Entries(first, last) => {
@@ -36,12 +38,10 @@ impl RealWorld {
             }
         };
         let mut sent = self.fetch(spec, part, from, transfer).await?;
-        let mut stored = match (&sent.database, sent.block) {
-            (Some(file), _) => {
-                let path = file.path();
-                tokio::task::spawn_blocking(move || examine(&path))
-                    .await
-                    .map_err(text)?
+        let mut stored = match (&whole, sent.block) {
+            (Some(fetched), _) => {
+                sent.changed_s = fetched.changed_s;
+                fetched.examined().await?.0
             }
             (None, Some(first)) => self.read_header(spec, sent.size, first).await?,
             (None, None) => StoredData::default(),
@@ -59,7 +59,7 @@ impl RealWorld {
             stored.members = members_on_disk(stored.sound_database(), wal);
         }
         (stored.log, stored.changed_s) = (sent.wal.as_ref().map(describe_log), sent.changed_s);
-        Ok((stored, sent.database))
+        Ok(stored)
     }
 
     /// Fetches blocks of the database until it shows where it ends.
@@ -134,8 +134,9 @@ fn describe(history: Result<KeyHistory, String>, size: u64) -> StoredData {
     }
 }
 
-/// Verifies a whole database.
-pub(super) fn examine(path: &Path) -> StoredData {
+/// Verifies a whole database. Also returns its SHA-256 if it is sound.
+pub(super) fn examine(path: &Path) -> (StoredData, Option<String>) {
+    let mut sha256 = None;
     let mut stored = describe(KeyHistory::open(path).map_err(text), 0);
     match (
         verify(path, None, Allow { missing_hash: true }),
@@ -144,6 +145,7 @@ pub(super) fn examine(path: &Path) -> StoredData {
         (Ok(verified), Some(Ok(database))) => {
             database.size = verified.database().total_size;
             database.alarms = alarms(verified.database());
+            sha256 = Some(verified.sha256().to_owned());
         }
         (Ok(_), _) => {}
         (Err(error), database) => {
@@ -152,7 +154,7 @@ pub(super) fn examine(path: &Path) -> StoredData {
             stored.remains = read.or(stored.remains);
         }
     }
-    stored
+    (stored, sha256)
 }
 
 pub(super) fn describe_log(wal: &Wal) -> StoredLog {

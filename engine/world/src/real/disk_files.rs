@@ -1,15 +1,19 @@
 //! Runs the programs of `disk.sh`, and receives the files that they send.
 
+use std::io::SeekFrom;
+use std::ops::Range;
 use std::pin::Pin;
 use std::time::Duration;
 
+use async_compression::tokio::bufread::{GzipDecoder, ZstdDecoder};
 use runbook_backups::{MAX_TREE_FILES, TemporaryFile};
 use runbook_model::diagnosis::last_words;
 use runbook_model::host::HostName;
 use runbook_model::stored::PROBE_PREFIX;
 use runbook_snapshot::{Wal, WalReader};
 use tokio::io::{
-    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _,
+    BufReader,
 };
 use tokio::time::timeout;
 
@@ -18,7 +22,7 @@ use super::world::RealWorld;
 use crate::frame;
 use crate::program::{BadValue, ProgramContext};
 use crate::text::escape_line;
-use crate::transport::{ChannelOutput, LinkError};
+use crate::transport::LinkError;
 
 const CHUNK_BYTES: usize = 256 << 10;
 const LINE_BYTES: u64 = 64 << 10;
@@ -33,6 +37,16 @@ pub(super) struct Transfer<'a> {
     pub log: WalReader,
     /// The log isn't needed after this index.
     pub last_entry: Option<u64>,
+    /// Where a part of a file belongs.
+    pub part: Option<(&'a TemporaryFile, Range<u64>)>,
+}
+
+/// What tells whether a database has changed.
+pub(super) struct Stamp {
+    /// Of its host.
+    pub cores: u64,
+    pub digest: String,
+    pub path: String,
 }
 
 /// What a host has sent.
@@ -42,6 +56,7 @@ pub(super) struct Sent {
     pub size: u64,
     /// When the database last changed.
     pub changed_s: Option<i64>,
+    pub stamp: Option<Stamp>,
     pub database: Option<TemporaryFile>,
     pub block: Option<Vec<u8>>,
     /// Listed files: the size of each, and its time and path.
@@ -58,6 +73,7 @@ impl RealWorld {
             input: None,
             log: WalReader::new(PROBE_PREFIX.as_bytes()),
             last_entry: None,
+            part: None,
         }
     }
 
@@ -77,7 +93,8 @@ impl RealWorld {
             LinkError::Lost(detail) => detail,
         })?;
         let mut files = Files {
-            output: BufReader::with_capacity(CHUNK_BYTES, &mut channel.output),
+            output: buffered(&mut channel.output),
+            part: transfer.part,
             nonce: &nonce,
             idle: transfer.idle,
         };
@@ -96,9 +113,16 @@ pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
+type Output<'a> = BufReader<Pin<Box<dyn AsyncRead + Send + 'a>>>;
+
+fn buffered<'a>(stream: impl AsyncRead + Send + 'a) -> Output<'a> {
+    BufReader::with_capacity(CHUNK_BYTES, Box::pin(stream))
+}
+
 /// The output of a program of `disk.sh`.
 struct Files<'a> {
-    output: BufReader<&'a mut ChannelOutput>,
+    output: Output<'a>,
+    part: Option<(&'a TemporaryFile, Range<u64>)>,
     nonce: &'a str,
     idle: Duration,
 }
@@ -115,7 +139,21 @@ impl Files<'_> {
             let (size, name) = rest.split_once(' ').unwrap_or((rest, ""));
             let mut left = size.parse().unwrap_or(0);
             match tag {
+                "end" if self.part.is_some() => return Err("its host sent no data".to_owned()),
                 "end" => break,
+                "packed" if rest == "zstd" => self.output = buffered(ZstdDecoder::new(self.output)),
+                "packed" => self.output = buffered(GzipDecoder::new(self.output)),
+                "stamp" => {
+                    sent.stamp = name.split_once(' ').map(|(digest, path)| Stamp {
+                        cores: left,
+                        digest: digest.to_owned(),
+                        path: path.to_owned(),
+                    });
+                }
+                "part" => {
+                    let (file, part) = self.part.take().ok_or("its host sent too much")?;
+                    self.write_to(file, part).await?;
+                }
                 "error" => return Err(escape_line(rest.as_bytes())),
                 "stat" => (sent.size, sent.changed_s) = (left, name.parse().ok()),
                 "database" => sent.database = Some(self.save(left).await?),
@@ -157,17 +195,26 @@ impl Files<'_> {
         Ok(bytes)
     }
 
-    async fn save(&mut self, mut left: u64) -> Result<TemporaryFile, String> {
+    async fn save(&mut self, size: u64) -> Result<TemporaryFile, String> {
         let copy = TemporaryFile::create().map_err(text)?;
-        copy.check_room(left).map_err(text)?;
+        copy.check_room(size).map_err(text)?;
+        self.write_to(&copy, 0..size).await?;
+        Ok(copy)
+    }
+
+    async fn write_to(&mut self, copy: &TemporaryFile, part: Range<u64>) -> Result<(), String> {
         let failed = |error| copy.failed(error).to_string();
         let mut file = tokio::fs::File::from_std(copy.reopen().map_err(failed)?);
+        file.seek(SeekFrom::Start(part.start))
+            .await
+            .map_err(failed)?;
+        let mut file = tokio::io::BufWriter::with_capacity(4 * CHUNK_BYTES, file);
+        let mut left = part.end - part.start;
         while left > 0 {
             let chunk = self.next_chunk(&mut left).await?;
             file.write_all(&chunk).await.map_err(failed)?;
         }
-        file.flush().await.map_err(failed)?;
-        Ok(copy)
+        file.flush().await.map_err(failed)
     }
 
     /// The words of the next frame. Anything before it is noise, such as a login's banner.

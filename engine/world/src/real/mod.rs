@@ -32,6 +32,7 @@ mod disk;
 mod disk_blocks;
 mod disk_files;
 mod download;
+mod fetched_databases;
 mod file_sender;
 mod forward;
 mod here;
@@ -61,5 +62,6 @@ mod verified_files;
 mod whole_databases;
 mod world;
 
+pub use fetched_databases::FetchedDatabases;
 pub use lock::{BrokenLock, LockTarget};
 pub use world::RealWorld;

@@ -58,15 +58,7 @@ impl Observe for RealWorld {
     }
 
     async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
-        let (stored, file) = Box::pin(self.read_disk(spec, query)).await?;
-        if let Some(file) = file.filter(|_| stored.sound_database().is_some()) {
-            self.state
-                .databases
-                .lock()
-                .await
-                .insert((spec.host.clone(), spec.data_dir.clone()), Arc::new(file));
-        }
-        Ok(stored)
+        Box::pin(self.read_disk(spec, query)).await
     }
 
     async fn snapshot_data(&self, path: &str) -> Option<StoredDatabase> {
@@ -84,7 +76,8 @@ impl Observe for RealWorld {
         match place {
             SearchPlace::Member(spec) => Box::pin(self.members.search(spec, &search.writes)).await,
             SearchPlace::Disk(spec) => {
-                let file = self.fetched_database(spec).await?;
+                let fetched = self.state.settings.fetched_databases.last(spec).await?;
+                let file = Arc::clone(&fetched.file);
                 let found = tokio::task::spawn_blocking(move || search_file(&file.path(), &search));
                 found.await.ok()?
             }

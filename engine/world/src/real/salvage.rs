@@ -8,7 +8,7 @@ use runbook_backups::TemporaryFile;
 use runbook_model::data::ReplayBase;
 use runbook_model::guard::member_probe;
 use runbook_model::host::MemberSpec;
-use runbook_model::stored::StoredDatabase;
+use runbook_model::stored::{StoredData, StoredDatabase};
 use runbook_run::world::Observe as _;
 use runbook_snapshot::{Wal, ids};
 use tokio::io::AsyncReadExt as _;
@@ -16,6 +16,7 @@ use tokio::task::spawn_blocking;
 
 use super::disk::{describe_log, examine};
 use super::disk_files::{Transfer, text};
+use super::fetched_databases::FetchedDatabase;
 use super::snapshot::with_help;
 use super::world::RealWorld;
 use crate::program::{self, DatabasePart, Replay};
@@ -33,17 +34,21 @@ pub(super) struct Salvage<'a> {
 
 impl RealWorld {
     /// A database with every write that can be saved from the member's log, and that log.
-    pub(super) async fn salvage(&self, job: Salvage<'_>) -> Result<(TemporaryFile, Wal), String> {
+    pub(super) async fn salvage(
+        &self,
+        job: Salvage<'_>,
+    ) -> Result<(Arc<TemporaryFile>, Wal), String> {
         let copy = job
             .spec
             .data_copy
             .as_ref()
             .map(|dir| job.spec.in_directory(dir));
         let spec = copy.as_ref().unwrap_or(job.spec);
-        let (file, path) = self.fetch_base(Salvage { spec, ..job }).await?;
-        let database = match path.clone() {
-            Some(path) => sound_database(path).await?,
-            None => StoredDatabase::blank(),
+        let (fetched, path) = self.fetch_base(Salvage { spec, ..job }).await?;
+        let (database, sha256) = match (&fetched, path.clone()) {
+            (Some(fetched), _) => sound(fetched.examined().await?)?,
+            (None, Some(path)) => sound_database(path).await?,
+            (None, None) => (StoredDatabase::blank(), String::new()),
         };
         let mut transfer = self.transfer();
         transfer.log = transfer.log.keeping(database.applied_index);
@@ -53,17 +58,25 @@ impl RealWorld {
         if let Some(base) = job.onto.filter(|_| !continues) {
             return Err(format!("its log no longer continues {base}"));
         }
-        match file {
-            Some(file) if !continues || wal.entries.requests.is_empty() => Ok((file, wal)),
-            _ => Ok((self.replay(job, path, &wal).await?, wal)),
-        }
+        let own = fetched.as_ref().filter(|_| job.onto.is_none());
+        let own = own.map(|fetched| (fetched.path.as_str(), sha256.as_str()));
+        let file = match &fetched {
+            Some(fetched) if !continues || wal.entries.requests.is_empty() => {
+                Arc::clone(&fetched.file)
+            }
+            _ => Arc::new(
+                self.replay(job, path.filter(|_| own.is_none()), own, &wal)
+                    .await?,
+            ),
+        };
+        Ok((file, wal))
     }
 
-    /// The path of the database on this machine, and the temporary file if that is one.
+    /// The path of the database on this machine, and what was fetched if it is from a disk.
     async fn fetch_base(
         &self,
         job: Salvage<'_>,
-    ) -> Result<(Option<TemporaryFile>, Option<PathBuf>), String> {
+    ) -> Result<(Option<Arc<FetchedDatabase>>, Option<PathBuf>), String> {
         let spec = match job.onto {
             None => job.spec,
             Some(ReplayBase::Member { host }) => self
@@ -81,21 +94,19 @@ impl RealWorld {
             }
             Some(ReplayBase::Nothing) => return Ok((None, None)),
         };
-        let sent = self
-            .fetch(spec, DatabasePart::Whole, None, self.transfer())
-            .await?;
-        let file = sent
-            .database
-            .ok_or(format!("`{}` has no database", spec.host))?;
-        let path = file.path();
-        Ok((Some(file), Some(path)))
+        let fetched = self.fetch_whole(spec).await?;
+        let fetched = fetched.ok_or(format!("`{}` has no database", spec.host))?;
+        let path = fetched.file.path();
+        Ok((Some(fetched), Some(path)))
     }
 
-    /// Lets the member's own etcd apply the log's requests to the database.
+    /// Lets the member's own etcd apply the log's requests to the database, which is either `base` on
+    /// this machine or [`Replay::own`].
     async fn replay(
         &self,
         job: Salvage<'_>,
         base: Option<PathBuf>,
+        own: Option<(&str, &str)>,
         wal: &Wal,
     ) -> Result<TemporaryFile, String> {
         let Salvage {
@@ -124,6 +135,7 @@ impl RealWorld {
             tool: &tool.path,
             log_bytes: log.len() as u64,
             database_bytes: base.metadata().await.map_err(text)?.len(),
+            own,
             limit_s: limit.as_secs(),
         };
         let transfer = Transfer {
@@ -136,7 +148,7 @@ impl RealWorld {
             program::replay(context, spec, &replay)
         });
         let file = sent.await?.database.ok_or("its host sent no database")?;
-        let replayed = sound_database(file.path()).await?;
+        let (replayed, _) = sound_database(file.path()).await?;
         let (reached, wanted) = (
             replayed.applied_index.saturating_sub(1),
             wal.entries.requests.len(),
@@ -151,8 +163,15 @@ impl RealWorld {
     }
 }
 
-async fn sound_database(path: PathBuf) -> Result<StoredDatabase, String> {
-    let stored = spawn_blocking(move || examine(&path)).await.map_err(text)?;
+async fn sound_database(path: PathBuf) -> Result<(StoredDatabase, String), String> {
+    sound(spawn_blocking(move || examine(&path)).await.map_err(text)?)
+}
+
+/// The database and its SHA-256.
+fn sound(
+    (stored, sha256): (StoredData, Option<String>),
+) -> Result<(StoredDatabase, String), String> {
     let database = stored.database.ok_or("it has no database")?;
-    database.map_err(|damage| format!("the database is damaged: {damage}"))
+    let database = database.map_err(|damage| format!("the database is damaged: {damage}"))?;
+    Ok((database, sha256.unwrap_or_default()))
 }

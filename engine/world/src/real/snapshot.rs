@@ -18,7 +18,7 @@ use super::cut_snapshots::CutSnapshots;
 use super::sent_snapshots::SentSnapshots;
 use super::verified_files::VerifiedFiles;
 use super::world::RealWorld;
-use crate::etcd::{EtcdUser, SaveError};
+use crate::etcd::{EtcdUser, SaveError, SavedSnapshot};
 use crate::settings::WorldSettings;
 
 impl RealWorld {
@@ -61,16 +61,16 @@ pub(super) struct UnpackedSnapshots {
     pub(super) sent: SentSnapshots,
     pub(super) verified: VerifiedFiles,
     /// The backups that this process has verified and stored, but not read back yet.
-    saved: Mutex<BTreeMap<PathBuf, SnapshotReport>>,
+    saved: Mutex<BTreeMap<PathBuf, SavedSnapshot>>,
     /// Defragmented uploads that were fetched from hosts, with the SHA-256 of their originals.
     fetched: Mutex<BTreeMap<PathBuf, String>>,
 }
 
 impl UnpackedSnapshots {
-    pub(super) fn note_saved(&self, path: &Path, report: &SnapshotReport) {
+    pub(super) fn note_saved(&self, path: &Path, snapshot: &SavedSnapshot) {
         if RunBackup::parse(path).is_some() {
             let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
-            saved.insert(path.to_owned(), report.clone());
+            saved.insert(path.to_owned(), snapshot.clone());
         }
     }
 
@@ -82,14 +82,21 @@ impl UnpackedSnapshots {
         sha256: Option<&str>,
         keys: &BackupKeys,
     ) -> Option<SnapshotReport> {
-        let report = self
+        let SavedSnapshot { snapshot, copy, .. } = self
             .saved
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(path)?;
         let found = PlainSnapshot::sha256_of(path, keys).ok()?;
-        (found == report.sha256 && sha256.is_none_or(|expected| expected == found))
-            .then_some(report)
+        if found != snapshot.sha256() || sha256.is_some_and(|expected| expected != found) {
+            return None;
+        }
+        if let Some(copy) = copy {
+            self.verified.note(&copy, &snapshot);
+            let mut copies = self.copies.lock().unwrap_or_else(PoisonError::into_inner);
+            copies.insert(path.to_owned(), Arc::new(copy));
+        }
+        Some(snapshot.report().clone())
     }
 
     /// Lets a run's own upload take the place of the snapshot that it was made from.

@@ -4,12 +4,14 @@
 use std::fs::File;
 use std::io::Read;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
 use runbook_backups::Codec;
 use runbook_model::action::{Action, FileContent, Outcome};
-use runbook_model::facts::HostError;
+use runbook_model::backup_name::HostPath;
+use runbook_model::facts::{HostError, V2Query};
 use runbook_run::world::Progress;
 use sha2::{Digest, Sha256};
 use tokio::io::AsyncWriteExt;
@@ -21,7 +23,7 @@ use super::file_sender::send_file;
 use super::receipt::connection_error;
 use super::receipt_collector::ReceiptCollector;
 use crate::frame::{FramePiece, FramePieces};
-use crate::program::{self, FileUpload, PartKey, SMALL_UPLOAD, UploadStep};
+use crate::program::{self, FileUpload, OwnFiles, PartKey, SMALL_UPLOAD, UploadStep};
 use crate::transport::{Channel, ChannelInput};
 
 const CHUNK_SIZE: usize = 256 * 1024;
@@ -38,6 +40,7 @@ pub(super) struct UploadSource {
     size: u64,
     /// The content of a small file; none for a large one, which is streamed.
     content: Option<Vec<u8>>,
+    own: Option<OwnFiles>,
 }
 
 /// A file that can't be sent.
@@ -93,6 +96,7 @@ impl OrderExecutor<'_> {
                     sha256: hex::encode(Sha256::digest(bytes)),
                     size: bytes.len() as u64,
                     content: Some(bytes.to_vec()),
+                    own: None,
                 });
             }
             let Action::Upload {
@@ -105,6 +109,7 @@ impl OrderExecutor<'_> {
             else {
                 continue;
             };
+            let own_paths = self.own_paths(source);
             let (source, sha256, size) = (source.clone(), sha256.clone(), *size);
             let state = Arc::clone(&self.world.state);
             let removal = action
@@ -134,7 +139,8 @@ impl OrderExecutor<'_> {
             };
             let reason = match tokio::task::spawn_blocking(open).await {
                 Ok(Ok(source)) => {
-                    sources.push(source);
+                    let own = own_files(&source, own_paths);
+                    sources.push(UploadSource { own, ..source });
                     continue;
                 }
                 Ok(Err(error)) => error.to_string(),
@@ -143,6 +149,18 @@ impl OrderExecutor<'_> {
             return (sources, Some(FailedSource { index, reason }));
         }
         (sources, None)
+    }
+
+    /// Where the host may have a snapshot already: as its member's database, or where it was found.
+    fn own_paths(&self, source: &str) -> Vec<String> {
+        let member = self.world.specs.get(self.host).into_iter();
+        let copy = member
+            .clone()
+            .filter_map(|spec| Some(spec.in_directory(spec.data_copy.as_ref()?)));
+        let databases = member.cloned().chain(copy);
+        let databases = databases.map(|spec| format!("{}/db", V2Query::of(&spec).snap_dir));
+        let named = HostPath::parse(source).map(|found| found.path.to_owned());
+        databases.chain(named).collect()
     }
 
     async fn send_ready(
@@ -168,6 +186,7 @@ impl OrderExecutor<'_> {
                     size: source.size,
                     access,
                     is_secret: matches!(action, Action::WriteFile { .. }),
+                    own: source.own.as_ref(),
                 }))
             })
             .collect();
@@ -414,6 +433,23 @@ fn open_source(
         sha256: found,
         size,
         content,
+        own: None,
+    })
+}
+
+/// None unless the source is a large snapshot.
+fn own_files(source: &UploadSource, paths: Vec<String>) -> Option<OwnFiles> {
+    let (mut head, mut tail) = (vec![0; OwnFiles::HEAD_BYTES], [0; 32]);
+    let file = File::open(&source.path)
+        .ok()
+        .filter(|_| source.content.is_none())?;
+    file.read_exact_at(&mut head, 0).ok()?;
+    runbook_snapshot::declared_size(&head)?;
+    file.read_exact_at(&mut tail, source.size - 32).ok()?;
+    Some(OwnFiles {
+        paths,
+        head_sha256: hex::encode(Sha256::digest(head)),
+        tail,
     })
 }
 

@@ -18,6 +18,13 @@ const TIME_STEP_S: i64 = 2;
 pub(super) struct VerifiedFiles(Mutex<BTreeMap<PathBuf, (Stamp, VerifiedSnapshot)>>);
 
 impl VerifiedFiles {
+    /// For a copy that no one else can change.
+    pub(super) fn note(&self, copy: &PlainSnapshot, verified: &VerifiedSnapshot) {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let stamp = Stamp::of(copy.path());
+        known.extend(stamp.map(|stamp| (copy.path().to_owned(), (stamp, verified.clone()))));
+    }
+
     /// Reads the file, unless it was valid and can't have changed since.
     pub(super) fn verify(
         &self,

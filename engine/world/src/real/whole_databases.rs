@@ -12,7 +12,6 @@ use tokio::task::spawn_blocking;
 
 use super::disk_files::text;
 use super::world::RealWorld;
-use crate::program::DatabasePart;
 
 /// The databases that one comparison after another has needed.
 type Opened = Vec<(SearchPlace, Result<Arc<KeyHistory>, String>)>;
@@ -39,25 +38,9 @@ impl RealWorld {
     }
 
     async fn fetch_from_disk(&self, spec: &MemberSpec) -> Result<File, String> {
-        if let Some(file) = self.fetched_database(spec).await {
-            return file.reopen().map_err(text);
-        }
-        let sent = self
-            .fetch(spec, DatabasePart::Whole, None, self.transfer())
-            .await?;
-        let file = sent
-            .database
-            .ok_or(format!("`{}` has no database", spec.host))?;
-        file.reopen().map_err(text)
-    }
-
-    /// The database that was fetched when the member's disk was read.
-    pub(super) async fn fetched_database(
-        &self,
-        spec: &MemberSpec,
-    ) -> Option<Arc<runbook_backups::TemporaryFile>> {
-        let place = (spec.host.clone(), spec.data_dir.clone());
-        self.state.databases.lock().await.get(&place).cloned()
+        let fetched = self.fetch_whole(spec).await?;
+        let fetched = fetched.ok_or(format!("`{}` has no database", spec.host))?;
+        fetched.file.reopen().map_err(text)
     }
 
     /// One pair at a time, which limits the memory.
@@ -69,7 +52,6 @@ impl RealWorld {
         for pair in pairs {
             results.push(self.compare_pair(pair, &mut opened).await);
         }
-        self.state.databases.lock().await.clear();
         results
     }
 

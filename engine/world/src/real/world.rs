@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use runbook_backups::TemporaryFile;
 use runbook_etcd::redaction::LogFilter;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
@@ -53,8 +52,6 @@ pub(super) struct RealWorldState {
     pub hidden: std::sync::Mutex<Vec<SecretText>>,
     /// The members that last answered nothing because they had no leader.
     pub leaderless: Mutex<BTreeSet<HostName>>,
-    /// The sound databases that were read from disks and not searched yet.
-    pub databases: Mutex<BTreeMap<(HostName, String), Arc<TemporaryFile>>>,
     /// The tools as they were when this command started.
     saved_tools: BTreeMap<HostName, KnownTools>,
 }
@@ -134,7 +131,6 @@ impl RealWorld {
             reports: Default::default(),
             hidden: Default::default(),
             leaderless: Mutex::default(),
-            databases: Mutex::default(),
             saved_tools,
         });
         let forwarder = SshForwarder::new(Arc::clone(&state));

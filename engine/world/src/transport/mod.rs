@@ -19,7 +19,6 @@ mod ssh_failure;
 mod sudo;
 
 pub use askpass::{ASKPASS_VARIABLE, relay_question};
-pub use channel::ChannelOutput;
 pub use channel::{Channel, ChannelInput};
 pub use cipher::preferred_cipher;
 pub use command::BadConnection;

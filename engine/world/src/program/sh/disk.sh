@@ -12,7 +12,32 @@ send() {
   head -c "$size" -- "$2" || exit 0
 }
 
-# send_data SNAP_DIR PART WAL_DIR INDEX: only reads. PART is `whole`, SIZE:NUMBER for a block of the
+# packed BYTES COMMAND...: compresses all further output, unless that takes longer than sending BYTES.
+# The command has to end the program.
+packed() {
+  if [ "$1" -ge 4194304 ] && [ -z "$IS_LOCAL" ]; then
+    shift
+    for codec in zstd gzip; do
+      command -v "$codec" >/dev/null || continue
+      frame packed "$codec"
+      "$@" | "$codec" -1 -c
+      exit 0
+    done
+  else
+    shift
+  fi
+  "$@"
+}
+
+# send_part FILE OFFSET LENGTH
+send_part() {
+  [ -r "$1" ] || refuse "$1 can't be read"
+  frame part "$3"
+  dd if="$1" bs=1M iflag=skip_bytes,count_bytes skip="$2" count="$3" 2>/dev/null || exit 0
+  frame end
+}
+
+# send_data SNAP_DIR PART WAL_DIR INDEX: only reads. PART is `stamp`, SIZE:NUMBER for a block of the
 # database, or empty. The log is sent from the file with the entry INDEX on, unless that is empty.
 send_data() {
   # A copy may be the directory `member` itself, under another name.
@@ -31,7 +56,11 @@ send_data() {
 send_database() {
   { [ -r "$1" ] && facts=$(stat -L -c '%s %Y' -- "$1"); } || refuse "$1 can't be read"
   frame stat "$facts"
-  [ "$2" != whole ] || { send database "$1"; return; }
+  if [ "$2" = stamp ]; then
+    # Every transaction changes one of the first two pages, even if the file's times stay the same.
+    frame stamp "$(nproc)" "$({ stat -L -c '%d %i %y %z' -- "$1"; head -c 131072 -- "$1"; } | cksum | tr ' ' -)" "$1"
+    return
+  fi
   block=${2%:*} number=${2#*:}
   left=$((${facts% *} - block * number))
   frame block $((left > block ? block : left > 0 ? left : 0))
@@ -42,15 +71,27 @@ send_database() {
 send_log() {
   index=$1
   shift
+  while [ $# -gt 1 ] && next=${2##*-} && [ $((0x${next%.wal})) -le "$index" ]; do shift; done
+  # The last file is mostly zeros, which no one waits for.
+  packed $((($# - 1) * 64000000)) send_logs "$@"
+}
+
+send_logs() {
   while [ $# -gt 1 ]; do
-    next=${2##*-}
-    [ $((0x${next%.wal})) -le "$index" ] || send log "$1"
+    send log "$1"
     shift
   done
   [ ! -f "$1" ] || send last-log "$1"
+  frame end
 }
 
+# send_upload FILE
 send_upload() {
+  case $1 in *.gz | *.tgz | *.zst | *.zip | *.xz | *.bz2 | *.age) bytes=0 ;; *) bytes=$(stat -L -c %s -- "$1") ;; esac
+  packed "${bytes:-0}" send_last "$1"
+}
+
+send_last() {
   send database "$1"
   frame end
 }
@@ -86,9 +127,10 @@ list_below() {
   fi
 }
 
-# replay DATA_DIR ETCD TOOL NAME PEER_URL LOG_BYTES DATABASE_BYTES SECONDS: reads a log and a database
-# from standard input, restores the database as a cluster of one, and lets etcd apply the log to it.
-# Sends the result. The member's own files don't change.
+# replay DATA_DIR ETCD TOOL NAME PEER_URL LOG_BYTES DATABASE_BYTES SECONDS OWN SHA256: reads a log and a
+# database from standard input, restores the database as a cluster of one, and lets etcd apply the log to
+# it. OWN is empty, or the path of that database on this host. Sends the result. The member's own files
+# don't change.
 replay() {
   frame ready
   umask 077
@@ -98,7 +140,10 @@ replay() {
   rm -rf -- "$copy"
   { mkdir -p -- "$copy" && cd "$copy" && head -c $(($6 + $7)) >log && [ "$(stat -c %s log)" = $(($6 + $7)) ] &&
     tail -c +$(($6 + 1)) log >base && truncate -s "$6" log; } || refuse "the data can't be copied to $copy (is the disk full?)"
-  if [ "$7" = 0 ]; then
+  if [ -n "$9" ]; then
+    cp --reflink=auto -- "$9" base || refuse "the data can't be copied to $copy (is the disk full?)"
+    [ "$(digest <base)" = "${10}" ] || refuse "$9 has changed while it was read"
+  elif [ "$7" = 0 ]; then
     run_alone "$2" "$4" "$8"
     mv data/member/snap/db base && rm -rf data
   fi
@@ -108,6 +153,10 @@ replay() {
     --initial-cluster-token="$4" --initial-advertise-peer-urls="$5" </dev/null >etcd.log 2>&1 || give_up
   { rm base && mv log data/member/wal/*.wal; } || refuse "the log in $copy can't be replaced"
   run_alone "$2" "$4" "$8"
+  packed "$(stat -c %s data/member/snap/db)" send_replayed
+}
+
+send_replayed() {
   send database data/member/snap/db
   cd / && rm -rf -- "$copy"
   frame end

@@ -69,3 +69,9 @@ is_locked() {
   flock -n -s -E 75 0 2>/dev/null <"$1/member/snap/db"
   [ $? = 75 ]
 }
+
+# openssl computes SHA-256 several times faster than coreutils.
+digest() {
+  if command -v openssl >/dev/null; then sum=$(openssl dgst -sha256 -r); else sum=$(sha256sum); fi
+  printf '%s' "${sum%% *}"
+}

@@ -34,12 +34,6 @@ end_uploads() {
   exit 0
 }
 
-# openssl computes SHA-256 several times faster than coreutils.
-digest() {
-  if command -v openssl >/dev/null; then sum=$(openssl dgst -sha256 -r); else sum=$(sha256sum); fi
-  printf '%s' "${sum%% *}"
-}
-
 part_of() {
   [ ! -d "$1" ] || fail "\`$1\` is a directory"
   make_dir_above "$1"
@@ -139,7 +133,29 @@ append_part() {
   fi
 }
 
-# take_large DEST SHA256 SIZE MODE OWNER GROUP: requests the missing part of a large file.
+# copy_own SHA256 SIZE HEAD TAIL FILE...: makes PART from a file of this host, if one of them has the
+# content. HEAD is the digest of its first 128 KiB. A database lacks the 32 bytes that end its snapshot,
+# which TAIL has as escapes.
+copy_own() {
+  wanted=$1 bytes=$2 first=$3 last=$4
+  shift 4
+  for own; do
+    [ -f "$own" ] || continue
+    case $((bytes - $(stat -L -c %s -- "$own"))) in 0) rest= ;; 32) rest=$last ;; *) continue ;; esac
+    [ "$(head -c 131072 -- "$own" | digest)" = "$first" ] || continue
+    rm -f -- "$PART"
+    if (umask 077 && cp --reflink=auto --no-preserve=mode -- "$own" "$PART" && printf %b "$rest" >>"$PART") 2>/dev/null; then
+      sync -- "$PART" &
+      got=$(digest <"$PART")
+      wait $! && [ "$got" = "$wanted" ] && return 0
+    fi
+    rm -f -- "$PART"
+  done
+  return 1
+}
+
+# take_large DEST SHA256 SIZE MODE OWNER GROUP [HEAD TAIL FILE...]: requests the missing part of a large
+# file, unless copy_own can make it.
 take_large() {
   if is_there "$@"; then
     frame have "$I"
@@ -149,6 +165,12 @@ take_large() {
   fi
   part_of "$1"
   own_part
+  if [ $# -gt 6 ] && (sum=$2 size=$3 && shift 6 && copy_own "$sum" "$size" "$@"); then
+    frame have "$I"
+    wrote "$2" "$1"
+    put "$PART" "$1" "$4" "$5" "$6"
+    return
+  fi
   offset=0 prefix=none
   if [ -f "$PART" ] && [ ! -L "$PART" ]; then
     offset=$(stat -c %s -- "$PART")

@@ -1,0 +1,127 @@
+//! Fetches whole databases from members' disks. A command fetches each one once while it is unchanged,
+//! however often its diagnosis, its plans and its runs look at it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use futures_util::future::try_join_all;
+use runbook_backups::TemporaryFile;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::stored::StoredData;
+use tokio::sync::Mutex;
+
+use super::disk::examine;
+use super::disk_files::{Stamp, Transfer, text};
+use super::world::RealWorld;
+use crate::program::{self, DatabasePart};
+
+/// Compressing is the slow part, so a host gets one stream for each core. sshd limits their number.
+const MAX_STREAMS: u64 = 4;
+const MIN_STREAM_BYTES: u64 = 32 << 20;
+
+/// By host and data directory. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub struct FetchedDatabases(Arc<Mutex<BTreeMap<(HostName, String), Arc<FetchedDatabase>>>>);
+
+#[derive(Debug)]
+pub(super) struct FetchedDatabase {
+    pub file: Arc<TemporaryFile>,
+    /// On its host.
+    pub path: String,
+    pub changed_s: Option<i64>,
+    /// From before the transfer, so a file that was written meanwhile is never used again.
+    stamp: String,
+    examined: OnceLock<(StoredData, Option<String>)>,
+}
+
+impl FetchedDatabase {
+    /// What it has, and its SHA-256 if it is sound.
+    pub async fn examined(self: &Arc<Self>) -> Result<(StoredData, Option<String>), String> {
+        let own = Arc::clone(self);
+        let once = move || {
+            own.examined
+                .get_or_init(|| examine(&own.file.path()))
+                .clone()
+        };
+        tokio::task::spawn_blocking(once).await.map_err(text)
+    }
+}
+
+impl FetchedDatabases {
+    /// The last one that was fetched, which may be outdated.
+    pub(super) async fn last(&self, spec: &MemberSpec) -> Option<Arc<FetchedDatabase>> {
+        let place = (spec.host.clone(), spec.data_dir.clone());
+        self.0.lock().await.get(&place).cloned()
+    }
+
+    /// Frees their space once a host's data has moved.
+    pub(super) async fn forget(&self, host: &HostName) {
+        self.0.lock().await.retain(|(own, _), _| own != host);
+    }
+}
+
+impl RealWorld {
+    /// None if the member has no database.
+    pub(super) async fn fetch_whole(
+        &self,
+        spec: &MemberSpec,
+    ) -> Result<Option<Arc<FetchedDatabase>>, String> {
+        let all = &self.state.settings.fetched_databases;
+        let sent = self
+            .fetch(spec, DatabasePart::Stamp, None, self.transfer())
+            .await?;
+        let known = all.last(spec).await;
+        if let (Some(known), Some(now)) = (known, &sent.stamp)
+            && known.stamp == now.digest
+        {
+            return Ok(Some(known));
+        }
+        let place = (spec.host.clone(), spec.data_dir.clone());
+        all.0.lock().await.remove(&place);
+        let Some(Stamp {
+            cores,
+            digest,
+            path,
+        }) = sent.stamp
+        else {
+            return Ok(None);
+        };
+        let file = TemporaryFile::create().map_err(text)?;
+        file.check_room(sent.size).map_err(text)?;
+        let streams = (sent.size / MIN_STREAM_BYTES)
+            .min(cores)
+            .clamp(1, MAX_STREAMS);
+        let border = |number: u64| (sent.size.div_ceil(streams) * number).min(sent.size);
+        let parts = (0..streams).map(async |number| {
+            let part = border(number)..border(number + 1);
+            let transfer = Transfer {
+                part: Some((&file, part.clone())),
+                ..self.transfer()
+            };
+            let compile =
+                |context: &program::ProgramContext<'_>| program::send_part(context, &path, &part);
+            self.receive(&spec.host, transfer, compile).await
+        });
+        Box::pin(try_join_all(parts)).await?;
+        let fetched = Arc::new(FetchedDatabase {
+            file: Arc::new(file),
+            path,
+            changed_s: sent.changed_s,
+            stamp: digest,
+            examined: OnceLock::new(),
+        });
+        all.0.lock().await.insert(place, Arc::clone(&fetched));
+        Ok(Some(fetched))
+    }
+
+    /// The database of a member that answers, if this command has fetched it and it is sound.
+    pub(super) async fn known_database(
+        &self,
+        spec: &MemberSpec,
+    ) -> Option<(Arc<TemporaryFile>, i64)> {
+        self.state.settings.fetched_databases.last(spec).await?;
+        let fetched = self.fetch_whole(spec).await.ok()??;
+        let (stored, _) = fetched.examined().await.ok()?;
+        Some((Arc::clone(&fetched.file), stored.sound_database()?.revision))
+    }
+}
