@@ -135,6 +135,7 @@ packages_of() {
   etcdctl) echo 'etcd-client|etcd|etcd' ;;
   flock | setpriv | setsid) echo 'util-linux|util-linux|util-linux' ;;
   find) echo 'findutils|findutils|findutils' ;;
+  igzip) echo 'isal|isa-l-tools|isa-l' ;;
   ip | ss) echo 'iproute2|iproute|iproute2' ;;
   kill) echo 'procps|util-linux|procps' ;;
   npm) echo 'npm|npm|node' ;;
@@ -282,7 +283,7 @@ tools_of() {
   lab) echo python3 pip ;;
   pages) echo chromium ;;
   ansible) echo python3 venv ;;
-  bench) tools_of lab && echo venv rsync rclone zstd age etcdctl ;;
+  bench) tools_of lab && echo venv rsync rclone zstd igzip age etcdctl ;;
   # QEMU runs the binary of the other architecture in tests.
   release) tools_of build && echo rustup python3 venv qemu-aarch64 ;;
   *) return 1 ;;
