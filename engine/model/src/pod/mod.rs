@@ -43,7 +43,7 @@ pub enum KubectlFault {
     Container,
     /// The work needs a program or a file in the pod.
     NeedsHost,
-    /// The pod that works on the member's claim doesn't start.
+    /// The pod that works on the member's claim can't be used.
     MaintenancePod,
     /// Such as a wrong context, an expired login, or an API server that doesn't answer.
     Failed,
@@ -65,9 +65,7 @@ impl KubectlFault {
             Self::NeedsHost => {
                 "use only verbs and guards that work through etcd's API, or steps `on here`"
             }
-            Self::MaintenancePod => {
-                "`etcd_tools_image` must name an image that the node can pull, with `sh`, GNU coreutils and util-linux, such as Debian's"
-            }
+            Self::MaintenancePod => "fix that, and run the same command again",
             Self::Failed => {
                 "`kubectl get pods` must work from this machine with the same kubeconfig and context; -v shows kubectl's arguments"
             }

@@ -23,6 +23,9 @@ pub(super) const POLL: Duration = Duration::from_millis(200);
 /// Time to pull two images.
 const START_LIMIT: Duration = Duration::from_secs(300);
 const DELETE_LIMIT: Duration = Duration::from_secs(60);
+const KUBELET_LIMIT: Duration = Duration::from_secs(60);
+const KUBELET_PAUSE: Duration = Duration::from_secs(2);
+const IMAGE_ADVICE: &str = "`etcd_tools_image` must name an image that the node can pull, with `sh`, GNU coreutils and util-linux, such as Debian's";
 /// A container that waits for one of these reasons is on its way.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
@@ -128,7 +131,9 @@ impl Pod {
                 return Ok(pod);
             }
             if let Some(why) = start_failure(&pod) {
-                return Err(failed(format!("the pod `{name}` doesn't start: {why}")));
+                return Err(failed(format!(
+                    "the pod `{name}` doesn't start: {why}; {IMAGE_ADVICE}"
+                )));
             }
             if Instant::now() > deadline {
                 let limit_s = START_LIMIT.as_secs();
@@ -140,35 +145,48 @@ impl Pod {
         }
     }
 
+    /// A kubelet that has just started doesn't know its pods yet, although the API shows them as running.
+    async fn execute(&self, words: &[&str]) -> Result<Vec<u8>, KubectlError> {
+        let (name, deadline) = (self.maintenance_name(), Instant::now() + KUBELET_LIMIT);
+        let container = format!("--container={TOOLS_CONTAINER}");
+        loop {
+            let exec = ["exec", &name, &container, "--"];
+            let mut command =
+                tokio::process::Command::from(self.kubectl.command(&self.host, &exec)?);
+            command.args(words).stdin(Stdio::null());
+            let output = command.process_group(0).kill_on_drop(true).output();
+            let output = self.kubectl.in_time(output).await??;
+            if output.status.success() {
+                return Ok(output.stdout);
+            }
+            let error = KubectlError::parse(&String::from_utf8_lossy(&output.stderr));
+            if error.fault == KubectlFault::Forbidden {
+                return Err(error);
+            }
+            if !is_from_kubelet(&error.to_string()) {
+                return Err(failed(format!(
+                    "the pod `{name}` can't be used: {error}; {IMAGE_ADVICE}"
+                )));
+            }
+            if Instant::now() > deadline {
+                return Err(failed(format!(
+                    "the node's kubelet doesn't let programs run in `{name}`: {error}"
+                )));
+            }
+            sleep(KUBELET_PAUSE).await;
+        }
+    }
+
     /// Returns the user and the group that the pod has to run as instead.
     async fn prepare(&self, mount: &str, run: &str) -> Result<Option<(u64, u64)>, KubectlError> {
-        let (name, container) = (
-            self.maintenance_name(),
-            format!("--container={TOOLS_CONTAINER}"),
-        );
-        let mut command = self
-            .kubectl
-            .command(&self.host, &["exec", &name, &container])?;
-        command.args(["--", "/bin/sh", "-c", PREPARE, "prepare", mount, run]);
-        let mut command = tokio::process::Command::from(command);
-        let command = command
-            .stdin(Stdio::null())
-            .process_group(0)
-            .kill_on_drop(true);
-        let output = self.kubectl.in_time(command.output()).await??;
-        if !output.status.success() {
-            let error = KubectlError::parse(&String::from_utf8_lossy(&output.stderr));
-            return Err(match error.fault {
-                KubectlFault::Forbidden => error,
-                _ => failed(format!("the pod `{name}` can't be used: {error}")),
-            });
-        }
-        let said = String::from_utf8_lossy(&output.stdout);
+        let words = ["/bin/sh", "-c", PREPARE, "prepare", mount, run];
+        let output = self.execute(&words).await?;
+        let said = String::from_utf8_lossy(&output);
         let mut ids = said.split_whitespace().filter_map(|word| word.parse().ok());
         let ids = ids.next().zip(ids.next());
         if ids.is_none() {
             let mark = json!({"metadata": {"annotations": {PREPARED: "true"}}});
-            self.patch(&name, &mark).await?;
+            self.patch(&self.maintenance_name(), &mark).await?;
         }
         Ok(ids)
     }
@@ -219,6 +237,11 @@ fn is_prepared(pod: &Value) -> bool {
 
 fn failed(detail: impl AsRef<str>) -> KubectlError {
     KubectlError::new(KubectlFault::MaintenancePod, detail)
+}
+
+/// Whether `kubectl exec` has failed before the program started.
+fn is_from_kubelet(error: &str) -> bool {
+    error.contains("unable to upgrade connection") || error.contains("error dialing backend")
 }
 
 fn is_running(pod: &Value) -> bool {
