@@ -15,7 +15,10 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 30] = [
+const FOREIGN_OPTIONS: [&str; 33] = [
+    "--abort-on-container-exit",
+    "--exit-code-from",
+    "--restart",
     "--backup",
     "--config",
     "--peer-urls",

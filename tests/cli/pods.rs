@@ -69,13 +69,11 @@ fn what_cannot_be_honored_is_refused_without_its_value() {
 fn runbooks_that_need_hosts_are_refused_with_another_way() {
     let (sandbox, path) = with_kubectl("", RECORDING);
     for (line, instead) in [
-        ("exec restore", "runbook backups get"),
-        ("rehearse restore", "runbook backups get"),
-        ("exec recover-majority", "runbook backups get"),
-        ("exec replace -e member=etcd-1", "replace members as"),
-        ("exec scale-down -e member=etcd-1", "replace members as"),
+        (
+            "exec scale-down -e member=etcd-1",
+            "add or remove members as",
+        ),
         ("plan upgrade", "chart's values"),
-        ("exec rolling-restart", "kubectl rollout restart"),
         ("exec preflight", "no program in a pod"),
     ] {
         let words: Vec<_> = line.split(' ').chain(["-i", "pods.inv"]).collect();

@@ -28,7 +28,7 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
     },
     ImpliedGuardEntry {
         name: "definition-kept",
-        doc: "the run changes no image, setting or certificate of a member in a container",
+        doc: "the run changes no image, setting or certificate of a member in a container or a pod",
         override_name: None,
     },
     ImpliedGuardEntry {
@@ -40,6 +40,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         name: "foreign-files-kept",
         doc: "the run replaces no file that runbook didn't write",
         override_name: Some("replace-files"),
+    },
+    ImpliedGuardEntry {
+        name: "no-stop-hook",
+        doc: "no pod that the run stops has a `preStop` hook",
+        override_name: Some("stop-hook"),
     },
     ImpliedGuardEntry {
         name: "nothing-pending",

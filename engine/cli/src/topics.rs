@@ -462,6 +462,14 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "The password of the etcd user. Default: from `etcd_password_file`.",
     ),
     (
+        "DOCKER_HOST, DOCKER_CONTEXT, DOCKER_CONFIG",
+        "Only read to refuse a local container if they choose an engine that runbook wouldn't reach.",
+    ),
+    (
+        "POD_NAMESPACE",
+        "In a Job without a kubeconfig, the namespace of pods that name none. Default: the Job's own.",
+    ),
+    (
         "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN",
         "Credentials for S3. Default: from the profile, or the instance's role.",
     ),

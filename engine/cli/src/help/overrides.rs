@@ -56,6 +56,10 @@ pub(super) fn advice(name: &str, guard: &str) -> Option<&'static str> {
             "Use it if the members belong to different clusters, and a backup of one is enough. \
              The other clusters' data isn't saved."
         }
+        ("stop-hook", "no-stop-hook") => {
+            "Use it once you have read the pods' `preStop` hook. Some hooks remove the member \
+             from its cluster, which a rollback can't undo."
+        }
         ("too-small", "disk-free" | "fits-size" | "fsync-within") => {
             "Use it for a test cluster, or if you have checked the hardware yourself. Under load, \
              members may run out of space or memory, or keep losing their leader."

@@ -68,7 +68,7 @@ fn plan_one(request: &RunbookRequest, view: &View, context: &Context) -> Readine
         && !plan.has_changes()
         && read_with_hooks(request, context).is_ok_and(|runbook| sets_members_up(&runbook))
     {
-        return Readiness::Refused("runbook doesn't change a container's definition".to_owned());
+        return Readiness::Refused("it would change a container's definition".to_owned());
     }
     let refusing = plan.requires.iter().filter(|guard| guard.refuses());
     match refusing.collect::<Vec<_>>()[..] {
