@@ -88,6 +88,17 @@ class Chart:
     def wait(self, name: str, path: str, value: str) -> None:
         self.kubectl("wait", name, f"--for=jsonpath={{{path}}}={value}", "--timeout=600s")
 
+    def recreate(self, *numbers: int) -> None:
+        """Deletes pods, and waits for their successors. kubectl's own wait may never end if a successor comes first."""
+        pods = [f"pod/etcd-{n}" for n in numbers]
+
+        def uids() -> set[str]:
+            return set(self.kubectl("get", *pods, "--ignore-not-found", "--no-headers", "-o", "custom-columns=:metadata.uid").split())
+
+        old = uids()
+        self.kubectl("delete", *pods, "--wait=false")
+        until(lambda: len(uids() - old) == len(pods), 300)
+
     def ctl(self, *words: str, text: str = "", check: bool = True, pod: int = 0) -> str:
         return self.kubectl("exec", "-i", f"etcd-{pod}", "-c", "etcd", "--", "etcdctl", f"--endpoints={self.scheme}://127.0.0.1:{self.port}",
                             "--command-timeout=60s", "--dial-timeout=60s", *self.login, *words, text=text, check=check)
