@@ -212,7 +212,7 @@ fn keeps_a_plain_and_an_encrypted_backup_of_the_same_second() {
         };
         backups_with(dir.path(), "prod", &["10.0.0.2", "10.0.0.3"], keys)
     };
-    let recipient = age::x25519::Identity::generate().to_public().to_string();
+    let recipient = Keys::new().public.swap_remove(0);
     let plain = add(&store(&[]), "2026-12-17T10:00:00Z", 3).unwrap();
     let encrypted = add(&store(&[&recipient]), "2026-12-17T10:00:00Z", 3).unwrap();
     assert_eq!(plain, "2026-12-17T10-00-00Z-r3");

@@ -48,7 +48,7 @@ use crate::{guards, host_files, targets, walk};
 /// Plans the run on the observed state.
 pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<PlanError>> {
     let mut observed = view.clone();
-    pods::add_own_paths(&mut observed, &prepared.needs, prepared.request.run);
+    pods::add_own_paths(&mut observed, prepared.needs(), prepared.request.run);
     for member in prepared.members() {
         observed
             .specs

@@ -19,9 +19,12 @@ use crate::program::{self, DatabasePart};
 const MAX_STREAMS: u64 = 4;
 const MIN_STREAM_BYTES: u64 = 32 << 20;
 
-/// By host and data directory. Clones share their state.
+/// A host and a data directory.
+type Place = (HostName, String);
+
+/// Clones share their state.
 #[derive(Clone, Debug, Default)]
-pub struct FetchedDatabases(Arc<Mutex<BTreeMap<(HostName, String), Arc<FetchedDatabase>>>>);
+pub struct FetchedDatabases(Arc<Mutex<BTreeMap<Place, Arc<FetchedDatabase>>>>);
 
 #[derive(Debug)]
 pub(super) struct FetchedDatabase {

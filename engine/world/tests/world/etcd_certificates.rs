@@ -329,6 +329,7 @@ async fn works_with_authentication() {
             &spec,
             &credentials(&spec),
             destination,
+            None,
             &mut |_, _| {},
         )
         .await

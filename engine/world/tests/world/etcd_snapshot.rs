@@ -55,6 +55,7 @@ async fn save(spec: &MemberSpec, destination: Destination<'_>) -> Result<SavedSn
         spec,
         &credentials(spec),
         destination,
+        None,
         &mut |_, _| {},
     )
     .await
@@ -94,6 +95,7 @@ async fn saves_a_verified_snapshot() {
             &spec,
             &credentials(&spec),
             destination(&file),
+            None,
             &mut |done, total| progress.push((done, total)),
         )
         .await
@@ -395,6 +397,7 @@ async fn gives_up_on_a_stalled_stream() {
             idle: Duration::from_millis(600),
             ..destination(&file)
         },
+        None,
         &mut |_, _| {
             if !stopped {
                 stopped = true;

@@ -34,9 +34,9 @@ compose_drop_in() {
 # Compose exits with its last container. That has to be over before the drop-in can go.
 end_idle_compose_units() {
   [ -n "$COMPOSE_UNITS" ] || return 0
-  project=$(engine container inspect -f '{{index .Config.Labels "com.docker.compose.project"}}' -- "$CONTAINER") &&
-    running=$(engine ps -q --filter "label=com.docker.compose.project=$project") ||
-    fail "$ENGINE doesn't show the project of the container \`$CONTAINER\`"
+  unknown="$ENGINE doesn't show the project of the container \`$CONTAINER\`"
+  project=$(engine container inspect -f '{{index .Config.Labels "com.docker.compose.project"}}' -- "$CONTAINER") || fail "$unknown"
+  running=$(engine ps -q --filter "label=com.docker.compose.project=$project") || fail "$unknown"
   [ -z "$running" ] || return 0
   for unit in $COMPOSE_UNITS; do
     unit_state "$unit"

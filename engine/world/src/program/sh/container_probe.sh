@@ -58,11 +58,15 @@ fixed_restart_policy() {
 # Reports the loaded units whose commands or scripts mention Compose.
 compose_units() {
   [ "$systemd" = 1 ] || return 0
-  unit='' pid=0 dir='' commands=''
   {
     systemctl show -p Id -p MainPID -p WorkingDirectory -p ExecStartPre -p ExecStart -p ExecStop -p ExecStopPost '*.service'
     echo
-  } 2>/dev/null | while IFS= read -r line; do
+  } 2>/dev/null | read_compose_units
+}
+
+read_compose_units() {
+  unit='' pid=0 dir='' commands=''
+  while IFS= read -r line; do
     case $line in
       Id=*) unit=${line#*=} ;;
       MainPID=*) pid=${line#*=} ;;
@@ -77,8 +81,9 @@ tell_compose_unit() {
   set -f
   for word in $commands; do
     case $word in /*.sh | /*.bash | /usr/local/* | /opt/* | /srv/* | /root/* | /home/*) ;; *) continue ;; esac
-    [ -f "$word" ] && [ -r "$word" ] && [ "$(head -c 2 -- "$word" | tr -d '\0')" = '#!' ] || continue
-    commands=$commands$(head -c 65536 -- "$word")$NL
+    if [ -f "$word" ] && [ -r "$word" ] && [ "$(head -c 2 -- "$word" | tr -d '\0')" = '#!' ]; then
+      commands=$commands$(head -c 65536 -- "$word")$NL
+    fi
   done
   set +f
   case $commands in *[Cc]ompose* | *COMPOSE*) ;; *) return 0 ;; esac

@@ -5,17 +5,17 @@ join_from_pod() {
   data=$1 log=$D/$I.log
   shift
   # An interrupted attempt may still be running.
-  if [ -s /runbook/joining ] && read -r pid start </runbook/joining; then
-    while alive "$pid" "$start"; do kill "$pid"; sleep 0.2; done
+  if [ -s /runbook/joining ] && read -r pid since </runbook/joining; then
+    while alive "$pid" "$since"; do kill "$pid"; sleep 0.2; done
   fi
   [ -e "$data/.runbook-joining" ] || [ ! -d "$data/member" ] || return 0
   make_dir_above "$data"
   [ -d "$data" ] || must mkdir -m 700 -- "$data"
   must touch -- "$data/.runbook-joining"
   changed
-  attempts=0 start=
+  attempts=0 since=
   until grep -qs 'ready to serve client requests' "$log"; do
-    if [ -z "$start" ] || ! alive "$pid" "$start"; then start_joining "$@"; fi
+    if [ -z "$since" ] || ! alive "$pid" "$since"; then start_joining "$@"; fi
     sleep 0.2
   done
   kill "$pid"
@@ -36,6 +36,6 @@ start_joining() {
   (cd /tmp && exec env -i /runbook/bin/etcd "$@") >"$log" 2>&1 &
   pid=$!
   start_of "$pid"
-  start=$START
-  printf '%s %s\n' "$pid" "$start" >/runbook/joining
+  since=$START
+  printf '%s %s\n' "$pid" "$since" >/runbook/joining
 }
