@@ -4,6 +4,7 @@
 
 mod bucket;
 mod chain;
+mod choice;
 mod directory;
 mod encryption;
 #[path = "../../../../tests/support/environment.rs"]

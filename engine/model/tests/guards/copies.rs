@@ -38,6 +38,14 @@ pub fn log(keys: &str, last_term: u64, commit_index: u64) -> StoredLog {
     }
 }
 
+pub fn disk(database: StoredDatabase, log: Option<StoredLog>) -> StoredData {
+    StoredData {
+        database: Some(Ok(database)),
+        log,
+        ..StoredData::default()
+    }
+}
+
 pub fn kind(comparison: &Comparison) -> &'static str {
     match comparison {
         Comparison::Contains => "contains",

@@ -3,7 +3,7 @@
 use runbook_model::data::{CopyId, GivenUp, Kept, KeyEvidence, Stake, StoredUsers, compare};
 use runbook_model::keys::KeyName;
 use runbook_model::snapshot::KnownBackup;
-use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
+use runbook_model::stored::{LoggedWrite, StoredData, StoredDatabase, StoredLog};
 use runbook_model::view::View;
 
 use crate::copies::{database, kind, log};
@@ -201,4 +201,67 @@ fn a_restore_gives_up_only_the_backups_that_it_named() {
         .map(|copy| cluster.supersedes(&copy))
         .collect();
     assert_eq!(found, [true, true, true, false, false]);
+}
+
+#[test]
+fn a_restore_records_how_far_each_copy_was() {
+    let mut view = three(|view| stop(view, 3));
+    let old_log = StoredLog {
+        cluster_id: OLD_CLUSTER,
+        ..log("abc", 2, 3)
+    };
+    put_disk(&mut view, 3, database("ab"), Some(old_log));
+    cut_off(&mut view, 2);
+    let (hosts, kept) = (vec![host(1), host(3)], Kept::Snapshot { path: None });
+    let record = GivenUp::from_stake(&Stake { hosts, kept }, &view);
+    let members = record.members.iter();
+    let members: Vec<_> = members
+        .map(|m| (&*m.cluster_id, m.revision, m.entry))
+        .collect();
+    // A member that works takes writes until it is stopped.
+    assert_eq!(members, [("c1", None, None), ("1d", Some(4), Some([2, 3]))]);
+    assert_eq!(record.absent, [host(2)]);
+}
+
+#[test]
+fn a_restore_without_a_record_gives_up_the_backups_before_it() {
+    let (mut view, first) = (healthy_cluster(3), host(1));
+    facts(&mut view, 1)
+        .data_dirs
+        .get_mut(DATA)
+        .unwrap()
+        .restored_s = Some(100);
+    // The clocks may differ by two seconds.
+    for (taken_s, is_given_up) in [(102, true), (103, false)] {
+        view.backups = vec![KnownBackup {
+            taken_s: Some(taken_s),
+            ..backup("1", 2)
+        }];
+        let old = view.backup_copies().next().unwrap();
+        assert_eq!(
+            view.held_data(&first).unwrap().supersedes(&old),
+            is_given_up
+        );
+    }
+}
+
+#[test]
+fn a_restore_does_not_give_up_what_an_absent_host_wrote_afterwards() {
+    for (started_s, is_given_up) in [(101, true), (102, false)] {
+        let (mut view, hosts) = (restored(2), all(3));
+        facts(&mut view, 1)
+            .data_dirs
+            .get_mut(DATA)
+            .unwrap()
+            .restored_s = Some(100);
+        let mut old_log = log("a", 2, 1);
+        let write = LoggedWrite {
+            request: (started_s * 1000) << 8,
+            ..old_log.writes[0]
+        };
+        (old_log.cluster_id, old_log.writes) = (OLD_CLUSTER, [write].into());
+        put_disk(&mut view, 3, database("a"), Some(old_log));
+        let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
+        assert_eq!(cluster.supersedes(&old), is_given_up, "{started_s}");
+    }
 }

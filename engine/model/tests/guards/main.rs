@@ -4,18 +4,23 @@
 
 mod api_servers;
 mod certificates;
+mod comparisons;
 mod copies;
 mod data;
 mod diagnosis;
+mod directories;
 mod evidence;
 mod hosts;
 mod installation;
+mod losses;
 mod membership;
 mod old_hosts;
 mod quorum;
+mod reading;
 mod rescue;
 mod silence;
 mod sizing;
 mod snapshots;
 mod support;
+mod verdicts;
 mod versions;
