@@ -21,6 +21,7 @@ MARKERS = {
     "kubernetes": "kubernetes",
     "container": "kubernetes",
     "objects": "kubernetes",
+    "pod-backup": "kubernetes",
     "statefulsets": "kubernetes",
     "claims": "kubernetes",
     "tasks::reconfigure-kubeadm": "kubernetes",

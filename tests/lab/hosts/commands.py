@@ -35,6 +35,7 @@ def parser():
     sub.add_argument("--peers", action="store_true", help="the one with python3 and rsync on it")
     sub.add_argument("--kubernetes", action="store_true", help="the one with containerd on it")
     sub.add_argument("--engines", action="store_true", help="the one with Docker and Podman on it")
+    sub.add_argument("--include", action="append", default=[], metavar="PACKAGE", help="the one with this package, too")
 
     sub = command("up", "boot fresh hosts and wait until sshd and systemd are ready", do_up)
     sub.add_argument("count", nargs="?", type=int, default=3, help="how many (default 3)")
@@ -112,7 +113,8 @@ def selected(lab, names):
 
 
 def do_base(_lab, options):
-    print(base.ensure(options.peers, options.kubernetes, *((engines.SUITE, engines.PACKAGES) if options.engines else ())))
+    suite, packages = (engines.SUITE, engines.PACKAGES) if options.engines else (base.SUITE, [])
+    print(base.ensure(options.peers, options.kubernetes, suite, packages + options.include))
 
 
 def do_up(lab, options):
