@@ -1,9 +1,11 @@
 //! Finds client certificates on a member's host.
 
+use serde::{Deserialize, Serialize};
+
 use crate::Settings;
 
 /// A certificate and its key, as paths on a host.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateFiles {
     pub cert: String,
     pub key: String,

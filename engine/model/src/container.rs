@@ -20,7 +20,7 @@ pub struct Container {
 }
 
 /// The member's container. Its settings and whether it runs are in the facts of the member's service.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerFacts {
     pub container: Container,
     /// Completes "the container", as in `has exited with code 1`.
@@ -45,14 +45,14 @@ pub struct ContainerFacts {
     pub hold_problem: Option<ContainerProblem>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerProblem {
     pub what: String,
     pub help: String,
 }
 
 /// Why the member's container is unknown, or can't be changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerObstacle {
     pub what: String,
     pub help: String,

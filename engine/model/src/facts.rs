@@ -104,32 +104,23 @@ pub struct HostFacts {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub dependents: BTreeMap<String, Dependents>,
     /// The member's container, if it has one.
-    #[serde(skip)]
     pub container: Option<Box<ContainerFacts>>,
-    #[serde(skip)]
     pub container_obstacle: Option<ContainerObstacle>,
     /// Set if no container has etcd, but the host shows that one had.
-    #[serde(skip)]
     pub container_trace: Option<ContainerObstacle>,
     /// The containers with etcd, if none of them was taken for the member.
-    #[serde(skip)]
     pub other_containers: Vec<String>,
     /// The names of all containers with etcd, grouped by the clusters that their settings describe.
-    #[serde(skip)]
     pub container_clusters: Vec<Vec<String>>,
     /// Requested paths that the user isn't allowed to read. The other facts about them prove nothing.
-    #[serde(skip)]
     pub unreadable: BTreeSet<String>,
     /// By unit or static pod: a file with its settings that the user isn't allowed to read.
-    #[serde(skip)]
     pub unreadable_settings: BTreeMap<String, String>,
     /// What the logs say about the member, if requested.
-    #[serde(skip)]
     pub log: LogFacts,
     /// The cluster's lock on this host, if held.
     pub lock: Option<LockFacts>,
     /// The last run that locked this host, if the lock was requested.
-    #[serde(skip)]
     pub last_run: Option<Box<RunSummary>>,
     /// By package name: installed version, if installed.
     pub packages: BTreeMap<String, Option<String>>,
@@ -142,10 +133,8 @@ pub struct HostFacts {
     /// Where the kubelet looks for manifests, if one is running.
     pub static_pod_dir: Option<String>,
     /// By name: the other pods of the control plane whose manifests a person has moved away.
-    #[serde(skip)]
     pub moved_pods: BTreeMap<String, StaticPodFacts>,
     /// A file that shows that another tool has installed etcd here.
-    #[serde(skip)]
     pub installation_trace: Option<String>,
     /// By name: the value, with single spaces; no entry if the kernel has no such setting.
     pub sysctls: BTreeMap<String, String>,
@@ -162,7 +151,6 @@ pub struct HostFacts {
     pub api_server: Option<EtcdServers>,
     pub programs: Vec<(Program, ProgramEnd)>,
     /// Set if the host is a pod. Most other facts are then unknown.
-    #[serde(skip)]
     pub pod: Option<Box<crate::pod::PodFacts>>,
 }
 
@@ -365,7 +353,7 @@ pub struct ServiceFacts {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_reload: bool,
     /// systemd's `DynamicUser=yes`: its user may only exist while it runs.
-    #[serde(skip)]
+    #[serde(default)]
     pub has_dynamic_user: bool,
     /// The unit file and drop-ins that systemd loaded (`FragmentPath`, `DropInPaths`).
     pub sources: Vec<String>,
@@ -505,7 +493,7 @@ pub struct DataDirFacts {
     /// Old data directories that runs moved away, newest first.
     pub aside: Vec<String>,
     /// Other directories with an etcd database that no process uses. They may be of any cluster.
-    #[serde(skip)]
+    #[serde(default)]
     pub nearby: Vec<NearbyDir>,
     /// Whether it is a mount point or in a container's volume (then only its content can be moved).
     pub mount_point: bool,
@@ -527,7 +515,7 @@ pub struct DataDirFacts {
 }
 
 /// A directory that may be a copy of a member's data directory, or of the `member` in it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NearbyDir {
     pub path: String,
     pub owner: String,
@@ -574,7 +562,6 @@ pub struct EtcdProcess {
     #[serde(skip_serializing_if = "Settings::is_empty")]
     pub settings: Settings,
     /// Its environment or its configuration file couldn't be read, so a missing flag isn't a default.
-    #[serde(skip)]
     pub has_hidden_settings: bool,
     /// What started it.
     pub launcher: Launcher,

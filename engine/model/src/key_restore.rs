@@ -51,7 +51,7 @@ pub struct StoredKey {
 }
 
 /// What planning needs to know of a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyFacts {
     pub sha256: [u8; 32],
     /// Bytes of the value.
@@ -72,7 +72,7 @@ impl From<&StoredKey> for KeyFacts {
 }
 
 /// The answer to a [`KeyQuery`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ComparedKeys {
     /// The revision that `saved` is of.
     pub revision: i64,
@@ -81,7 +81,7 @@ pub struct ComparedKeys {
 }
 
 /// Why a [`KeyQuery`] has no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeysProblem {
     /// This key holds an object of Kubernetes.
     Kubernetes(KeyName),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cluster::{Alarm, Member};
 use crate::data::StoredUsers;
@@ -42,7 +42,7 @@ pub enum DiskQuery {
 }
 
 /// A member's data directory.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredData {
     /// None if there is no database; an error if it is damaged.
     pub database: Option<Result<StoredDatabase, String>>,
@@ -63,7 +63,7 @@ impl StoredData {
     }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredDatabase {
     pub revision: i64,
     /// The Raft index of the last entry that is in it. etcd 3.4 only stores it with a write.
@@ -120,7 +120,7 @@ impl StoredDatabase {
 }
 
 /// A put or a deletion. The same write at the same revision shows that two copies share a history.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Write {
     /// None for a put in a log, which has no revision yet.
     pub revision: Option<i64>,
@@ -130,7 +130,7 @@ pub struct Write {
 }
 
 /// Whether a copy has a write of another copy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Presence {
     Present,
     /// The key was written at that revision, but with another value.
@@ -171,14 +171,15 @@ pub struct Search {
 }
 
 /// The answer to a [`Search`]. Whatever couldn't be read is left out.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
+    #[serde(serialize_with = "map_as_list", deserialize_with = "from_list")]
     pub writes: BTreeMap<Write, Presence>,
     pub hashes: BTreeMap<i64, u32>,
 }
 
 /// The sound part of a write-ahead log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredLog {
     /// Zero if the damage comes first.
     pub cluster_id: u64,
@@ -194,15 +195,17 @@ pub struct StoredLog {
     /// Each term, by the index of its first entry.
     pub terms: BTreeMap<u64, u64>,
     /// The entries that clients wrote, in order.
+    #[serde(serialize_with = "slice_as_list", deserialize_with = "from_list")]
     pub writes: Arc<[LoggedWrite]>,
     /// The index and the [`Write::digest`] of each put, including conditional ones.
+    #[serde(serialize_with = "slice_as_list", deserialize_with = "from_list")]
     pub puts: Arc<[(u64, u32)]>,
     /// The last write and the last confirmed write by index, if they are puts that occur only once.
     pub last_puts: BTreeMap<u64, Write>,
     pub damage: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoggedWrite {
     pub index: u64,
     pub term: u64,
@@ -293,4 +296,22 @@ impl StoredLog {
         // Without any put up to the database's index, its last put is older than the log.
         applied.clone().next().is_none() || applied.any(|(_, logged)| *logged == digest)
     }
+}
+
+/// The keys of a JSON object can only be strings.
+fn map_as_list<S: Serializer>(map: &BTreeMap<Write, Presence>, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(map)
+}
+
+fn slice_as_list<S: Serializer>(items: &[impl Serialize], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(items)
+}
+
+fn from_list<'de, D, T, C>(from: D) -> Result<C, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de>,
+    C: FromIterator<T>,
+{
+    Ok(Vec::deserialize(from)?.into_iter().collect())
 }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::host::HostName;
 use crate::quorum::Quorum;
@@ -13,7 +13,7 @@ use crate::thresholds;
 use crate::view::View;
 
 /// A linearizable read needs the leader, a majority, and all committed writes applied.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "result", rename_all = "kebab-case")]
 pub enum RaftRead {
     Answered { ms: u64 },
@@ -21,7 +21,7 @@ pub enum RaftRead {
     NotChecked { why: String },
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
     pub read: RaftRead,
     /// The error says why they couldn't be read.
@@ -50,7 +50,7 @@ impl Vitals {
 }
 
 /// Operations since the member started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Durations {
     pub count: f64,
     pub total_s: f64,
@@ -59,7 +59,7 @@ pub struct Durations {
 }
 
 /// A metric that the member doesn't report is None.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Metrics {
     pub syncs: Option<Durations>,
     pub commits: Option<Durations>,

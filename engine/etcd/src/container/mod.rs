@@ -9,6 +9,8 @@ mod unit;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
+
 pub use compose::{ComposeProject, ComposeUnit};
 pub use inspected::InspectedContainer;
 pub use unit::UnitContainer;
@@ -115,7 +117,7 @@ impl Storage {
     }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerNetwork {
     pub is_hosts: bool,
     /// Each port of the host, with the container's port that it leads to.

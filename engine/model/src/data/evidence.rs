@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use crate::host::HostName;
 
 /// Where the whole database of a copy can be read.
@@ -34,7 +36,7 @@ pub struct KeyState {
 }
 
 /// The keys of an earlier copy, compared with the keys of a later one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyEvidence {
     /// Where the earlier copy ends.
     revision: i64,

@@ -11,7 +11,7 @@ use crate::keys::KeyName;
 /// A checksum for each name. None if only the name is known.
 pub type Checksums = BTreeMap<KeyName, Option<u32>>;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredUsers {
     pub is_enabled: bool,
     /// Each change raises it, except for turning authentication on. None if it is unknown.

@@ -15,11 +15,11 @@ pub struct StaticPodFacts {
     pub copies: Vec<String>,
     /// If a person moved it: the files that define the pod, each with different content. The other
     /// facts describe the first file.
-    #[serde(skip)]
+    #[serde(default)]
     pub moved_by_hand: Vec<MovedManifest>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MovedManifest {
     pub path: String,
     /// When it was last edited, in seconds since the epoch.

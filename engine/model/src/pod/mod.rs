@@ -74,7 +74,7 @@ impl KubectlFault {
 }
 
 /// A member's pod, as Kubernetes reports it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodFacts {
     pub namespace: String,
     pub name: String,
@@ -102,17 +102,17 @@ pub struct PodFacts {
     #[serde(default, skip_serializing)]
     pub obstacles: Vec<PodObstacle>,
     /// The settings in the pod's definition.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub etcd: EtcdProcess,
     /// The files that the container's variables name for etcdctl.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub etcdctl_certificate: Option<CertificateFiles>,
     /// What was wanted but couldn't be read, and why.
     #[serde(skip)]
     pub unread: BTreeSet<(&'static str, String)>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContainerExit {
     pub code: i64,
     /// Such as `Error` or `OOMKilled`.

@@ -10,9 +10,9 @@ use runbook_model::facts::DataDirFacts;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 use runbook_report::text::escape;
-use runbook_world::RealWorld;
 use tokio::task::JoinSet;
 
+use super::RealWorld;
 use crate::context::Context;
 
 /// Looks at a host may show where to look next: its processes name the unit, which names a file. A

@@ -10,5 +10,13 @@ pub(crate) mod named_snapshot;
 pub mod observe;
 pub(crate) mod open;
 pub(crate) mod passwords;
+#[cfg(test)]
+pub(crate) mod recorded;
 pub mod snapshots;
 pub mod stateful_set;
+
+// This crate's tests run the same operations on recorded answers.
+#[cfg(test)]
+pub(crate) use recorded::RecordedWorld as RealWorld;
+#[cfg(not(test))]
+pub(crate) use runbook_world::RealWorld;

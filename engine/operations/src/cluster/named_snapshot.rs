@@ -10,8 +10,8 @@ use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::View;
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
-use runbook_world::RealWorld;
 
+use super::RealWorld;
 use super::host_snapshots;
 use crate::context::{Context, Failure};
 use crate::inputs::request::ClusterRequest;

@@ -13,8 +13,8 @@ use runbook_model::view::{Needs, View};
 use runbook_plan::restores_data;
 use runbook_report::text::escape;
 use runbook_run::{gather_member_lists, observe};
-use runbook_world::RealWorld;
 
+use super::RealWorld;
 use super::discovery::Discovery;
 use super::open::{Cluster, Target};
 use super::{host_facts, name_on_hosts, named_snapshot};

@@ -10,12 +10,12 @@ use runbook_model::facts::sha256;
 use runbook_model::host::{Connection, HostName, MemberSpec, Transport};
 use runbook_report::text::escape;
 use runbook_world::{
-    ConnectionEvent, ConnectionLogger, LoginOperator, RealWorld, WorldSettings, preferred_cipher,
+    ConnectionEvent, ConnectionLogger, LoginOperator, WorldSettings, preferred_cipher,
     prepare_socket_dir,
 };
 
-use super::local_engine;
 use super::passwords::{etcd_user, passwords};
+use super::{RealWorld, local_engine};
 use crate::context::{Context, Failure, Notice, Ui, this_machine};
 use crate::inputs::request::ConnectionOptions;
 use crate::inputs::{backups, inventories};
@@ -64,6 +64,8 @@ impl Cluster {
             backup_keys,
         } = target;
         let connections = inventories::connections(inventory, hosts, options)?;
+        #[cfg(test)]
+        let connections = super::recorded::unless_replayed(connections, context);
         check_this_machine(&connections, inventory, context)?;
         let etcd_user = etcd_user(&members, context)?;
         let passwords = passwords(&connections, inventory, options, context)?;
@@ -96,10 +98,13 @@ impl Cluster {
         settings.fetched_databases = context.cluster.fetched_databases.clone();
         settings.kubectl_sessions = context.cluster.kubectl_sessions.clone();
         log_in_to_kubernetes(&settings, context);
+        let world = runbook_world::RealWorld::new(settings);
+        #[cfg(test)]
+        let world = RealWorld::new(world, context);
         Ok(Self {
             connections,
             members,
-            world: Arc::new(RealWorld::new(settings)),
+            world: Arc::new(world),
         })
     }
 }

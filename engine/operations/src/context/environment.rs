@@ -27,6 +27,8 @@ pub struct Environment {
     pub etcd_user: Option<String>,
     /// ETCDCTL_PASSWORD, or the password in ETCDCTL_USER.
     pub etcd_password: Option<SecretString>,
+    /// Makes every plan a dry run at this time, in seconds since the epoch. Only tests set it.
+    pub dry_run_time_s: Option<i64>,
 }
 
 impl Environment {
@@ -68,6 +70,7 @@ impl Environment {
 
             etcd_user,
             etcd_password: etcd_password.map(SecretString::from),
+            dry_run_time_s: None,
         }
     }
 

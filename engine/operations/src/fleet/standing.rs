@@ -14,9 +14,9 @@ use runbook_model::program::{Program, ProgramEnd};
 use runbook_model::view::View;
 use runbook_run::world::Observe as _;
 use runbook_run::{History, Survey, summarize};
-use runbook_world::RealWorld;
 use tokio::task::JoinSet;
 
+use crate::cluster::RealWorld;
 use crate::cluster::observe::{Inquiry, Observed, observe_all};
 use crate::context::{Context, Failure};
 use crate::inputs::request::ClusterRequest;

@@ -12,10 +12,10 @@ use runbook_model::view::View;
 use runbook_monitor::BackupStatus;
 use runbook_run::{gather_evidence, unfinished_run};
 use runbook_snapshot::census;
-use runbook_world::RealWorld;
 
 use super::backup_status;
 use super::backup_status::Seen;
+use crate::cluster::RealWorld;
 use crate::cluster::observe::{Inquiry, Observed, observe_all};
 use crate::context::{Context, Failure};
 use crate::inputs::backups;

@@ -4,6 +4,8 @@ pub mod advice;
 pub(crate) mod backup_status;
 pub mod examination;
 mod next_step;
+#[cfg(test)]
+mod recordings;
 pub mod shipped_runbooks;
 pub mod stored_backups;
 mod usual_places;

@@ -6,8 +6,8 @@ use runbook_model::action::Action;
 use runbook_model::forecast::RehearsedOutage;
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
-use runbook_world::RealWorld;
 
+use crate::cluster::RealWorld;
 use crate::context::Context;
 use crate::inputs::rehearsals::{last_in_store, proven_restores};
 

@@ -20,8 +20,8 @@ use runbook_plan::{
 };
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
-use runbook_world::RealWorld;
 
+use crate::cluster::RealWorld;
 use crate::cluster::{host_facts, machines, name_on_hosts};
 use crate::context::{Context, Failure, exit};
 use crate::inputs::local_files::LocalFiles;
@@ -47,6 +47,7 @@ pub struct Inputs {
     /// Leaves a snapshot without a hash to the plan's guard, which then names the override.
     pub(crate) may_lack_hash: bool,
     tool: &'static str,
+    dry_run_time_s: Option<i64>,
 }
 
 impl Inputs {
@@ -166,7 +167,7 @@ impl Inputs {
         Ok(Self {
             may_lack_hash: false,
             // A dry run always gives the same plan.
-            run: if dry {
+            run: if dry || context.environment.dry_run_time_s.is_some() {
                 DRY_RUN.to_owned()
             } else if runbook_plan::restores_keys(&checked) {
                 run_id(&key_restore_name(checked.name()), context)
@@ -185,6 +186,7 @@ impl Inputs {
             limit: request.inventory.limit.clone(),
             files: Arc::new(files),
             tool: context.environment.tool,
+            dry_run_time_s: context.environment.dry_run_time_s,
             checked,
         })
     }
@@ -213,7 +215,9 @@ impl Inputs {
             run: &self.run,
             tool: self.tool,
             files: &*self.files,
-            now: jiff::Timestamp::now().as_second(),
+            now: self
+                .dry_run_time_s
+                .unwrap_or_else(|| jiff::Timestamp::now().as_second()),
         }
     }
 

@@ -9,8 +9,8 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_report::text::escape;
 use runbook_run::world::KeptRun;
 use runbook_run::{CopyError, History, Survey};
-use runbook_world::RealWorld;
 
+use crate::cluster::RealWorld;
 use crate::cluster::observe::{Inquiry, Observed, observe_all};
 use crate::cluster::open::{Cluster, Target};
 use crate::context::{Context, Failure, exit};

@@ -6,9 +6,9 @@ use runbook_model::history::Overtaken;
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
 use runbook_run::{History, RunState, RunsDir, summarize};
-use runbook_world::RealWorld;
 
 use super::last_run::{has_member_of, stored_after};
+use crate::cluster::RealWorld;
 
 /// The hosts have no record of a run that was killed before it got the lock. If the cluster's last
 /// change was made from this machine, too, the journals here show which of the two was first.

@@ -9,9 +9,9 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
 use runbook_plan::{Drift, diff_connections, secrets_at_hand};
 use runbook_run::RunState;
-use runbook_world::RealWorld;
 use serde_json::Value as Json;
 
+use crate::cluster::RealWorld;
 use crate::cluster::open::{Cluster, Target};
 use crate::cluster::{host_facts, name_on_hosts};
 use crate::context::{Context, Failure, Notice, exit};

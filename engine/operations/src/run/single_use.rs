@@ -5,8 +5,8 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use runbook_model::plan::Plan;
 use runbook_run::{PlanUse, PlanUseError, RunsDir, started_hosts};
-use runbook_world::RealWorld;
 
+use crate::cluster::RealWorld;
 use crate::context::{Context, Failure, exit};
 use crate::inputs::plan_file::timestamp;
 

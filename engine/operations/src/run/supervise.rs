@@ -8,9 +8,9 @@ use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::RunConnections;
 use runbook_run::{AskStep, Journal, RunError, RunOptions, stop_channel};
-use runbook_world::RealWorld;
 use tokio::sync::mpsc::unbounded_channel;
 
+use crate::cluster::RealWorld;
 use crate::context::{Context, Failure, RunStart, RunUi, exit};
 use crate::inputs::stored_runs::runs_dir;
 
