@@ -248,3 +248,11 @@ fn shows_the_flag_to_set_on_each_host() {
         ]
     );
 }
+
+#[test]
+fn the_flag_to_set_keeps_the_spelling_of_correct_endpoints() {
+    let view = api_servers(&[("master", &["198.18.0.11:2379", &url(2)])]);
+    let verdict = evaluate(&guard_for(&["master"]), &view);
+    let flag = format!("--etcd-servers=198.18.0.11:2379,{},{}", url(2), url(3));
+    assert!(format!("{verdict:?}").contains(&flag), "{verdict:?}");
+}

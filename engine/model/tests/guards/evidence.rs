@@ -265,3 +265,31 @@ fn a_restore_does_not_give_up_what_an_absent_host_wrote_afterwards() {
         assert_eq!(cluster.supersedes(&old), is_given_up, "{started_s}");
     }
 }
+
+#[test]
+fn either_a_named_log_or_a_named_backup_shows_that_an_absent_majority_stopped() {
+    // The plan saw a log with `abc`, and a backup at revision 3.
+    for (keys, has_log, expected) in [
+        ("abc", true, true),
+        ("ab", false, true),
+        ("abc", false, false),
+    ] {
+        let (mut view, hosts) = (restored(1), all(3));
+        let old_log = StoredLog {
+            cluster_id: OLD_CLUSTER,
+            ..log(if has_log { keys } else { "" }, 2, 0)
+        };
+        // Another write at the same position, so that it isn't the copy that the plan named.
+        let writes = old_log.writes.iter().map(|write| LoggedWrite {
+            request: 1,
+            ..*write
+        });
+        let old_log = StoredLog {
+            writes: writes.collect(),
+            ..old_log
+        };
+        put_disk(&mut view, 3, database(&keys.to_uppercase()), Some(old_log));
+        let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
+        assert_eq!(cluster.supersedes(&old), expected, "{keys} {has_log}");
+    }
+}

@@ -142,12 +142,8 @@ fn peers_reachable() {
         "6 of 6 paths between the hosts are open, 5 to ports that nothing listens on",
     );
     let accepted = three(|v| set_connections(v, &Connect::Accepted, Some(Connect::Accepted)));
-    expect(
-        &guard,
-        &accepted,
-        "holds",
-        "6 of 6 paths between the hosts are open",
-    );
+    let text = "6 of 6 paths between the hosts are open".to_owned();
+    assert_eq!(verdict(&guard, &accepted), ("holds", text));
     let silent = with(Some(Connect::Silent { limit_s: 2 }));
     expect(
         &guard,
