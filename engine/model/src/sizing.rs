@@ -219,7 +219,7 @@ fn disk_size(disk: Option<&DiskFacts>, required: u64) -> (String, Fit) {
 
 fn disk_kind(devices: Option<&Vec<BlockDevice>>, required: Medium) -> (String, Fit) {
     let Some(devices) = devices.filter(|d| !d.is_empty()) else {
-        return ("no disk found for it".to_owned(), Fit::Unknown);
+        return ("unknown".to_owned(), Fit::Unknown);
     };
     let kinds: Vec<Option<Medium>> = devices.iter().map(medium).collect();
     let shown: Vec<String> = devices

@@ -124,7 +124,9 @@ pub(super) fn below_quota(members: &[HostName], view: &View) -> Verdict {
         (_, Some(used)) => CheckResult::Failed(format!("`{host}` uses {used}")),
         (_, None) => CheckResult::Passed,
     };
+    let is_any_full = members.iter().any(|host| quota_use(host, view).is_some());
     match combine(members.iter().map(check).collect(), "members have room") {
+        verdict if !is_any_full => verdict,
         Verdict::Violated { observed, .. } if view.has_pods() => violated_help(
             observed,
             "delete keys that you don't need, or raise `quota-backend-bytes` in the StatefulSet",

@@ -333,7 +333,7 @@ fn stopped(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
     for port in [spec.client_port, spec.peer_port] {
         if let Some(Some(listener)) = facts.ports.get(&port) {
             return CheckResult::Failed(format!(
-                "`{}` still listens on port {port} of `{host}`",
+                "{} still listens on port {port} of `{host}`",
                 process_name(&listener.command)
             ));
         }
@@ -341,11 +341,11 @@ fn stopped(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
     CheckResult::Passed
 }
 
-fn process_name(command: &str) -> &str {
+fn process_name(command: &str) -> String {
     if command.is_empty() {
-        "a process"
+        "a process".to_owned()
     } else {
-        command
+        format!("`{command}`")
     }
 }
 
@@ -412,7 +412,7 @@ fn ports_free(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
                 });
                 if !is_own {
                     return CheckResult::Failed(format!(
-                        "port {port} of `{}` is taken by `{}` (pid {})",
+                        "port {port} of `{}` is taken by {} (pid {})",
                         spec.host,
                         process_name(&listener.command),
                         listener.pid

@@ -121,6 +121,10 @@ fn version_to_install(spec: &MemberSpec, view: &View) -> Option<Version> {
         let etcd = facts.tools.iter().find(|tool| tool.name == "etcd")?;
         Version::parse(&etcd.version)
     };
+    // A StatefulSet's pods have the same image.
+    if spec.is_pod {
+        return on_host().or_else(|| running.min());
+    }
     if spec.install == Install::Present {
         return on_host();
     }
@@ -136,7 +140,9 @@ pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
     for host in members {
         let spec = view.specs.get(host);
         match spec.and_then(|spec| version_to_install(spec, view)) {
-            None if view.facts(host).is_none() => unknowns.push(why_unknown(host, view)),
+            None if view.facts(host).is_none() || view.is_read_in_run(host) => {
+                unknowns.push(why_unknown(host, view))
+            }
             None => unknowns.push(format!("`{host}` has no etcd yet")),
             Some(version) if releases::unsafe_to_install(version).is_some() => {
                 unsafe_versions.insert(version);

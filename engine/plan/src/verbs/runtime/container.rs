@@ -40,9 +40,13 @@ pub(super) fn change_state(
     let stops = state == ServiceState::Stopped;
     let join = twin(context, spec, found).filter(|_| !stops);
     let (word, summary) = match state {
+        ServiceState::Stopped if runs => (
+            "stop",
+            Some(format!("{now} -> stopped, {}", how_long(found))),
+        ),
         ServiceState::Stopped => (
             "stop",
-            (runs || !found.is_held).then(|| format!("{now} -> stopped, {}", how_long(found))),
+            (!found.is_held).then(|| format!("stays stopped, {}", how_long(found))),
         ),
         _ if join.is_some() => (
             "start",
