@@ -180,7 +180,7 @@ const fn asks_only_api(guard: GuardName) -> bool {
 
 fn instead(runbook: &CheckedRunbook) -> String {
     let uses = |verbs: &[Verb]| verbs.iter().any(|verb| walk::uses(runbook, *verb));
-    let advice = if uses(&[Verb::AddMember, Verb::RemoveMember, Verb::UpdateMember]) {
+    let advice = if uses(&[Verb::AddMember, Verb::RemoveMember]) {
         "add or remove members as the StatefulSet's chart or operator describes"
     } else if uses(&[
         Verb::Service,

@@ -45,6 +45,8 @@ pub enum KubectlFault {
     NeedsHost,
     /// The pod that works on the member's claim can't be used.
     MaintenancePod,
+    /// That pod doesn't start, or lacks a program.
+    ToolsImage,
     /// Such as a wrong context, an expired login, or an API server that doesn't answer.
     Failed,
 }
@@ -66,6 +68,9 @@ impl KubectlFault {
                 "use only verbs and guards that work through etcd's API, or steps `on here`"
             }
             Self::MaintenancePod => "fix that, and run the same command again",
+            Self::ToolsImage => {
+                "`etcd_tools_image` must name an image that the node can pull, with `sh`, GNU coreutils and util-linux, such as Debian's"
+            }
             Self::Failed => {
                 "`kubectl get pods` must work from this machine with the same kubeconfig and context; -v shows kubectl's arguments"
             }

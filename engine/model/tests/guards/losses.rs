@@ -289,6 +289,7 @@ fn an_accepted_loss_ends_with_the_last_write_that_the_plan_saw() {
         view
     };
     let loss = Loss {
+        is_read_in_run: false,
         host: host(1),
         lacks: None,
         until: Some(Mark::of(&host(1), &state("a", Some("ab")))),
@@ -321,7 +322,12 @@ fn an_unreadable_disk_only_goes_if_the_plan_said_so() {
         (Some("1 revision"), Some(seen), false),
     ] {
         let (host, lacks) = (host(1), lacks.map(str::to_owned));
-        let loss = Loss { host, lacks, until };
+        let loss = Loss {
+            is_read_in_run: false,
+            host,
+            lacks,
+            until,
+        };
         assert_eq!(loss.still_holds(&view), holds, "{loss:?}");
     }
 }
@@ -358,4 +364,37 @@ fn passwords_only_differ_between_revisions() {
     state.users.insert("a".into(), AuthUser::default());
     let named = StoredUsers::from(&state);
     assert!(!named.is_empty() && named.users == sums("a") && named.revision.is_none());
+}
+
+#[test]
+fn a_disk_that_only_the_run_reads_never_goes_unread() {
+    let mut view = three(all_down);
+    view.stored.insert(host(1), Err("I/O error".into()));
+    let loss = Loss {
+        is_read_in_run: true,
+        host: host(1),
+        lacks: Some("unknown".to_owned()),
+        until: Some(Mark::default()),
+    };
+    assert!(!loss.still_holds(&view));
+}
+
+#[test]
+fn the_loss_of_a_pod_ends_with_the_revision_that_the_plan_saw() {
+    let view = with_disks(["ab"; 3]);
+    let revision = view.held_data(&host(1)).unwrap().database.revision;
+    for (later, holds, is_unchanged) in [(-1, false, false), (0, true, true), (1, true, false)] {
+        let until = Mark {
+            revision: Some(revision + later),
+            ..Mark::default()
+        };
+        let loss = Loss {
+            is_read_in_run: false,
+            host: host(1),
+            lacks: None,
+            until: Some(until),
+        };
+        let found = (loss.still_holds(&view), loss.is_unchanged(&view));
+        assert_eq!(found, (holds, is_unchanged), "{later}");
+    }
 }

@@ -344,14 +344,14 @@ fn partition_answers(answers: &BTreeMap<HostName, LockAnswer>) -> (Vec<HostName>
             // A Lease can be taken while its pod is down, so any other error concerns all pods.
             Err(error @ HostError::Kubectl { fault, .. }) if *fault != KubectlFault::NotFound => {
                 let verb = match fault {
-                    KubectlFault::MaintenancePod => "work on",
+                    KubectlFault::MaintenancePod | KubectlFault::ToolsImage => "work on",
                     _ => "lock",
                 };
                 let reason = format!("cannot {verb} {error}; {}", error.help());
                 refusal.get_or_insert(match fault {
-                    KubectlFault::Forbidden | KubectlFault::MaintenancePod => {
-                        RunEnd::Refused { reason }
-                    }
+                    KubectlFault::Forbidden
+                    | KubectlFault::MaintenancePod
+                    | KubectlFault::ToolsImage => RunEnd::Refused { reason },
                     _ => RunEnd::Unreachable { reason },
                 });
             }

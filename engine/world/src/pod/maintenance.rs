@@ -25,7 +25,6 @@ const START_LIMIT: Duration = Duration::from_secs(300);
 const DELETE_LIMIT: Duration = Duration::from_secs(60);
 const KUBELET_LIMIT: Duration = Duration::from_secs(60);
 const KUBELET_PAUSE: Duration = Duration::from_secs(2);
-const IMAGE_ADVICE: &str = "`etcd_tools_image` must name an image that the node can pull, with `sh`, GNU coreutils and util-linux, such as Debian's";
 /// A container that waits for one of these reasons is on its way.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
@@ -131,9 +130,10 @@ impl Pod {
                 return Ok(pod);
             }
             if let Some(why) = start_failure(&pod) {
-                return Err(failed(format!(
-                    "the pod `{name}` doesn't start: {why}; {IMAGE_ADVICE}"
-                )));
+                return Err(KubectlError::new(
+                    KubectlFault::ToolsImage,
+                    format!("the pod `{name}` doesn't start: {why}"),
+                ));
             }
             if Instant::now() > deadline {
                 let limit_s = START_LIMIT.as_secs();
@@ -164,9 +164,10 @@ impl Pod {
                 return Err(error);
             }
             if !is_from_kubelet(&error.to_string()) {
-                return Err(failed(format!(
-                    "the pod `{name}` can't be used: {error}; {IMAGE_ADVICE}"
-                )));
+                return Err(KubectlError::new(
+                    KubectlFault::ToolsImage,
+                    format!("the pod `{name}` can't be used: {error}"),
+                ));
             }
             if Instant::now() > deadline {
                 return Err(failed(format!(
