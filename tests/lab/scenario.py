@@ -133,9 +133,9 @@ class Lab:
         return self.near_members(f"{self.bin}/etcdctl", f"--endpoints={ends}", f"--cacert={pki}/ca.crt",
                                  f"--cert={pki}/client.crt", f"--key={pki}/client.key", *words, **more)
 
-    def keys(self, host):
+    def keys(self, host, *options):
         """All keys of a member, with value, create revision, mod revision and version."""
-        r = self.ctl("get", "", "--prefix", "-w", "json", hosts=[host])
+        r = self.ctl("get", "", "--prefix", "-w", "json", *options, hosts=[host])
         kvs = json.loads(r.stdout).get("kvs", [])
         text = lambda k, f: base64.b64decode(k.get(f, "")).decode()
         return {text(k, "key"): (text(k, "value"), k["create_revision"], k["mod_revision"], k["version"])

@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, RestoredMember};
+use runbook_model::backup_name::HostPath;
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::data::{Kept, Stake};
+use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlanItem, PlannedAction};
 use runbook_model::view::View;
 
@@ -48,23 +50,34 @@ pub(crate) fn connect(plan: &mut Plan) {
     }
 }
 
-/// A survivor makes the upload from its own database, so nothing is sent back to it. That takes the
-/// same bytes, free pages included, which is only done if they leave plenty of the quota.
-pub(crate) fn keep_survivors_pages(plan: &mut Plan, view: &View) {
-    let Some(Kept::Survivor { host, .. }) = Stake::of(plan).map(|stake| stake.kept) else {
-        return;
+/// A host that has the snapshot makes the upload from its own file, so nothing is sent back to it.
+/// That takes the same bytes, free pages included, which is only done if they leave plenty of the quota.
+pub(crate) fn keep_own_pages(plan: &mut Plan, view: &View) {
+    let kept = Stake::of(plan).map(|stake| stake.kept);
+    let own_size = |host: &HostName, source: &str, size: Option<u64>| {
+        if matches!(&kept, Some(Kept::Survivor { host: own, .. }) if own == host) {
+            return Some(view.recovery_data(host)?.database.size);
+        }
+        let named = HostPath::parse(source)?.host.trim_matches(['[', ']']);
+        size.filter(|_| {
+            host.as_str() == named || view.specs.get(host).is_some_and(|s| s.address == named)
+        })
     };
-    let quota = view.quota(&host).unwrap_or(DEFAULT_QUOTA);
-    let data = view.recovery_data(&host);
-    if data.is_none_or(|data| data.database.size > quota / 2) {
-        return;
-    }
     for item in &mut plan.items {
         let PlanItem::Step(step) = item else { continue };
-        let own = step.work.iter_mut().filter(|work| work.host == host);
-        for planned in own.flat_map(|work| &mut work.actions) {
-            if let Action::Upload { defragment, .. } = &mut planned.action {
-                *defragment = false;
+        for work in &mut step.work {
+            let limit = view.quota(&work.host).unwrap_or(DEFAULT_QUOTA) / 2;
+            for planned in &mut work.actions {
+                if let Action::Upload {
+                    source,
+                    size,
+                    defragment,
+                    ..
+                } = &mut planned.action
+                {
+                    *defragment &=
+                        own_size(&work.host, source, *size).is_none_or(|own| own > limit);
+                }
             }
         }
     }

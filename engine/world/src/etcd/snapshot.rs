@@ -145,7 +145,7 @@ impl SaveError {
             SaveError::Exists { .. } => "choose another file name, or move the existing file first",
             SaveError::Store(error) => error.help(),
             SaveError::Call { .. } => {
-                "try another member: any that answers will do, even a learner"
+                "run the command again, or try another member: any that answers will do, even a learner"
             }
             SaveError::Disk { .. } => {
                 "its own files are unchanged; choose another member, or restore a backup"
@@ -267,7 +267,7 @@ pub(super) async fn temporary_snapshot<F: Forward>(
 pub async fn save_from_disk(
     spec: &MemberSpec,
     destination: Destination<'_>,
-    salvage: impl Future<Output = Result<(Arc<TemporaryFile>, Wal), String>>,
+    salvage: impl Future<Output = Result<(Arc<TemporaryFile>, Arc<Wal>), String>>,
 ) -> Result<SavedSnapshot, SaveError> {
     let backups = open_store(spec, destination).await?;
     if let Some(saved) = reuse_existing(destination).await? {

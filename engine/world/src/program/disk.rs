@@ -32,12 +32,13 @@ pub enum DatabasePart {
 }
 
 /// A program that sends a part of the database, and then the log from the file with the entry
-/// `log_from` on.
+/// `log_from` on, unless these files have one of the `known_stamps`.
 pub fn send_data(
     context: &ProgramContext<'_>,
     spec: &MemberSpec,
     part: DatabasePart,
     log_from: Option<u64>,
+    known_stamps: &[&str],
 ) -> Result<String, BadValue> {
     let V2Query { snap_dir, wal_dir } = V2Query::of(spec);
     let call = [
@@ -50,6 +51,7 @@ pub fn send_data(
         },
         normalize_path(&wal_dir)?,
         log_from.map_or_else(String::new, |index| index.to_string()),
+        known_stamps.join(" "),
     ];
     program(context, &call)
 }

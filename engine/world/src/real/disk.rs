@@ -24,20 +24,23 @@ impl RealWorld {
         spec: &MemberSpec,
         query: DiskQuery,
     ) -> Result<StoredData, String> {
-        let (mut transfer, mut whole) = (self.transfer(), None);
-        let (part, from) = match query {
+        let (header, mut whole) = (DatabasePart::Block(BLOCK_BYTES, 0), None);
+        let mut sent = match query {
             DiskQuery::Whole => {
                 whole = self.fetch_whole(spec).await?;
-                (DatabasePart::None, Some(0))
+                self.fetch_with_log(spec, DatabasePart::None, 0).await?
             }
-            DiskQuery::Header => (DatabasePart::Block(BLOCK_BYTES, 0), Some(LAST_ENTRY)),
-            DiskQuery::DatabaseHeader => (DatabasePart::Block(BLOCK_BYTES, 0), None),
+            DiskQuery::Header => self.fetch_with_log(spec, header, LAST_ENTRY).await?,
+            DiskQuery::DatabaseHeader => self.fetch(spec, header, None, self.transfer()).await?,
             DiskQuery::Entries(first, last) => {
-                transfer.last_entry = Some(last);
-                (DatabasePart::None, Some(first))
+                let transfer = Transfer {
+                    last_entry: Some(last),
+                    ..self.transfer()
+                };
+                self.fetch(spec, DatabasePart::None, Some(first), transfer)
+                    .await?
             }
         };
-        let mut sent = self.fetch(spec, part, from, transfer).await?;
         let mut stored = match (&whole, sent.block) {
             (Some(fetched), _) => {
                 sent.changed_s = fetched.changed_s;
@@ -48,17 +51,19 @@ impl RealWorld {
         };
         stored.is_partial = query != DiskQuery::Whole;
         let applied = stored.sound_database().map(|found| found.applied_index);
-        let is_short = |wal: &Wal| applied.is_some_and(|applied| applied < wal.base_index);
-        if stored.is_partial && sent.wal.as_ref().is_some_and(is_short) {
+        if let (Some(applied), Some(wal)) = (applied, &sent.wal)
+            && stored.is_partial
+            && applied < wal.base_index
+        {
             sent.wal = self
-                .fetch(spec, DatabasePart::None, applied, self.transfer())
+                .fetch_with_log(spec, DatabasePart::None, applied)
                 .await?
                 .wal;
         }
         if let Some(wal) = &sent.wal {
             stored.members = members_on_disk(stored.sound_database(), wal);
         }
-        (stored.log, stored.changed_s) = (sent.wal.as_ref().map(describe_log), sent.changed_s);
+        (stored.log, stored.changed_s) = (sent.wal.as_deref().map(describe_log), sent.changed_s);
         Ok(stored)
     }
 
@@ -94,7 +99,7 @@ impl RealWorld {
         transfer: Transfer<'_>,
     ) -> Result<Sent, String> {
         let sent = self.receive(&spec.host, transfer, |context| {
-            program::send_data(context, spec, part, log_from)
+            program::send_data(context, spec, part, log_from, &[])
         });
         Box::pin(sent).await
     }

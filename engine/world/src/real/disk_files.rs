@@ -3,6 +3,7 @@
 use std::io::SeekFrom;
 use std::ops::Range;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_compression::tokio::bufread::{GzipDecoder, ZstdDecoder};
@@ -61,7 +62,9 @@ pub(super) struct Sent {
     pub block: Option<Vec<u8>>,
     /// Listed files: the size of each, and its time and path.
     pub files: Vec<(u64, String)>,
-    pub wal: Option<Wal>,
+    pub wal: Option<Arc<Wal>>,
+    /// Changes whenever the log's files do. None if they have just been written.
+    pub log_stamp: Option<String>,
 }
 
 impl RealWorld {
@@ -150,6 +153,7 @@ impl Files<'_> {
                         path: path.to_owned(),
                     });
                 }
+                "log-stamp" => sent.log_stamp = Some(rest.to_owned()),
                 "part" => {
                     let (file, part) = self.part.take().ok_or("its host sent too much")?;
                     self.write_to(file, part).await?;
@@ -181,8 +185,8 @@ impl Files<'_> {
         }
         // A log that was left in the middle of a record isn't damaged.
         sent.wal = has_log.then(|| match last_entry {
-            Some(_) => log.wal().clone(),
-            None => log.finish(),
+            Some(_) => Arc::new(log.wal().clone()),
+            None => Arc::new(log.finish()),
         });
         Ok(sent)
     }

@@ -1,5 +1,5 @@
-//! Fetches whole databases from members' disks. A command fetches each one once while it is unchanged,
-//! however often its diagnosis, its plans and its runs look at it.
+//! Fetches whole databases and logs from members' disks. A command fetches each one once while it is
+//! unchanged, however often its diagnosis, its plans and its runs look at it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -8,23 +8,32 @@ use futures_util::future::try_join_all;
 use runbook_backups::TemporaryFile;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::stored::StoredData;
+use runbook_snapshot::Wal;
 use tokio::sync::Mutex;
 
 use super::disk::examine;
-use super::disk_files::{Stamp, Transfer, text};
+use super::disk_files::{Sent, Stamp, Transfer, text};
 use super::world::RealWorld;
 use crate::program::{self, DatabasePart};
 
 /// Compressing is the slow part, so a host gets one stream for each core. sshd limits their number.
 const MAX_STREAMS: u64 = 4;
 const MIN_STREAM_BYTES: u64 = 32 << 20;
+/// Enough for the end of a log and for all of it.
+const KEPT_LOGS: usize = 2;
 
 /// A host and a data directory.
 type Place = (HostName, String);
 
 /// Clones share their state.
 #[derive(Clone, Debug, Default)]
-pub struct FetchedDatabases(Arc<Mutex<BTreeMap<Place, Arc<FetchedDatabase>>>>);
+pub struct FetchedDatabases {
+    databases: Arc<Mutex<BTreeMap<Place, Arc<FetchedDatabase>>>>,
+    logs: Arc<Mutex<BTreeMap<Place, FetchedLogs>>>,
+}
+
+/// Each with the stamp of its files, the newest first.
+type FetchedLogs = Vec<(String, Arc<Wal>)>;
 
 #[derive(Debug)]
 pub(super) struct FetchedDatabase {
@@ -54,16 +63,50 @@ impl FetchedDatabases {
     /// The last one that was fetched, which may be outdated.
     pub(super) async fn last(&self, spec: &MemberSpec) -> Option<Arc<FetchedDatabase>> {
         let place = (spec.host.clone(), spec.data_dir.clone());
-        self.0.lock().await.get(&place).cloned()
+        self.databases.lock().await.get(&place).cloned()
     }
 
     /// Frees their space once a host's data has moved.
     pub(super) async fn forget(&self, host: &HostName) {
-        self.0.lock().await.retain(|(own, _), _| own != host);
+        self.databases
+            .lock()
+            .await
+            .retain(|(own, _), _| own != host);
+        self.logs.lock().await.retain(|(own, _), _| own != host);
     }
 }
 
 impl RealWorld {
+    /// Fetches a part of the database, and the log from the file with the entry `log_from` on.
+    pub(super) async fn fetch_with_log(
+        &self,
+        spec: &MemberSpec,
+        part: DatabasePart,
+        log_from: u64,
+    ) -> Result<Sent, String> {
+        let all = &self.state.settings.fetched_databases.logs;
+        let place = (spec.host.clone(), spec.data_dir.clone());
+        let mut known = all.lock().await.get(&place).cloned().unwrap_or_default();
+        let stamps: Vec<_> = known.iter().map(|(stamp, _)| stamp.as_str()).collect();
+        let sent = self.receive(&spec.host, self.transfer(), |context| {
+            program::send_data(context, spec, part, Some(log_from), &stamps)
+        });
+        let mut sent = Box::pin(sent).await?;
+        match (sent.log_stamp.take(), &sent.wal) {
+            (Some(stamp), Some(wal)) => {
+                known.insert(0, (stamp, Arc::clone(wal)));
+                known.truncate(KEPT_LOGS);
+                all.lock().await.insert(place, known);
+            }
+            (Some(stamp), None) => {
+                let found = known.into_iter().find(|(own, _)| *own == stamp);
+                sent.wal = Some(found.ok_or("its host sent no log")?.1);
+            }
+            (None, _) => {}
+        }
+        Ok(sent)
+    }
+
     /// None if the member has no database.
     pub(super) async fn fetch_whole(
         &self,
@@ -80,7 +123,7 @@ impl RealWorld {
             return Ok(Some(known));
         }
         let place = (spec.host.clone(), spec.data_dir.clone());
-        all.0.lock().await.remove(&place);
+        all.databases.lock().await.remove(&place);
         let Some(Stamp {
             cores,
             digest,
@@ -113,7 +156,10 @@ impl RealWorld {
             stamp: digest,
             examined: OnceLock::new(),
         });
-        all.0.lock().await.insert(place, Arc::clone(&fetched));
+        all.databases
+            .lock()
+            .await
+            .insert(place, Arc::clone(&fetched));
         Ok(Some(fetched))
     }
 

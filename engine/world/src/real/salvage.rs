@@ -37,7 +37,7 @@ impl RealWorld {
     pub(super) async fn salvage(
         &self,
         job: Salvage<'_>,
-    ) -> Result<(Arc<TemporaryFile>, Wal), String> {
+    ) -> Result<(Arc<TemporaryFile>, Arc<Wal>), String> {
         let copy = job
             .spec
             .data_copy

@@ -37,9 +37,11 @@ send_part() {
   frame end
 }
 
-# send_data SNAP_DIR PART WAL_DIR INDEX: only reads. PART is `stamp`, SIZE:NUMBER for a block of the
-# database, or empty. The log is sent from the file with the entry INDEX on, unless that is empty.
+# send_data SNAP_DIR PART WAL_DIR INDEX STAMPS: only reads. PART is `stamp`, SIZE:NUMBER for a block of the
+# database, or empty. The log is sent from the file with the entry INDEX on, unless that is empty, or
+# the files have one of the STAMPS.
 send_data() {
+  known_stamps=$5
   # A copy may be the directory `member` itself, under another name.
   top=${1%/member/snap}
   if [ ! -e "$top/member" ] && [ -f "$top/snap/db" ]; then
@@ -72,8 +74,20 @@ send_log() {
   index=$1
   shift
   while [ $# -gt 1 ] && next=${2##*-} && [ $((0x${next%.wal})) -le "$index" ]; do shift; done
-  # The last file is mostly zeros, which no one waits for.
-  packed $((($# - 1) * 64000000)) send_logs "$@"
+  [ -f "$1" ] || return 0
+  # A write within the same tick of the clock leaves a file's times as they are.
+  now=$(date +%s)
+  if facts=$(stat -L -c '%d %i %s %y %z %Z' -- "$@" 2>/dev/null) && [ "${facts##* }" -lt $((now - 2)) ]; then
+    stamp=$(printf %s "$facts" | cksum | tr ' ' -)
+    frame log-stamp "$stamp"
+    case " $known_stamps " in *" $stamp "*) return 0 ;; esac
+  fi
+  # The last file ends with zeros, which no one waits for.
+  if [ $# -gt 1 ] || [ -n "$(dd if="$1" bs=4096 skip=1024 count=1 2>/dev/null | tr -d '\0' | tr -c x x)" ]; then
+    packed 64000000 send_logs "$@"
+  else
+    send_logs "$@"
+  fi
 }
 
 send_logs() {
