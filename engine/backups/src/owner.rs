@@ -81,8 +81,10 @@ impl Cluster {
                 .collect();
             return found;
         };
+        let at_addresses = self.at_addresses(own);
+        let clones = self.taken_from_clones(own, &at_addresses);
         if is_proven || machines.is_empty() || own.machines.is_empty() {
-            found.of_machines = self.at_addresses(own);
+            found.of_machines = at_addresses;
         }
         let began = own.backups[own.backups.len() - 1].manifest.position();
         let ends = lines
@@ -94,9 +96,23 @@ impl Cluster {
         found.restorable = family
             .iter()
             .flat_map(|line| &line.backups)
+            .filter(|b| !clones.contains(&b.id))
             .map(|b| b.id.clone())
             .collect();
         found
+    }
+
+    /// The backups that another inventory has taken of another timeline since the last one at these addresses.
+    fn taken_from_clones(&self, line: &Line<'_>, own: &BTreeSet<String>) -> BTreeSet<String> {
+        let last_own = line.backups.iter().position(|b| own.contains(&b.id));
+        let (later, rest) = line.backups.split_at(last_own.unwrap_or(0));
+        let is_from_clone = |manifest: &Manifest| {
+            manifest.timeline_id() != rest[0].manifest.timeline_id()
+                && manifest.inventory.is_some()
+                && !self.has_inventory_of(manifest)
+        };
+        let clones = later.iter().filter(|b| is_from_clone(&b.manifest));
+        clones.map(|b| b.id.clone()).collect()
     }
 
     /// Follows the inventory's addresses back through a line. Clones of a machine have its digest,
