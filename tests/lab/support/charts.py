@@ -14,6 +14,14 @@ from whole_kubernetes import IMAGE, NODES, Kubernetes, Object
 GUIDE = (TOP / "docs/guides/statefulsets.md").read_text()
 ROLE, RESTORE_ROLE = (block.split("```")[0] for block in GUIDE.split("```yaml\n")[1:])
 PASSWORD = "correct-horse-battery"
+STOP_RUNBOOK = """runbook stop {
+  about "Stops all members."
+  edition 1
+  target members = group(etcd)
+  outage "a test" { step "Stop" on members parallel { service etcd stopped } }
+  on failure { pause }
+}
+"""
 POD_NAME = {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
 
 
@@ -98,6 +106,26 @@ class Chart:
         old = uids()
         self.kubectl("delete", *pods, "--wait=false")
         until(lambda: len(uids() - old) == len(pods), 300)
+
+    def await_members(self) -> None:
+        self.wait("statefulset/etcd", ".status.readyReplicas", str(self.replicas))
+
+    def damage(self, *numbers: int) -> None:
+        """Leaves these members in a crash loop."""
+        for n in numbers:
+            node, volume = self.volumes[n]
+            self.lab.on(node, f"db=$(find {volume} -path '*/member/snap/db' ! -path '*runbook*' ! -path '*Z-*'); "
+                              "head -c 65536 /dev/urandom >$db.new; chown --reference=$db $db.new; mv $db.new $db")
+        self.recreate(*numbers)
+        for n in numbers:
+            self.wait(f"pod/etcd-{n}", ".status.containerStatuses[0].restartCount", "2")
+
+    def lose_claims(self) -> None:
+        """The cluster comes back empty."""
+        self.kubectl("delete", "pvc", "--all", "--wait=false")
+        self.recreate(*range(self.replicas))
+        self.add_volumes()
+        self.await_members()
 
     def ctl(self, *words: str, text: str = "", check: bool = True, pod: int = 0) -> str:
         return self.kubectl("exec", "-i", f"etcd-{pod}", "-c", "etcd", "--", "etcdctl", f"--endpoints={self.scheme}://127.0.0.1:{self.port}",

@@ -36,22 +36,24 @@ const UNWRAPPED: Style = Style {
 };
 
 macro_rules! layouts {
-    ($($layout:ident),*) => {$(
-        mod $layout {
+    ($($layout:ident: $($state:ident),*;)*) => {$(
+        mod $layout {$(
             #[test]
-            fn healthy() {
-                super::check(stringify!($layout), "healthy");
+            fn $state() {
+                super::check(stringify!($layout), stringify!($state));
             }
-
-            #[test]
-            fn broken() {
-                super::check(stringify!($layout), "broken");
-            }
-        }
+        )*}
     )*};
 }
 
-layouts!(own, kubespray, debian, kubeadm, containers, pods);
+layouts! {
+    own: healthy, broken;
+    kubespray: healthy, broken;
+    debian: healthy, broken;
+    kubeadm: healthy, broken;
+    containers: healthy, broken;
+    pods: healthy, unscheduled, broken, emptied, held;
+}
 
 fn check(layout: &'static str, state: &str) {
     if let Some(dir) = std::env::var_os(LIVE_DIR) {

@@ -92,6 +92,7 @@ pub fn unless_replayed(
 /// Stands in for [`RealWorld`]. Even in a replay, the real one reads this machine's files.
 pub struct RecordedWorld {
     real: RealWorld,
+    members: BTreeMap<HostName, MemberSpec>,
     recording: Arc<Recording>,
 }
 
@@ -106,12 +107,18 @@ impl Deref for RecordedWorld {
 impl RecordedWorld {
     pub fn new(real: RealWorld, context: &Context) -> Self {
         let recording = Recording::from_context(context);
-        Self { real, recording }
+        let members = real.settings().members.clone();
+        Self {
+            real,
+            members,
+            recording,
+        }
     }
 
     pub fn with_members(&self, members: BTreeMap<HostName, MemberSpec>) -> Self {
         Self {
-            real: self.real.with_members(members),
+            real: self.real.with_members(members.clone()),
+            members,
             recording: self.recording.clone(),
         }
     }
@@ -186,11 +193,12 @@ fn place_name(place: &SearchPlace) -> String {
 
 impl Observe for RecordedWorld {
     async fn probe(&self, host: &HostName, request: &ProbeRequest) -> Result<HostFacts, HostError> {
+        let data_dir = self.members.get(host).map_or("", |spec| &spec.data_dir);
         if self.recording.is_live {
             let answer = Box::pin(self.real.probe(host, request)).await;
             let hosts = &mut lock(&self.recording.answers).hosts;
             let probes = hosts.entry(host.clone()).or_default();
-            probes.add(request, &answer);
+            probes.add(request, data_dir, &answer);
             return answer;
         }
         let hosts = &mut lock(&self.recording.answers).hosts;
@@ -198,7 +206,7 @@ impl Observe for RecordedWorld {
         if let Some(question) = probes.unanswered(request) {
             self.recording.lacks(&format!("{host}: {question}"));
         }
-        probes.answer(request)
+        probes.answer(request, data_dir)
     }
 
     async fn member(&self, spec: &MemberSpec, query: MemberQuery) -> MemberProbe {

@@ -1,9 +1,10 @@
 //! All probes of one host, merged. A recording stays valid if the planner asks the same questions
 //! in other rounds or combinations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::facts::{HostError, HostFacts, LogFacts, ProbeRequest};
+use runbook_model::pod::PodObstacle;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -28,15 +29,28 @@ pub struct Probes {
     /// The entries of [`NAMED_FACTS`] that the host has reported without being asked for them.
     unasked: BTreeSet<String>,
     facts: Value,
+    /// They depend on the member's data directory, which discovery may change.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pod_obstacles: BTreeMap<String, Vec<PodObstacle>>,
     error: Option<HostError>,
 }
 
 impl Probes {
-    pub fn add(&mut self, request: &ProbeRequest, answer: &Result<HostFacts, HostError>) {
+    pub fn add(
+        &mut self,
+        request: &ProbeRequest,
+        data_dir: &str,
+        answer: &Result<HostFacts, HostError>,
+    ) {
         let asked = questions(request);
         match answer {
             Ok(facts) => {
-                let json = to_json(facts);
+                let mut facts = facts.clone();
+                if let Some(pod) = facts.pod.as_mut().filter(|_| request.pod_obstacles) {
+                    self.pod_obstacles
+                        .insert(data_dir.to_owned(), std::mem::take(&mut pod.obstacles));
+                }
+                let json = to_json(&facts);
                 for field in NAMED_FACTS {
                     let keys = json[field].as_object().unwrap().keys();
                     let keys = keys.filter(|key| !is_named(key, &asked));
@@ -55,7 +69,7 @@ impl Probes {
         asked.difference(&self.questions).next().cloned()
     }
 
-    pub fn answer(&self, request: &ProbeRequest) -> Result<HostFacts, HostError> {
+    pub fn answer(&self, request: &ProbeRequest, data_dir: &str) -> Result<HostFacts, HostError> {
         if let Some(error) = &self.error {
             return Err(error.clone());
         }
@@ -69,6 +83,9 @@ impl Probes {
         let mut facts: HostFacts = facts.expect("run `tests/lab/record` for the new facts");
         if request.log_of.is_none() && request.evidence.is_none() {
             facts.log = LogFacts::default();
+        }
+        if let Some(pod) = facts.pod.as_mut().filter(|_| request.pod_obstacles) {
+            pod.obstacles = self.pod_obstacles[data_dir].clone();
         }
         Ok(facts)
     }
@@ -113,6 +130,8 @@ fn is_named(key: &str, questions: &BTreeSet<String>) -> bool {
 fn to_json(facts: &HostFacts) -> Value {
     let mut json = json!(facts);
     if let Some(pod) = &facts.pod {
+        json["pod"]["has_shell"] = json!(pod.has_shell);
+        json["pod"]["has_stop_hook"] = json!(pod.has_stop_hook);
         json["pod"]["etcd"] = json!(pod.etcd);
         json["pod"]["etcdctl_certificate"] = json!(pod.etcdctl_certificate);
     }
