@@ -177,13 +177,13 @@ fn find_newest_with(
     };
     let mut kept = KeptRecords::default();
     let first = find(KeyPartition::ALL, limit)?;
-    let bits = first.partition.bits;
-    kept.add(&first);
+    let (bits, bounds) = (first.partition.bits, first.bounds);
+    kept.add(first);
     for index in 1..1 << bits {
         // All partitions have about the same size, so these need no limit.
-        kept.add(&find(KeyPartition { bits, index }, usize::MAX)?);
+        kept.add(find(KeyPartition { bits, index }, usize::MAX)?);
     }
-    Ok((kept, first.bounds))
+    Ok((kept, bounds))
 }
 
 fn walk(image: &DatabaseImage<'_>, visitor: &mut impl TreeVisitor) -> Result<(), HashKvError> {
@@ -359,11 +359,12 @@ struct KeptRecords {
 }
 
 impl KeptRecords {
-    fn add(&mut self, finder: &NewestFinder) {
+    /// Frees the finder's keys, so that only one partition is in memory.
+    fn add(&mut self, finder: NewestFinder) {
         self.any_alive |= !finder.live.is_empty() || !finder.watched.is_empty();
         let words = usize::try_from(finder.ordinal.div_ceil(64)).unwrap_or(0);
         self.words.resize(words, 0);
-        for record in finder.live.values().filter(|record| record.is_old) {
+        for record in finder.live.into_values().filter(|record| record.is_old) {
             if let Some(word) = self.words.get_mut((record.ordinal / 64) as usize) {
                 *word |= 1 << (record.ordinal % 64);
             }
