@@ -144,6 +144,17 @@ impl<'a> DataCopy<'a> {
         self.database.revision.saturating_add_unsigned(self.pending)
     }
 
+    /// Whether its log has nothing more to apply, except the empty entry with which a term begins.
+    pub fn has_applied_all(&self) -> bool {
+        let applied = self.database.applied_index;
+        self.pending == 0
+            || self.log.is_some_and(|log| {
+                log.base_index < applied
+                    && log.writes_after(applied).is_empty()
+                    && log.terms.range(applied + 1..).count() as u64 == self.pending
+            })
+    }
+
     /// The Raft index of its last entry.
     pub const fn index(&self) -> u64 {
         self.database.applied_index + self.pending

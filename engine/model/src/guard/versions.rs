@@ -65,8 +65,12 @@ pub(super) fn same(members: &[HostName], view: &View) -> Verdict {
                 return downgrade_enabled(target);
             }
             let behind = data_behind(statuses.iter().copied(), (*major, *minor));
-            behind
-                .unwrap_or_else(|| holds(format!("{} members run {major}.{minor}", statuses.len())))
+            behind.unwrap_or_else(|| {
+                holds(match statuses.len() {
+                    1 => format!("1 member runs {major}.{minor}"),
+                    count => format!("{count} members run {major}.{minor}"),
+                })
+            })
         }
         _ => {
             let each: Vec<_> = statuses

@@ -398,3 +398,25 @@ fn the_loss_of_a_pod_ends_with_the_revision_that_the_plan_saw() {
         assert_eq!(found, (holds, is_unchanged), "{later}");
     }
 }
+
+#[test]
+fn only_the_first_entry_of_a_term_needs_no_replay() {
+    for (keys, last_index, terms, has_applied_all) in [
+        ("ab", 2, vec![1], true),
+        ("ab", 3, vec![1, 3], true),
+        ("ab", 3, vec![1], false),
+        ("ab", 4, vec![1, 3], false),
+        ("abc", 3, vec![1, 3], false),
+    ] {
+        let own_log = StoredLog {
+            last_index,
+            terms: terms.iter().copied().zip(2..).collect(),
+            ..log(keys, 2, 2)
+        };
+        let mut view = three(all_down);
+        view.stored
+            .insert(host(1), Ok(disk(database("ab"), Some(own_log))));
+        let copy = view.held_data(&host(1)).unwrap();
+        assert_eq!(copy.has_applied_all(), has_applied_all, "{keys} {terms:?}");
+    }
+}

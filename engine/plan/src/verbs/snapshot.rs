@@ -36,7 +36,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     let size = size.map_or_else(|| "snapshot".to_owned(), |size| format!("about {size}"));
     let is_complete = data
         .as_ref()
-        .is_some_and(|data| data.is_serving && data.pending == 0);
+        .is_some_and(|data| data.is_serving && data.has_applied_all());
     let from_disk = may_read_disk && !is_complete;
     let etcd = context.facts.tool("etcd").filter(|_| from_disk);
     let onto = etcd.and(data).and_then(|data| data.base);

@@ -107,21 +107,30 @@ impl RealWorld {
         Ok(sent)
     }
 
+    /// Also returns the database that was fetched earlier, if it is unchanged.
+    async fn check_stamp(
+        &self,
+        spec: &MemberSpec,
+    ) -> Result<(Sent, Option<Arc<FetchedDatabase>>), String> {
+        let sent = self
+            .fetch(spec, DatabasePart::Stamp, None, self.transfer())
+            .await?;
+        let known = self.state.settings.fetched_databases.last(spec).await;
+        let now = sent.stamp.as_ref().map(|stamp| &stamp.digest);
+        let known = known.filter(|known| Some(&known.stamp) == now);
+        Ok((sent, known))
+    }
+
     /// None if the member has no database.
     pub(super) async fn fetch_whole(
         &self,
         spec: &MemberSpec,
     ) -> Result<Option<Arc<FetchedDatabase>>, String> {
-        let all = &self.state.settings.fetched_databases;
-        let sent = self
-            .fetch(spec, DatabasePart::Stamp, None, self.transfer())
-            .await?;
-        let known = all.last(spec).await;
-        if let (Some(known), Some(now)) = (known, &sent.stamp)
-            && known.stamp == now.digest
-        {
-            return Ok(Some(known));
+        let (sent, known) = self.check_stamp(spec).await?;
+        if known.is_some() {
+            return Ok(known);
         }
+        let all = &self.state.settings.fetched_databases;
         let place = (spec.host.clone(), spec.data_dir.clone());
         all.databases.lock().await.remove(&place);
         let Some(Stamp {
@@ -163,13 +172,14 @@ impl RealWorld {
         Ok(Some(fetched))
     }
 
-    /// The database of a member that answers, if this command has fetched it and it is sound.
+    /// The database of a member that answers, with its revision, if this command has fetched it,
+    /// and it is sound and unchanged.
     pub(super) async fn known_database(
         &self,
         spec: &MemberSpec,
     ) -> Option<(Arc<TemporaryFile>, i64)> {
         self.state.settings.fetched_databases.last(spec).await?;
-        let fetched = self.fetch_whole(spec).await.ok()??;
+        let fetched = self.check_stamp(spec).await.ok()?.1?;
         let (stored, _) = fetched.examined().await.ok()?;
         Some((Arc::clone(&fetched.file), stored.sound_database()?.revision))
     }

@@ -20,11 +20,7 @@ impl RealWorld {
     /// The file isn't verified. A temporary one lasts until it is closed.
     pub(super) async fn fetch_database(&self, place: &SearchPlace) -> Result<File, String> {
         match place {
-            SearchPlace::Member(spec) => match Box::pin(self.temporary_snapshot(spec)).await {
-                Ok(file) => file.reopen().map_err(text),
-                // Without quorum, no one can log in.
-                Err(_) => self.fetch_from_disk(spec).await,
-            },
+            SearchPlace::Member(spec) => Box::pin(self.fetch_from_member(spec)).await,
             SearchPlace::Disk(spec) => self.fetch_from_disk(spec).await,
             SearchPlace::File(path) => {
                 let file = self
@@ -34,6 +30,17 @@ impl RealWorld {
                     "it can't be read or decrypted; `runbook backups verify` says why".to_owned()
                 })
             }
+        }
+    }
+
+    async fn fetch_from_member(&self, spec: &MemberSpec) -> Result<File, String> {
+        if let Some((file, _)) = self.known_database(spec).await {
+            return file.reopen().map_err(text);
+        }
+        match self.temporary_snapshot(spec).await {
+            Ok(file) => file.reopen().map_err(text),
+            // Without quorum, no one can log in.
+            Err(_) => self.fetch_from_disk(spec).await,
         }
     }
 
