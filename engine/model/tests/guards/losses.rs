@@ -416,7 +416,8 @@ fn only_the_first_entry_of_a_term_needs_no_replay() {
         let mut view = three(all_down);
         view.stored
             .insert(host(1), Ok(disk(database("ab"), Some(own_log))));
-        let copy = view.held_data(&host(1)).unwrap();
+        let first = host(1);
+        let copy = view.held_data(&first).unwrap();
         assert_eq!(copy.has_applied_all(), has_applied_all, "{keys} {terms:?}");
     }
 }
