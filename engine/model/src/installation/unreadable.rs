@@ -1,10 +1,10 @@
 //! What a host has, but doesn't let the user read. It is neither absent nor a default.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{Installation, Runtime};
 use crate::facts::{EtcdProcess, FileKind, HostFacts};
-use crate::host::HostName;
+use crate::host::{HostName, MemberSpec};
 use crate::view::View;
 
 pub const BECOME_HELP: &str = "work as root: pass --become, or set `ansible_become=true`";
@@ -106,15 +106,15 @@ impl View {
     }
 
     /// A host with files that a plan would wrongly take for absent, and what to say about them.
-    /// A member's settings are left to `installation-matches`: a run that only reads needs none.
-    pub fn hidden_files(&self) -> Option<(&HostName, String)> {
+    /// `unneeded` gives the paths of a member that the plan doesn't depend on.
+    pub fn hidden_files(
+        &self,
+        unneeded: impl Fn(&MemberSpec) -> Vec<String>,
+    ) -> Option<(&HostName, String)> {
         self.hosts.keys().find_map(|host| {
             let facts = self.facts(host)?;
-            let spec = self.specs.get(host).into_iter();
-            let settings: BTreeSet<_> = spec
-                .flat_map(|s| s.settings_files.iter().chain([&s.config]))
-                .collect();
-            let paths = facts.hidden_paths().filter(|path| !settings.contains(path));
+            let unneeded = self.specs.get(host).map(&unneeded).unwrap_or_default();
+            let paths = facts.hidden_paths().filter(|path| !unneeded.contains(path));
             Some((host, cannot_read(&facts.user, paths)?))
         })
     }

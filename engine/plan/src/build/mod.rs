@@ -63,9 +63,8 @@ pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<Pla
             .hosts
             .insert(HostName::here(), Ok(Default::default()));
     }
-    if !prepared.members.is_empty() {
-        unknowns::check(&prepared.request, &observed).map_err(|found| errors(prepared, found))?;
-    } else if !prepared.members().is_empty() {
+    unknowns::check(prepared, &observed).map_err(|found| errors(prepared, found))?;
+    if prepared.members.is_empty() && !prepared.members().is_empty() {
         // A runbook that isn't about etcd only gets the members if it has to watch them.
         let hosts_only = View {
             specs: BTreeMap::new(),

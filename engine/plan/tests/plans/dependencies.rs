@@ -62,9 +62,13 @@ fn planned_on(lines: &str, change: impl FnOnce(&mut View)) -> Result<Plan, Strin
     let text = format!(
         "runbook own {{\nabout \"x\"\nedition 1\ntarget members = group(etcd)\nwarn cluster-healthy(members)\n{lines}\n}}"
     );
+    planned_text(&text, change)
+}
+
+fn planned_text(text: &str, change: impl FnOnce(&mut View)) -> Result<Plan, String> {
     let dir = tempfile::tempdir().unwrap();
     let request = Request {
-        checked: &check_with_template(&text, "text\n"),
+        checked: &check_with_template(text, "text\n"),
         inventory: &three_members(dir.path()),
         connection: &Overrides::default(),
         arguments: &BTreeMap::new(),
@@ -232,4 +236,27 @@ fn a_round_whose_program_leaves_etcd_waits_for_nothing() {
             .iter()
             .all(|item| matches!(item, PlanItem::Step(_)))
     );
+}
+
+#[test]
+fn a_hidden_file_is_not_absent_even_if_the_runbook_names_no_member() {
+    let plan_with_hidden = |path: &str| {
+        let text = r#"runbook own {
+            about "x"
+            edition 1
+            step "Tidy" on group(etcd) {
+              file "/root/leftover" absent
+              service tunnel restarted
+            }
+        }"#;
+        planned_text(text, |view| {
+            for facts in view.hosts.values_mut().flatten() {
+                facts.files.entry(path.to_owned()).or_default();
+                facts.unreadable.insert(path.to_owned());
+            }
+        })
+    };
+    let error = plan_with_hidden("/root/leftover").unwrap_err();
+    assert!(error.contains("can't read /root/leftover"), "{error}");
+    plan_with_hidden("/var/lib/etcd").unwrap();
 }
