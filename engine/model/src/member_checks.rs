@@ -77,23 +77,26 @@ impl Plan {
     /// leaves hosts and cluster alone, or its programs may be meant to stop the cluster.
     pub fn promised_voters(&self) -> usize {
         let changes = self.actions().filter(|planned| planned.may_change());
-        let mut resources = changes.flat_map(|planned| planned.action.resources());
-        let touches = resources.any(|resource| {
-            !matches!(
-                resource,
-                Resource::LocalFile { .. } | Resource::Scratch { .. }
-            )
+        let resources = changes.flat_map(|planned| planned.action.resources());
+        let at_stake = resources.map(|resource| match resource {
+            Resource::LocalFile { .. } | Resource::Scratch { .. } => Promise::Nothing,
+            // These reach all members alike, so undoing them doesn't bring a single member back.
+            Resource::Auth(_) | Resource::Keys { .. } => Promise::Quorum,
+            Resource::File { .. }
+            | Resource::Service { .. }
+            | Resource::DataDir { .. }
+            | Resource::System(_)
+            | Resource::Cluster(_)
+            | Resource::Unknown => Promise::EveryMember,
         });
-        let last = self
-            .steps()
-            .last()
-            .filter(|_| touches && !self.is_rehearsal());
+        let at_stake = at_stake.max().unwrap_or(Promise::Nothing);
+        let last = self.steps().last().filter(|_| !self.is_rehearsal());
         let Some(after) = last.map(|step| step.quorum_after) else {
             return 0;
         };
         // A restart doesn't let this machine query a member that it couldn't query before.
         let healthy = after.healthy.saturating_sub(self.quorum_before.unknown);
-        match self.promise() {
+        match self.promise().min(at_stake) {
             Promise::EveryMember => healthy,
             Promise::Quorum => healthy.min(quorum(after.voters)),
             Promise::Nothing => 0,
