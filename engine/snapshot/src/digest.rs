@@ -62,6 +62,11 @@ impl StreamDigest {
         self.body.clone().chain_update(&self.held).finalize().into()
     }
 
+    /// Whether the last bytes are the SHA-256 of all the others.
+    pub(crate) fn ends_with_own_hash(&self) -> bool {
+        self.body.clone().finalize().as_slice() == self.held
+    }
+
     pub(crate) fn of(source: &dyn ReadAt, size: u64) -> io::Result<Self> {
         let (mut digest, mut buffer) = (Self::default(), vec![0; CHUNK_SIZE]);
         while digest.size < size {

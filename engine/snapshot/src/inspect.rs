@@ -127,7 +127,9 @@ pub(crate) fn inspect_hashed(
     }
     let mut findings = Findings::new(options.max_reasons);
     let image = image::open(source, size, &mut findings)?;
-    let marks = DigestMarks::new(image.as_ref(), size);
+    // A digest at the database's end only explains a wrong trailing hash, and costs another pass.
+    let is_whole = hashed.is_some_and(StreamDigest::ends_with_own_hash);
+    let marks = DigestMarks::new(image.as_ref().filter(|_| !is_whole), size);
     let (sums, database) = std::thread::scope(|scope| {
         let known = hashed.and_then(|hashed| hashed.sums(size, &marks.offsets));
         let hashing =

@@ -5,14 +5,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::{Client, SnapshotStreaming};
+use etcd_client::{Client, HashKvResponse, SnapshotStreaming};
 use runbook_backups::{
     Backup, BackupError, BackupKeys, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
     SealedSecrets, TemporaryFile, TimelineRecord,
 };
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
-use runbook_snapshot::{Allow, Database, StreamDigest, VerifiedSnapshot, VerifyError, Wal};
+use runbook_snapshot::{
+    Allow, Database, KeyHistory, StreamDigest, VerifiedSnapshot, VerifyError, Wal,
+};
 use runbook_text::activity::Activity;
 use tokio::io::{AsyncWriteExt, BufWriter};
 
@@ -204,7 +206,11 @@ pub async fn save_snapshot<F: Forward>(
     };
     let taken_at = now();
     let kept = is_from_disk.then(|| digest.clone());
-    let snapshot = verify(spec, &part.path(), digest).await?;
+    let path = part.path();
+    let (snapshot, hash) = tokio::try_join!(
+        verify(spec, &path, digest),
+        ask_for_hash(&connection, &path)
+    )?;
     let database = snapshot.database();
     // A database that was never written to is at revision 1, but contains no record of it.
     if database.current_revision().max(1) < expected {
@@ -214,7 +220,7 @@ pub async fn save_snapshot<F: Forward>(
             expected,
         });
     }
-    let proven = compare_with_member(&connection, spec, &part.path(), database).await?;
+    let proven = compare_with_member(hash, spec, &path, database).await?;
     let manifest = Manifest {
         cluster_id: format!("{:x}", status.header().map_or(0, |h| h.cluster_id())),
         member_id: format!("{:x}", status.header().map_or(0, |h| h.member_id())),
@@ -560,21 +566,31 @@ async fn verify(
     })
 }
 
-/// Compares the file's HashKV with the member's at the same revision. None if the member doesn't
-/// answer, or the hashes can't be compared.
-async fn compare_with_member(
+/// The member's HashKV at the file's revision. None if the member doesn't answer.
+async fn ask_for_hash(
     connection: &MemberConnection,
+    part: &Path,
+) -> Result<Option<HashKvResponse>, SaveError> {
+    let path = part.to_owned();
+    let Ok(history) = run_blocking(part, move || KeyHistory::open(&path)).await? else {
+        return Ok(None);
+    };
+    let revision = history.revision();
+    let answer = connection.call("hashkv", HASH_LIMIT, |mut client| async move {
+        client.hash_kv(revision).await
+    });
+    Ok(answer.await.ok())
+}
+
+/// Compares the file's HashKV with the member's. None if the hashes can't be compared.
+async fn compare_with_member(
+    answer: Option<HashKvResponse>,
     spec: &MemberSpec,
     part: &Path,
     database: &Database,
 ) -> Result<Option<bool>, SaveError> {
     let revision = database.revision;
-    let answer = connection
-        .call("hashkv", HASH_LIMIT, |mut client| async move {
-            client.hash_kv(revision).await
-        })
-        .await;
-    let Ok(answer) = answer else {
+    let Some(answer) = answer else {
         return Ok(None);
     };
     let compacted = answer.compact_version();
