@@ -40,7 +40,7 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
         view.replica_database = Box::pin(read_replica(&**world, view)).await;
     }
 
-    read_files(world, view, needs.disks).await;
+    read_files(world, view, needs).await;
     read_directories(world, view.directories_to_verify(needs), view).await;
     Box::pin(try_other_voters(&**world, view)).await;
     let mut tasks = JoinSet::new();
@@ -207,11 +207,13 @@ async fn try_other_voters(world: &impl Observe, view: &mut View) {
     }
 }
 
-async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskReading) {
-    let has_data = view
-        .held_copies()
-        .chain(view.directory_copies())
-        .any(|copy| !copy.is_blank());
+async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, needs: &Needs) {
+    // A run that keeps a member's disk compares the backups with it, even if it is blank.
+    let has_data = needs.disks_of_replicas
+        || view
+            .held_copies()
+            .chain(view.directory_copies())
+            .any(|copy| !copy.is_blank());
     let others = view
         .backups
         .iter()
@@ -231,7 +233,8 @@ async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, reading: DiskRe
     }
     let may_rebuild = !view.serves_data() || !view.snapshots.is_empty();
     for backup in &mut view.backups {
-        if reading == DiskReading::All || may_rebuild && backup.size <= DiskReading::QUICK_BYTES {
+        if needs.disks == DiskReading::All || may_rebuild && backup.size <= DiskReading::QUICK_BYTES
+        {
             let (database, size) = (world.snapshot_data(&backup.path).await, backup.size);
             backup.database = database.map(|found| StoredDatabase { size, ..found });
         }
