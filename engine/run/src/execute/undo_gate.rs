@@ -44,7 +44,7 @@ impl<W: World> Executor<W> {
         let stopping: Vec<_> = stopping.map(HostName::as_str).collect();
         (view.quorum().holds() && !view.quorum().survives_stop(stopping.len())).then(|| {
             format!(
-                "the undo would stop {}, and the cluster would lose quorum",
+                "the undo would stop {}, and the cluster would lose quorum; `runbook resume` finishes the run instead",
                 stopping.join(", ")
             )
         })

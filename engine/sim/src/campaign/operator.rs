@@ -241,6 +241,12 @@ impl<'a> SimulatedOperator<'a> {
                 operator_state.unchanged_ends += 1;
                 self.schedule.gives_up || operator_state.unchanged_ends > 2
             }
+            // A refused rollback leaves the run as it was, so it can still be finished.
+            RunEnd::Refused { .. } if operator_state.undo => {
+                operator_state.undo = false;
+                operator_state.can_undo = false;
+                false
+            }
             _ => {
                 operator_state.pauses += 1;
                 operator_state.undo = operator_state.can_undo
