@@ -351,6 +351,7 @@ fn troubleshoot() {
 #[test]
 fn cluster_down() {
     let cluster = deployed("");
+    cluster.succeeds(&["exec", "backup", "-i", "prod.inv", "-e", "to=etcd.db"]);
     cluster.etcdctl(&["put", "precious", "kept"]);
     // A read through all members, so that each has the write.
     cluster.etcdctl(&["endpoint", "health", "--cluster"]);
@@ -358,14 +359,14 @@ fn cluster_down() {
     for data in ["e1/data", "e2/data"] {
         fs::remove_dir_all(cluster.sandbox.path().join(data)).unwrap();
     }
+    let (_, plan) = run(&cluster.sandbox, "runbook repair -i prod.inv -C");
+    assert!(plan.contains("-e survivor=etcd3"), "{plan}");
+    // `tests/lab/scenarios/rescue` starts from one address, which needs SSH.
     follow("cluster-down", &cluster.sandbox, |typed| {
-        if typed.has("status") {
-            typed.codes = &[3];
-        } else if !typed.has("-C") {
-            let plan = &typed.previous_output;
-            assert!(plan.contains("-e survivor=etcd3"), "{plan}");
-            typed.replace("repair", "repair --yes");
-        }
+        typed.replace("10.0.0.11, -u ops --become", "prod.inv");
+        typed.replace("10.0.0.12:/backup/etcd.tar.gz", "etcd.db");
+        typed.replace("adopt 10.0.0.11", "adopt --help");
+        typed.replace("repair", "repair --yes");
     });
     assert!(cluster.etcdctl(&["get", "precious"]).contains("kept"));
     succeeds(

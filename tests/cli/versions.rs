@@ -43,7 +43,7 @@ impl Writer {
             .iter()
             .map(|(port, _)| format!("127.0.0.1:{port}"));
         let client = Command::new("python3")
-            .arg(Path::new(LAB).join("writer.py"))
+            .arg(Path::new(LAB).join("support/writer.py"))
             .args(files)
             .args(endpoints)
             .stdin(Stdio::piped())

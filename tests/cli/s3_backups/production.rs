@@ -93,9 +93,9 @@ fn a_user_who_cannot_delete_restores_200_mb_from_a_locked_bucket() {
         &[],
     );
     assert!(removed.unwrap_err().contains("protected"));
-    assert_restores(&cluster, "saved");
-
     back_up(&cluster, "newer");
+    assert_restores(&cluster, "newer");
+
     edit(&cluster, "1.inv", |text| text + "backup_keep=monthly 1m\n");
     let pruned = cluster
         .sandbox
