@@ -11,7 +11,10 @@ const CHUNK_SIZE: usize = 512 << 10;
 const QUEUE: usize = 4;
 
 /// Returns the number of bytes, and their digest.
-pub(crate) fn copy_hashed(
+///
+/// # Errors
+/// If a read or a write fails.
+pub fn copy_hashed(
     mut from: impl Read,
     mut to: impl Write + Send,
 ) -> io::Result<(u64, StreamDigest)> {

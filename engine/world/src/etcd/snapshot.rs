@@ -8,7 +8,7 @@ use std::time::Duration;
 use etcd_client::{Client, HashKvResponse, SnapshotStreaming};
 use runbook_backups::{
     Backup, BackupError, BackupKeys, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
-    SealedSecrets, TemporaryFile, TimelineRecord,
+    SealedSecrets, TemporaryFile, TimelineRecord, copy_hashed,
 };
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
@@ -334,16 +334,9 @@ fn copy_with_hash(
     database: &TemporaryFile,
     mut to: &std::fs::File,
 ) -> std::io::Result<StreamDigest> {
-    use std::io::{BufRead as _, Write as _};
+    use std::io::Write as _;
 
-    let mut from = std::io::BufReader::with_capacity(BUFFER_SIZE, database.reopen()?);
-    let mut hash = StreamDigest::default();
-    while let chunk @ [_, ..] = from.fill_buf()? {
-        hash.update(chunk);
-        to.write_all(chunk)?;
-        let length = chunk.len();
-        from.consume(length);
-    }
+    let (_, mut hash) = copy_hashed(database.reopen()?, to)?;
     let trailer = hash.sha256();
     to.write_all(&trailer)?;
     hash.update(&trailer);

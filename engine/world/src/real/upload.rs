@@ -124,6 +124,7 @@ impl OrderExecutor<'_> {
                     let path = snapshots
                         .path_to_send(Path::new(&source), size, keys)
                         .map_err(UploadSourceError::Snapshot)?;
+                    let sha256 = sha256.or_else(|| snapshots.verified.sha256(&path));
                     return open_source(index, path.display().to_string(), sha256, size);
                 }
                 let warn = |text| drop(progress.send(Progress::Warning(text)));
