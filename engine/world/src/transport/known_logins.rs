@@ -8,6 +8,8 @@ use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use tokio::sync::Mutex as AsyncMutex;
 
+use super::idle_shells::SharedSessions;
+
 /// Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct KnownLogins(Arc<Mutex<BTreeMap<HostName, Arc<KnownLogin>>>>);
@@ -18,6 +20,7 @@ pub(crate) struct KnownLogin {
     pub sudo_password: Verdict,
     /// Its sudo has `requiretty`.
     pub needs_terminal: std::sync::atomic::AtomicBool,
+    pub sessions: Arc<SharedSessions>,
 }
 
 impl KnownLogins {

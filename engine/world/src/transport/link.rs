@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openssh::Session;
@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::channel::{Channel, ChannelInput, ChannelOutput, ShellProcess, drain};
 use super::command::{ShellMode, check, command_line, shell_command};
 use super::connection_event::ConnectionEvent;
+use super::idle_shells::IdleShells;
 use super::known_logins::KnownLogin;
 use super::master;
 use super::sudo::{NEEDS_TERMINAL, answer_prompt, sudo_error};
@@ -55,11 +56,7 @@ pub struct Link {
     refusal: std::sync::Mutex<Option<(Instant, HostError)>>,
     known: Arc<KnownLogin>,
     session_permits: Arc<Semaphore>,
-    /// Callers that wait for one of sshd's sessions.
-    waiting: AtomicUsize,
-    /// Shells that wait for a program. A new shell costs a login, sudo's checks and a session,
-    /// which take the host about 20 ms.
-    idle: std::sync::Mutex<Vec<Channel>>,
+    idle: IdleShells,
     /// Limits concurrent connects across all hosts.
     forks: Arc<Semaphore>,
     /// Whether the first shell was logged.
@@ -75,16 +72,16 @@ impl Link {
         settings: Arc<WorldSettings>,
         forks: Arc<Semaphore>,
     ) -> Self {
+        let known = settings.known_logins.of(&host);
         Self {
-            known: settings.known_logins.of(&host),
+            idle: IdleShells::new(Arc::clone(&known.sessions)),
+            known,
             host,
             connection,
             settings,
             session: Mutex::new(None),
             session_permits: Arc::new(Semaphore::new(MAX_SESSIONS)),
             refusal: std::sync::Mutex::default(),
-            waiting: AtomicUsize::new(0),
-            idle: std::sync::Mutex::default(),
             forks,
             logged_first_shell: AtomicBool::new(false),
             launcher: None,
@@ -199,7 +196,7 @@ impl Link {
 
     /// Ends the host's ssh master, if there is one.
     pub async fn stop(&self) {
-        while self.take_idle().is_some() {}
+        while self.idle.take().is_some() {}
         if self.uses_ssh() {
             *self.session.lock().await = None;
             master::stop(&master::MasterFiles::of(&self.settings, &self.connection)).await;
@@ -208,7 +205,7 @@ impl Link {
 
     /// Sends a program to an idle shell on the host, or to a new one.
     pub async fn run(&self, program: &str) -> Result<Channel, LinkError> {
-        while let Some(mut channel) = self.take_idle() {
+        while let Some(mut channel) = self.idle.take() {
             if !channel.is_ready().await {
                 continue;
             }
@@ -235,23 +232,7 @@ impl Link {
     /// Returns a channel from [`Self::run`] whose program has ended, so that its shell can be
     /// reused.
     pub fn release(&self, channel: Channel) {
-        // Don't keep idle shells while someone waits for a session.
-        if self.waiting.load(Ordering::Relaxed) == 0
-            && let Ok(mut idle) = self.idle.lock()
-        {
-            idle.push(channel);
-        }
-    }
-
-    /// Closes the idle shells, and those that become idle while the caller waits.
-    fn make_room(&self) -> Waiting<'_> {
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        while self.take_idle().is_some() {}
-        Waiting(&self.waiting)
-    }
-
-    fn take_idle(&self) -> Option<Channel> {
-        self.idle.lock().ok()?.pop()
+        self.idle.keep(channel);
     }
 
     async fn start(&self, mode: ShellMode, program: &str) -> Result<Channel, LinkError> {
@@ -414,7 +395,8 @@ impl Link {
                 permit: None,
             });
         }
-        let mut waiting = (self.session_permits.available_permits() == 0).then(|| self.make_room());
+        let mut waiting =
+            (self.session_permits.available_permits() == 0).then(|| self.idle.make_room());
         let permit = Arc::clone(&self.session_permits).acquire_owned().await.ok();
         let (started, mut retried) = (Instant::now(), false);
         loop {
@@ -426,7 +408,7 @@ impl Link {
                         let why = "its sshd refuses another session: raise `MaxSessions` there";
                         return Err(failed(why.to_owned()));
                     }
-                    waiting.replace(self.make_room());
+                    waiting.replace(self.idle.make_room());
                     tokio::time::sleep(SESSION_PAUSE).await;
                     continue;
                 }
@@ -478,15 +460,6 @@ impl From<OpenShell> for Channel {
             has_run_program: false,
             _permit: shell.permit,
         }
-    }
-}
-
-/// Counts a caller as waiting for a session until it's dropped.
-struct Waiting<'a>(&'a AtomicUsize);
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -8,6 +8,7 @@ mod channel;
 mod cipher;
 mod command;
 mod connection_event;
+mod idle_shells;
 mod known_logins;
 mod link;
 mod login;

@@ -10,11 +10,12 @@ use std::sync::Arc;
 use etcd::{ClusterOptions, TestCluster};
 use hosts::Lab;
 use runbook_model::cluster::{MemberProbe, SilentCause};
+use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{Guard, needs};
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_model::view::View;
 use runbook_run::observe;
-use runbook_run::world::World;
+use runbook_run::world::{Observe as _, World};
 use sshd::Sshd;
 
 /// A member, as seen through an sshd with these settings.
@@ -156,4 +157,18 @@ async fn reads_in_its_log_that_a_member_waits_for_a_leader() {
     let needs = needs(&Guard::QuorumLost { members }, &specs);
     let view = observe(&Arc::new(lab.world.clone()), &needs, &specs, 10).await;
     assert!(view.cluster.members[&lab.host].has_no_leader(), "{view:?}");
+}
+
+/// `repair` keeps the connections of its diagnosis while it runs.
+#[runbook_test::needs(server)]
+#[tokio::test]
+async fn idle_shells_of_one_command_make_room_for_each_other() {
+    let sshd = Sshd::start("MaxSessions 1");
+    let lab = Lab::with_connection(sshd.connection(sshd.port));
+    let second = lab.new_world();
+    for world in [&lab.world, &second, &lab.world] {
+        let request = ProbeRequest::default();
+        world.probe(&lab.host, &request).await.unwrap();
+    }
+    lab.world.disconnect().await;
 }
