@@ -117,6 +117,9 @@ pub struct View {
     /// Whether the cluster may have more members than those.
     #[serde(skip)]
     pub is_partial: bool,
+    /// Whether `--limit` has left out some of the inventory's members.
+    #[serde(skip)]
+    pub is_limited: bool,
     /// What each member reports.
     pub cluster: ClusterView,
     /// How well the members work, if that was asked.

@@ -250,8 +250,9 @@ fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
 
 fn strangers(view: &View) -> impl Iterator<Item = Finding> {
     let listed = view.member_list().unwrap_or_default().iter();
+    // With `--limit`, a member may be on a host that was left out.
     listed
-        .filter(|member| host_of(member, view).is_none())
+        .filter(|member| !view.is_limited && host_of(member, view).is_none())
         .map(|member| {
             let summary = format!(
                 "member {} is not in the inventory",

@@ -308,3 +308,13 @@ fn an_overloaded_cluster_is_neither_healthy_nor_rebuilt() {
     assert_eq!(view.has_working_quorum(), Some(false));
     assert!(candidates(&view).is_empty());
 }
+
+#[test]
+fn a_member_that_the_limit_leaves_out_is_no_stranger() {
+    let mut view = healthy_cluster(3);
+    view.specs.remove(&host(3));
+    view.cluster.members.remove(&host(3));
+    assert!(causes(&view).contains(&Cause::NotInInventory));
+    view.is_limited = true;
+    assert!(!causes(&view).contains(&Cause::NotInInventory));
+}

@@ -74,6 +74,7 @@ pub(crate) async fn observe_all(
     let mut backups = Vec::new();
     loop {
         let (mut view, world) = observe_members(&cluster, &mut inventory, inquiry, context).await?;
+        view.is_limited = is_limited;
         let shows_settings = |host| {
             view.installation(host)
                 .is_some_and(|found| found.current_settings().is_some())
