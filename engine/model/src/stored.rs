@@ -286,15 +286,20 @@ impl StoredLog {
 
     /// Ids, terms and indexes all repeat after a restore or a loss of data, but writes don't.
     fn explains_last_put(&self, database: &StoredDatabase) -> bool {
-        let writes = database.writes().iter();
-        let mut recent = writes.filter(|write| write.revision > Some(database.compact_revision));
-        let Some(digest) = recent.rfind(|w| w.digest.is_some()).and_then(|w| w.digest) else {
-            return true;
-        };
+        // A restore's log starts after its members' entries. Only an empty cluster's has them all.
+        let is_complete = self.base_index == 0;
         let puts = self.puts.iter();
         let mut applied = puts.take_while(|(index, _)| *index <= database.applied_index);
-        // Without any put up to the database's index, its last put is older than the log.
-        applied.clone().next().is_none() || applied.any(|(_, logged)| *logged == digest)
+        if applied.clone().next().is_none() {
+            // The database's writes must be older than the log.
+            return !is_complete || database.writes().is_empty();
+        }
+        // After a compaction, the last put that is left may be older than the log, too.
+        let writes = database.writes().iter().rev();
+        writes
+            .filter(|write| is_complete || write.revision > Some(database.compact_revision))
+            .find_map(|write| write.digest)
+            .is_none_or(|digest| applied.any(|(_, logged)| *logged == digest))
     }
 }
 

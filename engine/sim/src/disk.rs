@@ -54,6 +54,8 @@ impl Model {
             is_partial: query != DiskQuery::Whole,
             log: Some(StoredLog {
                 cluster_id: member.cluster_id,
+                // The model has no entries.
+                base_index: position.index,
                 last_index: position.index,
                 last_term: position.term,
                 damage: damage(DataDamage::Log),

@@ -232,7 +232,7 @@ fn compare_with_later(kept: &DataCopy<'_>, given_up: &DataCopy<'_>, revision: i6
             .puts
             .last()
             .is_some_and(|put| Some(put.1) == last.digest);
-        // A cluster that has started empty repeats the ids, terms and indexes of the old one.
+        // A second restore of the same snapshot repeats the ids, terms and indexes of the first.
         let is_later_put = |w: &Write| w.digest.is_some() && w.revision > Some(own.revision);
         let mut pending = kept.pending_writes.iter();
         let can_get_there = !theirs.writes().iter().any(is_later_put)

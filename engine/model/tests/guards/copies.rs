@@ -146,6 +146,52 @@ fn a_log_continues_only_a_database_of_its_history() {
 }
 
 #[test]
+fn the_log_of_an_emptied_cluster_continues_no_database_of_the_old_one() {
+    let mut deleted = database("ab");
+    for write in deleted.last_writes.iter_mut().flatten() {
+        write.digest = None;
+    }
+    let compacted = StoredDatabase {
+        compact_revision: 3,
+        ..database("ab")
+    };
+    let idle = StoredLog {
+        last_index: 9,
+        ..log("", 2, 9)
+    };
+    for old in [database("ab"), deleted, compacted.clone()] {
+        assert!(!idle.continues(&old), "{old:?}");
+        let restored = StoredLog {
+            base_index: 1,
+            ..idle.clone()
+        };
+        assert!(restored.continues(&old), "{old:?}");
+    }
+    assert!(idle.continues(&database("")));
+    assert!(!log("xy", 2, 2).continues(&compacted) && log("ab", 2, 2).continues(&compacted));
+}
+
+#[test]
+fn a_second_restore_without_writes_lacks_the_puts_after_the_first() {
+    let idle = StoredLog {
+        base_index: 1,
+        last_index: 9,
+        ..log("", 2, 9)
+    };
+    let restored = DataCopy {
+        database: database("a"),
+        log: Some(&idle),
+        pending: 8,
+        ..DataCopy::default()
+    };
+    let backup = DataCopy {
+        database: database("abc"),
+        ..DataCopy::default()
+    };
+    assert_eq!(kind(&compare(&restored, &backup)), "lacks");
+}
+
+#[test]
 fn an_unreadable_disk_only_blocks_a_replacement_if_the_cluster_is_empty() {
     for (revision, needs_consent) in [(10, false), (1, true)] {
         let mut view = three(|view| stop(view, 3));
