@@ -102,19 +102,30 @@ fn load(host: &HostName, view: &View) -> Vec<String> {
 /// Only what happened between the two samples counts.
 fn slow_disk(host: &HostName, view: &View) -> Option<Finding> {
     let [before, now] = both(host, view)?;
-    let line = |what: &str, before: Durations, now: Durations| {
+    let line = |what: &str, limit_s: f64, before: Durations, now: Durations| {
         let (slow, count) = (now.slow - before.slow, now.count - before.count);
-        let mean = duration(((now.total_s - before.total_s) / count * 1000.0) as u64);
-        (slow > 0.0 && count > 0.0)
-            .then(|| format!("{slow} of its last {count} {what} were slow; the average is {mean}"))
+        let mean_ms = (now.total_s - before.total_s) / count * 1000.0;
+        (slow > 0.0 && count > 0.0).then(|| {
+            format!("{slow} of its last {count} {what} took over {limit_s} s; the average is {mean_ms:.0} ms")
+        })
     };
     let kinds = [
-        ("syncs of the log", before.syncs, now.syncs),
-        ("commits to the database", before.commits, now.commits),
+        (
+            "syncs of the log",
+            thresholds::SYNC_S,
+            before.syncs,
+            now.syncs,
+        ),
+        (
+            "commits to the database",
+            thresholds::COMMIT_S,
+            before.commits,
+            now.commits,
+        ),
     ];
     let lines: Vec<_> = kinds
         .into_iter()
-        .filter_map(|(what, before, now)| line(what, before?, now?))
+        .filter_map(|(what, limit_s, before, now)| line(what, limit_s, before?, now?))
         .collect();
     (!lines.is_empty()).then(|| {
         Finding::new(Cause::SlowDisk, "its disk is slow")
