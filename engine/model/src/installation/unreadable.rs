@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Installation, Runtime};
 use crate::facts::{EtcdProcess, FileKind, HostFacts};
-use crate::host::{HostName, MemberSpec};
+use crate::host::HostName;
 use crate::view::View;
 
 pub const BECOME_HELP: &str = "work as root: pass --become, or set `ansible_become=true`";
@@ -106,15 +106,14 @@ impl View {
     }
 
     /// A host with files that a plan would wrongly take for absent, and what to say about them.
-    /// `unneeded` gives the paths of a member that the plan doesn't depend on.
+    /// `is_needed` says whether the plan depends on a host's path.
     pub fn hidden_files(
         &self,
-        unneeded: impl Fn(&MemberSpec) -> Vec<String>,
+        is_needed: impl Fn(&HostName, &str) -> bool,
     ) -> Option<(&HostName, String)> {
         self.hosts.keys().find_map(|host| {
             let facts = self.facts(host)?;
-            let unneeded = self.specs.get(host).map(&unneeded).unwrap_or_default();
-            let paths = facts.hidden_paths().filter(|path| !unneeded.contains(path));
+            let paths = facts.hidden_paths().filter(|path| is_needed(host, path));
             Some((host, cannot_read(&facts.user, paths)?))
         })
     }

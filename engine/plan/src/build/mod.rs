@@ -63,19 +63,28 @@ pub fn plan(prepared: &PreparedRequest<'_>, view: &View) -> Result<Plan, Vec<Pla
             .hosts
             .insert(HostName::here(), Ok(Default::default()));
     }
-    unknowns::check(prepared, &observed).map_err(|found| errors(prepared, found))?;
-    if prepared.members.is_empty() && !prepared.members().is_empty() {
-        // A runbook that isn't about etcd only gets the members if it has to watch them.
+    if prepared.members.is_empty() {
+        let plan = plan_for_hosts(prepared, &observed)?;
+        unknowns::check_changed_files(&plan, &observed).map_err(|found| errors(prepared, found))?;
+        return Ok(plan);
+    }
+    unknowns::check(&prepared.request, &observed).map_err(|found| errors(prepared, found))?;
+    Ok(plan_on(prepared, &observed, &observed)?.0)
+}
+
+/// A runbook that isn't about etcd only gets the members if it has to watch them.
+fn plan_for_hosts(prepared: &PreparedRequest<'_>, observed: &View) -> Result<Plan, Vec<PlanError>> {
+    if !prepared.members().is_empty() {
         let hosts_only = View {
             specs: BTreeMap::new(),
             cluster: Default::default(),
             ..observed.clone()
         };
-        if let (plan, false) = plan_on(prepared, &hosts_only, &observed)? {
+        if let (plan, false) = plan_on(prepared, &hosts_only, observed)? {
             return Ok(plan);
         }
     }
-    Ok(plan_on(prepared, &observed, &observed)?.0)
+    Ok(plan_on(prepared, observed, observed)?.0)
 }
 
 /// Also returns whether a step may harm members as a side effect.

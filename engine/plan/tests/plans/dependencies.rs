@@ -247,6 +247,7 @@ fn a_hidden_file_is_not_absent_even_if_the_runbook_names_no_member() {
             step "Tidy" on group(etcd) {
               file "/root/leftover" absent
               service tunnel restarted
+              shell "sudo touch /root/done" creates "/root/done"
             }
         }"#;
         planned_text(text, |view| {
@@ -259,4 +260,5 @@ fn a_hidden_file_is_not_absent_even_if_the_runbook_names_no_member() {
     let error = plan_with_hidden("/root/leftover").unwrap_err();
     assert!(error.contains("can't read /root/leftover"), "{error}");
     plan_with_hidden("/var/lib/etcd").unwrap();
+    plan_with_hidden("/root/done").unwrap();
 }
