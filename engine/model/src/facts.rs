@@ -492,6 +492,9 @@ pub struct DataDirFacts {
     pub origin: Option<DataDirOrigin>,
     /// Old data directories that runs moved away, newest first.
     pub aside: Vec<String>,
+    /// The results that the trial restores of interrupted runs have left.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub old_trials: BTreeSet<String>,
     /// Other directories with an etcd database that no process uses. They may be of any cluster.
     #[serde(default)]
     pub nearby: Vec<NearbyDir>,

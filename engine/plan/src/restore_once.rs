@@ -8,7 +8,7 @@ use runbook_model::backup_name::HostPath;
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::host::HostName;
-use runbook_model::plan::{Plan, PlanItem, PlannedAction};
+use runbook_model::plan::{Change, Plan, PlanItem, PlannedAction};
 use runbook_model::view::View;
 
 use crate::verbs::changes;
@@ -77,6 +77,24 @@ pub(crate) fn keep_own_pages(plan: &mut Plan, view: &View) {
                 {
                     *defragment &=
                         own_size(&work.host, source, *size).is_none_or(|own| own > limit);
+                }
+            }
+        }
+    }
+}
+
+/// A trial whose result is kept removes the results of earlier runs.
+pub(crate) fn name_old_trials(plan: &mut Plan, view: &View) {
+    for item in &mut plan.items {
+        let PlanItem::Step(step) = item else { continue };
+        for work in &mut step.work {
+            for planned in &mut work.actions {
+                if let Action::TrialRestore { scratch, .. } = &planned.action
+                    && let Change::Changes { summary, .. } = &mut planned.change
+                    && let Some((dir, _)) = scratch.rsplit_once(".trial-")
+                    && let Some(found) = view.facts(&work.host).and_then(|f| f.data_dirs.get(dir))
+                {
+                    summary.extend(found.old_trials.iter().flat_map(|old| ["; removes ", old]));
                 }
             }
         }

@@ -108,11 +108,13 @@ def compared(lab, named, before, after, elsewhere):
 
 
 def implied(key, promised, before, after):
-    """Whether a change is a side effect of one that the plan names: parent directories, the key of a certificate, a reload of systemd after
-    enabling a unit, or a new leader after the old one was stopped."""
+    """Whether a change is a side effect of one that the plan names: parent directories, the content of a removed directory, the key of a
+    certificate, a reload of systemd after enabling a unit, or a new leader after the old one was stopped."""
     host, kind, thing = key
     if kind == "leader":
         return (thing.removeprefix("not "), "service", "etcd stopped") in promised
+    if kind in ("dir", "file") and host != "control" and thing not in after[host].files:
+        return any((host, "dir", outer) in promised and outer not in after[host].files for outer in above(thing))
     if kind == "dir" and host != "control":
         entry = after[host].files.get(thing)
         return thing not in before[host].files and (entry.mode, entry.owner) == ("755", "root") and any(

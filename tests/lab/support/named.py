@@ -167,6 +167,7 @@ class Named:
             self.unknown.add((host, "shell", planned["summary"]))
         elif kind == "trial-restore":
             self.passing.add((host, "dir", action["scratch"]))
+            self.changes |= {(host, "dir", old) for old in change.get("summary", "").split("; removes ")[1:]}
         elif kind in TAKES_AWAY:
             key = (host, *TAKES_AWAY[kind](action))
             if key in self.changes:

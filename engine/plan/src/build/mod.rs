@@ -105,6 +105,7 @@ fn plan_on(
         Ok((mut plan, needs_members)) if problems.is_empty() => {
             crate::restore_once::connect(&mut plan);
             crate::restore_once::keep_own_pages(&mut plan, observed);
+            crate::restore_once::name_old_trials(&mut plan, observed);
             crate::patches::add_other_bases(&mut plan, observed);
             pods::add(&mut plan, observed, prepared.request.overrides);
             losses::add(&mut plan, observed, prepared.request.overrides);

@@ -99,6 +99,18 @@ impl<'a> ProbeAnswers<'a> {
         self.is_complete
     }
 
+    fn read_certificate(&mut self, frame: &Frame) {
+        let found = frame
+            .number(0)
+            .and_then(|at| self.request.certificates.get(at));
+        if let (Some(path), false) = (found, frame.payload.is_empty()) {
+            let text = frame.text();
+            let ends = &mut self.facts.certificate_ends;
+            ends.extend(file_not_after(&text).map(|end| (path.clone(), end)));
+            self.facts.certificates.insert(path.clone(), text);
+        }
+    }
+
     /// Processes a frame. `known_tools` are tools from an earlier probe.
     pub fn read(&mut self, frame: &Frame, known_tools: &KnownTools) {
         self.note_variables(frame);
@@ -128,19 +140,11 @@ impl<'a> ProbeAnswers<'a> {
             "program-output" => self.program_output.clone_from(&frame.payload),
             "program-end" => self.read_program_end(frame),
             "names" => self.read_names(frame),
-            "certificate" => {
-                let found = frame
-                    .number(0)
-                    .and_then(|at| self.request.certificates.get(at));
-                if let (Some(path), false) = (found, frame.payload.is_empty()) {
-                    let text = frame.text();
-                    let ends = &mut self.facts.certificate_ends;
-                    ends.extend(file_not_after(&text).map(|end| (path.clone(), end)));
-                    self.facts.certificates.insert(path.clone(), text);
-                }
+            "certificate" => self.read_certificate(frame),
+            "used" | "data-dir" | "origin" | "aside" | "old-trial" | "unreadable-dir"
+            | "locked-dir" | "nearby-dir" | "mounts-within" | "missing-mount" => {
+                self.read_data_dir(frame)
             }
-            "used" | "data-dir" | "origin" | "aside" | "unreadable-dir" | "locked-dir"
-            | "nearby-dir" | "mounts-within" | "missing-mount" => self.read_data_dir(frame),
             "v2-keys" => self.facts.has_v2_keys = frame.number(0).map(|found| found == 1),
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),

@@ -120,6 +120,7 @@ impl ProbeAnswers<'_> {
                 let new = nearby_dir(frame).filter(|dir| !facts.nearby.contains(dir));
                 facts.nearby.extend(new);
             }
+            "old-trial" => drop(facts.old_trials.insert(escape_line(&frame.payload))),
             "locked-dir" => facts.is_locked = true,
             "mounts-within" => {
                 for line in frame.text().lines().filter(|line| !line.is_empty()) {

@@ -35,6 +35,11 @@ state() {
   S=$BOOKS/$CLUSTER/$HOST
 }
 
+# is_own_trial DIR: whether a trial restore under this cluster's lock has made it.
+is_own_trial() {
+  read -r books 2>/dev/null <"$1/.runbook-scratch" && [ "$books" = "$S" ]
+}
+
 # origin_of DATA_DIR: sets ORIGIN to the path of its receipt. In a pod, the directory above it may not be on the claim.
 origin_of() {
   ORIGIN=$1.runbook.json

@@ -574,6 +574,12 @@ data_dir() {
   fi
   nearby_dirs "$1" "$2"
   index=$1 path=$2
+  state
+  for entry in "$path".trial-* "$path"/.runbook-trial-*; do
+    is_own_trial "$entry" || continue
+    frame old-trial "$index"
+    printf %s "$entry"
+  done
   set --
   for entry in "$path".* "$path"/.runbook-aside-*; do
     case ${entry##*/} in *.runbook-new | *.part | *.trial-*) continue ;; esac

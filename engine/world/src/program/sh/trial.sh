@@ -63,7 +63,7 @@ keep_trial() {
   protected "$BESIDE"
   # This run holds the lock, so the results of other runs with the same lock are leftovers.
   for old in "$BESIDE".trial-* "$BESIDE"/.runbook-trial-*; do
-    if read -r books 2>/dev/null <"$old/.runbook-scratch" && [ "$books" = "$S" ]; then remove_scratch "$old"; fi
+    if is_own_trial "$old"; then remove_scratch "$old"; fi
   done
   if [ -d "$BESIDE" ] && in_place "$BESIDE"; then TRIAL=$WITHIN; else TRIAL=$k_scratch; fi
   trial_restore "$k_tool" "$k_snapshot" "$TRIAL" "$@"
