@@ -14,7 +14,7 @@ const QUEUE: usize = 4;
 ///
 /// # Errors
 /// If a read or a write fails.
-pub fn copy_hashed(
+pub(crate) fn copy_hashed(
     mut from: impl Read,
     mut to: impl Write + Send,
 ) -> io::Result<(u64, StreamDigest)> {

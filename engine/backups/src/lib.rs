@@ -66,7 +66,6 @@ pub use database::{
     describe_database, describe_file, leases_in_file, members_on_disk, search_file,
 };
 pub use error::BackupError;
-pub use hashing_copy::copy_hashed;
 pub use http::answered_requests;
 pub use keep_rules::{InvalidKeepRules, KeepRules};
 pub use key_evidence::compare_histories;

@@ -1,7 +1,7 @@
 //! Snapshot files as etcd reads them.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -14,6 +14,7 @@ use crate::backup::Backup;
 use crate::content::{Content, Kind, read_head};
 use crate::download::open_url;
 use crate::error::BackupError;
+use crate::hashing_copy::copy_hashed;
 use crate::keys::BackupKeys;
 use crate::run_backup::RunBackup;
 use crate::search::{FileTree, LocalTree, Search, SearchError};
@@ -26,7 +27,7 @@ pub struct PlainSnapshot {
     path: PathBuf,
     origin: PathBuf,
     /// If it was downloaded or unpacked.
-    copy: Option<Arc<(TemporaryFile, StreamDigest)>>,
+    copy: Option<(Arc<TemporaryFile>, StreamDigest)>,
 }
 
 impl PlainSnapshot {
@@ -101,13 +102,27 @@ impl PlainSnapshot {
         })
     }
 
-    /// A snapshot that this process has written itself. `digest` has seen all of its bytes.
-    pub fn from_temporary(file: TemporaryFile, digest: StreamDigest) -> Self {
-        Self {
+    /// Makes a snapshot of a database, in place: a snapshot is a database followed by its SHA-256.
+    ///
+    /// # Errors
+    /// If the file can't be read or written.
+    pub fn from_database(file: Arc<TemporaryFile>) -> Result<Self, BackupError> {
+        let append_hash = || {
+            let mut opened = file.reopen()?;
+            let (_, mut digest) = copy_hashed(&opened, io::sink())?;
+            if !digest.ends_with_own_hash() {
+                let hash = digest.sha256();
+                opened.write_all(&hash)?;
+                digest.update(&hash);
+            }
+            Ok(digest)
+        };
+        let digest = append_hash().map_err(|error| file.failed(error))?;
+        Ok(Self {
             path: file.path(),
             origin: file.path(),
-            copy: Some(Arc::new((file, digest))),
-        }
+            copy: Some((file, digest)),
+        })
     }
 
     pub(crate) fn copy(content: Content<'_>, origin: &Path) -> Result<Self, BackupError> {
@@ -116,7 +131,7 @@ impl PlainSnapshot {
         Ok(Self {
             path: file.path(),
             origin: origin.to_owned(),
-            copy: Some(Arc::new((file, digest))),
+            copy: Some((Arc::new(file), digest)),
         })
     }
 
@@ -162,7 +177,7 @@ impl PlainSnapshot {
             &self.path,
             expected,
             allow,
-            self.copy.as_deref().map(|(_, digest)| digest),
+            self.copy.as_ref().map(|(_, digest)| digest),
         )
     }
 

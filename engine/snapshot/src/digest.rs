@@ -63,7 +63,7 @@ impl StreamDigest {
     }
 
     /// Whether the last bytes are the SHA-256 of all the others.
-    pub(crate) fn ends_with_own_hash(&self) -> bool {
+    pub fn ends_with_own_hash(&self) -> bool {
         self.body.clone().finalize().as_slice() == self.held
     }
 

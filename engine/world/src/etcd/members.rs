@@ -19,7 +19,8 @@ use super::login::{EtcdUser, LEARNER_REFUSAL, Login};
 use super::probe::member_probe;
 use super::route::{Forward, Routes};
 use super::snapshot::{
-    Destination, SaveError, SavedSnapshot, TransferProgress, save_snapshot, temporary_snapshot,
+    Destination, DiskSnapshot, SaveError, SavedSnapshot, TransferProgress, save_snapshot,
+    temporary_snapshot,
 };
 use super::write_probe::{WriteProbeError, empty_write, write_probe};
 
@@ -249,7 +250,7 @@ impl<F: Forward> Members<F> {
         &self,
         spec: &MemberSpec,
         destination: Destination<'_>,
-        on_disk: Option<(Arc<TemporaryFile>, i64)>,
+        on_disk: Option<DiskSnapshot>,
         progress: TransferProgress<'_>,
     ) -> Result<SavedSnapshot, SaveError> {
         let credentials = self.credentials(spec)?;

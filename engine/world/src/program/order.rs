@@ -285,13 +285,14 @@ pub struct FileUpload<'a> {
     pub own: Option<&'a OwnFiles>,
 }
 
-/// Files on the host that may have the content of an upload, or all of it but a snapshot's hash.
+/// Files on the host that may have most of an upload's content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnFiles {
     pub paths: Vec<String>,
-    /// Of the upload's first [`Self::HEAD_BYTES`].
+    /// Of the first [`Self::HEAD_BYTES`] of the file that has it.
     pub head_sha256: String,
-    pub tail: [u8; 32],
+    /// The ranges of the upload that the host still needs then.
+    pub changes: Vec<std::ops::Range<u64>>,
 }
 
 impl OwnFiles {
@@ -350,8 +351,7 @@ fn upload_arguments(file: &FileUpload<'_>) -> Result<String, BadValue> {
     ];
     arguments.extend(access_words(file.access, "644")?);
     if let Some(own) = file.own {
-        let tail = own.tail.map(|byte| format!("\\0{byte:o}")).concat();
-        arguments.extend([own.head_sha256.clone(), tail]);
+        arguments.push(own.head_sha256.clone());
         arguments.extend(
             own.paths
                 .iter()

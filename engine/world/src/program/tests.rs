@@ -73,3 +73,48 @@ fn reports_each_of_several_renamed_files() {
     );
     assert!(dir.path().join("three").exists() && !dir.path().join("two").exists());
 }
+
+#[test]
+fn sends_only_what_has_changed_and_everything_without_cmp() {
+    let dir = tempfile::tempdir().unwrap();
+    let old: Vec<u8> = (0..1_000_000_u32).map(|at| (at % 251) as u8).collect();
+    std::fs::write(dir.path().join("old"), &old).unwrap();
+    for (size, has_cmp) in [
+        (900_000, true),
+        (1_000_000, true),
+        (1_001_000, true),
+        (900_000, false),
+    ] {
+        let mut new = old.clone();
+        new.resize(size, 9);
+        for at in [0, 500_000, 500_001, size - 1] {
+            new[at] ^= 1;
+        }
+        std::fs::write(dir.path().join("new"), &new).unwrap();
+        let missing = if has_cmp {
+            ""
+        } else {
+            "cmp() { return 127; }\n"
+        };
+        let call = "N=n\nsend_changes old new\n";
+        let script = [super::PRELUDE, include_str!("sh/disk.sh"), missing, call].concat();
+        let output = std::process::Command::new("/bin/sh")
+            .args(["-c", &script])
+            .current_dir(&dir)
+            .output();
+        let output = output.unwrap().stdout;
+        let (mut rest, mut patched) = (output.as_slice(), old.clone());
+        patched.resize(size, 0);
+        while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
+            let line = std::str::from_utf8(&rest[..end]).unwrap();
+            rest = &rest[end + 1..];
+            if let ["n", "changed", length, at] = line.split(' ').collect::<Vec<_>>()[..] {
+                let (length, at): (usize, usize) = (length.parse().unwrap(), at.parse().unwrap());
+                patched[at..at + length].copy_from_slice(&rest[..length]);
+                rest = &rest[length..];
+            }
+        }
+        assert!(patched == new, "{size}");
+        assert_eq!(output.len() < 60_000, has_cmp, "{size}");
+    }
+}

@@ -1,17 +1,19 @@
 //! Reads a member's data from its disk, without asking the member.
 
-use std::path::Path;
+use std::sync::Arc;
 
-use runbook_backups::{TemporaryFile, describe_database, members_on_disk};
+use runbook_backups::{PlainSnapshot, TemporaryFile, describe_database, members_on_disk};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::keys::KeyName;
 use runbook_model::stored::{DiskQuery, LoggedWrite, StoredData, StoredDatabase, StoredLog, Write};
-use runbook_snapshot::{Allow, KeyHistory, Wal, verify};
+use runbook_snapshot::{KeyHistory, VerifiedSnapshot, VerifyError, Wal, verify};
 
 use super::disk_blocks::{BLOCK_BYTES, Blocks};
 use super::disk_files::{Sent, Transfer, text};
 use super::snapshot::alarms;
+use super::verified_files::ALLOW;
 use super::world::RealWorld;
+use crate::etcd::DiskSnapshot;
 use crate::program::{self, DatabasePart};
 use crate::text::escape_line;
 
@@ -139,27 +141,57 @@ fn describe(history: Result<KeyHistory, String>, size: u64) -> StoredData {
     }
 }
 
-/// Verifies a whole database. Also returns its SHA-256 if it is sound.
-pub(super) fn examine(path: &Path) -> (StoredData, Option<String>) {
-    let mut sha256 = None;
-    let mut stored = describe(KeyHistory::open(path).map_err(text), 0);
-    match (
-        verify(path, None, Allow { missing_hash: true }),
-        &mut stored.database,
-    ) {
+/// A whole database that was verified. The snapshot is there if it is sound.
+pub(super) type Examined = (StoredData, Option<DiskSnapshot>);
+
+/// Verifies a database that was fetched. It gets its trailing hash first, so that saving it needs
+/// neither a copy nor another pass.
+pub(super) fn examine_fetched(file: &Arc<TemporaryFile>) -> Result<Examined, String> {
+    let stored = describe(KeyHistory::open(&file.path()).map_err(text), 0);
+    if stored.sound_database().is_none() {
+        let verified = verify(&file.path(), None, ALLOW);
+        return Ok((with_verdict(stored, verified.as_ref()), None));
+    }
+    let plain = PlainSnapshot::from_database(Arc::clone(file)).map_err(text)?;
+    Ok(examine(stored, plain))
+}
+
+/// Verifies a snapshot that isn't from a disk.
+pub(super) fn examine_plain(plain: PlainSnapshot) -> Examined {
+    examine(
+        describe(KeyHistory::open(plain.path()).map_err(text), 0),
+        plain,
+    )
+}
+
+fn examine(stored: StoredData, plain: PlainSnapshot) -> Examined {
+    let verified = plain.verify(None, ALLOW);
+    let stored = with_verdict(stored, verified.as_ref());
+    (
+        stored,
+        verified
+            .ok()
+            .map(|verified| DiskSnapshot { plain, verified }),
+    )
+}
+
+fn with_verdict(
+    mut stored: StoredData,
+    verified: Result<&VerifiedSnapshot, &VerifyError>,
+) -> StoredData {
+    match (verified, &mut stored.database) {
         (Ok(verified), Some(Ok(database))) => {
             database.size = verified.database().total_size;
             database.alarms = alarms(verified.database());
-            sha256 = Some(verified.sha256().to_owned());
         }
         (Ok(_), _) => {}
         (Err(error), database) => {
-            let damage = error.reasons().first().map_or_else(|| text(&error), text);
+            let damage = error.reasons().first().map_or_else(|| text(error), text);
             let read = database.replace(Err(damage)).and_then(Result::ok);
             stored.remains = read.or(stored.remains);
         }
     }
-    (stored, sha256)
+    stored
 }
 
 pub(super) fn describe_log(wal: &Wal) -> StoredLog {

@@ -1,7 +1,9 @@
 //! Runs the programs of `disk.sh`, and receives the files that they send.
 
+use std::fs::File;
 use std::io::SeekFrom;
 use std::ops::Range;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +42,8 @@ pub(super) struct Transfer<'a> {
     pub last_entry: Option<u64>,
     /// Where a part of a file belongs.
     pub part: Option<(&'a TemporaryFile, Range<u64>)>,
+    /// The file that the host's changes apply to. None for an empty one.
+    pub base: Option<&'a Path>,
 }
 
 /// What tells whether a database has changed.
@@ -59,6 +63,8 @@ pub(super) struct Sent {
     pub changed_s: Option<i64>,
     pub stamp: Option<Stamp>,
     pub database: Option<TemporaryFile>,
+    /// Of `database` on the host, if only its changes were sent.
+    pub sha256: Option<String>,
     pub block: Option<Vec<u8>>,
     /// Listed files: the size of each, and its time and path.
     pub files: Vec<(u64, String)>,
@@ -77,6 +83,7 @@ impl RealWorld {
             log: WalReader::new(PROBE_PREFIX.as_bytes()),
             last_entry: None,
             part: None,
+            base: None,
         }
     }
 
@@ -98,6 +105,7 @@ impl RealWorld {
         let mut files = Files {
             output: buffered(&mut channel.output),
             part: transfer.part,
+            base: transfer.base,
             nonce: &nonce,
             idle: transfer.idle,
         };
@@ -126,6 +134,7 @@ fn buffered<'a>(stream: impl AsyncRead + Send + 'a) -> Output<'a> {
 struct Files<'a> {
     output: Output<'a>,
     part: Option<(&'a TemporaryFile, Range<u64>)>,
+    base: Option<&'a Path>,
     nonce: &'a str,
     idle: Duration,
 }
@@ -161,6 +170,20 @@ impl Files<'_> {
                 "error" => return Err(escape_line(rest.as_bytes())),
                 "stat" => (sent.size, sent.changed_s) = (left, name.parse().ok()),
                 "database" => sent.database = Some(self.save(left).await?),
+                "changes" => {
+                    sent.database = Some(self.copy_base(left).await?);
+                    (sent.size, sent.sha256) = (left, Some(name.to_owned()));
+                }
+                "changed" => {
+                    let range = name.parse().ok().map(|at: u64| at..at.saturating_add(left));
+                    let range = range.filter(|range| range.end <= sent.size);
+                    let (file, range) = sent
+                        .database
+                        .as_ref()
+                        .zip(range)
+                        .ok_or("its host sent too much")?;
+                    self.write_to(file, range).await?;
+                }
                 "file" if sent.files.len() <= MAX_TREE_FILES => {
                     sent.files.push((left, name.to_owned()))
                 }
@@ -204,6 +227,23 @@ impl Files<'_> {
         copy.check_room(size).map_err(text)?;
         self.write_to(&copy, 0..size).await?;
         Ok(copy)
+    }
+
+    /// The base, cut or filled with zeros to this size.
+    async fn copy_base(&mut self, size: u64) -> Result<TemporaryFile, String> {
+        let base = self.base.map(File::open).transpose().map_err(text)?;
+        let copy = TemporaryFile::create().map_err(text)?;
+        copy.check_room(size).map_err(text)?;
+        let fill = move || {
+            let filled = copy.reopen().and_then(|mut file| {
+                base.map(|mut base| std::io::copy(&mut base, &mut file))
+                    .transpose()?;
+                file.set_len(size)
+            });
+            filled.map_err(|error| text(copy.failed(error)))?;
+            Ok(copy)
+        };
+        tokio::task::spawn_blocking(fill).await.map_err(text)?
     }
 
     async fn write_to(&mut self, copy: &TemporaryFile, part: Range<u64>) -> Result<(), String> {

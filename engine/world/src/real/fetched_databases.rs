@@ -7,13 +7,13 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::try_join_all;
 use runbook_backups::TemporaryFile;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::stored::StoredData;
 use runbook_snapshot::Wal;
 use tokio::sync::Mutex;
 
-use super::disk::examine;
+use super::disk::{Examined, examine_fetched};
 use super::disk_files::{Sent, Stamp, Transfer, text};
 use super::world::RealWorld;
+use crate::etcd::DiskSnapshot;
 use crate::program::{self, DatabasePart};
 
 /// Compressing is the slow part, so a host gets one stream for each core. sshd limits their number.
@@ -37,25 +37,27 @@ type FetchedLogs = Vec<(String, Arc<Wal>)>;
 
 #[derive(Debug)]
 pub(super) struct FetchedDatabase {
+    /// Once it was examined, it may end with a hash that its host's file lacks.
     pub file: Arc<TemporaryFile>,
+    /// Bytes on its host.
+    pub size: u64,
     /// On its host.
     pub path: String,
     pub changed_s: Option<i64>,
     /// From before the transfer, so a file that was written meanwhile is never used again.
     stamp: String,
-    examined: OnceLock<(StoredData, Option<String>)>,
+    examined: OnceLock<Result<Examined, String>>,
 }
 
 impl FetchedDatabase {
-    /// What it has, and its SHA-256 if it is sound.
-    pub async fn examined(self: &Arc<Self>) -> Result<(StoredData, Option<String>), String> {
+    pub async fn examined(self: &Arc<Self>) -> Result<Examined, String> {
         let own = Arc::clone(self);
         let once = move || {
             own.examined
-                .get_or_init(|| examine(&own.file.path()))
+                .get_or_init(|| examine_fetched(&own.file))
                 .clone()
         };
-        tokio::task::spawn_blocking(once).await.map_err(text)
+        tokio::task::spawn_blocking(once).await.map_err(text)?
     }
 }
 
@@ -160,6 +162,7 @@ impl RealWorld {
         Box::pin(try_join_all(parts)).await?;
         let fetched = Arc::new(FetchedDatabase {
             file: Arc::new(file),
+            size: sent.size,
             path,
             changed_s: sent.changed_s,
             stamp: digest,
@@ -172,15 +175,12 @@ impl RealWorld {
         Ok(Some(fetched))
     }
 
-    /// The database of a member that answers, with its revision, if this command has fetched it,
-    /// and it is sound and unchanged.
-    pub(super) async fn known_database(
-        &self,
-        spec: &MemberSpec,
-    ) -> Option<(Arc<TemporaryFile>, i64)> {
+    /// The database of a member that answers, if this command has fetched it, and it is sound and
+    /// unchanged.
+    pub(super) async fn known_database(&self, spec: &MemberSpec) -> Option<DiskSnapshot> {
         self.state.settings.fetched_databases.last(spec).await?;
         let fetched = self.check_stamp(spec).await.ok()?.1?;
-        let (stored, _) = fetched.examined().await.ok()?;
-        Some((Arc::clone(&fetched.file), stored.sound_database()?.revision))
+        let (stored, snapshot) = fetched.examined().await.ok()?;
+        stored.sound_database().and(snapshot)
     }
 }

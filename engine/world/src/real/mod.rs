@@ -7,6 +7,7 @@
 //! | `apply` | carries out an order, part by part |
 //! | `delivery` | sends a program and collects its receipt, reconnecting if necessary |
 //! | `upload`, `file_sender`, `packed_blocks` | send files to a program |
+//! | `own_files` | what a host needs of a snapshot, if it has most of it |
 //! | `sent_snapshots` | the copy of a snapshot that hosts get |
 //! | `reboot` | reboots a host, and waits until it is back |
 //! | `control_host` | actions that run on the control host |
@@ -43,6 +44,7 @@ mod lock;
 mod lost_keys;
 mod masking;
 mod observe;
+mod own_files;
 mod packed_blocks;
 mod pod_action;
 mod pod_claim;

@@ -1,24 +1,24 @@
 //! Makes one database of everything that a member's disk can still give.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use runbook_backups::TemporaryFile;
 use runbook_model::data::ReplayBase;
 use runbook_model::guard::member_probe;
 use runbook_model::host::MemberSpec;
-use runbook_model::stored::{StoredData, StoredDatabase};
+use runbook_model::stored::StoredDatabase;
 use runbook_run::world::Observe as _;
 use runbook_snapshot::{Wal, ids};
 use tokio::io::AsyncReadExt as _;
 use tokio::task::spawn_blocking;
 
-use super::disk::{describe_log, examine};
+use super::disk::{Examined, describe_log, examine_fetched, examine_plain};
 use super::disk_files::{Transfer, text};
 use super::fetched_databases::FetchedDatabase;
 use super::snapshot::with_help;
 use super::world::RealWorld;
+use crate::etcd::DiskSnapshot;
 use crate::program::{self, DatabasePart, Replay};
 
 /// What `save-snapshot ... from disk` works with.
@@ -32,51 +32,46 @@ pub(super) struct Salvage<'a> {
     pub limit: Duration,
 }
 
+/// The database that a log is applied to.
+struct Base {
+    database: StoredDatabase,
+    /// None for an empty database.
+    snapshot: Option<DiskSnapshot>,
+    /// Set if it is the member's own database.
+    own: Option<Arc<FetchedDatabase>>,
+}
+
 impl RealWorld {
     /// A database with every write that can be saved from the member's log, and that log.
     pub(super) async fn salvage(
         &self,
         job: Salvage<'_>,
-    ) -> Result<(Arc<TemporaryFile>, Arc<Wal>), String> {
+    ) -> Result<(DiskSnapshot, Arc<Wal>), String> {
         let copy = job
             .spec
             .data_copy
             .as_ref()
             .map(|dir| job.spec.in_directory(dir));
         let spec = copy.as_ref().unwrap_or(job.spec);
-        let (fetched, path) = self.fetch_base(Salvage { spec, ..job }).await?;
-        let (database, sha256) = match (&fetched, path.clone()) {
-            (Some(fetched), _) => sound(fetched.examined().await?)?,
-            (None, Some(path)) => sound_database(path).await?,
-            (None, None) => (StoredDatabase::blank(), String::new()),
-        };
+        let base = self.fetch_base(Salvage { spec, ..job }).await?;
         let mut transfer = self.transfer();
-        transfer.log = transfer.log.keeping(database.applied_index);
+        transfer.log = transfer.log.keeping(base.database.applied_index);
         let sent = self.fetch(spec, DatabasePart::None, Some(0), transfer);
         let wal = sent.await?.wal.unwrap_or_default();
-        let continues = describe_log(&wal).continues(&database);
+        let continues = describe_log(&wal).continues(&base.database);
         if let Some(base) = job.onto.filter(|_| !continues) {
             return Err(format!("its log no longer continues {base}"));
         }
-        let own = fetched.as_ref().filter(|_| job.onto.is_none());
-        let own = own.map(|fetched| (fetched.path.as_str(), sha256.as_str()));
-        let file = match &fetched {
-            Some(fetched) if !continues || wal.entries.requests.is_empty() => {
-                Arc::clone(&fetched.file)
-            }
-            _ => Arc::new(
-                self.replay(job, path.filter(|_| own.is_none()), own, &wal)
-                    .await?,
-            ),
+        let is_complete = !continues || wal.entries.requests.is_empty();
+        let is_from_disk = !matches!(job.onto, Some(ReplayBase::Backup { .. }));
+        let snapshot = match base.snapshot {
+            Some(snapshot) if is_from_disk && is_complete => snapshot,
+            _ => self.replay(job, &base, &wal).await?,
         };
-        Ok((file, wal))
+        Ok((snapshot, wal))
     }
 
-    /// The path of the database on this machine, and what was fetched if it is from a disk.
-    async fn fetch_base(
-        &self,
-        job: Salvage<'_>,
-    ) -> Result<(Option<Arc<FetchedDatabase>>, Option<PathBuf>), String> {
+    async fn fetch_base(&self, job: Salvage<'_>) -> Result<Base, String> {
         let spec = match job.onto {
             None => job.spec,
             Some(ReplayBase::Member { host }) => self
@@ -87,28 +82,41 @@ impl RealWorld {
                 let (state, path) = (Arc::clone(&self.state), PathBuf::from(path));
                 let open = move || state.snapshots.open(&path, &state.settings.backup_keys);
                 let plain = spawn_blocking(open).await.map_err(text)?;
-                return Ok((
-                    None,
-                    Some(plain.map_err(|error| with_help(&error))?.path().to_owned()),
-                ));
+                let plain = plain.map_err(|error| with_help(&error))?;
+                let examined = spawn_blocking(move || examine_plain((*plain).clone()));
+                let (database, snapshot) = sound(examined.await.map_err(text)?)?;
+                return Ok(Base {
+                    database,
+                    snapshot: Some(snapshot),
+                    own: None,
+                });
             }
-            Some(ReplayBase::Nothing) => return Ok((None, None)),
+            Some(ReplayBase::Nothing) => {
+                return Ok(Base {
+                    database: StoredDatabase::blank(),
+                    snapshot: None,
+                    own: None,
+                });
+            }
         };
         let fetched = self.fetch_whole(spec).await?;
         let fetched = fetched.ok_or(format!("`{}` has no database", spec.host))?;
-        let path = fetched.file.path();
-        Ok((Some(fetched), Some(path)))
+        let (database, snapshot) = sound(fetched.examined().await?)?;
+        Ok(Base {
+            database,
+            snapshot: Some(snapshot),
+            own: job.onto.is_none().then_some(fetched),
+        })
     }
 
-    /// Lets the member's own etcd apply the log's requests to the database, which is either `base` on
-    /// this machine or [`Replay::own`].
+    /// Lets the member's own etcd apply the log's requests to the base. Its host only gets a base
+    /// that it doesn't have, and only sends what has changed.
     async fn replay(
         &self,
         job: Salvage<'_>,
-        base: Option<PathBuf>,
-        own: Option<(&str, &str)>,
+        base: &Base,
         wal: &Wal,
-    ) -> Result<TemporaryFile, String> {
+    ) -> Result<DiskSnapshot, String> {
         let Salvage {
             spec,
             etcd,
@@ -127,28 +135,38 @@ impl RealWorld {
             member_id,
             ids::cluster_id(Replay::NAME, &cluster).map_err(text)?,
         );
-        let base = tokio::fs::File::open(base.unwrap_or("/dev/null".into()))
-            .await
-            .map_err(text)?;
+        let here = base.snapshot.as_ref().map(|snapshot| snapshot.plain.path());
+        let own = base.own.as_ref().zip(base.snapshot.as_ref());
+        let own = own.map(|(own, snapshot)| (own.path.as_str(), sha256_of(snapshot, own.size)));
+        let to_send = here
+            .filter(|_| own.is_none())
+            .unwrap_or(Path::new("/dev/null"));
+        let to_send = tokio::fs::File::open(to_send).await.map_err(text)?;
         let replay = Replay {
             etcd,
             tool: &tool.path,
             log_bytes: log.len() as u64,
-            database_bytes: base.metadata().await.map_err(text)?.len(),
+            database_bytes: to_send.metadata().await.map_err(text)?.len(),
             own,
             limit_s: limit.as_secs(),
         };
         let transfer = Transfer {
             run,
             idle: limit,
-            input: Some(Box::pin(log.as_slice().chain(base))),
+            input: Some(Box::pin(log.as_slice().chain(to_send))),
+            base: here,
             ..self.transfer()
         };
         let sent = self.receive(&spec.host, transfer, |context| {
             program::replay(context, spec, &replay)
         });
-        let file = sent.await?.database.ok_or("its host sent no database")?;
-        let (replayed, _) = sound_database(file.path()).await?;
+        let sent = sent.await?;
+        let file = Arc::new(sent.database.ok_or("its host sent no database")?);
+        let examined = spawn_blocking(move || examine_fetched(&file));
+        let (replayed, snapshot) = sound(examined.await.map_err(text)??)?;
+        if sent.sha256.as_deref() != Some(sha256_of(&snapshot, sent.size)) {
+            return Err("the replayed database arrived damaged".to_owned());
+        }
         let (reached, wanted) = (
             replayed.applied_index.saturating_sub(1),
             wal.entries.requests.len(),
@@ -159,19 +177,22 @@ impl RealWorld {
                 "etcd applied only {reached} of {wanted} entries of its log"
             ));
         }
-        Ok(file)
+        Ok(snapshot)
     }
 }
 
-async fn sound_database(path: PathBuf) -> Result<(StoredDatabase, String), String> {
-    sound(spawn_blocking(move || examine(&path)).await.map_err(text)?)
+/// The SHA-256 of a host's file of this size, which may lack the snapshot's trailing hash.
+fn sha256_of(snapshot: &DiskSnapshot, size: u64) -> &str {
+    let report = snapshot.verified.report();
+    if report.size == size {
+        &report.sha256
+    } else {
+        &report.image_sha256
+    }
 }
 
-/// The database and its SHA-256.
-fn sound(
-    (stored, sha256): (StoredData, Option<String>),
-) -> Result<(StoredDatabase, String), String> {
+fn sound((stored, snapshot): Examined) -> Result<(StoredDatabase, DiskSnapshot), String> {
     let database = stored.database.ok_or("it has no database")?;
     let database = database.map_err(|damage| format!("the database is damaged: {damage}"))?;
-    Ok((database, sha256.unwrap_or_default()))
+    Ok((database, snapshot.ok_or("the database is damaged")?))
 }

@@ -4,14 +4,12 @@
 use std::fs::File;
 use std::io::Read;
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
 use runbook_backups::Codec;
 use runbook_model::action::{Action, FileContent, Outcome};
-use runbook_model::backup_name::HostPath;
-use runbook_model::facts::{HostError, V2Query};
+use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
 use sha2::{Digest, Sha256};
 use tokio::io::AsyncWriteExt;
@@ -20,6 +18,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use super::apply::OrderExecutor;
 use super::delivery::{DeliveryResult, ProgramKind};
 use super::file_sender::send_file;
+use super::own_files::Candidates;
 use super::receipt::connection_error;
 use super::receipt_collector::ReceiptCollector;
 use crate::frame::{FramePiece, FramePieces};
@@ -41,6 +40,17 @@ pub(super) struct UploadSource {
     /// The content of a small file; none for a large one, which is streamed.
     content: Option<Vec<u8>>,
     own: Option<OwnFiles>,
+}
+
+impl UploadSource {
+    fn with_own(self, candidates: Candidates) -> Self {
+        let is_large = self.content.is_none();
+        let own = is_large.then(|| candidates.compare(&self.path, self.size));
+        Self {
+            own: own.flatten(),
+            ..self
+        }
+    }
 }
 
 /// A file that can't be sent.
@@ -109,7 +119,7 @@ impl OrderExecutor<'_> {
             else {
                 continue;
             };
-            let own_paths = self.own_paths(source);
+            let candidates = self.world.own_files(self.host, source).await;
             let (source, sha256, size) = (source.clone(), sha256.clone(), *size);
             let state = Arc::clone(&self.world.state);
             let removal = action
@@ -138,10 +148,10 @@ impl OrderExecutor<'_> {
                     Some(sent.report().size),
                 )
             };
-            let reason = match tokio::task::spawn_blocking(open).await {
+            let with_own = move || open().map(|source| source.with_own(candidates));
+            let reason = match tokio::task::spawn_blocking(with_own).await {
                 Ok(Ok(source)) => {
-                    let own = own_files(&source, own_paths);
-                    sources.push(UploadSource { own, ..source });
+                    sources.push(source);
                     continue;
                 }
                 Ok(Err(error)) => error.to_string(),
@@ -150,18 +160,6 @@ impl OrderExecutor<'_> {
             return (sources, Some(FailedSource { index, reason }));
         }
         (sources, None)
-    }
-
-    /// Where the host may have a snapshot already: as its member's database, or where it was found.
-    fn own_paths(&self, source: &str) -> Vec<String> {
-        let member = self.world.specs.get(self.host).into_iter();
-        let copy = member
-            .clone()
-            .filter_map(|spec| Some(spec.in_directory(spec.data_copy.as_ref()?)));
-        let databases = member.cloned().chain(copy);
-        let databases = databases.map(|spec| format!("{}/db", V2Query::of(&spec).snap_dir));
-        let named = HostPath::parse(source).map(|found| found.path.to_owned());
-        databases.chain(named).collect()
     }
 
     async fn send_ready(
@@ -212,7 +210,7 @@ impl OrderExecutor<'_> {
         let mut pieces = FramePieces::new(&mut channel.output, nonce);
         let input = &mut channel.input;
         let mut input_open = true;
-        for source in sources {
+        'sources: for source in sources {
             if let Some(content) = &source.content {
                 // The frames explain the error better than a broken pipe.
                 input_open = input_open
@@ -220,43 +218,47 @@ impl OrderExecutor<'_> {
                     && input.flush().await.is_ok();
                 continue;
             }
-            let reply = loop {
-                match next_head(&mut pieces, collector).await {
-                    Some(head) => match UploadReply::of(&head, source.index) {
-                        Some(reply) => break Some(reply),
-                        None if collector.receipt.complete => break None,
-                        None => {}
-                    },
-                    None => break None,
-                }
-            };
-            match reply {
-                Some(UploadReply::Want {
-                    offset,
-                    prefix,
-                    codec,
-                }) if input_open => {
-                    match self.stream_file(source, offset, prefix, codec, input).await {
-                        Ok(()) => {}
-                        // The host would wait forever for the rest of the file.
-                        Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
-                            let why =
-                                format!("`{}` was truncated while it was being sent", source.path);
-                            return DeliveryResult::Lost(why);
-                        }
-                        Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => {
-                            input_open = false
-                        }
-                        Err(error) => {
-                            return DeliveryResult::Lost(format!(
-                                "`{}` cannot be sent: {error}",
-                                source.path
-                            ));
-                        }
+            loop {
+                let Some(head) = next_head(&mut pieces, collector).await else {
+                    break 'sources;
+                };
+                let (sent, is_last) = match UploadReply::of(&head, source.index) {
+                    None if collector.receipt.complete => break 'sources,
+                    None => continue,
+                    Some(UploadReply::WantChanges) if input_open => {
+                        (send_changes(source, input).await, false)
+                    }
+                    Some(UploadReply::Want {
+                        offset,
+                        prefix,
+                        codec,
+                    }) if input_open => (
+                        self.stream_file(source, offset, prefix, codec, input).await,
+                        true,
+                    ),
+                    Some(_) => break,
+                };
+                match sent {
+                    Ok(()) => {}
+                    // The host would wait forever for the rest of the file.
+                    Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+                        let why =
+                            format!("`{}` was truncated while it was being sent", source.path);
+                        return DeliveryResult::Lost(why);
+                    }
+                    Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => {
+                        input_open = false
+                    }
+                    Err(error) => {
+                        return DeliveryResult::Lost(format!(
+                            "`{}` cannot be sent: {error}",
+                            source.path
+                        ));
                     }
                 }
-                Some(_) => {}
-                None => break,
+                if is_last {
+                    break;
+                }
             }
         }
         while !collector.receipt.complete {
@@ -314,6 +316,18 @@ impl OrderExecutor<'_> {
     }
 }
 
+/// Writes what `read_changes` in `upload.sh` reads.
+async fn send_changes(source: &UploadSource, input: &mut ChannelInput) -> std::io::Result<()> {
+    let file = File::open(&source.path)?;
+    for range in source.own.iter().flat_map(|own| &own.changes) {
+        let line = format!("{} {}\n", range.end - range.start, range.start);
+        input.write_all(line.as_bytes()).await?;
+        let pipe = input.as_fd().try_clone_to_owned()?;
+        send_file(file.try_clone()?, range.clone(), pipe, |_| {}).await?;
+    }
+    input.write_all(b"0\n").await
+}
+
 /// Takes the bytes that are done and their total. Reports the first and the last position, and a few between.
 pub(super) fn transfer_reporter(progress: UnboundedSender<Progress>) -> impl FnMut(u64, u64) {
     let mut next = 0;
@@ -329,6 +343,8 @@ pub(super) fn transfer_reporter(progress: UnboundedSender<Progress>) -> impl FnM
 enum UploadReply {
     /// It already has the file.
     Have,
+    /// It has copied one of its own files, and needs [`OwnFiles::changes`].
+    WantChanges,
     /// It has the first `offset` bytes, whose SHA-256 is `prefix`, and needs the rest.
     Want {
         offset: u64,
@@ -345,6 +361,7 @@ impl UploadReply {
         let words: Vec<&str> = head.iter().map(String::as_str).collect();
         match words[..] {
             ["have", index] if index.parse() == Ok(at) => Some(Self::Have),
+            ["want-changes", index] if index.parse() == Ok(at) => Some(Self::WantChanges),
             ["want", index, offset, prefix, codec] if index.parse() == Ok(at) => Some(Self::Want {
                 offset: offset.parse().unwrap_or(0),
                 prefix: prefix.to_owned(),
@@ -435,22 +452,6 @@ fn open_source(
         size,
         content,
         own: None,
-    })
-}
-
-/// None unless the source is a large snapshot.
-fn own_files(source: &UploadSource, paths: Vec<String>) -> Option<OwnFiles> {
-    let (mut head, mut tail) = (vec![0; OwnFiles::HEAD_BYTES], [0; 32]);
-    let file = File::open(&source.path)
-        .ok()
-        .filter(|_| source.content.is_none())?;
-    file.read_exact_at(&mut head, 0).ok()?;
-    runbook_snapshot::declared_size(&head)?;
-    file.read_exact_at(&mut tail, source.size - 32).ok()?;
-    Some(OwnFiles {
-        paths,
-        head_sha256: hex::encode(Sha256::digest(head)),
-        tail,
     })
 }
 

@@ -34,8 +34,8 @@ impl RealWorld {
     }
 
     async fn fetch_from_member(&self, spec: &MemberSpec) -> Result<File, String> {
-        if let Some((file, _)) = self.known_database(spec).await {
-            return file.reopen().map_err(text);
+        if let Some(known) = self.known_database(spec).await {
+            return File::open(known.plain.path()).map_err(text);
         }
         match self.temporary_snapshot(spec).await {
             Ok(file) => file.reopen().map_err(text),

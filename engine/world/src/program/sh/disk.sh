@@ -143,12 +143,12 @@ list_below() {
 
 # replay DATA_DIR ETCD TOOL NAME PEER_URL LOG_BYTES DATABASE_BYTES SECONDS OWN SHA256: reads a log and a
 # database from standard input, restores the database as a cluster of one, and lets etcd apply the log to
-# it. OWN is empty, or the path of that database on this host. Sends the result. The member's own files
-# don't change.
+# it. OWN is empty, or the path of that database on this host. Sends what has changed. The member's own
+# files don't change.
 replay() {
   frame ready
   umask 077
-  copy=$1/.runbook-replay-$RUN pid=
+  copy=$1/.runbook-replay-$RUN pid= known=base
   trap '[ -z "$pid" ] || kill "$pid" 2>/dev/null; cd / && rm -rf -- "$copy"' EXIT
   trap 'exit 0' HUP INT PIPE TERM
   rm -rf -- "$copy"
@@ -160,20 +160,44 @@ replay() {
   elif [ "$7" = 0 ]; then
     run_alone "$2" "$4" "$8"
     mv data/member/snap/db base && rm -rf data
+    known=/dev/null
   fi
   launcher_of "$3"
   ETCDCTL_API=3 TOOL_DIR=$copy TOOL_CWD=$copy /bin/sh -c "$LAUNCHER" "$3" \
     snapshot restore base --skip-hash-check --data-dir=data --name="$4" --initial-cluster="$4=$5" \
     --initial-cluster-token="$4" --initial-advertise-peer-urls="$5" </dev/null >etcd.log 2>&1 || give_up
-  { rm base && mv log data/member/wal/*.wal; } || refuse "the log in $copy can't be replaced"
+  mv log data/member/wal/*.wal || refuse "the log in $copy can't be replaced"
   run_alone "$2" "$4" "$8"
   packed "$(stat -c %s data/member/snap/db)" send_replayed
 }
 
 send_replayed() {
-  send database data/member/snap/db
+  send_changes "$known" data/member/snap/db
   cd / && rm -rf -- "$copy"
   frame end
+}
+
+# send_changes OLD NEW: sends the blocks of NEW that differ from OLD, or all of them if there is no cmp.
+send_changes() {
+  size=$(stat -c %s -- "$2") common=$(stat -c %s -- "$1") at=0
+  [ "$common" -le "$size" ] || common=$size
+  # Each block costs two processes.
+  block=$((16384 + size / 2048))
+  frame changes "$size" "$(digest <"$2")"
+  while [ "$at" -lt "$common" ]; do
+    if found=$(LC_ALL=C cmp -i "$at" -n $((common - at)) -- "$1" "$2" 2>/dev/null); then at=$common; fi
+    case $found in *' differ: '*,*) found=${found%,*} ;; *) break ;; esac
+    at=$((at + ${found##* } - 1))
+    send_changed "$2" $((size - at < block ? size - at : block))
+  done
+  send_changed "$2" $((size - at))
+}
+
+# send_changed FILE LENGTH: sends from the offset `at` on, and advances it.
+send_changed() {
+  frame changed "$2" "$at"
+  dd if="$1" bs=1M iflag=skip_bytes,count_bytes skip="$at" count="$2" 2>/dev/null || exit 0
+  at=$((at + $2))
 }
 
 give_up() {

@@ -133,29 +133,43 @@ append_part() {
   fi
 }
 
-# copy_own SHA256 SIZE HEAD TAIL FILE...: makes PART from a file of this host, if one of them has the
-# content. HEAD is the digest of its first 128 KiB. A database lacks the 32 bytes that end its snapshot,
-# which TAIL has as escapes.
+# copy_own SIZE HEAD FILE...: starts PART as a copy of the file of this host whose first 128 KiB have the
+# digest HEAD.
 copy_own() {
-  wanted=$1 bytes=$2 first=$3 last=$4
-  shift 4
+  bytes=$1 first=$2
+  shift 2
   for own; do
-    [ -f "$own" ] || continue
-    case $((bytes - $(stat -L -c %s -- "$own"))) in 0) rest= ;; 32) rest=$last ;; *) continue ;; esac
-    [ "$(head -c 131072 -- "$own" | digest)" = "$first" ] || continue
+    [ -f "$own" ] && [ "$(head -c 131072 -- "$own" | digest)" = "$first" ] || continue
     rm -f -- "$PART"
-    if (umask 077 && cp --reflink=auto --no-preserve=mode -- "$own" "$PART" && printf %b "$rest" >>"$PART") 2>/dev/null; then
-      sync -- "$PART" &
-      got=$(digest <"$PART")
-      wait $! && [ "$got" = "$wanted" ] && return 0
-    fi
+    (umask 077 && cp --reflink=auto --no-preserve=mode -- "$own" "$PART" && truncate -s "$bytes" -- "$PART") 2>/dev/null && return 0
     rm -f -- "$PART"
   done
   return 1
 }
 
-# take_large DEST SHA256 SIZE MODE OWNER GROUP [HEAD TAIL FILE...]: requests the missing part of a large
-# file, unless copy_own can make it.
+# Writes blocks into PART, each after a line with its length and offset, up to a length of 0.
+read_changes() {
+  frame want-changes "$I"
+  while read -r length at; do
+    [ "$length" != 0 ] || return 0
+    dd bs=256K iflag=fullblock,count_bytes count="$length" oflag=seek_bytes seek="$at" conv=notrunc of="$PART" status=none || break
+  done
+  return 1
+}
+
+# has_digest SHA256: also syncs PART. Hashing it from the page cache while it's written to disk costs
+# half as much as passing it through pipes on its way in.
+has_digest() {
+  sync -- "$PART" &
+  got=$(digest <"$PART")
+  wait $! || fail "\`$PART\` cannot be synced to disk" $?
+  [ "$got" != "$1" ] || return 0
+  rm -f -- "$PART"
+  return 1
+}
+
+# take_large DEST SHA256 SIZE MODE OWNER GROUP [HEAD FILE...]: requests the missing part of a large file,
+# or only how it differs from one of the FILEs.
 take_large() {
   if is_there "$@"; then
     frame have "$I"
@@ -165,11 +179,14 @@ take_large() {
   fi
   part_of "$1"
   own_part
-  if [ $# -gt 6 ] && (sum=$2 size=$3 && shift 6 && copy_own "$sum" "$size" "$@"); then
-    frame have "$I"
-    wrote "$2" "$1"
-    put "$PART" "$1" "$4" "$5" "$6"
-    return
+  if [ $# -gt 6 ] && (size=$3 && shift 6 && copy_own "$size" "$@"); then
+    read_changes || { rm -f -- "$PART"; fail "\`$1\` arrived incomplete, or cannot be written (is the disk full?)"; }
+    if has_digest "$2"; then
+      frame have "$I"
+      wrote "$2" "$1"
+      put "$PART" "$1" "$4" "$5" "$6"
+      return
+    fi
   fi
   offset=0 prefix=none
   if [ -f "$PART" ] && [ ! -L "$PART" ]; then
@@ -195,15 +212,7 @@ take_large() {
   umask 022
   size=$(stat -c %s -- "$PART")
   [ "$size" = "$3" ] || fail "\`$1\` arrived incomplete: $size of $3 bytes"
-  # Hashing the file again from the page cache while it's written to disk costs half as much as
-  # passing it through pipes on its way in.
-  sync -- "$PART" &
-  got=$(digest <"$PART")
-  wait $! || fail "\`$PART\` cannot be synced to disk" $?
-  if [ "$got" != "$2" ]; then
-    rm -f -- "$PART"
-    fail "\`$1\` arrived damaged, or the file changed while it was sent"
-  fi
+  has_digest "$2" || fail "\`$1\` arrived damaged, or the file changed while it was sent"
   wrote "$2" "$1"
   put "$PART" "$1" "$4" "$5" "$6"
 }

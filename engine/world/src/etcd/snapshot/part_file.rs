@@ -4,18 +4,20 @@ use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use runbook_backups::{Manifest, RunBackup, TemporaryFile};
+use runbook_backups::{Manifest, PlainSnapshot, RunBackup, TemporaryFile};
 use runbook_model::units::bytes;
 use runbook_text::file::{dir_of, replace, sync_dir_of};
 use tempfile::{Builder, NamedTempFile};
 
-use super::snapshot::SaveError;
+use super::{SaveError, run_blocking};
 
 /// `FILE.part` with mode 0600, next to the file. For a store, a temporary file of this machine: the
 /// snapshot isn't encrypted yet. Removed when dropped, unless it was finished.
 pub(super) enum PartFile {
     Named(NamedTempFile),
     Temporary(TemporaryFile),
+    /// A temporary file that is complete already.
+    Fetched(PlainSnapshot),
 }
 
 impl PartFile {
@@ -40,10 +42,27 @@ impl PartFile {
             .map_err(|e| file_error("create", &path, e))
     }
 
+    /// Only a named file needs a copy of the snapshot.
+    pub(super) async fn from_fetched(dest: &Path, plain: PlainSnapshot) -> Result<Self, SaveError> {
+        if RunBackup::parse(dest).is_some() {
+            return Ok(Self::Fetched(plain));
+        }
+        let part = Self::create(dest)?;
+        let failed = |source| part.error("write", source);
+        let mut file = part.file().map_err(failed)?;
+        let copy = move || {
+            std::io::copy(&mut File::open(plain.path())?, &mut file)?;
+            file.sync_all()
+        };
+        run_blocking(&part.path(), copy).await?.map_err(failed)?;
+        Ok(part)
+    }
+
     pub(super) fn check_room(&self, needed: u64) -> Result<(), SaveError> {
         let file = match self {
             Self::Named(file) => file,
             Self::Temporary(file) => return Ok(file.check_room(needed)?),
+            Self::Fetched(_) => return Ok(()),
         };
         let Some(free) = runbook_backups::free_bytes(file.as_file()).filter(|free| *free < needed)
         else {
@@ -57,10 +76,10 @@ impl PartFile {
         Err(self.error("write", std::io::Error::new(ErrorKind::StorageFull, why)))
     }
 
-    pub(super) fn into_temporary(self) -> Option<TemporaryFile> {
+    pub(super) fn into_fetched(self) -> Option<PlainSnapshot> {
         match self {
-            Self::Named(_) => None,
-            Self::Temporary(file) => Some(file),
+            Self::Named(_) | Self::Temporary(_) => None,
+            Self::Fetched(plain) => Some(plain),
         }
     }
 
@@ -68,6 +87,7 @@ impl PartFile {
         match self {
             Self::Named(file) => file.path().to_owned(),
             Self::Temporary(file) => file.path(),
+            Self::Fetched(plain) => plain.path().to_owned(),
         }
     }
 
@@ -75,6 +95,7 @@ impl PartFile {
         match self {
             Self::Named(file) => file.reopen(),
             Self::Temporary(file) => file.reopen(),
+            Self::Fetched(plain) => File::open(plain.path()),
         }
     }
 
@@ -82,6 +103,7 @@ impl PartFile {
         match self {
             Self::Named(file) => file_error(doing, file.path(), source),
             Self::Temporary(file) => file.failed(source).into(),
+            Self::Fetched(plain) => file_error(doing, plain.path(), source),
         }
     }
 

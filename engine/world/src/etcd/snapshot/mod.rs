@@ -1,0 +1,207 @@
+//! Saves one member's snapshot on the control host: streams it, verifies it, and writes a manifest
+//! next to it. A backup store gets it compressed.
+
+mod error;
+mod part_file;
+mod proof;
+mod store;
+mod stream;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_client::Client;
+use runbook_backups::{BackupKeys, Manifest, PlainSnapshot, SealedSecrets};
+use runbook_model::facts::DataDirOrigin;
+use runbook_model::host::MemberSpec;
+use runbook_snapshot::{VerifiedSnapshot, Wal};
+
+use super::connection::MemberConnection;
+use super::credentials::Credentials;
+use super::error::CallError;
+use super::route::{Forward, Routes};
+pub use error::SaveError;
+use part_file::PartFile;
+use proof::{Arrived, prove};
+use store::{open_store, reuse_existing, store};
+pub(super) use stream::temporary_snapshot;
+use stream::{connect_alone, receive};
+
+/// Time for connecting, and for each call except the stream and HashKV.
+const CALL_LIMIT: Duration = Duration::from_secs(10);
+
+/// What a [`Manifest`] says about the cluster, other than what the member reports.
+#[derive(Clone, Debug, Default)]
+pub struct SourceCluster {
+    /// Its name in backups; none: the member's name for it.
+    pub name: Option<String>,
+    /// Addresses of its hosts.
+    pub hosts: Vec<String>,
+    pub inventory: Option<String>,
+    pub machines: Vec<String>,
+    pub has_v2_keys: bool,
+    pub cas: Vec<String>,
+    pub secrets: Option<SealedSecrets>,
+    /// The receipts that restores have left on its hosts.
+    pub receipts: Vec<DataDirOrigin>,
+}
+
+impl SourceCluster {
+    fn name_of(&self, spec: &MemberSpec) -> String {
+        self.name.as_ref().unwrap_or(&spec.cluster).clone()
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Destination<'a> {
+    /// The file on the control host, or a [`RunBackup`]. It's called `FILE.part` until it is
+    /// complete.
+    pub path: &'a Path,
+    pub source: &'a SourceCluster,
+    /// The run that saves the snapshot. A resumed run recognizes its own file by this.
+    pub run: &'a str,
+    /// For a [`RunBackup`].
+    pub keys: &'a BackupKeys,
+    /// Whether an existing file may be replaced.
+    pub replace: bool,
+    /// How long the stream may stall.
+    pub idle: Duration,
+}
+
+/// A database from a member's disk, with the hash that makes it a snapshot.
+#[derive(Clone, Debug)]
+pub struct DiskSnapshot {
+    pub plain: PlainSnapshot,
+    pub verified: VerifiedSnapshot,
+}
+
+/// Called with the bytes received and the total, after each chunk.
+pub type TransferProgress<'a> = &'a mut (dyn FnMut(u64, u64) + Send);
+
+/// A snapshot that was saved and verified.
+#[derive(Clone, Debug)]
+pub struct SavedSnapshot {
+    /// The manifest next to it.
+    pub manifest: Manifest,
+    /// The file as verification saw it.
+    pub snapshot: VerifiedSnapshot,
+    /// False if this run had already saved it.
+    pub changed: bool,
+    /// The plain file of a backup that was made from a disk. A recovery goes on to restore it.
+    pub copy: Option<PlainSnapshot>,
+}
+
+/// Streams a member's snapshot to a file, and gives the file its final name only after verifying
+/// it. Works without quorum, with a NOSPACE alarm, and on a learner. `on_disk` replaces the stream while the member has no leader.
+pub async fn save_snapshot<F: Forward>(
+    routes: &Routes<F>,
+    spec: &MemberSpec,
+    credentials: &Arc<Credentials>,
+    destination: Destination<'_>,
+    on_disk: Option<DiskSnapshot>,
+    progress: TransferProgress<'_>,
+) -> Result<SavedSnapshot, SaveError> {
+    let backups = open_store(spec, destination).await?;
+    if let Some(saved) = reuse_existing(destination).await? {
+        return Ok(saved);
+    }
+    let call_error = |source: CallError| SaveError::Call {
+        member: spec.name.clone(),
+        source,
+    };
+    let ask_status = |connection: MemberConnection| async move {
+        let status = |mut client: Client| async move { client.status().await };
+        let status = connection.call("status", CALL_LIMIT, status).await?;
+        Ok((connection, status))
+    };
+    let asked = routes.reusing(spec, credentials, CALL_LIMIT, ask_status);
+    let (mut connection, status) = asked.await.map_err(call_error)?;
+    if spec.is_pod {
+        connection = connect_alone(routes, spec, credentials).await?;
+    }
+    let expected = status.header().map_or(0, |h| h.revision());
+    // A database that was never written to is at revision 1, but contains no record of it.
+    let revision = |snapshot: &VerifiedSnapshot| snapshot.database().current_revision().max(1);
+    let on_disk =
+        on_disk.filter(|disk| status.leader() == 0 && revision(&disk.verified) == expected);
+    let (part, arrived) = if let Some(disk) = on_disk {
+        (
+            PartFile::from_fetched(destination.path, disk.plain).await?,
+            Arrived::Verified(Box::new(disk.verified)),
+        )
+    } else {
+        let part = PartFile::create(destination.path)?;
+        part.check_room(u64::try_from(status.db_size()).unwrap_or(0))?;
+        let digest = receive(&connection, spec, &part, destination.idle, progress).await?;
+        (part, Arrived::Hashed(digest))
+    };
+    let taken_at = now();
+    let (snapshot, proven) = prove(&connection, spec, &part.path(), arrived).await?;
+    if revision(&snapshot) < expected {
+        return Err(SaveError::Stale {
+            member: spec.name.clone(),
+            found: snapshot.database().current_revision(),
+            expected,
+        });
+    }
+    let manifest = Manifest {
+        cluster_id: format!("{:x}", status.header().map_or(0, |h| h.cluster_id())),
+        member_id: format!("{:x}", status.header().map_or(0, |h| h.member_id())),
+        version: status.version().to_owned(),
+        taken_at,
+        proven_by_member: proven,
+        ..Manifest::default()
+    };
+    store(backups, part, snapshot, spec, destination, manifest).await
+}
+
+/// Saves a database from a member's disk as a snapshot like any other. `salvage` gets it, with the
+/// member's log.
+pub async fn save_from_disk(
+    spec: &MemberSpec,
+    destination: Destination<'_>,
+    salvage: impl Future<Output = Result<(DiskSnapshot, Arc<Wal>), String>>,
+) -> Result<SavedSnapshot, SaveError> {
+    let backups = open_store(spec, destination).await?;
+    if let Some(saved) = reuse_existing(destination).await? {
+        return Ok(saved);
+    }
+    let (disk, wal) = salvage.await.map_err(|why| SaveError::Disk {
+        member: spec.name.clone(),
+        why,
+    })?;
+    let part = PartFile::from_fetched(destination.path, disk.plain).await?;
+    let snapshot = disk.verified;
+    let manifest = Manifest {
+        cluster_id: format!("{:x}", wal.cluster_id),
+        member_id: format!("{:x}", wal.member_id),
+        version: snapshot
+            .database()
+            .cluster_version
+            .clone()
+            .unwrap_or_default(),
+        taken_at: now(),
+        ..Manifest::default()
+    };
+    store(backups, part, snapshot, spec, destination, manifest).await
+}
+
+fn now() -> String {
+    let now = jiff::Timestamp::now();
+    now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+}
+
+/// Runs work on a file outside the async threads.
+async fn run_blocking<T: Send + 'static>(
+    path: &Path,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, SaveError> {
+    tokio::task::spawn_blocking(work)
+        .await
+        .map_err(|e| SaveError::File {
+            doing: "read",
+            path: path.to_owned(),
+            source: std::io::Error::other(e),
+        })
+}
