@@ -31,7 +31,7 @@ RC_LINK = re.compile(r"/etc/rc[0-6S]\.d/[SK]\d\d([^/]+)")
 LOOK = r"""
 find / \( -path /proc -o -path /sys -o -path /run -o -path /dev -o -path /var/log \
   -o -path /var/lib/containerd -o -path /var/lib/kubelet \) -prune -o \
-  -printf '%y\t%m\t%u\t%g\t%s\t%T@\t%C@\t%i\t%B@\t%l\t%p\0'
+  -printf '%y\t%m\t%u\t%g\t%s\t%T@\t%C@\t%i\t%l\t%p\0' -type d -exec stat --printf 'born\t%w\t%n\0' -- {} +
 printf '\0units\0'
 systemctl show --all -p Id -p LoadState -p ActiveState -p MainPID -p ActiveEnterTimestampMonotonic -p NeedDaemonReload '*.service'
 for pid in $(pgrep -x etcd); do
@@ -44,12 +44,12 @@ printf '\0'; dpkg-query -W -f '${Package} ${Version} ${db:Status-Status}\n'
 printf '\0'; for path do [ ! -f "$path" ] || printf '%s\t%s\n' "$path" "$(base64 -w0 <"$path")"; done
 """
 
-Entry = namedtuple("Entry", "kind mode owner group size written changed inode born link")
+Entry = namedtuple("Entry", "kind mode owner group size written changed inode link")
 
 
 def state(entry):
-    """The attributes that count as changes. Directories change size, ctime and birth time when they're copied to the writable layer."""
-    return entry._replace(size=0, changed=0, born=0) if entry and entry.kind == "d" else entry
+    """The attributes that count as changes. Directories change size and ctime when they're copied to the writable layer."""
+    return entry._replace(size=0, changed=0) if entry and entry.kind == "d" else entry
 
 
 class HostLook:
@@ -57,10 +57,13 @@ class HostLook:
 
     def __init__(self, raw):
         tree, rest = raw.split(b"\0\0units\0")
-        self.files = {}
+        self.files, self.born = {}, {}
         for line in tree.split(b"\0"):
-            *fields, path = line.decode("utf-8", "surrogateescape").split("\t", 10)
-            self.files[path] = Entry(*fields)
+            *fields, path = line.decode("utf-8", "surrogateescape").split("\t", 2 if line.startswith(b"born") else 9)
+            if fields[0] == "born":
+                self.born[path] = fields[1]
+            else:
+                self.files[path] = Entry(*fields)
         units, reloaded, users, groups, packages, texts = rest.split(b"\0")
         blocks = [dict(line.split("=", 1) for line in block.splitlines()) for block in units.decode().strip().split("\n\n")]
         self.units = {b["Id"].removesuffix(".service"): b for b in blocks if b.get("LoadState") == "loaded"}
@@ -165,9 +168,9 @@ class Difference:
     def _aside(self):
         """Finds directories that were renamed, with their contents and receipts."""
         # A new directory may get the inode of one that was removed.
-        names = {(e.inode, e.born, e.kind): p for p, e in self.before.files.items() if p in self.paths and self._gone(p)}
+        names = {(e.inode, self.before.born.get(p), e.kind): p for p, e in self.before.files.items() if p in self.paths and self._gone(p)}
         for path in sorted(p for p in self.left if p not in self.before.files and self.after.files[p].kind == "d"):
-            old = names.get((self.after.files[path].inode, self.after.files[path].born, "d"))
+            old = names.get((self.after.files[path].inode, self.after.born.get(path), "d"))
             if old is None or path not in self.left:
                 continue
             self.keys.add(("aside", path))

@@ -93,7 +93,8 @@ pub struct SavedSnapshot {
 }
 
 /// Streams a member's snapshot to a file, and gives the file its final name only after verifying
-/// it. Works without quorum, with a NOSPACE alarm, and on a learner. `on_disk` replaces the stream while the member has no leader.
+/// it. Works without quorum, with a NOSPACE alarm, and on a learner. `on_disk` replaces the stream
+/// while the member has no leader.
 pub async fn save_snapshot<F: Forward>(
     routes: &Routes<F>,
     spec: &MemberSpec,
