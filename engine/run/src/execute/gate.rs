@@ -280,9 +280,10 @@ impl<W: World> Executor<W> {
             // The plan has compared large databases, and a working cluster only moves on.
             needs.compared_bytes = DiskReading::QUICK_BYTES;
         }
+        let saved = snapshot.filter(|path| !self.has_yet_to_save(path));
         needs
             .snapshots
-            .extend(snapshot.map(|path| (path.to_owned(), None)));
+            .extend(saved.map(|path| (path.to_owned(), None)));
         let view = self.fresh_view(&[], needs).await?;
         for (host, probe) in view.iter().flat_map(|view| &view.cluster.members) {
             if matches!(probe, MemberProbe::Serving(_)) || probe.has_no_leader() {
@@ -290,6 +291,21 @@ impl<W: World> Executor<W> {
             }
         }
         Ok(view)
+    }
+
+    /// Until a survivor's snapshot is saved, its own data is what the run keeps.
+    fn has_yet_to_save(&self, path: &str) -> bool {
+        let saves =
+            |action: &Action| matches!(action, Action::SaveSnapshot { dest, .. } if dest == path);
+        let left = self.plan.items.iter().skip(self.state.cursor);
+        let steps = left.filter_map(|item| match item {
+            PlanItem::Step(step) if step.skipped.is_none() => Some(step),
+            _ => None,
+        });
+        let mut actions = steps
+            .flat_map(|step| &step.work)
+            .flat_map(|work| &work.actions);
+        actions.any(|planned| saves(&planned.action))
     }
 
     fn lost_reason(&self, stake: &Stake, view: &View) -> Option<RunFailure> {
