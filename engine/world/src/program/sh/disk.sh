@@ -148,7 +148,7 @@ list_below() {
 replay() {
   frame ready
   umask 077
-  copy=$1/.runbook-replay-$RUN pid= known=base
+  copy=$1/.runbook-replay-$RUN known=base pid=
   trap '[ -z "$pid" ] || kill "$pid" 2>/dev/null; cd / && rm -rf -- "$copy"' EXIT
   trap 'exit 0' HUP INT PIPE TERM
   rm -rf -- "$copy"
