@@ -286,7 +286,7 @@ impl StoredLog {
 
     /// Ids, terms and indexes all repeat after a restore or a loss of data, but writes don't.
     fn explains_last_put(&self, database: &StoredDatabase) -> bool {
-        // A restore's log starts after its members' entries. Only an empty cluster's has them all.
+        // Only a cluster that started empty has a log from entry 1 on, and it has every put.
         let is_complete = self.base_index == 0;
         let puts = self.puts.iter();
         let mut applied = puts.take_while(|(index, _)| *index <= database.applied_index);

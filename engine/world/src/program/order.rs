@@ -289,9 +289,9 @@ pub struct FileUpload<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwnFiles {
     pub paths: Vec<String>,
-    /// Of the first [`Self::HEAD_BYTES`] of the file that has it.
+    /// Identifies the file to copy: the digest of its first [`Self::HEAD_BYTES`].
     pub head_sha256: String,
-    /// The ranges of the upload that the host still needs then.
+    /// The ranges in which the upload differs from that file.
     pub changes: Vec<std::ops::Range<u64>>,
 }
 

@@ -63,7 +63,7 @@ pub(super) struct Sent {
     pub changed_s: Option<i64>,
     pub stamp: Option<Stamp>,
     pub database: Option<TemporaryFile>,
-    /// Of `database` on the host, if only its changes were sent.
+    /// The digest of the host's whole database, if only its changes were sent.
     pub sha256: Option<String>,
     pub block: Option<Vec<u8>>,
     /// Listed files: the size of each, and its time and path.

@@ -17,12 +17,12 @@ use super::world::RealWorld;
 use crate::program::OwnFiles;
 
 const BLOCK_BYTES: u64 = 16 << 10;
-/// Changes aren't compressed, so more than this part of a file is better sent whole.
+/// Changes aren't compressed, so a file is sent whole if more than a sixteenth of it differs.
 const MAX_CHANGED_PART: u64 = 16;
 /// The SHA-256 that ends a snapshot. A database lacks it.
 const HASH_BYTES: u64 = 32;
 
-/// What a host has.
+/// The files on a host that may have most of a snapshot.
 pub(super) struct Candidates {
     paths: Vec<String>,
     /// Its member's database, if this command has fetched it.
@@ -44,7 +44,7 @@ impl RealWorld {
                 .await
                 .or(database);
         }
-        // Its host has this very file.
+        // The snapshot was found on a host, so that host needs no changes to its database.
         if let Some(named) = HostPath::parse(source) {
             paths.push(named.path.to_owned());
             database = None;
