@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use runbook_etcd::Settings;
+
 use crate::cluster::Member;
 use crate::endpoint_url::EndpointUrl;
 use crate::facts::{Connect, Endpoint};
@@ -20,9 +22,13 @@ impl Member {
         })
     }
 
-    /// Its host's address, unless it only has loopback addresses. Anything but a plain address could
-    /// be an option for ssh, or a pattern of hosts.
-    fn address(&self) -> Option<String> {
+    pub(crate) fn address(&self) -> Option<String> {
+        self.addresses().next()
+    }
+
+    /// Its host's addresses, except for loopback addresses. Anything but a plain address could be an
+    /// option for ssh, or a pattern of hosts.
+    pub fn addresses(&self) -> impl Iterator<Item = String> {
         let is_plain = |host: &str| {
             !host.starts_with('-')
                 && host
@@ -31,7 +37,7 @@ impl Member {
         };
         let urls = self.client_urls.iter().chain(&self.peer_urls);
         urls.filter_map(|url| EndpointUrl::parse(url))
-            .find(|url| {
+            .filter(move |url| {
                 !url.is_loopback()
                     && !url.is_wildcard()
                     && (url.ip().is_some() || is_plain(&url.host))
@@ -112,19 +118,19 @@ impl View {
     /// The same, grouped by where they were found.
     pub fn member_sources(&self) -> Vec<(String, Vec<String>)> {
         // An address doesn't name a pod or a container.
-        if self.has_pods() || self.has_container_peers() {
+        if self.has_pods() || self.has_container_peers() || self.has_final_hosts {
             return Vec::new();
         }
         let reported = self.cluster.membership().unwrap_or_default();
         let mut lists = vec![("the member list".to_owned(), reported.to_vec())];
         for spec in self.specs.values() {
-            // The lists on a cloned machine name the hosts of the original cluster.
             let is_own = |all: &[Member]| {
                 all.iter().any(|m| {
                     m.peer_urls.contains(&spec.peer_url())
                         || m.client_urls.contains(&spec.client_url())
-                }) || spec.former_addresses.is_empty()
-                    && all.iter().any(|m| self.is_on_host(m, spec))
+                        || self.is_on_host(m, spec)
+                        || !spec.former_addresses.is_empty() && m.name == spec.name
+                })
             };
             lists.extend(
                 self.lists_on(spec)
@@ -152,7 +158,7 @@ impl View {
         new.filter(|(_, addresses)| !addresses.is_empty()).collect()
     }
 
-    fn is_on_host(&self, member: &Member, spec: &MemberSpec) -> bool {
+    pub(crate) fn is_on_host(&self, member: &Member, spec: &MemberSpec) -> bool {
         let own = self
             .facts(&spec.host)
             .into_iter()
@@ -165,9 +171,8 @@ impl View {
 
     /// The lists that say with whom a member was in a cluster. Settings and snapshots may be years
     /// old, so they only count if the member's data doesn't show its cluster.
-    fn lists_on(&self, spec: &MemberSpec) -> Vec<(String, Vec<Member>)> {
-        let (host, installation) = (&spec.host, self.installation(&spec.host));
-        let settings = installation.and_then(|found| found.current_settings());
+    pub(crate) fn lists_on(&self, spec: &MemberSpec) -> Vec<(String, Vec<Member>)> {
+        let host = &spec.host;
         let reported = self
             .cluster
             .membership()
@@ -175,26 +180,17 @@ impl View {
         let current = reported.or(self.stored_data(host).map(StoredData::named_members));
         let current = current.unwrap_or_default();
         let mut lists = vec![(format!("the disk of {host}"), current.to_vec())];
-        let has_left_cluster = current.iter().all(Member::has_default_peer_url)
-            || settings.is_some_and(|settings| settings.is_on("force-new-cluster"));
         if self.quorum().holds() && self.quorum().voters > 1 {
             return Vec::new();
         }
         for copy in self.unused_directories() {
             lists.push((copy.source.to_string(), copy.database.members));
         }
-        if has_left_cluster {
-            let entries = settings
-                .into_iter()
-                .flat_map(|settings| settings.list("initial-cluster"));
-            let members = entries
-                .filter_map(|entry| entry.split_once('='))
-                .map(|(name, url)| Member {
-                    name: name.to_owned(),
-                    peer_urls: vec![url.to_owned()],
-                    ..Member::default()
-                });
-            lists.push((format!("the configuration of {host}"), members.collect()));
+        if self.has_left_cluster(spec, current) {
+            lists.push((
+                format!("the configuration of {host}"),
+                self.initial_cluster(spec),
+            ));
         }
         if self
             .member_list()
@@ -206,6 +202,31 @@ impl View {
             );
         }
         lists
+    }
+
+    /// Whether a host's `current` list is lost, or was replaced by a rescue by hand.
+    pub(crate) fn has_left_cluster(&self, spec: &MemberSpec, current: &[Member]) -> bool {
+        current.iter().all(Member::has_default_peer_url)
+            || self
+                .settings_on(spec)
+                .is_some_and(|settings| settings.is_on("force-new-cluster"))
+    }
+
+    pub(crate) fn initial_cluster(&self, spec: &MemberSpec) -> Vec<Member> {
+        self.settings_on(spec)
+            .into_iter()
+            .flat_map(|settings| settings.list("initial-cluster"))
+            .filter_map(|entry| entry.split_once('='))
+            .map(|(name, url)| Member {
+                name: name.to_owned(),
+                peer_urls: vec![url.to_owned()],
+                ..Member::default()
+            })
+            .collect()
+    }
+
+    fn settings_on(&self, spec: &MemberSpec) -> Option<&Settings> {
+        self.installation(&spec.host)?.current_settings()
     }
 }
 

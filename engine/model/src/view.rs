@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::auth::{AuthFacts, Logins};
 use crate::cluster::{ClusterView, MemberQuery};
+use crate::confirmation::OtherCluster;
 use crate::data::{ComparedCopies, DirectoryReading, HostDirectory};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
@@ -120,6 +121,12 @@ pub struct View {
     /// Whether `--limit` has left out some of the inventory's members.
     #[serde(skip)]
     pub is_limited: bool,
+    /// Whether the other hosts that member lists name were asked, and turned out not to belong.
+    #[serde(skip)]
+    pub has_final_hosts: bool,
+    /// Set if the only host would contact a cluster that it isn't a member of.
+    #[serde(skip)]
+    pub other_cluster: Option<OtherCluster>,
     /// What each member reports.
     pub cluster: ClusterView,
     /// How well the members work, if that was asked.
@@ -176,6 +183,9 @@ pub struct View {
     /// If the store was read: the latest backup, and then an earlier one that has more.
     #[serde(skip)]
     pub backups: Vec<KnownBackup>,
+    /// Whether the operator has named the only one of the backups.
+    #[serde(skip)]
+    pub has_named_backup: bool,
     /// Snapshot files on the control host, by path as in the runbook.
     pub snapshots: BTreeMap<String, SnapshotFacts>,
     /// Seconds since the epoch on the control host.
@@ -217,6 +227,11 @@ impl View {
             facts.live_keys = facts.live_keys.saturating_sub(keys);
         }
         Some(facts)
+    }
+
+    /// Whether a host or its member was reached.
+    pub fn answers(&self, host: &HostName) -> bool {
+        self.facts(host).is_some() || self.cluster.status(host).is_some()
     }
 
     /// Facts of a host, if it was reached.

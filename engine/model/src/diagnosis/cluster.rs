@@ -252,7 +252,8 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
     let listed = view.member_list().unwrap_or_default().iter();
     // With `--limit`, a member may be on a host that was left out.
     listed
-        .filter(|member| !view.is_limited && host_of(member, view).is_none())
+        .filter(|_| !view.is_limited && view.other_cluster.is_none())
+        .filter(|member| host_of(member, view).is_none())
         .map(|member| {
             let summary = format!(
                 "member {} is not in the inventory",

@@ -102,6 +102,32 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
     out.not_chosen.push((format!("{runbook}.etcdrb"), why));
 }
 
+/// A former member or a clone must not start as it is: it would contact its former peers. Whether it
+/// becomes a cluster of its own is a person's decision, and naming a snapshot makes that decision.
+pub(super) fn separate(view: &View) -> Remedies {
+    let mut out = Remedies::default();
+    if view.has_named_backup {
+        let named = view.backup_copies();
+        out.candidates
+            .extend(named.filter_map(|copy| from_copy(&copy, view)));
+    } else {
+        rebuild(view, &mut out);
+        out.choices.insert(0, std::mem::take(&mut out.candidates));
+    }
+    out
+}
+
+/// What the operator accepts if members may still run. `with_quorum` is for a cluster that serves.
+fn risk_of_running(with_quorum: &'static str, view: &View) -> &'static str {
+    if view.other_cluster.is_some() {
+        "this host becomes a cluster of its own, beside its former cluster"
+    } else if view.quorum().holds() {
+        with_quorum
+    } else {
+        SILENT_ARE_DEAD
+    }
+}
+
 /// If members that work have different data and no majority agrees: one choice for each hash.
 pub(super) fn between_hashes(view: &View) -> Vec<Vec<Remedy>> {
     if view.cluster.agreement(&[]) != Agreement::NoMajority {
@@ -194,10 +220,7 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
     {
         effect += "; its last writes may be lost";
     }
-    let if_running = match view.quorum().holds() {
-        true => "the cluster that serves now is stopped",
-        false => SILENT_ARE_DEAD,
-    };
+    let if_running = risk_of_running("the cluster that serves now is stopped", view);
     let mut remedy = Remedy::new("recover-majority", effect).with_hosts("survivor", &[host]);
     if let Source::Directory(_, path) = data.source {
         remedy.arguments.push(format!("etcd_data_copy={path}"));
@@ -217,10 +240,7 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
         "restores the backup {}; writes after revision {} are lost",
         backup.id, backup.revision
     );
-    let if_running = match view.quorum().holds() {
-        true => "every write since the backup is lost",
-        false => SILENT_ARE_DEAD,
-    };
+    let if_running = risk_of_running("every write since the backup is lost", view);
     let mut remedy = Remedy::new("restore", effect);
     let name = (!backup.is_latest).then(|| format!("snapshot={}", backup.id));
     remedy.arguments.extend(name);

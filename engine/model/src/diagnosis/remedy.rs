@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::by_hand::start_control_plane;
 use super::cluster::lacked_backup;
-use super::rebuild::{DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild};
+use super::rebuild::{DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, separate};
 use super::restored_alone::is_scattered;
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
@@ -166,6 +166,9 @@ pub fn remedies(view: &View, findings: &[Finding]) -> Remedies {
 
 fn remedies_on_hosts(situation: &Situation<'_>) -> Remedies {
     let view = situation.view;
+    if view.other_cluster.is_some() {
+        return separate(view);
+    }
     if (is_scattered(view) || situation.has(Cause::UnusedCopy)) && view.quorum().holds() {
         let mut out = Remedies::default();
         rebuild(view, &mut out);

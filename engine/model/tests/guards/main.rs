@@ -5,6 +5,7 @@
 mod api_servers;
 mod certificates;
 mod comparisons;
+mod confirmation;
 mod copies;
 mod data;
 mod diagnosis;

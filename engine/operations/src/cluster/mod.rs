@@ -1,5 +1,6 @@
 //! Connects to a cluster, and observes it as it is installed.
 
+mod confirmation;
 pub(crate) mod discovery;
 pub(crate) mod host_facts;
 pub mod host_snapshots;

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runbook_backups::BackupKeys;
+use runbook_dsl::catalogue::Type;
+use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::Inventory;
 use runbook_model::cluster::MemberQuery;
+use runbook_model::confirmation::OtherCluster;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
 use runbook_model::host::{HostName, MemberSpec};
@@ -15,14 +18,16 @@ use runbook_report::text::escape;
 use runbook_run::{gather_member_lists, observe};
 
 use super::RealWorld;
+use super::confirmation::confirmed_hosts;
 use super::discovery::Discovery;
 use super::open::{Cluster, Target};
 use super::{host_facts, name_on_hosts, named_snapshot};
 use crate::context::{Context, Failure, exit};
+use crate::inputs::command_line::{cluster_flags, extra_flags, quoted};
 use crate::inputs::inventories::{
     group_hosts, is_list, matching_hosts, overrides, read, warn_about_hosts,
 };
-use crate::inputs::request::{ClusterRequest, RunbookRequest};
+use crate::inputs::request::{ClusterRequest, InventoryRequest, RunbookRequest};
 use crate::inputs::runbooks::read_with_hooks;
 use crate::inputs::{backups, inventories};
 
@@ -50,10 +55,88 @@ pub fn observe_cluster(request: &ClusterRequest, context: &Context) -> Result<Vi
         .view)
 }
 
-/// If the inventory is only a list of hosts, one member is enough: the others are found. A `snapshot`
-/// becomes the view's only backup, and may name members, too.
+/// If the inventory is only a list of hosts, one member is enough: the others are found, and included
+/// if they confirm that member. A `snapshot` becomes the view's only backup, and may name members, too.
 pub(crate) async fn observe_all(
     request: &ClusterRequest,
+    inquiry: Inquiry,
+    snapshot: Option<&str>,
+    context: &Context,
+) -> Result<Observed, Failure> {
+    let all = Box::pin(observe_hosts(
+        request,
+        Hosts::Named,
+        inquiry,
+        snapshot,
+        context,
+    ))
+    .await?;
+    if all.cluster.inventory.inventory == request.inventory.inventory {
+        return Ok(all);
+    }
+    let given = chosen_hosts(request, &read(&request.inventory, context)?)?;
+    let hosts = all.view.specs.keys();
+    let found: Vec<_> = hosts
+        .filter(|host| !given.contains(host))
+        .cloned()
+        .collect();
+    let (narrowed, other) = match Box::pin(confirmed_hosts(&all, &found, context)).await {
+        Ok(hosts) if hosts == found => return Ok(all),
+        Ok(hosts) => {
+            for host in found.iter().filter(|host| !hosts.contains(host)) {
+                context.warn_once(&escape(&format!(
+                    "{host} is left out: it is no longer part of this cluster"
+                )));
+            }
+            (with_more_hosts(request, &hosts, context), None)
+        }
+        Err(other) => {
+            context.warn_once(&escape(&format!(
+                "{other}; that cluster is left alone, and `-i {},` names it",
+                other.addresses.join(",")
+            )));
+            (request.clone(), Some(other))
+        }
+    };
+    let mut observed = Box::pin(observe_hosts(
+        &narrowed,
+        Hosts::Listed,
+        inquiry,
+        snapshot,
+        context,
+    ))
+    .await?;
+    observed.view.other_cluster = other.filter(|other| {
+        given.len() == 1
+            && found.iter().any(|host| all.view.answers(host))
+            && !observed.view.is_cluster_of_one(&other.outsider)
+    });
+    Ok(observed)
+}
+
+/// Which hosts to observe.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Hosts {
+    Listed,
+    /// Also the hosts that their member lists name, if the inventory is only a list.
+    Named,
+}
+
+fn with_more_hosts(
+    request: &ClusterRequest,
+    more: &[impl ToString],
+    context: &Context,
+) -> ClusterRequest {
+    let listed = request.inventory.sources(context);
+    let listed = listed
+        .iter()
+        .map(|list| list.trim_end_matches(',').to_owned());
+    request.with_hosts(listed.chain(more.iter().map(ToString::to_string)))
+}
+
+async fn observe_hosts(
+    request: &ClusterRequest,
+    wanted: Hosts,
     inquiry: Inquiry,
     mut snapshot: Option<&str>,
     context: &Context,
@@ -75,6 +158,7 @@ pub(crate) async fn observe_all(
     loop {
         let (mut view, world) = observe_members(&cluster, &mut inventory, inquiry, context).await?;
         view.is_limited = is_limited;
+        view.has_final_hosts = wanted == Hosts::Listed;
         let shows_settings = |host| {
             view.installation(host)
                 .is_some_and(|found| found.current_settings().is_some())
@@ -90,6 +174,7 @@ pub(crate) async fn observe_all(
             backups.push(named_snapshot::read(path, &cluster, &view, &world, context).await?);
         }
         view.backups.clone_from(&backups);
+        view.has_named_backup = !backups.is_empty();
         if !finds_hosts || view.other_members().is_empty() {
             return Ok(Observed {
                 cluster,
@@ -97,19 +182,13 @@ pub(crate) async fn observe_all(
                 world,
             });
         }
-        let mut list = cluster
-            .inventory
-            .sources(context)
-            .join(",")
-            .replace(",,", ",");
         for (source, addresses) in view.member_sources() {
             context.inform(escape(&format!(
                 "{source} also names {}; connecting there",
                 addresses.join(", ")
             )));
-            list = format!("{},{},", list.trim_end_matches(','), addresses.join(","));
+            cluster = with_more_hosts(&cluster, &addresses, context);
         }
-        cluster.inventory.inventory = vec![list];
         inventory = read(&cluster.inventory, context)?;
         if chosen_hosts(&cluster, &inventory)?.len() == view.specs.len() {
             return Ok(Observed {
@@ -122,6 +201,14 @@ pub(crate) async fn observe_all(
     }
 }
 
+pub(crate) fn is_one_address(inventory: &InventoryRequest, context: &Context) -> bool {
+    let sources = inventory.sources(context).join(",");
+    sources
+        .strip_suffix(',')
+        .is_some_and(|host| !host.contains(','))
+        && is_list(inventory, context)
+}
+
 /// A restore makes a cluster of exactly its hosts, so a single address stands for all members. Other
 /// runbooks, and longer lists, stay as they are.
 pub fn with_all_members(
@@ -129,12 +216,7 @@ pub fn with_all_members(
     context: &Context,
 ) -> Result<RunbookRequest, Failure> {
     let mut request = request.clone();
-    let sources = request.inventory.sources(context).join(",");
-    let is_one_address = sources
-        .strip_suffix(',')
-        .is_some_and(|host| !host.contains(','));
-    if is_one_address
-        && is_list(&request.inventory, context)
+    if is_one_address(&request.inventory, context)
         && restores_data(&read_with_hooks(&request, context)?)
     {
         let mut cluster = request.cluster();
@@ -150,6 +232,17 @@ pub fn with_all_members(
             snapshot.as_deref(),
             context,
         ))?;
+        if let Some(other) = &found.view.other_cluster {
+            let command = command_for(
+                other,
+                &request,
+                &read_with_hooks(&request, context)?,
+                context,
+            );
+            context.inform(escape(&format!(
+                "if you meant that cluster, run: {command}"
+            )));
+        }
         request.inventory.inventory = found.cluster.inventory.inventory;
         // The operator may have named its host by the member's name.
         if let Some(file) = found
@@ -167,6 +260,30 @@ pub fn with_all_members(
         }
     }
     Ok(request)
+}
+
+/// It has no overrides: the operator gave them for another host.
+fn command_for(
+    other: &OtherCluster,
+    request: &RunbookRequest,
+    runbook: &CheckedRunbook,
+    context: &Context,
+) -> String {
+    let ClusterRequest {
+        inventory,
+        connection,
+        group,
+    } = request.cluster().with_hosts(&other.addresses);
+    let is_secret = |name: &str| {
+        let mut parameters = runbook.parameters().iter();
+        parameters.any(|p| p.name.value == name && *p.ty.item() == Type::Secret)
+    };
+    format!(
+        "runbook exec {}{}{}",
+        quoted(&request.runbook),
+        cluster_flags(&inventory, &connection, &group),
+        extra_flags(&inventory.variables, is_secret, context)
+    )
 }
 
 /// The hosts of the group, within `--limit`.

@@ -183,7 +183,7 @@ fn advised(
         .iter()
         .map(|text| format!(" -e {}", quoted(text)))
         .collect();
-    let flags = examination.cluster.flags(context);
+    let flags = examination.named_cluster().flags(context);
     AdvisedRun {
         overrides: needed.iter().map(|(name, _)| (*name).to_owned()).collect(),
         gives_up: needed.iter().map(|(_, loss)| (*loss).to_owned()).collect(),

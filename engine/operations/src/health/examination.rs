@@ -16,7 +16,7 @@ use runbook_snapshot::census;
 use super::backup_status;
 use super::backup_status::Seen;
 use crate::cluster::RealWorld;
-use crate::cluster::observe::{Inquiry, Observed, observe_all};
+use crate::cluster::observe::{Inquiry, Observed, is_one_address, observe_all};
 use crate::context::{Context, Failure};
 use crate::inputs::backups;
 use crate::inputs::inventories::read;
@@ -35,6 +35,9 @@ const DATA_COPY: &str = "etcd_data_copy";
 pub struct Examination {
     /// The request, with the hosts that were found, and without the values in `given`.
     pub cluster: ClusterRequest,
+    /// The hosts for the next command, if none of the found hosts has answered. That command then has
+    /// to ask them again, instead of taking them for the operator's choice.
+    unconfirmed: Option<Vec<String>>,
     given: BTreeMap<String, String>,
     pub(super) world: Arc<RealWorld>,
     pub(super) is_deep: bool,
@@ -55,8 +58,17 @@ impl Examination {
         self.given.contains_key(SNAPSHOT)
     }
 
-    pub fn request(&self) -> ClusterRequest {
+    /// The cluster, as an advised command names it.
+    pub(super) fn named_cluster(&self) -> ClusterRequest {
         let mut request = self.cluster.clone();
+        if let Some(hosts) = &self.unconfirmed {
+            request.inventory.inventory.clone_from(hosts);
+        }
+        request
+    }
+
+    pub fn request(&self) -> ClusterRequest {
+        let mut request = self.named_cluster();
         request.inventory.variables.extra.extend(
             self.given
                 .iter()
@@ -124,6 +136,9 @@ async fn observe_and_diagnose(
         world,
     } = observe_all(&request, inquiry, snapshot, context).await?;
     given.append(&mut cluster.inventory.variables.take(&[DATA_COPY]));
+    let answering = view.specs.keys().filter(|host| view.answers(host)).count();
+    let unconfirmed = (answering == 1 && is_one_address(&request.inventory, context))
+        .then_some(request.inventory.inventory);
     let request = &cluster;
     view.unfinished = unfinished_run(&world, &view)
         .await
@@ -158,6 +173,7 @@ async fn observe_and_diagnose(
     }
     Ok(Examination {
         cluster,
+        unconfirmed,
         given,
         world,
         is_deep,

@@ -17,6 +17,19 @@ pub(super) fn add(
     examination: &Examination,
     context: &Context,
 ) {
+    if let Some(other) = &examination.view.other_cluster {
+        let cluster = examination.request().with_hosts(&other.addresses);
+        advice.other_cluster_command = Some(format!("runbook repair{}", cluster.flags(context)));
+        if advice.run.is_none() {
+            let task = format!(
+                "decide what {0} is for: to repair the other cluster, run its command above, and add {0} to `-i` only if it should join; to try a snapshot on {0} alone, add `-e snapshot=FILE`",
+                other.outsider
+            );
+            advice.open_tasks = refusals;
+            advice.open_tasks.push(advice.task.insert(task).clone());
+            return;
+        }
+    }
     let repair = || format!("runbook repair{}", examination.flags(context));
     let keeps_all = match advice.choices.as_slice() {
         // Its plan would need an override to lose a write.

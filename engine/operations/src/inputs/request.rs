@@ -118,6 +118,18 @@ impl ClusterRequest {
         }
     }
 
+    /// The same request for a list of hosts.
+    pub(crate) fn with_hosts(&self, hosts: impl IntoIterator<Item = impl ToString>) -> Self {
+        let mut request = self.clone();
+        request.inventory.inventory = vec![
+            hosts
+                .into_iter()
+                .map(|host| host.to_string() + ",")
+                .collect(),
+        ];
+        request
+    }
+
     /// A runbook for this cluster, without overrides.
     pub fn with_runbook(&self, runbook: String) -> RunbookRequest {
         RunbookRequest {

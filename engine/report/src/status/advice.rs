@@ -18,6 +18,9 @@ pub struct Advice {
     pub task: Option<String>,
     /// If no data is left: the snapshots and data directories in the hosts' usual places.
     pub found: Vec<FoundSnapshot>,
+    /// If the host is a former member or a clone: the `runbook repair` for the cluster that it names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_cluster_command: Option<String>,
     /// The command to run next, if there is one.
     pub command: Option<String>,
     /// Without a command: everything that a person has to do first.
@@ -143,6 +146,13 @@ impl Advice {
     /// can be copied.
     pub fn explanation(&self, style: Style) -> String {
         let mut lines = Vec::new();
+        if let Some(command) = &self.other_cluster_command {
+            lines.push(format!(
+                "{} {}",
+                style.bold("other cluster:"),
+                escape(command)
+            ));
+        }
         for NotChosen { runbook, reason } in &self.not_chosen {
             lines.push(paragraph(
                 "not chosen: ",

@@ -1,0 +1,41 @@
+"""An operator who has one address, and does what runbook says."""
+
+import os
+import shlex
+
+from scenario import RUNBOOK
+
+MOST_COMMANDS = 6
+
+
+class Newcomer:
+    """Has an SSH login, but no inventory and no certificates."""
+
+    def __init__(self, lab):
+        self.lab, self.story, self.home = lab, [], lab.dir / "newcomer"
+        self.home.mkdir()
+        (self.home / "runbook").symlink_to(os.path.abspath(RUNBOOK))
+        key, known = (lab.lab("path", name).stdout.strip() for name in ("key", "known_hosts"))
+        # The controller has no name server.
+        (self.home / "ssh_config").write_text("".join(f"Host etcd{n}\n  HostName 198.18.0.1{n}\n" for n in range(1, 5)))
+        self.login = shlex.join(["-u", "ops", "--become", "--private-key", key, f"--ssh-common-args=-F {self.home}/ssh_config -o UserKnownHostsFile={known}", "--yes"])
+
+    def type(self, command):
+        """Returns the output."""
+        text = self.lab.inside("sh", "-c", f"exec 2>&1; PATH=$PWD:$PATH; {command}", cwd=self.home, input="").stdout
+        self.story.append(f"$ {command}\n{text}")
+        if os.environ.get("VERBOSE"):
+            print(self.story[-1], flush=True)
+        return text
+
+    def rescue(self, host):
+        return self.follow(f"runbook repair -i {self.lab.address(host[4:])}, {self.login}")
+
+    def follow(self, command):
+        """Pastes each last line that has a command. Returns the last output, without line breaks."""
+        for _ in range(MOST_COMMANDS):
+            text = self.type(command)
+            label, _, command = text.splitlines()[-1].partition(" ")
+            if label != "next:":
+                break
+        return " ".join(text.split())
