@@ -131,6 +131,43 @@ fn names_what_is_not_a_snapshot() {
     }
 }
 
+#[runbook_test::needs(tools)]
+#[test]
+fn zeros_after_the_last_frame_are_no_damage() {
+    let sandbox = sandbox(
+        "pad() { dd of=$1 bs=10240 conv=sync iflag=fullblock status=none; }
+        tar -cz a.db | pad tgz; pack bz2 <a.db | pad bz; pack lzma <a.db | pad xz; zstd <a.db | pad zst
+        { head -c 999 a.db | gzip; tail -c +1000 a.db | gzip; } | pad two; cat two notes >more",
+    );
+    for path in ["tgz", "bz", "xz", "zst", "two"] {
+        assert_finds(&sandbox, path, "a.db");
+    }
+    assert_refuses(&sandbox, "more", &["zeros"]);
+}
+
+#[test]
+fn says_how_to_open_what_is_encrypted() {
+    // The first bytes are those of `gpg --symmetric`, and of `gpg --encrypt` with RSA and with Curve25519.
+    let sandbox = sandbox(
+        r#"starting() { printf "$1"; gzip <a.db; }
+        starting '\214\015\004\011' >sym; starting '\205\001\214\003' >rsa; starting '\204\136\003' >ecc
+        starting '\377' >odd; tar -cf tar notes sym; zip locked a.db
+        python3 -c "b = bytearray(open('locked', 'rb').read()); b[b.rfind(b'PK\1\2') + 8] |= 1; open('locked', 'wb').write(b)""#,
+    );
+    for (path, word) in [
+        ("sym", "gpg"),
+        ("rsa", "gpg"),
+        ("ecc", "gpg"),
+        ("tar", "gpg"),
+        ("odd", "unknown"),
+        ("locked", "`unzip"),
+    ] {
+        let output = sandbox.runbook(&["snapshot", "verify", path]);
+        output.assert_stderr(10, &[word]);
+        assert!(!output.stderr.contains("damaged"), "{}", output.stderr);
+    }
+}
+
 #[test]
 fn stays_within_its_limits_and_writes_no_archived_path() {
     let sandbox = sandbox(

@@ -3,13 +3,14 @@
 use std::io::{self, BufReader, Read};
 use std::path::Path;
 
-use bzip2::bufread::MultiBzDecoder;
-use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
+use bzip2::bufread::BzDecoder;
+use flate2::bufread::{GzDecoder, ZlibDecoder};
 use lzma_rust2::XzReader;
 use runbook_snapshot::{StreamDigest, declared_size};
 
 use crate::encryption::{decrypt, is_encrypted};
 use crate::error::BackupError;
+use crate::frames::Frames;
 use crate::hashing_copy::copy_hashed;
 use crate::keys::BackupKeys;
 use crate::temporary_file::TemporaryFile;
@@ -29,6 +30,8 @@ pub(crate) enum Kind {
     Wrapped(Layer),
     Tar,
     Zip,
+    /// It may hold a snapshot that another program has to take out. Completes "it is ...".
+    Sealed(&'static str),
     /// Completes "it is ...".
     Other(&'static str),
     /// This may also be a snapshot whose start is destroyed.
@@ -56,32 +59,44 @@ const SIGNATURES: [(&[u8], Kind); 7] = [
     (b"PK\x05\x06", Kind::Zip),
 ];
 
-const OTHER_FORMATS: [(&[u8], &str); 10] = [
-    (b"SQLite format 3\0", "an SQLite database"),
+const PGP: &str =
+    "a PGP message, which you have to decrypt first, as with `gpg --output NEW --decrypt FILE`";
+pub(crate) const UNKNOWN: &str = "in an unknown format, or its start is destroyed; if it is encrypted or packed, `file FILE` may name the program that opens it";
+
+const SEALED_FORMATS: [(&[u8], &str); 8] = [
     (
         b"7z\xbc\xaf\x27\x1c",
-        "a 7z archive, which you have to unpack first",
+        "a 7z archive, which you have to unpack first, as with `7z x FILE`",
     ),
     (
         b"Rar!\x1a\x07",
-        "a RAR archive, which you have to unpack first",
+        "a RAR archive, which you have to unpack first, as with `unrar x FILE`",
     ),
     (
         b"\x04\x22\x4d\x18",
-        "an LZ4 file, which you have to unpack first",
+        "an LZ4 file, which you have to unpack first, as with `lz4 -d FILE NEW`",
+    ),
+    (
+        b"\x89LZO\0",
+        "an lzop file, which you have to unpack first, as with `lzop -d -o NEW FILE`",
+    ),
+    (
+        b"LZIP\x01",
+        "an lzip file, which you have to unpack first, as with `lzip -dk FILE`",
     ),
     (
         b"Salted__",
-        "a file from `openssl enc`, which you have to decrypt first",
+        "a file from `openssl enc`, which you have to decrypt first, with `-d` and the same options",
     ),
-    (
-        b"-----BEGIN PGP MESSAGE",
-        "a PGP message, which you have to decrypt first",
-    ),
+    (b"-----BEGIN PGP MESSAGE", PGP),
     (
         b"$ANSIBLE_VAULT;",
-        "an Ansible vault, which you have to decrypt first",
+        "an Ansible vault, which you have to decrypt first, as with `ansible-vault decrypt --output NEW FILE`",
     ),
+];
+
+const OTHER_FORMATS: [(&[u8], &str); 4] = [
+    (b"SQLite format 3\0", "an SQLite database"),
     (b"-----BEGIN ", "a PEM file"),
     (
         b"version https://git-lfs",
@@ -101,6 +116,8 @@ impl Kind {
             kind
         } else if declared_size(head).is_some() {
             Self::Database
+        } else if let Some(what) = by_start(&SEALED_FORMATS, head).or(is_pgp(head).then_some(PGP)) {
+            Self::Sealed(what)
         } else if let Some(what) = by_start(&OTHER_FORMATS, head).or_else(|| text_format(head)) {
             Self::Other(what)
         } else if is_zlib(head) {
@@ -114,7 +131,7 @@ impl Kind {
     }
 
     pub(crate) const fn other_format(self) -> Option<&'static str> {
-        if let Self::Other(what) = self {
+        if let Self::Sealed(what) | Self::Other(what) = self {
             Some(what)
         } else {
             None
@@ -139,6 +156,21 @@ fn is_tar(head: &[u8]) -> bool {
         header.set_cksum();
         stored.is_some() && stored == header.cksum().ok()
     })
+}
+
+/// gpg's default output has no signature. It starts with a packet that has the encrypted session key:
+/// a tag, a length of one or two bytes, and a version (RFC 9580, sections 5.1 and 5.3).
+const fn is_pgp(head: &[u8]) -> bool {
+    matches!(
+        head,
+        [0x8c | 0xc3, _, 4..=6, ..] | [0x84 | 0xc1, _, 3 | 6, ..] | [0x85 | 0xc1, _, _, 3 | 6, ..]
+    )
+}
+
+/// Whether nothing in this head is known. The verifier says more about a stub, and about a file that
+/// starts with zeros, as every database does.
+pub(crate) fn is_unknown(head: &[u8]) -> bool {
+    Kind::from_head(head) == Kind::Unknown && head.len() > 64 && head[..8] != [0; 8]
 }
 
 /// zlib's header has only two bytes, so the data after it has to decode, too.
@@ -202,11 +234,28 @@ impl<'a> Content<'a> {
             let packed = BufReader::with_capacity(BUFFER_SIZE, stream);
             stream = match layer {
                 Layer::Age => decrypt(packed, path, keys)?,
-                Layer::Bzip2 => Box::new(MultiBzDecoder::new(packed)),
-                Layer::Gzip => Box::new(MultiGzDecoder::new(packed)),
+                Layer::Bzip2 => Box::new(
+                    Frames::new(
+                        packed,
+                        |input| Ok(BzDecoder::new(input)),
+                        BzDecoder::into_inner,
+                    )
+                    .map_err(failed)?,
+                ),
+                Layer::Gzip => Box::new(
+                    Frames::new(
+                        packed,
+                        |input| Ok(GzDecoder::new(input)),
+                        GzDecoder::into_inner,
+                    )
+                    .map_err(failed)?,
+                ),
                 Layer::Xz => Box::new(XzReader::new_mem_limit(packed, true, XZ_MEMORY_KIB)),
                 Layer::Zlib => Box::new(ZlibDecoder::new(packed)),
-                Layer::Zstd => Box::new(zstd::Decoder::with_buffer(packed).map_err(failed)?),
+                Layer::Zstd => {
+                    let open = |input| Ok(zstd::Decoder::with_buffer(input)?.single_frame());
+                    Box::new(Frames::new(packed, open, zstd::Decoder::finish).map_err(failed)?)
+                }
             };
         }
         Err(failed(io::Error::other(format!(

@@ -206,7 +206,7 @@ impl BackupError {
 
     /// How to fix it.
     #[allow(clippy::too_many_lines, reason = "a table with one arm for each error")]
-    pub const fn help(&self) -> &'static str {
+    pub fn help(&self) -> &'static str {
         match self {
             Self::File { .. } => {
                 "check that the directory exists, is writable and has enough free space"
@@ -255,6 +255,9 @@ impl BackupError {
             }
             Self::Temporary { .. } | Self::NoRoom { .. } => {
                 "free some space; TMPDIR chooses another directory"
+            }
+            Self::Unpack { source, .. } if source.kind() == io::ErrorKind::Unsupported => {
+                "unpack it with `unzip FILE` or `7z x FILE`, and name the file that comes out"
             }
             Self::Unpack { .. } => {
                 "the file is damaged, or there is too little space; TMPDIR chooses another directory"

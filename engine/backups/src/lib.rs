@@ -29,6 +29,7 @@ mod directory;
 mod download;
 mod encryption;
 mod error;
+mod frames;
 mod hashing_copy;
 mod hashing_writer;
 mod http;

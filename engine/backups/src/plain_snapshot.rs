@@ -11,7 +11,7 @@ use runbook_text::activity::Activity;
 use sha2::{Digest as _, Sha256};
 
 use crate::backup::Backup;
-use crate::content::{Content, Kind, read_head};
+use crate::content::{Content, Kind, UNKNOWN, is_unknown, read_head};
 use crate::download::open_url;
 use crate::error::BackupError;
 use crate::hashing_copy::copy_hashed;
@@ -28,6 +28,8 @@ pub struct PlainSnapshot {
     origin: PathBuf,
     /// If it was downloaded or unpacked.
     copy: Option<(Arc<TemporaryFile>, StreamDigest)>,
+    /// The newest file beside it that may hold a later snapshot, and what that file is.
+    pub(crate) passed_over: Option<(PathBuf, &'static str)>,
 }
 
 impl PlainSnapshot {
@@ -55,7 +57,7 @@ impl PlainSnapshot {
             });
         }
         if !is_url(&path) {
-            let kind = kind_of_file(&path)?;
+            let kind = Kind::from_head(&head_of(&path)?);
             if kind == Kind::Zip {
                 return Self::find_here(&path, keys);
             }
@@ -65,6 +67,7 @@ impl PlainSnapshot {
                     origin: path.clone(),
                     path,
                     copy: None,
+                    passed_over: None,
                 });
             }
         }
@@ -122,6 +125,7 @@ impl PlainSnapshot {
             path: file.path(),
             origin: file.path(),
             copy: Some((file, digest)),
+            passed_over: None,
         })
     }
 
@@ -132,6 +136,7 @@ impl PlainSnapshot {
             path: file.path(),
             origin: origin.to_owned(),
             copy: Some((Arc::new(file), digest)),
+            passed_over: None,
         })
     }
 
@@ -147,9 +152,12 @@ impl PlainSnapshot {
         Ok(hex::encode(digest.sha256()))
     }
 
-    /// Completes "it is ...", if the file is known to be something other than a snapshot.
+    /// Completes "it is ...", if the file doesn't look like a snapshot at all.
     pub fn other_format(&self) -> Option<&'static str> {
-        kind_of_file(&self.path).ok()?.other_format()
+        let head = head_of(&self.path).ok()?;
+        Kind::from_head(&head)
+            .other_format()
+            .or(is_unknown(&head).then_some(UNKNOWN))
     }
 
     /// # Errors
@@ -159,6 +167,15 @@ impl PlainSnapshot {
         self.other_format().map_or(Ok(()), |what| {
             Err(SearchError::OtherFormat { path, what }.into())
         })
+    }
+
+    /// A warning, if its directory or archive has a newer file that couldn't be read.
+    pub fn newer_unread(&self) -> Option<String> {
+        let (path, what) = self.passed_over.as_ref()?;
+        Some(format!(
+            "`{}` is newer than the snapshot, but wasn't read: it is {what}",
+            path.display()
+        ))
     }
 
     /// The whole path of the file that was read, also within a directory or an archive.
@@ -261,14 +278,14 @@ fn read_stored<T>(
     result
 }
 
-fn kind_of_file(path: &Path) -> Result<Kind, BackupError> {
+/// Empty unless it is a regular file.
+fn head_of(path: &Path) -> Result<Vec<u8>, BackupError> {
     if !path.is_file() {
-        return Ok(Kind::Unknown);
+        return Ok(Vec::new());
     }
-    let head = File::open(path).and_then(read_head);
-    Ok(Kind::from_head(
-        &head.map_err(|error| BackupError::file("read", path, error))?,
-    ))
+    File::open(path)
+        .and_then(read_head)
+        .map_err(|error| BackupError::file("read", path, error))
 }
 
 /// The bytes of a file or an object, and their number.

@@ -77,7 +77,10 @@ pub(super) fn read_zip(file: File, visit: &mut Visitor<'_>) -> io::Result<()> {
         }
         let entry = archive.get_entry(record.wayfinder()).map_err(damaged)?;
         let content = if record.flags().is_encrypted() {
-            Err(io::Error::other("it has a password, so unzip it first"))
+            Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "it has a password, so unzip it first",
+            ))
         } else {
             zip_decoder(record.compression_method(), entry.reader())
         };
@@ -107,9 +110,10 @@ fn zip_decoder<'a>(
         CompressionMethod::ZSTD => Box::new(zstd::Decoder::new(packed)?),
         other => {
             let name = other.name().unwrap_or("an unknown method");
-            return Err(io::Error::other(format!(
-                "it is compressed with {name}, so unzip it first"
-            )));
+            return Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                format!("it is compressed with {name}, so unzip it first"),
+            ));
         }
     })
 }

@@ -34,6 +34,8 @@ pub enum SearchError {
     Missing(PathBuf),
     #[error("`{}` isn't a valid snapshot: it is {what}", shown(path))]
     OtherFormat { path: PathBuf, what: &'static str },
+    #[error("the snapshot may be in `{}`, but that is {what}", shown(path))]
+    Sealed { path: PathBuf, what: &'static str },
     #[error("`{}` has more than {limit} files", shown(path))]
     TooManyFiles { path: PathBuf, limit: usize },
 }
@@ -45,6 +47,7 @@ impl SearchError {
             Self::NoSnapshot { .. } | Self::OtherFormat { .. } => {
                 "name a file from `etcdctl snapshot save`, a copy of a data directory, or an archive that holds either"
             }
+            Self::Sealed { .. } => "then name the file that comes out",
             Self::Missing(_) => {
                 "name only the directory or the archive to see which snapshots it has"
             }

@@ -23,7 +23,7 @@ use sha2::{Digest as _, Sha256};
 
 use self::archive::{ArchivedFile, Limited, Visitor, read_tar, read_zip};
 use self::tree::LazyFile;
-use crate::content::{Content, Kind, SLACK};
+use crate::content::{Content, Kind, SLACK, UNKNOWN};
 use crate::error::BackupError;
 use crate::keys::BackupKeys;
 use crate::plain_snapshot::PlainSnapshot;
@@ -50,6 +50,8 @@ pub(crate) struct Search<'a> {
     is_done: bool,
     /// The number of files that aren't snapshots, and the first few.
     others: (usize, Vec<PathBuf>),
+    /// The time, the path and the format of the newest of them that may hold a snapshot.
+    sealed: Option<(String, PathBuf, &'static str)>,
     unread: usize,
     archived_files: usize,
     bytes_left: Rc<Cell<u64>>,
@@ -66,6 +68,7 @@ impl<'a> Search<'a> {
             only: None,
             is_done: false,
             others: (0, Vec::new()),
+            sealed: None,
             unread: 0,
             archived_files: 0,
             bytes_left: Rc::new(Cell::new(MAX_UNPACKED)),
@@ -100,7 +103,8 @@ impl<'a> Search<'a> {
             let file = tree
                 .open(&only.path)
                 .map_err(|error| BackupError::source(&only.path, error))?;
-            return PlainSnapshot::copy(Content::decode(file, &only.path, self.keys)?, &only.path);
+            let content = Content::decode(file, &only.path, self.keys)?;
+            self.only = Some(PlainSnapshot::copy(content, &only.path));
         }
         self.finish(files.is_empty())
     }
@@ -125,8 +129,20 @@ impl<'a> Search<'a> {
         let (path, (files, examples)) = (self.wanted.to_owned(), self.others);
         let (mut candidates, unread) = (self.candidates, self.unread);
         candidates.sort_by_cached_key(|c| Reverse((c.modified.clone(), c.revision.clone().ok())));
+        let is_newer = |modified: &String| candidates.iter().all(|one| one.modified < *modified);
+        let sealed = self
+            .sealed
+            .filter(|(modified, ..)| is_newer(modified))
+            .map(|(_, path, what)| (path, what));
+        if let (Some((path, what)), []) = (sealed.clone(), candidates.as_slice()) {
+            return Err(SearchError::Sealed { path, what }.into());
+        }
         Err(BackupError::Search(match self.only {
-            Some(only) => return only,
+            Some(only) => {
+                let mut only = only?;
+                only.passed_over = sealed;
+                return Ok(only);
+            }
             None if !candidates.is_empty() => SearchError::Several {
                 path,
                 candidates,
@@ -166,7 +182,9 @@ impl<'a> Search<'a> {
                 self.add(path, modified, revision(&history), None);
                 Ok(())
             }
-            kind @ (Kind::Database | Kind::Other(_) | Kind::Unknown) => self.add_other(path, kind),
+            kind @ (Kind::Database | Kind::Sealed(_) | Kind::Other(_) | Kind::Unknown) => {
+                self.add_other(path, modified, kind)
+            }
         }
     }
 
@@ -197,9 +215,11 @@ impl<'a> Search<'a> {
                 self.add(path, modified, revision(&history), Some(Ok(plain)));
                 Ok(())
             }
-            kind @ (Kind::Database | Kind::Wrapped(_) | Kind::Other(_) | Kind::Unknown) => {
-                self.add_other(path, kind)
-            }
+            kind @ (Kind::Database
+            | Kind::Wrapped(_)
+            | Kind::Sealed(_)
+            | Kind::Other(_)
+            | Kind::Unknown) => self.add_other(path, modified, kind),
         }
     }
 
@@ -291,11 +311,9 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn add_other(&mut self, path: &Path, kind: Kind) -> Result<(), BackupError> {
-        if path == self.wanted {
-            let what = kind
-                .other_format()
-                .unwrap_or("in an unknown format, or its start is destroyed");
+    fn add_other(&mut self, path: &Path, modified: &str, kind: Kind) -> Result<(), BackupError> {
+        if path == self.wanted && !matches!(kind, Kind::Sealed(_)) {
+            let what = kind.other_format().unwrap_or(UNKNOWN);
             return Err(SearchError::OtherFormat {
                 path: path.to_owned(),
                 what,
@@ -303,6 +321,12 @@ impl<'a> Search<'a> {
             .into());
         }
         if let Ok(name) = path.strip_prefix(self.wanted) {
+            if let Kind::Sealed(what) = kind {
+                self.sealed =
+                    self.sealed
+                        .take()
+                        .max(Some((modified.to_owned(), path.to_owned(), what)));
+            }
             let (count, examples) = &mut self.others;
             *count += 1;
             examples.extend((*count <= MAX_EXAMPLES).then(|| name.to_owned()));

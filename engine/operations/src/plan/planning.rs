@@ -262,6 +262,9 @@ pub async fn check_snapshots(
             .map_err(BackupError::from)?;
         if let Some(found) = &found {
             announce_found(given, found.origin(), context);
+            if let Some(warning) = found.newer_unread() {
+                context.warn_once(&escape(&warning));
+            }
         }
         let is_url = is_url(Path::new(path));
         let is_cut = EarlierRevision::parse(path).is_some();
