@@ -57,7 +57,7 @@ class Command:
         own = {"RUNBOOK_STATE_DIR": str(HOME / self.operator), "USER": self.operator, "LIFE_COMMAND": str(self.number)}
         self.process = subprocess.Popen(
             ["setsid", "--ctty", os.environ["RUNBOOK"], *self.words],
-            env=os.environ | own | {"HOME": str(HOME), "NO_COLOR": "1", "TERM": "dumb"},
+            env=os.environ | own | {"HOME": str(HOME), "RUNBOOK_SEARCH_PATH": str(HOME), "NO_COLOR": "1", "TERM": "dumb"},
             stdin=other_end,
             stdout=other_end,
             stderr=other_end,

@@ -12,6 +12,8 @@ pub fn isolated(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command
         .env_clear()
+        // Local members share this machine with all other tests and their copies.
+        .env("RUNBOOK_SEARCH_PATH", "/nonexistent")
         .envs(lines.map(|line| line.split_once('=').unwrap()));
     command
 }

@@ -82,7 +82,10 @@ pub use protection::Unread;
 pub use prune::Pruned;
 pub use run_backup::RunBackup;
 pub use runbook_model::backup_name::Wanted;
-pub use search::{Candidate, FileTree, MAX_TREE_FILES, SearchError, TREE_BLOCK_SIZE, TreeFile};
+pub use search::{
+    Candidate, FileTree, MAX_TREE_FILES, SearchError, TREE_BLOCK_SIZE, TreeFile, read_start,
+    read_whole,
+};
 pub use secrets::{SealedSecrets, SecretFiles};
 pub use store::{Store, is_url};
 pub use temporary_file::{TemporaryFile, free_bytes};

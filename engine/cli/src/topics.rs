@@ -417,6 +417,10 @@ const ENVIRONMENT_VARIABLES: &[Entry] = &[
         "Directories, separated by colons, in which a runbook's name is looked up before `./playbooks` and the shipped runbooks. Libraries and hooks are looked up there, too.",
     ),
     (
+        "RUNBOOK_SEARCH_PATH",
+        "The directories on the hosts to search for copies of the data, besides the one above the data directory; separated by colons. Default: `/`.",
+    ),
+    (
         "RUNBOOK_STATE_DIR",
         "Where this machine keeps journals and locks. Default: `$XDG_STATE_HOME/runbook`.",
     ),

@@ -17,6 +17,7 @@ use sha2::{Digest, Sha256};
 
 use crate::action::Access;
 use crate::container::{ContainerFacts, ContainerObstacle};
+use crate::data::SearchResult;
 use crate::history::RunSummary;
 use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
@@ -88,6 +89,8 @@ pub struct HostFacts {
     pub certificate_ends: BTreeMap<String, i64>,
     /// By path.
     pub data_dirs: BTreeMap<String, DataDirFacts>,
+    #[serde(skip_serializing_if = "SearchResult::is_empty")]
+    pub copies: SearchResult,
     /// Whether the member's data shows keys in the v2 store; none: not requested, or it couldn't be
     /// read in time.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -495,9 +498,6 @@ pub struct DataDirFacts {
     /// The results that the trial restores of interrupted runs have left.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub old_trials: BTreeSet<String>,
-    /// Other directories with an etcd database that no process uses. They may be of any cluster.
-    #[serde(default)]
-    pub nearby: Vec<NearbyDir>,
     /// Whether it is a mount point or in a container's volume (then only its content can be moved).
     pub mount_point: bool,
     /// When the receipt was written, in seconds since the epoch.
@@ -515,17 +515,6 @@ pub struct DataDirFacts {
     /// The relative paths in it where something is mounted, or will be after a boot.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub mounts_below: BTreeSet<String>,
-}
-
-/// A directory that may be a copy of a member's data directory, or of the `member` in it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NearbyDir {
-    pub path: String,
-    pub owner: String,
-    /// Bytes of its database.
-    pub size: u64,
-    /// When its database was last written, in seconds since the epoch.
-    pub modified_s: i64,
 }
 
 /// Where a data directory came from: written next to it (`<data-dir>.runbook.json`) by the run that

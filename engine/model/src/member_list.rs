@@ -183,7 +183,7 @@ impl View {
         if self.quorum().holds() && self.quorum().voters > 1 {
             return Vec::new();
         }
-        for copy in self.unused_directories() {
+        for copy in self.recoverable_directories() {
             lists.push((copy.source.to_string(), copy.database.members));
         }
         if self.has_left_cluster(spec, current) {

@@ -71,6 +71,9 @@ pub struct StoredDatabase {
     /// That entry's term, in etcd 3.5 and later.
     pub term: Option<u64>,
     pub size: u64,
+    /// The live keys, if it was verified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<u64>,
     /// Including former members.
     pub member_ids: Vec<u64>,
     /// etcd 3.4 may also list former members here.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::auth::{AuthFacts, Logins};
 use crate::cluster::{ClusterView, MemberQuery};
 use crate::confirmation::OtherCluster;
-use crate::data::{ComparedCopies, DirectoryReading, HostDirectory};
+use crate::data::{ComparedCopies, CopySearch, FileContent, PathOnHost};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
@@ -39,7 +39,7 @@ pub struct Needs {
     #[serde(skip)]
     pub disks: DiskReading,
     #[serde(skip)]
-    pub directories: DirectoryReading,
+    pub copies: CopySearch,
     /// Also read the disks of members that work as part of the cluster.
     #[serde(skip)]
     pub disks_of_replicas: bool,
@@ -93,7 +93,7 @@ impl Needs {
         self.keys.extend(other.keys);
         self.auth = self.auth.take().or(other.auth);
         self.disks = self.disks.max(other.disks);
-        self.directories = self.directories.max(other.directories);
+        self.copies = self.copies.max(other.copies);
         self.leases |= other.leases;
         self.compared_bytes = self.compared_bytes.max(other.compared_bytes);
         self.users |= other.users;
@@ -143,7 +143,13 @@ pub struct View {
     pub stored: BTreeMap<HostName, Result<StoredData, String>>,
     /// The same for the copies of data directories that were read.
     #[serde(skip)]
-    pub directories: BTreeMap<HostDirectory, Result<StoredData, String>>,
+    pub directories: BTreeMap<PathOnHost, Result<StoredData, String>>,
+    /// How far the hosts were searched for copies.
+    #[serde(skip)]
+    pub copy_search: CopySearch,
+    /// The found files that were read.
+    #[serde(skip)]
+    pub found_files: BTreeMap<PathOnHost, FileContent>,
     /// Which writes of other copies each member has, as its API answers.
     #[serde(skip)]
     pub served: BTreeMap<HostName, Found>,

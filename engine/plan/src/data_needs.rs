@@ -2,7 +2,7 @@
 
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::CheckedRunbook;
-use runbook_model::data::DirectoryReading;
+use runbook_model::data::CopySearch;
 use runbook_model::stored::DiskReading;
 use runbook_model::view::Needs;
 
@@ -18,7 +18,7 @@ pub(crate) fn of(request: &Request<'_>) -> Needs {
     let (runbook, mut needs) = (request.checked, Needs::default());
     needs.leases = uses(runbook, Verb::Restore);
     if uses(runbook, Verb::Restore) {
-        needs.directories = DirectoryReading::All;
+        needs.copies = CopySearch::Complete;
     }
     if may_lose_data(runbook) {
         needs.disks = DiskReading::Headers;

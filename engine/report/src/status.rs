@@ -3,6 +3,7 @@
 mod advice;
 mod bundle;
 mod certificates;
+mod found;
 mod pods;
 mod versions;
 
@@ -16,11 +17,10 @@ use runbook_model::units::bytes;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
-pub use self::advice::{
-    Advice, AdvisedRun, Choice, FoundSnapshot, NotChosen, findings_text, warnings_text,
-};
+pub use self::advice::{Advice, AdvisedRun, Choice, NotChosen, findings_text, warnings_text};
 pub use self::bundle::members_for_bundle;
 pub(crate) use self::certificates::SOON_S;
+pub use self::found::FoundCopy;
 use crate::plan::host_list;
 use crate::style::Style;
 use crate::text::{escape, wrap};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use runbook_model::cluster::MemberProbe;
-use runbook_model::data::DirectoryReading;
+use runbook_model::data::CopySearch;
 use runbook_model::diagnosis::evidence_requests;
 use runbook_model::host::MemberSpec;
 use runbook_model::stored::DiskReading;
@@ -44,10 +44,10 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
             DiskReading::QUICK_BYTES
         },
         backups: view.backups.clone(),
-        directories: if is_deep {
-            DirectoryReading::All
+        copies: if is_deep || view.may_need_rebuild() {
+            CopySearch::Complete
         } else {
-            DirectoryReading::Recent
+            CopySearch::Quick
         },
         ..Needs::default()
     };
@@ -70,7 +70,11 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
 pub async fn gather_member_lists<W: Observe>(world: &Arc<W>, view: &mut View) {
     let needs = Needs {
         disks: DiskReading::Headers,
-        directories: DirectoryReading::Recent,
+        copies: if view.serves_data() && view.quorum().voters > 1 {
+            CopySearch::None
+        } else {
+            CopySearch::Quick
+        },
         ..Needs::default()
     };
     Box::pin(read_copies(world, view, &needs)).await;

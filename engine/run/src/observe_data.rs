@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runbook_model::cluster::{Member, MemberProbe, MemberQuery};
-use runbook_model::data::{CopyId, HostDirectory, StoredUsers};
+use runbook_model::data::{CopyId, CopySearch, FileContent, PathOnHost, StoredUsers};
 use runbook_model::facts::ProbeRequest;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::leases::LeaseEvidence;
@@ -34,8 +34,10 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
         return;
     }
     ask_leader_again(world, view).await;
-    read_directories(world, view.directories_to_read(needs), view).await;
+    search_hosts(world, view, needs.copies).await;
+    read_directories(world, view.directories_to_read(), view).await;
     read_disks(world, view.disks_to_read(needs), view).await;
+    read_found_files(world, view).await;
     if needs.users || view.held_copies().any(|copy| copy.database.has_users()) {
         view.replica_database = Box::pin(read_replica(&**world, view)).await;
     }
@@ -173,9 +175,48 @@ async fn read_disks<W: Observe>(
     view.stored.extend(tasks.join_all().await);
 }
 
+async fn search_hosts<W: Observe>(world: &Arc<W>, view: &mut View, extent: CopySearch) {
+    let mut tasks = JoinSet::new();
+    for (host, query) in view.copy_queries(extent) {
+        let world = world.clone();
+        tasks.spawn(async move { (world.search_copies(&host, &query).await, host) });
+    }
+    for (mut result, host) in tasks.join_all().await {
+        if let Some(Ok(facts)) = view.hosts.get_mut(&host) {
+            // What the probe has found stays, even if this search fails.
+            facts
+                .copies
+                .found
+                .retain(|old| result.found.iter().all(|new| new.path != old.path));
+            result.found.append(&mut facts.copies.found);
+            facts.copies = result;
+        }
+    }
+    view.copy_search = extent;
+    view.sort_found();
+}
+
+/// One file per host at a time: each may make it needless to fetch a large one.
+async fn read_found_files<W: Observe>(world: &Arc<W>, view: &mut View) {
+    loop {
+        let mut tasks = JoinSet::new();
+        for (host, file, is_whole) in view.files_to_read() {
+            let world = world.clone();
+            tasks.spawn(async move {
+                let content = world.found_file(&host, &file, is_whole).await;
+                ((host, file.path), content)
+            });
+        }
+        if tasks.is_empty() {
+            return;
+        }
+        view.found_files.extend(tasks.join_all().await);
+    }
+}
+
 async fn read_directories<W: Observe>(
     world: &Arc<W>,
-    queries: Vec<(HostDirectory, DiskQuery)>,
+    queries: Vec<(PathOnHost, DiskQuery)>,
     view: &mut View,
 ) {
     let mut tasks = JoinSet::new();
@@ -212,7 +253,7 @@ async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, needs: &Needs) 
     let has_data = needs.disks_of_replicas
         || view
             .held_copies()
-            .chain(view.directory_copies())
+            .chain(view.found_copies())
             .any(|copy| !copy.is_blank());
     let others = view
         .backups
@@ -281,7 +322,22 @@ fn databases(view: &mut View) -> impl Iterator<Item = (SearchPlace, &mut StoredD
         .iter_mut()
         .filter_map(|b| Some((&b.path, b.database.as_mut()?)));
     let files = backups.chain(&mut view.snapshot_data);
+    let found = view
+        .found_files
+        .iter_mut()
+        .filter_map(|((host, _), content)| {
+            let FileContent::Snapshot {
+                path,
+                database,
+                is_whole: true,
+            } = content
+            else {
+                return None;
+            };
+            Some((SearchPlace::File(format!("{host}:{path}")), &mut **database))
+        });
     disks
+        .chain(found)
         .chain(directories)
         .chain(files.map(|(path, database)| (SearchPlace::File(path.clone()), database)))
 }

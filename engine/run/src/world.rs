@@ -9,7 +9,7 @@ use std::future::Future;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
-use runbook_model::data::KeyEvidence;
+use runbook_model::data::{CopyQuery, FileContent, FoundPath, KeyEvidence, SearchResult};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
@@ -71,6 +71,25 @@ pub trait Observe: Send + Sync + 'static {
         spec: &MemberSpec,
         query: DiskQuery,
     ) -> impl Future<Output = Result<StoredData, String>> + Send;
+
+    /// Searches a host for copies of etcd's data. Simulated hosts have none.
+    fn search_copies(
+        &self,
+        _: &HostName,
+        _: &CopyQuery,
+    ) -> impl Future<Output = SearchResult> + Send {
+        async { SearchResult::default() }
+    }
+
+    /// Reads a few blocks of a file that the search has found, or all of it.
+    fn found_file(
+        &self,
+        _: &HostName,
+        _: &FoundPath,
+        _is_whole: bool,
+    ) -> impl Future<Output = FileContent> + Send {
+        async { FileContent::Unreadable("files can't be read here".to_owned()) }
+    }
 
     /// Where the database in a snapshot or backup ends. None if it can't be read.
     fn snapshot_data(&self, path: &str) -> impl Future<Output = Option<StoredDatabase>> + Send;

@@ -87,6 +87,9 @@ pub struct WorldSettings {
     pub known_logins: KnownLogins,
     pub kubectl_sessions: KubectlSessions,
     pub fetched_databases: crate::FetchedDatabases,
+    pub found_copies: crate::FoundCopies,
+    /// Where hosts are searched for copies, separated by colons. Default: everywhere.
+    pub search_path: Option<String>,
 }
 
 impl WorldSettings {
@@ -135,6 +138,8 @@ impl WorldSettings {
             known_logins: KnownLogins::default(),
             kubectl_sessions: KubectlSessions::default(),
             fetched_databases: crate::FetchedDatabases::default(),
+            found_copies: crate::FoundCopies::default(),
+            search_path: None,
         }
     }
 }

@@ -37,7 +37,7 @@ class LocalMembers:
         self.bin = f"{found.stdout.strip()}/bin"
         self.ports = [free_port() for _ in range(count)]
         self.name = f"keys-{self.ports[0]}"
-        self.env = dict(os.environ, RUNBOOK_STATE_DIR=str(self.dir / "state"), NO_COLOR="1", PATH=f"{self.bin}:{os.environ['PATH']}")
+        self.env = dict(os.environ, RUNBOOK_STATE_DIR=str(self.dir / "state"), RUNBOOK_SEARCH_PATH=str(self.dir), NO_COLOR="1", PATH=f"{self.bin}:{os.environ['PATH']}")
         self.connections = threading.local()
         hosts = "".join(f"etcd{n} etcd_client_port={port} etcd_peer_port={free_port()} etcd_data_dir=e{n}/data etcd_config=e{n}/etcd.conf\n"
                         for n, port in enumerate(self.ports, 1))

@@ -4,6 +4,7 @@
 
 mod archive;
 mod error;
+mod found_file;
 mod tree;
 
 use std::cell::Cell;
@@ -30,6 +31,7 @@ use crate::plain_snapshot::PlainSnapshot;
 use crate::temporary_file::TemporaryFile;
 
 pub use error::{Candidate, SearchError};
+pub use found_file::{read_start, read_whole};
 pub(crate) use tree::LocalTree;
 pub use tree::{FileTree, MAX_TREE_FILES, TREE_BLOCK_SIZE, TreeFile};
 

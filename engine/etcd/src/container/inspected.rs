@@ -191,7 +191,7 @@ fn mounts(engine: &str, found: &Value, references: &mut References) -> Vec<Conta
             Some("bind") => ContainerMount {
                 target,
                 source: Ok(text(&mount["Source"])),
-                storage: Storage::HostDirectory,
+                storage: Storage::PathOnHost,
             },
             Some("volume") => ContainerMount {
                 target,

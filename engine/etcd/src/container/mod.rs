@@ -103,7 +103,7 @@ pub enum Storage {
     AnonymousVolume,
     /// With its name.
     Volume(String),
-    HostDirectory,
+    PathOnHost,
 }
 
 impl Storage {

@@ -207,7 +207,7 @@ impl ContainerDefinition {
 
     fn mount(&mut self, source: &str, subpath: &str, target: &str, references: &mut References) {
         let storage = if source.starts_with('/') {
-            Storage::HostDirectory
+            Storage::PathOnHost
         } else {
             Storage::from_volume(source)
         };

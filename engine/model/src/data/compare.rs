@@ -139,6 +139,7 @@ fn why_unread(copy: &DataCopy<'_>) -> Option<String> {
             "only the backup's manifest was read; an encrypted backup needs `backup_identity`"
                 .to_owned()
         }
+        file @ Source::File(..) => format!("{file} is too large to be fetched for that"),
         other => format!("the database of {other} can't be read"),
     })
 }

@@ -72,10 +72,18 @@ impl GivenUp {
             }
             NamedMember::from_copy(&copy)
         };
-        let directories = view
-            .directory_copies()
-            .filter(|copy| !view.is_leftover(copy))
-            .filter_map(|copy| NamedMember::from_copy(&copy));
+        let found: Vec<_> = view.found_copies().collect();
+        // The last snapshot of a series stands for the others, which keeps the receipt small.
+        let is_earlier_file = |copy: &DataCopy<'_>| {
+            copy.directory().is_none()
+                && found.iter().any(|later| {
+                    later.database.revision > copy.database.revision && later.replaces(copy)
+                })
+        };
+        let found = found
+            .iter()
+            .filter(|copy| !is_earlier_file(copy))
+            .filter_map(NamedMember::from_copy);
         let backup = |backup: &KnownBackup| NamedBackup {
             id: backup.id.clone(),
             cluster_id: hex(backup.cluster_id),
@@ -84,12 +92,7 @@ impl GivenUp {
         let is_absent =
             |host: &&HostName| !stake.hosts.contains(host) && view.facts(host).is_none();
         Self {
-            members: stake
-                .hosts
-                .iter()
-                .filter_map(member)
-                .chain(directories)
-                .collect(),
+            members: stake.hosts.iter().filter_map(member).chain(found).collect(),
             absent: view.specs.keys().filter(is_absent).cloned().collect(),
             backups: view.backups.iter().map(backup).collect(),
         }

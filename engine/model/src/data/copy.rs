@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ComparedCopies, Comparison, CopyId, HostDirectory, KeyEvidence, Restore, compare};
+use super::{ComparedCopies, Comparison, CopyId, KeyEvidence, PathOnHost, Restore, compare};
 use crate::facts::DataDirOrigin;
 use crate::host::HostName;
 use crate::snapshot::KnownBackup;
@@ -16,6 +16,8 @@ pub enum Source<'a> {
     Member(&'a HostName),
     /// A copy of a member's data directory that a person has made.
     Directory(&'a HostName, &'a str),
+    /// A snapshot that was found on a host.
+    File(&'a HostName, &'a str),
     /// All members that follow the leader.
     Cluster,
     Backup(&'a KnownBackup),
@@ -29,7 +31,7 @@ impl fmt::Display for Source<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Member(host) => write!(f, "`{host}`"),
-            Self::Directory(host, path) => write!(f, "{host}:{path}"),
+            Self::Directory(host, path) | Self::File(host, path) => write!(f, "{host}:{path}"),
             Self::Cluster => f.write_str("the cluster"),
             Self::Backup(backup) => write!(f, "the backup {}", backup.id),
             Self::Snapshot => f.write_str("the snapshot"),
@@ -114,16 +116,16 @@ impl<'a> DataCopy<'a> {
         }
     }
 
-    /// The host that has the copy, in its data directory or in another one.
+    /// The host that has the copy, in its data directory or elsewhere.
     pub const fn disk_host(&self) -> Option<&'a HostName> {
-        if let Source::Directory(host, _) = self.source {
+        if let Source::Directory(host, _) | Source::File(host, _) = self.source {
             Some(host)
         } else {
             self.host()
         }
     }
 
-    pub fn directory(&self) -> Option<HostDirectory> {
+    pub fn directory(&self) -> Option<PathOnHost> {
         let Source::Directory(host, path) = self.source else {
             return None;
         };

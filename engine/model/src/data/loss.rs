@@ -234,6 +234,7 @@ impl Stake {
                     .iter()
                     .filter_map(|backup| Gap::between(&kept, backup)),
             );
+            gaps.extend(view.gap_to_later_copy(&kept));
         }
         gaps
     }
@@ -287,17 +288,22 @@ impl Stake {
             ))
         });
         let contains = |a: &DataCopy<'_>, b: &DataCopy<'_>| compare(a, b) == Comparison::Contains;
+        let mut found = view.unused_copies();
+        found
+            .retain(|copy| copy.directory().is_some() || view.unproven_past(&kept, copy).is_none());
         let mut newest: Vec<DataCopy<'a>> = Vec::new();
         for copy in members
             .into_iter()
-            .chain(view.unused_directories())
+            .chain(found)
             .chain(self.other_backups(&kept, view))
         {
             let is_open = copy.is_working && self.is_chosen() || !contains(&kept, &copy);
             if is_open
-                && !newest
-                    .iter()
-                    .any(|known| contains(known, &copy) || known.supersedes(&copy))
+                && !newest.iter().any(|known| {
+                    let is_earlier_file = matches!(copy.source, Source::File(..))
+                        && view.unproven_past(known, &copy).is_some();
+                    contains(known, &copy) || known.supersedes(&copy) || is_earlier_file
+                })
             {
                 newest.retain(|known| {
                     known.is_working || copy.id.is_none() || !contains(&copy, known)
@@ -373,6 +379,17 @@ impl Stake {
 }
 
 impl View {
+    /// A survivor must not go into service unasked if a found copy is a later state of its data.
+    fn gap_to_later_copy(&self, kept: &DataCopy<'_>) -> Option<Gap> {
+        kept.host()?;
+        let sure = self
+            .contenders()
+            .into_iter()
+            .filter(|copy| self.doubt_about(copy).is_none());
+        sure.filter_map(|copy| Gap::between(kept, &copy))
+            .find(|gap| matches!(gap.comparison, Comparison::Lacks(_)))
+    }
+
     /// The data of those of the hosts that work as the cluster, the furthest first.
     pub fn working_copies<'a>(
         &'a self,

@@ -6,23 +6,29 @@
 //! - A [`Loss`] is what the operator has accepted with a plan. The executor allows no more.
 //! - [`GivenUp`] is what a restore records of that, for later runs.
 
+mod claim;
 mod compare;
 mod consent;
 mod copies;
 mod copy;
-mod directories;
+mod copy_list;
 mod evidence;
+mod found;
 mod loss;
 mod reading;
+mod search;
 mod stake;
 mod users;
 
 pub use compare::{Comparison, compare};
 pub use consent::{GivenUp, NamedBackup, NamedMember, Restore};
 pub use copy::{DataCopy, ReplayBase, Source};
-pub use directories::{DirectoryReading, HostDirectory};
+pub use copy_list::{ListedCopy, UnreadCopy};
 pub use evidence::{ComparedCopies, CopyId, KeyEvidence, KeyState};
 pub use loss::{Gap, Loss, Mark};
+pub use search::{
+    CopyQuery, CopySearch, FileContent, FoundKind, FoundPath, PathOnHost, SearchResult,
+};
 pub use stake::{DataEffect, Kept, Stage, Stake};
 pub use users::{Checksums, StoredUsers, UserLoss};
 

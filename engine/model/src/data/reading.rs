@@ -18,7 +18,7 @@ impl View {
                 .all(|(_, status)| status.revision < copy.highest_revision())
         };
         let reads_all = needs.disks_of_replicas
-            || self.directory_copies().any(may_contain_cluster)
+            || self.found_copies().any(may_contain_cluster)
             || self.quorum().holds() && self.may_need_rebuild();
         let query = |host: &HostName| {
             let dir = self.data_dir(host)?;
@@ -50,7 +50,7 @@ impl View {
         let mut all = BTreeSet::new();
         for copy in self
             .held_copies()
-            .chain(self.directory_copies())
+            .chain(self.found_copies())
             .chain(self.backup_copies())
         {
             all.extend(copy.database.writes().iter().cloned());
@@ -114,10 +114,18 @@ impl View {
     /// contains the second one. Each pair has the second one's last revision.
     pub fn unproven_pairs(&self, most_bytes: u64) -> BTreeMap<(CopyId, CopyId), i64> {
         let fits = |copy: &DataCopy<'_>| most_bytes > 0 && copy.database.size <= most_bytes;
-        let directories = self.unused_directories();
+        let mut found = self.open_copies();
+        // A series of snapshots would make hundreds of pairs, and only its furthest one matters.
+        let mut is_first_file = true;
+        found.retain(|copy| copy.directory().is_some() || std::mem::take(&mut is_first_file));
+        let is_worth = |pair: [&DataCopy<'_>; 2]| {
+            let size = pair[0].database.size.max(pair[1].database.size);
+            pair.iter()
+                .all(|copy| copy.argument().is_none() || size <= self.bytes_worth(copy))
+        };
         let earlier: Vec<_> = self
             .held_copies()
-            .chain(directories.clone())
+            .chain(found.clone())
             .chain(self.backup_copies())
             .filter(fits)
             .collect();
@@ -128,12 +136,15 @@ impl View {
             .filter_map(|path| self.snapshot_copy(path));
         let mut pairs = BTreeMap::new();
         for later in members
-            .chain(directories)
+            .chain(found)
             .chain(self.backup_copies())
             .chain(files)
             .filter(fits)
         {
-            for other in earlier.iter().filter(|other| is_unproven(&later, other)) {
+            for other in earlier
+                .iter()
+                .filter(|other| is_unproven(&later, other) && is_worth([&later, other]))
+            {
                 let ids = later.id.clone().zip(other.id.clone());
                 pairs.extend(ids.map(|ids| (ids, other.database.last_revision())));
             }

@@ -1,5 +1,6 @@
 //! What people leave behind when they try a repair by hand.
 
+use super::rebuild::histories;
 use super::remedy::Remedy;
 use super::{Cause, Finding};
 use crate::data::{DataCopy, Source};
@@ -106,30 +107,41 @@ pub(super) fn unsupervised(host: &HostName, view: &View) -> Option<Finding> {
     )
 }
 
-/// Whether the cluster is down or empty, and no member has a write that this copy lacks. Otherwise,
-/// someone may have chosen the members' data on purpose, and the copy is only worth a warning.
-pub(super) fn is_better_copy(copy: &DataCopy<'_>, view: &View) -> bool {
-    !view.serves_data() && view.held_copies().all(|held| copy.replaces(&held))
+/// The directories that contain all members' data, if the cluster is down or empty. Otherwise, someone
+/// may have chosen the members' data on purpose, and a copy is only worth a warning.
+pub(super) fn better_copies(view: &View) -> Vec<Finding> {
+    let is_better = |copy: &&DataCopy<'_>| {
+        !view.serves_data() && view.held_copies().all(|held| copy.replaces(&held))
+    };
+    let copies = view.recoverable_directories();
+    copies
+        .iter()
+        .filter(is_better)
+        .filter_map(|copy| unused_copy(copy, view))
+        .collect()
 }
 
-pub(super) fn unused_copies(
-    view: &View,
-    is_wanted: fn(&DataCopy<'_>, &View) -> bool,
-) -> Vec<Finding> {
-    let finding = |copy: DataCopy<'_>| {
-        let Source::Directory(host, path) = copy.source else {
-            return None;
-        };
-        let summary = format!("{path} has writes that weren't found in the members' data");
-        Some(
-            Finding::new(Cause::UnusedCopy, summary)
-                .on(host)
-                .shown_by([format!("it is at {}", copy.dated_position())]),
-        )
-    };
-    view.unused_directories()
-        .into_iter()
-        .filter(|copy| is_wanted(copy, view))
-        .filter_map(finding)
+/// The furthest copy of each history that the members lack. In an outage, the list of copies has them.
+pub(super) fn unused_copies(view: &View) -> Vec<Finding> {
+    let mut copies = view.unused_copies();
+    copies.retain(|copy| copy.directory().is_some() || view.serves_data());
+    histories(copies.into_iter())
+        .iter()
+        .filter_map(|copy| unused_copy(copy, view))
         .collect()
+}
+
+fn unused_copy(copy: &DataCopy<'_>, view: &View) -> Option<Finding> {
+    let (Source::Directory(host, path) | Source::File(host, path)) = copy.source else {
+        return None;
+    };
+    let summary = format!("{path} has writes that weren't found in the members' data");
+    let task = "if you miss keys, `runbook status --deep` shows how to go back to that copy; otherwise move it off the host";
+    let evidence = [format!("it is at {}", copy.dated_position())];
+    Some(Finding {
+        task: view.is_routine_look(copy.time_s).then(|| task.to_owned()),
+        ..Finding::new(Cause::UnusedCopy, summary)
+            .on(host)
+            .shown_by(evidence.into_iter().chain(view.doubt_about(copy)))
+    })
 }

@@ -25,7 +25,7 @@ pub use clues::public_settings;
 pub use finding::{Cause, Finding};
 pub use last_words::last_words;
 pub use log::log_patterns;
-pub use remedy::{Override, Remedies, Remedy, remedies};
+pub use remedy::{Override, Remedies, Remedy, Rival, remedies};
 
 use self::supervisors::Supervisors;
 use crate::cluster::MemberProbe;
@@ -45,7 +45,7 @@ pub fn diagnose(view: &View) -> Vec<Finding> {
         .flat_map(|spec| member::findings(spec, view))
         .collect();
     findings.extend(cluster::findings(view));
-    findings.extend(by_hand::unused_copies(view, by_hand::is_better_copy));
+    findings.extend(by_hand::better_copies(view));
     // Then no one has to search for the reason.
     if findings
         .iter()
@@ -88,7 +88,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
         .values()
         .flat_map(of_member)
         .chain(performance::elections(view))
-        .chain(by_hand::unused_copies(view, |_, _| true));
+        .chain(by_hand::unused_copies(view));
     all.filter(|new| {
         !findings
             .iter()
@@ -137,7 +137,7 @@ pub fn not_checked(view: &View) -> Vec<String> {
         .as_ref()
         .and_then(|read| read.as_ref().err());
     lines
-        .chain(view.skipped_directories())
+        .chain(view.unchecked_copies())
         .chain(prefixes.map(|why| format!("the largest prefixes: {why}")))
         .collect()
 }

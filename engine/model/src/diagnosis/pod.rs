@@ -217,8 +217,6 @@ pub(super) fn adapt_remedies(view: &View, mut out: Remedies) -> Remedies {
         }
     }
     out.choices.retain(|choice| !choice.is_empty());
-    // Snapshots are only searched for on hosts.
-    out.needs_snapshot = false;
     if view.cluster.has_separate_clusters() {
         out.task = Some("check that all pods in the inventory belong to one StatefulSet; if they do, compare their keys before you replace any member".to_owned());
     }

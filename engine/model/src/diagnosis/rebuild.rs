@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::remedy::{Override, Remedies, Remedy};
+use super::remedy::{Override, Remedies, Remedy, Rival};
 use crate::agreement::Agreement;
 use crate::data::{DISCARD_DATA, DataCopy, Gap, Source};
 use crate::host::HostName;
@@ -10,6 +10,9 @@ use crate::snapshot::KnownBackup;
 use crate::view::View;
 
 pub(super) const DECIDE: &str = "decide whose data is right, and run the command for that choice; the other data is moved away, and kept";
+
+const CHOOSE_COPY: &str =
+    "choose the copy to go on with, and run its command; no copy is changed or deleted";
 
 pub(super) const DISCARD: Override = (
     DISCARD_DATA,
@@ -49,18 +52,24 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
         members
             .iter()
             .cloned()
-            .chain(view.unused_directories())
+            .chain(view.recoverable_directories())
             .chain(view.backup_copies()),
     );
+    out.rival = rival(&sources, view);
+    if out.rival.is_some() {
+        // The list has the commands for found directories.
+        let usable = sources
+            .iter()
+            .filter(|copy| !copy.is_blank() && copy.directory().is_none());
+        out.choices
+            .extend(usable.filter_map(|copy| Some(vec![from_copy(copy, view)?])));
+        out.task = Some(CHOOSE_COPY.to_owned());
+        return;
+    }
     match sources.as_slice() {
         [] => {
             let task = "no host that answers has usable data, and no backup was found: pass a snapshot with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`";
-            out.needs_snapshot = true;
             out.task = Some(task.to_owned());
-        }
-        [only] if only.is_blank() => {
-            out.needs_snapshot = true;
-            out.candidates.extend(from_copy(only, view));
         }
         [only] => out.candidates.extend(from_copy(only, view)),
         several => {
@@ -100,6 +109,33 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
         ),
     };
     out.not_chosen.push((format!("{runbook}.etcdrb"), why));
+}
+
+/// Whether the search has found something that none of these sources is known to contain.
+pub(super) fn rival(sources: &[DataCopy<'_>], view: &View) -> Option<Rival> {
+    let others = view
+        .contenders()
+        .into_iter()
+        .filter(|copy| !view.needs_no_person(copy));
+    let all = histories(sources.iter().cloned().chain(others));
+    let is_new = |copy: &DataCopy<'_>| sources.iter().all(|known| known.source != copy.source);
+    let is_chosen =
+        view.has_named_backup || view.specs.values().any(|spec| spec.data_copy.is_some());
+    match all.as_slice() {
+        [best] if is_new(best) && view.planter_of(best).is_none() => {
+            best.argument().map(Rival::Best)
+        }
+        all if all.iter().any(is_new) => Some(Rival::Undecided),
+        // A member's own data is later than any backup of it, whatever the files' times say.
+        [best] if !is_chosen && (best.host().is_none() || best.is_blank()) => {
+            let unread = view.unread_copies(view.written_s(best).filter(|_| !best.is_blank()));
+            unread
+                .iter()
+                .any(|copy| copy.is_promising)
+                .then_some(Rival::Undecided)
+        }
+        _ => None,
+    }
 }
 
 /// A former member or a clone must not start as it is: it would contact its former peers. Whether it
@@ -189,11 +225,11 @@ pub(super) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
     let mut remedy = match copy.source {
         Source::Member(host) | Source::Directory(host, _) => recover(host, copy, view),
         Source::Backup(backup) => restore(backup, view),
-        Source::Cluster | Source::Snapshot | Source::Nothing => return None,
+        Source::File(..) | Source::Cluster | Source::Snapshot | Source::Nothing => return None,
     };
     let mut others = view
         .held_copies()
-        .chain(view.unused_directories())
+        .chain(view.contenders())
         .chain(view.backup_copies());
     let gap = others.find_map(|other| Gap::between(copy, &other).filter(|gap| gap.needs_consent));
     remedy.keeps_all = gap.is_none();

@@ -4,7 +4,9 @@ use serde::Serialize;
 
 use super::by_hand::start_control_plane;
 use super::cluster::lacked_backup;
-use super::rebuild::{DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, separate};
+use super::rebuild::{
+    DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, rival, separate,
+};
 use super::restored_alone::is_scattered;
 use super::{Cause, Finding};
 use crate::agreement::Agreement;
@@ -45,8 +47,16 @@ pub struct Remedies {
     pub not_chosen: Vec<(String, String)>,
     /// What a person has to do, beyond the tasks of the findings.
     pub task: Option<String>,
-    /// No disk or backup has usable data, so the hosts are worth searching for snapshots.
-    pub needs_snapshot: bool,
+    /// Set if a found copy may be better than all candidates, and only a person can take it.
+    pub rival: Option<Rival>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Rival {
+    /// This value for `-e` names a copy that has all that the other readable copies have.
+    Best(String),
+    /// No copy can be recommended.
+    Undecided,
 }
 
 /// What `recover-nospace.etcdrb` leaves of the history, and a few writes since.
@@ -187,16 +197,28 @@ fn remedies_on_hosts(situation: &Situation<'_>) -> Remedies {
         return situation.with_unique_data();
     }
     if view.quorum().holds() {
-        let unused = histories(view.unused_directories().into_iter());
+        let is_offered =
+            |copy: &DataCopy<'_>| view.needs_no_person(copy) && !view.is_routine_look(copy.time_s);
+        let unused = histories(view.unused_copies().into_iter().filter(is_offered));
         let recoveries = unused
             .iter()
             .filter_map(|copy| Some(vec![from_copy(copy, view)?]));
-        return Remedies {
+        let mut out = Remedies {
             candidates: situation.with_quorum(),
             choices: between_hashes(view).into_iter().chain(recoveries).collect(),
-            needs_snapshot: view.is_empty_cluster() && view.backups.is_empty(),
             ..Remedies::default()
         };
+        if view.is_empty_cluster() {
+            let sources = histories(unused.into_iter().chain(lacked_backup(view)));
+            out.rival = rival(&sources, view);
+        }
+        if out.rival.is_some() {
+            let restores = out
+                .candidates
+                .extract_if(.., |remedy| remedy.runbook == "restore.etcdrb");
+            out.choices.extend(restores.map(|remedy| vec![remedy]));
+        }
+        return out;
     }
     situation.without_quorum()
 }
@@ -385,7 +407,7 @@ impl<'a> Situation<'a> {
         let sources = histories(
             unique
                 .into_iter()
-                .chain(view.unused_directories())
+                .chain(view.recoverable_directories())
                 .chain(lacked_backup(view)),
         );
         let rebuilds = sources.iter().filter_map(|copy| from_copy(copy, view));

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::CopyQuery;
 use crate::program::Program;
 
 /// What to ask of one host. Everything named here comes back in [`super::HostFacts`] under the same key.
@@ -47,6 +48,9 @@ pub struct ProbeRequest {
     pub certificates: Vec<String>,
     /// Members' data dirs: fills [`super::HostFacts::data_dirs`].
     pub data_dirs: Vec<String>,
+    /// Fills [`super::HostFacts::copies`].
+    #[serde(skip)]
+    pub copies: Option<CopyQuery>,
     /// Where to look for keys of the v2 store: fills [`super::HostFacts::has_v2_keys`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub v2_store: Option<V2Query>,
@@ -159,6 +163,9 @@ impl ProbeRequest {
             self.api_server.clone_from(&other.api_server);
         }
         self.api_server_files |= other.api_server_files;
+        if self.copies.is_none() {
+            self.copies.clone_from(&other.copies);
+        }
         if self.v2_store.is_none() {
             self.v2_store.clone_from(&other.v2_store);
         }

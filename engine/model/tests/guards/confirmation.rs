@@ -73,6 +73,7 @@ fn hosts_without_data_have_no_say() {
 #[test]
 fn a_listed_host_that_works_in_another_cluster_is_left_out() {
     let mut view = healthy_cluster(3);
+    facts(&mut view, 1).addresses = vec![spec(1).address.parse().unwrap()];
     let mut others = members(&[2, 4, 5]);
     others[1].name = spec(1).name;
     status(&mut view, 2).members = Some(others);

@@ -1,11 +1,9 @@
 //! What the disks say when no member answers, and which copies of data directories count.
 
 use runbook_model::cluster::Member;
-use runbook_model::data::DirectoryReading;
 use runbook_model::diagnosis::Cause;
-use runbook_model::facts::NearbyDir;
 use runbook_model::stored::{StoredData, StoredLog};
-use runbook_model::view::{Needs, View};
+use runbook_model::view::View;
 
 use crate::copies::{database, log};
 use crate::diagnosis::{candidates, causes};
@@ -145,34 +143,9 @@ fn a_copy_that_the_cluster_has_left_behind_is_no_candidate() {
     for (keys, day, expected) in [("xy", 0, 1), ("xy", 2, 0), ("wxyz", 0, 0)] {
         let view = with_disks(Some(disk(keys, 2, day)), Some(disk("abc", 1, 0)));
         assert_eq!(
-            view.unused_directories().len(),
+            view.recoverable_directories().len(),
             expected,
             "{keys} on day {day}"
-        );
-    }
-}
-
-#[test]
-fn a_copy_of_another_user_is_named_but_not_read() {
-    let needs = Needs {
-        directories: DirectoryReading::All,
-        ..Needs::default()
-    };
-    for (owner, expected) in [("root", (1, 0)), ("guest", (0, 1))] {
-        let mut view = with_disks(None, None);
-        let (path, owner) = ("/tmp/etcd".to_owned(), owner.to_owned());
-        let dir = facts(&mut view, 1).data_dirs.values_mut().next().unwrap();
-        dir.nearby.push(NearbyDir {
-            path,
-            owner,
-            ..NearbyDir::default()
-        });
-        assert_eq!(
-            (
-                view.directories_to_read(&needs).len(),
-                view.skipped_directories().len()
-            ),
-            expected
         );
     }
 }

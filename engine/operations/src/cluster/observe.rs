@@ -9,6 +9,7 @@ use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::Inventory;
 use runbook_model::cluster::MemberQuery;
 use runbook_model::confirmation::OtherCluster;
+use runbook_model::data::{CopyQuery, CopySearch};
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
 use runbook_model::host::{HostName, MemberSpec};
@@ -360,6 +361,7 @@ fn needs(specs: &BTreeMap<HostName, MemberSpec>, inquiry: Inquiry) -> Needs {
         ProbeRequest {
             certificates: files.map(|(_, path)| path).collect(),
             files: installation_probe(spec).files,
+            copies: (!spec.is_pod).then(|| CopyQuery::new(spec, CopySearch::Quick)),
             ..member_probe(spec)
         }
     };

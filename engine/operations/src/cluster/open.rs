@@ -96,6 +96,10 @@ impl Cluster {
         settings.etcd_user = etcd_user;
         settings.connection_logger = Some(logger(options.is_logged, Arc::clone(&context.ui)));
         settings.fetched_databases = context.cluster.fetched_databases.clone();
+        settings.found_copies = context.cluster.found_copies.clone();
+        settings
+            .search_path
+            .clone_from(&context.environment.search_path);
         settings.kubectl_sessions = context.cluster.kubectl_sessions.clone();
         log_in_to_kubernetes(&settings, context);
         let world = runbook_world::RealWorld::new(settings);

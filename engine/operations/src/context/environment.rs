@@ -12,6 +12,8 @@ pub struct Environment {
     pub runbook_path: Vec<PathBuf>,
     /// Where runs are kept: `$XDG_STATE_HOME/runbook`, or `~/.local/state/runbook`.
     pub state_dir: PathBuf,
+    /// RUNBOOK_SEARCH_PATH: where hosts are searched for copies of the data.
+    pub search_path: Option<String>,
     pub home: PathBuf,
     /// XDG_CONFIG_HOME, or `~/.config`.
     pub config_dir: PathBuf,
@@ -53,6 +55,7 @@ impl Environment {
                 .map(|p| std::env::split_paths(&p).collect())
                 .unwrap_or_default(),
             state_dir,
+            search_path: var("RUNBOOK_SEARCH_PATH"),
             config_dir: var("XDG_CONFIG_HOME").map_or_else(|| home.join(".config"), PathBuf::from),
             home,
             runtime_dir: var("XDG_RUNTIME_DIR").map_or_else(

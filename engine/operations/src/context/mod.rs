@@ -19,7 +19,7 @@ use miette::Diagnostic;
 use runbook_backups::Memory;
 use runbook_report::diagnostic::render;
 use runbook_report::style::Style;
-use runbook_world::{FetchedDatabases, KnownLogins, KubectlSessions, SilentHosts};
+use runbook_world::{FetchedDatabases, FoundCopies, KnownLogins, KubectlSessions, SilentHosts};
 
 use self::threads::{LazyRuntime, lock};
 
@@ -45,6 +45,7 @@ pub(crate) struct ClusterState {
     pub known_logins: KnownLogins,
     pub kubectl_sessions: KubectlSessions,
     pub fetched_databases: FetchedDatabases,
+    pub found_copies: FoundCopies,
     pub backups: Memory,
     /// The operator's answer, once a client certificate on a host was offered.
     pub may_use_host_certificate: OnceLock<bool>,
@@ -62,6 +63,7 @@ impl ClusterState {
             known_logins: KnownLogins::default(),
             kubectl_sessions: KubectlSessions::default(),
             fetched_databases: FetchedDatabases::default(),
+            found_copies: FoundCopies::default(),
             backups: Memory::for_one_command(),
             may_use_host_certificate,
             has_locked: Arc::default(),

@@ -2,10 +2,10 @@
 
 use runbook_model::diagnosis::{Override, Remedies, Remedy, remedies};
 use runbook_model::step_role::WITHOUT_HOOKS;
-use runbook_report::status::{Advice, AdvisedRun, Choice, NotChosen};
+use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, NotChosen};
 
 use super::examination::Examination;
-use super::{next_step, usual_places};
+use super::next_step;
 use crate::context::{Context, Failure};
 use crate::inputs::command_line::quoted;
 use crate::inputs::inventories::hook_files;
@@ -41,10 +41,12 @@ pub fn plan_remedy(
         },
         None => remedies(view, &examination.findings),
     };
-    // A new cluster is empty, too, and `status` runs often.
-    if found.needs_snapshot && (examination.is_deep || !view.quorum().holds()) {
-        let search = async { Ok(usual_places::search(examination, context).await) };
-        advice.found = context.block_on(search).unwrap_or_default();
+    for copy in view.copy_list() {
+        let command = copy
+            .argument
+            .as_ref()
+            .map(|argument| examination.repair_with(argument, context));
+        advice.found.push(FoundCopy::new(copy, command, view.now));
     }
     let unplanned = found.not_chosen.len();
     let mut not_chosen = found.not_chosen;
@@ -80,7 +82,7 @@ pub fn plan_remedy(
         .collect();
     advice.task = found.task.filter(|_| run.is_none() || !has_choices);
     advice.run = run;
-    next_step::add(&mut advice, refusals, examination, context);
+    next_step::add(&mut advice, found.rival, refusals, examination, context);
     (advice, chosen)
 }
 

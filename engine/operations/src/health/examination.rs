@@ -1,7 +1,6 @@
 //! Finds out what is wrong with a cluster.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use jiff::Timestamp;
 use runbook_model::cluster::MemberQuery;
@@ -19,6 +18,7 @@ use crate::cluster::RealWorld;
 use crate::cluster::observe::{Inquiry, Observed, is_one_address, observe_all};
 use crate::context::{Context, Failure};
 use crate::inputs::backups;
+use crate::inputs::command_line::quoted;
 use crate::inputs::inventories::read;
 use crate::inputs::request::ClusterRequest;
 
@@ -39,8 +39,6 @@ pub struct Examination {
     /// to ask them again, instead of taking them for the operator's choice.
     unconfirmed: Option<Vec<String>>,
     given: BTreeMap<String, String>,
-    pub(super) world: Arc<RealWorld>,
-    pub(super) is_deep: bool,
     pub view: View,
     pub findings: Vec<Finding>,
     /// None if the inventory's settings for backups can't be used.
@@ -51,6 +49,17 @@ impl Examination {
     /// The flags that make `status` or `repair` examine the same.
     pub fn flags(&self, context: &Context) -> String {
         self.request().flags(context)
+    }
+
+    /// The `repair` that uses the copy which `argument` names, instead of any that was named before.
+    pub(super) fn repair_with(&self, argument: &str, context: &Context) -> String {
+        let mut request = self.request();
+        request.inventory.variables.take(&[SNAPSHOT, DATA_COPY]);
+        format!(
+            "runbook repair{} -e {}",
+            request.flags(context),
+            quoted(&as_extra(argument))
+        )
     }
 
     /// Whether the operator has named a snapshot.
@@ -72,7 +81,7 @@ impl Examination {
         request.inventory.variables.extra.extend(
             self.given
                 .iter()
-                .map(|(name, value)| format!("{name}={value}")),
+                .map(|(name, value)| as_extra(&format!("{name}={value}"))),
         );
         request
     }
@@ -86,9 +95,20 @@ impl Examination {
         remedy
             .arguments
             .iter()
-            .cloned()
+            .map(|pair| as_extra(pair))
             .chain(leases.map(|value| format!("{LEASES}={value}")))
             .collect()
+    }
+}
+
+/// `NAME=VALUE` as `-e` takes it. A file's name may have spaces, and must not become further variables.
+fn as_extra(pair: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "/:.,_-+@~[]".contains(c);
+    match pair.split_once('=') {
+        Some((name, value)) if !value.chars().all(is_plain) => {
+            serde_json::json!({ name: value }).to_string()
+        }
+        Some(_) | None => pair.to_owned(),
     }
 }
 
@@ -175,8 +195,6 @@ async fn observe_and_diagnose(
         cluster,
         unconfirmed,
         given,
-        world,
-        is_deep,
         view,
         findings,
         backups,

@@ -8,4 +8,3 @@ mod next_step;
 mod recordings;
 pub mod shipped_runbooks;
 pub mod stored_backups;
-mod usual_places;

@@ -1,6 +1,6 @@
 //! Decides the last line of `status` and `repair`: a command to paste, or else a person's tasks.
 
-use runbook_model::diagnosis::Finding;
+use runbook_model::diagnosis::{Finding, Rival};
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, Transport};
 use runbook_report::status::Advice;
@@ -13,6 +13,7 @@ use crate::inputs::inventories::{connections, read};
 /// `refusals` say why the runs that could have helped can't start.
 pub(super) fn add(
     advice: &mut Advice,
+    rival: Option<Rival>,
     refusals: Vec<String>,
     examination: &Examination,
     context: &Context,
@@ -48,12 +49,10 @@ pub(super) fn add(
                 repair()
             ))
         })
-        .or_else(|| Some(keeps_all?.exec_command.clone()))
-        .or_else(|| {
-            advice
-                .found
-                .iter()
-                .find_map(|found| found.repair_command.clone())
+        .or_else(|| match rival {
+            None => Some(keeps_all?.exec_command.clone()),
+            Some(Rival::Best(argument)) => Some(examination.repair_with(&argument, context)),
+            Some(Rival::Undecided) => None,
         });
     // The next command couldn't ask either.
     let was_confirmed =

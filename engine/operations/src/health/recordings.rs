@@ -153,6 +153,7 @@ impl Operator {
     /// Each command has its own, as in the product.
     fn context(&self) -> Context {
         let environment = Environment {
+            search_path: None,
             runbook_path: Vec::new(),
             state_dir: self.dir.join("state"),
             home: self.dir.clone(),

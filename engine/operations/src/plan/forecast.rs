@@ -22,6 +22,9 @@ pub(crate) async fn add_figures(
         .any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }))
     {
         world.count_losses(plan, view).await;
+        for stop in view.search_stops() {
+            context.warn_once(&stop);
+        }
         plan.forecast.rehearsal = last_rehearsal(plan, context);
     }
 }

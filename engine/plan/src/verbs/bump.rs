@@ -24,7 +24,7 @@ impl Revisions {
             .map(|receipt| receipt.revision);
         let copies = view
             .held_copies()
-            .chain(view.unused_directories())
+            .chain(view.recoverable_directories())
             .chain(view.backup_copies());
         let dirs = view.specs.keys().filter_map(|host| view.data_dir(host));
         // A receipt outlives its data, and clients have seen its revision.

@@ -155,7 +155,8 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
         Kept::Survivor { .. } if !plan.quorum_before.holds() && !more.is_empty() => Vec::new(),
         Kept::Survivor { ref host, .. } if !plan.quorum_before.holds() => {
             let text = format!(
-                "nothing that a readable copy has; unknown whether {host} got the last writes"
+                "{}; unknown whether {host} got the last writes",
+                nothing_compared(plan)
             );
             vec![(Statement::new(Tone::Warn, text), None)]
         }
@@ -201,12 +202,25 @@ fn of_restore(plan: &Plan, has_gap: bool, more: &[Part]) -> Option<Part> {
         (Some(KeyCount::Unknown { why, .. }), _) => unknown(why),
         (None, _) if !plan.forecast.other_copies.is_empty() && !more.is_empty() => return None,
         (None, Some(_)) if !has_gap && later.is_none() => {
-            let text = "nothing that is still on the members' disks; any other write since the backup is already gone";
+            let text = format!(
+                "{}; unknown whether there were later writes",
+                nothing_compared(plan)
+            );
             return Some((Statement::new(Tone::Warn, text), None));
         }
         (None, _) => "all writes since the backup; the keys were not counted".to_owned(),
     };
     Some((Statement::new(Tone::Bad, text), None))
+}
+
+/// A write may also lie where no one has looked, so this names the copies that were compared.
+fn nothing_compared(plan: &Plan) -> String {
+    let others = match plan.forecast.other_copies.as_slice() {
+        [] => String::new(),
+        [one] => format!(" or {}", one.name),
+        several => format!(" or {} other copies", several.len()),
+    };
+    format!("nothing that the members' data directories{others} have")
 }
 
 const fn is_nothing(loss: &KeyLoss) -> bool {

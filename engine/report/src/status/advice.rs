@@ -4,6 +4,7 @@ use runbook_model::diagnosis::{Finding, Remedy, not_checked, warnings};
 use runbook_model::view::View;
 use serde::Serialize;
 
+use super::found::{self, FoundCopy};
 use crate::style::Style;
 use crate::text::{escape, escape_lines, wrap};
 
@@ -16,8 +17,8 @@ pub struct Advice {
     pub not_chosen: Vec<NotChosen>,
     /// What a person has to do, beyond the tasks of the findings.
     pub task: Option<String>,
-    /// If no data is left: the snapshots and data directories in the hosts' usual places.
-    pub found: Vec<FoundSnapshot>,
+    /// The copies on the hosts that may have writes which the members lack.
+    pub found: Vec<FoundCopy>,
     /// If the host is a former member or a clone: the `runbook repair` for the cluster that it names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_cluster_command: Option<String>,
@@ -26,16 +27,6 @@ pub struct Advice {
     /// Without a command: everything that a person has to do first.
     #[serde(skip)]
     pub open_tasks: Vec<String>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub struct FoundSnapshot {
-    /// As `HOST:/PATH`.
-    pub path: String,
-    /// Its time and revision, or why it can't be used.
-    pub description: String,
-    /// None if it can't be used.
-    pub repair_command: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -160,6 +151,7 @@ impl Advice {
                 style,
             ));
         }
+        lines.extend(found::table(&self.found, style));
         if let Some(run) = &self.run {
             lines.push(format!(
                 "{} {}",
@@ -167,6 +159,9 @@ impl Advice {
                 escape(&run.exec_command)
             ));
             lines.extend(Choice::from(run.clone()).description(style));
+        }
+        if self.command.is_none() {
+            lines.extend(found::commands(&self.found, &self.choices, style));
         }
         for choice in &self.choices {
             lines.push(format!(
@@ -178,10 +173,6 @@ impl Advice {
         }
         if let Some(task) = self.task.as_ref().filter(|_| self.command.is_some()) {
             lines.push(paragraph("to do: ", task, style));
-        }
-        for found in &self.found {
-            lines.push(format!("{} {}", style.bold("found:"), escape(&found.path)));
-            lines.push(paragraph("  ", &found.description, style));
         }
         lines.iter().map(|line| format!("{line}\n")).collect()
     }

@@ -62,6 +62,8 @@ pub struct ProgramContext<'a> {
     pub nonce: &'a str,
     /// Directory for locks and receipts on the host. None: the default.
     pub state_root: Option<&'a str>,
+    /// See [`crate::WorldSettings::search_path`].
+    pub search_path: Option<&'a str>,
     /// The cluster whose lock and receipts are used; empty for none.
     pub cluster: &'a str,
     /// The host's name in the inventory.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_etcd::IMAGE_TOOL;
+use runbook_model::data::CopySearch;
 use runbook_model::diagnosis::log_patterns;
 use runbook_model::facts::{
     Endpoint, EvidenceQuery, HELPERS, PATH_DIRS, ProbeRequest, ServiceQuery,
@@ -23,16 +24,19 @@ const PROBE: &str = concat!(
     include_str!("sh/logs.sh"),
     include_str!("sh/mounts.sh"),
     include_str!("sh/moved.sh"),
+    include_str!("sh/search.sh"),
     include_str!("sh/package_lists.sh")
 );
 /// It writes temporary files, so only probes for `refresh` and `unpatched` contain it.
 const FRESH_LISTS: &str = include_str!("sh/fresh_lists.sh");
 const OWN_PROGRAM: &str = include_str!("sh/own_program.sh");
+const CLASSIFIER: &str = include_str!("sh/classify.sh");
 const V2_STORE: &str = include_str!("sh/v2_store.sh");
 
 /// The fixed parts of the program.
 #[cfg(test)]
-pub(super) const SOURCES: [&str; 6] = [
+pub(super) const SOURCES: [&str; 7] = [
+    CLASSIFIER,
     super::PRELUDE,
     ENGINE,
     CONTAINER_PROBE,
@@ -102,6 +106,18 @@ pub fn probe(
     call_indexed(&mut calls, "names", &request.dirs)?;
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     call_indexed(&mut calls, "data_dir", &request.data_dirs)?;
+    if let Some(query) = &request.copies {
+        let classifier = if query.extent == CopySearch::Complete {
+            CLASSIFIER
+        } else {
+            ""
+        };
+        let places = context.search_path.unwrap_or("/").replace(':', "\n");
+        calls += &format!(
+            "search_copies {}\n",
+            words([&query.data_dir, &query.wal_dir, &places, classifier])?
+        );
+    }
     if let Some(query) = &request.v2_store {
         let dirs = normalize_paths([&query.snap_dir, &query.wal_dir]);
         call(&mut calls, "v2_keys", &dirs)?;

@@ -21,6 +21,16 @@ impl RealWorld {
         &self.state.settings.backup_keys
     }
 
+    /// The host's files, with paths that start with `name` and a colon.
+    pub(super) fn host_tree(&self, host: HostName, name: &str) -> Arc<dyn FileTree> {
+        Arc::new(HostTree {
+            world: self.clone(),
+            host,
+            prefix: format!("{name}:"),
+            runtime: Handle::current(),
+        })
+    }
+
     /// Fetches the snapshot at `HOST:/PATH`. Whoever has these keys can open that path afterwards.
     ///
     /// # Errors
@@ -31,12 +41,7 @@ impl RealWorld {
         path: HostPath<'_>,
         keys: BackupKeys,
     ) -> Result<PlainSnapshot, BackupError> {
-        let tree: Arc<dyn FileTree> = Arc::new(HostTree {
-            world: self,
-            host,
-            prefix: format!("{}:", path.host),
-            runtime: Handle::current(),
-        });
+        let tree = self.host_tree(host, path.host);
         let path = path.to_string();
         tokio::task::spawn_blocking(move || PlainSnapshot::find(path.as_ref(), &tree, &keys))
             .await
@@ -45,7 +50,7 @@ impl RealWorld {
 }
 
 struct HostTree {
-    world: Arc<RealWorld>,
+    world: RealWorld,
     host: HostName,
     /// All paths start with this: the host as the operator named it, and a colon.
     prefix: String,

@@ -7,7 +7,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use runbook_model::data::{Comparison, CopyId, DataCopy, Source, Stake, UserLoss};
+use runbook_model::data::{self, Comparison, CopyId, DataCopy, Source, Stake, UserLoss};
 use runbook_model::forecast::{CountedCopy, KeyCount, KeyLoss, largest_prefixes};
 use runbook_model::host::HostName;
 use runbook_model::leases::LeaseRemoval;
@@ -31,6 +31,9 @@ const PAGE_BYTES: u64 = 16 << 20;
 /// Up to this size, the time goes into round trips, so a shorter limit or leaving out the values would
 /// save little.
 const SMALL_BYTES: u64 = 16 << 20;
+
+/// Of the found files that weren't read.
+const MOST_NAMED: usize = 3;
 
 /// Live keys, each with the revision of its last put, and with that put's digest if it was read.
 type Listing = BTreeMap<Vec<u8>, (i64, Option<u32>)>;
@@ -77,6 +80,28 @@ impl RealWorld {
                 let name = copy.source.to_string();
                 forecast.other_copies.push(CountedCopy { name, keys });
             }
+        }
+        let unread = view.unread_copies(view.written_s(&kept)).into_iter();
+        for copy in unread.filter(|copy| copy.is_promising).take(MOST_NAMED) {
+            let keys = KeyCount::Unknown {
+                why: copy.why,
+                total: None,
+            };
+            forecast.other_copies.push(CountedCopy {
+                name: copy.path,
+                keys,
+            });
+        }
+        // These lose nothing, and are only listed to say what was compared.
+        let others = view.unused_copies().into_iter().chain(view.backup_copies());
+        for copy in others
+            .filter(|copy| copy.id != kept.id && data::compare(&kept, copy) == Comparison::Contains)
+        {
+            let (name, keys) = (
+                copy.source.to_string(),
+                KeyCount::Counted(KeyLoss::default()),
+            );
+            forecast.other_copies.push(CountedCopy { name, keys });
         }
         for (host, why) in stake.unread_disks(view) {
             let (name, keys) = (format!("`{host}`"), KeyCount::Unknown { why, total: None });
@@ -146,7 +171,7 @@ impl Count<'_> {
         let live = self.list().await?;
         // In another history, the same revision may have written another value.
         let lacks_values = live.values().any(|(_, digest)| digest.is_none())
-            && runbook_model::data::compare(copy, kept) != Comparison::Contains;
+            && data::compare(copy, kept) != Comparison::Contains;
         let incomplete = match copy.pending_writes.len() {
             0 => lacks_values.then(|| "values weren't compared".to_owned()),
             1 => Some(format!(
@@ -226,6 +251,7 @@ impl Count<'_> {
             (Some(SearchPlace::Member(spec)), _) if !copy.is_working => SearchPlace::Disk(spec),
             (Some(place), _) => place,
             (None, Source::Backup(backup)) => SearchPlace::File(backup.path.clone()),
+            (None, Source::File(..)) => return Err("fetching it would take too long".to_owned()),
             (None, _) => return Err(format!("the database of {name} is damaged or missing")),
         };
         let file = self.world.fetch_database(&place).await?;

@@ -36,6 +36,7 @@ mod download;
 mod fetched_databases;
 mod file_sender;
 mod forward;
+mod found_copies;
 mod here;
 mod host_access;
 mod host_tree;
@@ -65,5 +66,6 @@ mod whole_databases;
 mod world;
 
 pub use fetched_databases::FetchedDatabases;
+pub use found_copies::FoundCopies;
 pub use lock::{BrokenLock, LockTarget};
 pub use world::RealWorld;

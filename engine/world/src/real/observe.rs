@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use runbook_backups::{describe_file, leases_in_file, search_file};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
-use runbook_model::data::KeyEvidence;
+use runbook_model::data::{CopyQuery, FileContent, FoundPath, KeyEvidence, SearchResult};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
@@ -59,6 +59,14 @@ impl Observe for RealWorld {
 
     async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
         Box::pin(self.read_disk(spec, query)).await
+    }
+
+    async fn search_copies(&self, host: &HostName, query: &CopyQuery) -> SearchResult {
+        Box::pin(self.search_host(host, query)).await
+    }
+
+    async fn found_file(&self, host: &HostName, found: &FoundPath, is_whole: bool) -> FileContent {
+        self.read_host_file(host, found, is_whole).await
     }
 
     async fn snapshot_data(&self, path: &str) -> Option<StoredDatabase> {

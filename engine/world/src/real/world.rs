@@ -158,6 +158,7 @@ impl RealWorld {
         let member = self.specs.get(host).filter(|spec| spec.cluster == cluster);
         ProgramContext {
             nonce,
+            search_path: self.state.settings.search_path.as_deref(),
             state_root: match self.state.access(host) {
                 Ok(HostAccess::Pod(_)) => Some(crate::pod::STATE_ROOT),
                 _ => self.state.settings.host_state_root.as_deref(),

@@ -2,6 +2,7 @@
 
 mod api_server;
 mod containers;
+mod copies;
 mod dependencies;
 mod etcd;
 mod hardware;
@@ -142,9 +143,8 @@ impl<'a> ProbeAnswers<'a> {
             "names" => self.read_names(frame),
             "certificate" => self.read_certificate(frame),
             "used" | "data-dir" | "origin" | "aside" | "old-trial" | "unreadable-dir"
-            | "locked-dir" | "nearby-dir" | "mounts-within" | "missing-mount" => {
-                self.read_data_dir(frame)
-            }
+            | "locked-dir" | "mounts-within" | "missing-mount" => self.read_data_dir(frame),
+            "copies" => self.facts.copies = copies::parse_copies(&frame.text()),
             "v2-keys" => self.facts.has_v2_keys = frame.number(0).map(|found| found == 1),
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),

@@ -1,6 +1,6 @@
 //! Files and directories, including data directories.
 
-use runbook_model::facts::{DataDirFacts, DirFacts, FileFacts, FileKind, NearbyDir};
+use runbook_model::facts::{DataDirFacts, DirFacts, FileFacts, FileKind};
 use sha2::{Digest, Sha256};
 
 use super::ProbeAnswers;
@@ -116,10 +116,6 @@ impl ProbeAnswers<'_> {
                 facts.restored_s = frame.head.get(2).and_then(|time| time.parse().ok());
             }
             "unreadable-dir" => (facts.is_unreadable, facts.empty) = (true, false),
-            "nearby-dir" => {
-                let new = nearby_dir(frame).filter(|dir| !facts.nearby.contains(dir));
-                facts.nearby.extend(new);
-            }
             "old-trial" => drop(facts.old_trials.insert(escape_line(&frame.payload))),
             "locked-dir" => facts.is_locked = true,
             "mounts-within" => {
@@ -274,15 +270,6 @@ impl ProbeAnswers<'_> {
             }
         }
     }
-}
-
-fn nearby_dir(frame: &Frame) -> Option<NearbyDir> {
-    Some(NearbyDir {
-        path: normalize_path(&frame.text()).ok()?,
-        size: frame.head.get(2)?.parse().ok()?,
-        modified_s: frame.head.get(3)?.parse().ok()?,
-        owner: frame.head.get(4..)?.join(" "),
-    })
 }
 
 /// Parses `%f %u %U %g %G %s %Y %m`.

@@ -44,7 +44,7 @@ send_data() {
   known_stamps=$5
   # A copy may be the directory `member` itself, under another name.
   top=${1%/member/snap}
-  if [ ! -e "$top/member" ] && [ -f "$top/snap/db" ]; then
+  if [ ! -e "$top/member" ] && { [ -f "$top/snap/db" ] || [ -d "$top/wal" ]; }; then
     if [ -d "$3" ]; then set -- "$top/snap" "$2" "$3" "$4"; else set -- "$top/snap" "$2" "$top/wal" "$4"; fi
   fi
   for dir in "${1%/*/*}" "${1%/*}" "$1" "$3"; do

@@ -1,4 +1,4 @@
-# Finds the manifests and data directories that people have moved or copied. It only reads.
+# Finds the manifests that people have moved. It only reads.
 
 # Where people put such things. The directories in these places are searched, too.
 PLACES='/root /tmp /var/tmp /home/* /opt /backup /backups /var/backups'
@@ -54,26 +54,5 @@ installation_trace() {
     frame installation-trace
     printf '%s' "$file"
     break
-  done
-}
-
-# nearby_dirs INDEX DATA_DIR: the other directories with a database that no etcd has open.
-nearby_dirs() {
-  index=$1 own=$2 above=${2%/*}
-  # Debian keeps the data in /var/lib/etcd/default, and people rename /var/lib/etcd.
-  set -- "$above"/* "$own"/* "$own"?*/* "$above"?*/"${own##*/}" /var/lib/*etcd*
-  for place in $PLACES; do set -- "$@" "$place"/*etcd* "$place"/member* "$place"/*/etcd "$place"/*/member; done
-  for dir; do
-    dir=${dir%/member}
-    database=$dir/member/snap/db
-    [ -f "$database" ] || database=$dir/snap/db
-    [ -f "$database" ] || continue
-    # shellcheck disable=SC3013 # dash, bash and BusyBox all have it.
-    [ ! "$database" -ef "$own/member/snap/db" ] || continue
-    # What a run has moved away has the run's ID in its name, and was given up with that run.
-    case ${dir#"$above"} in *[0-9]T[0-9][0-9][0-9][0-9][0-9][0-9]Z-* | *.runbook-*) continue ;; esac
-    ! is_locked "$dir" || continue
-    frame nearby-dir "$index" "$(stat -c '%s %Y %U' -- "$database")"
-    printf '%s' "$dir"
   done
 }

@@ -572,7 +572,6 @@ data_dir() {
     frame origin "$1" "$(stat -L -c %Y -- "$ORIGIN")"
     head -c 65536 -- "$ORIGIN"
   fi
-  nearby_dirs "$1" "$2"
   index=$1 path=$2
   state
   for entry in "$path".trial-* "$path"/.runbook-trial-*; do

@@ -10,6 +10,7 @@ mod orders;
 mod patch;
 mod probe;
 mod receipts;
+mod search;
 mod undo;
 
 use crate::hosts::{self, Lab, done, failed, lock_facts, order};

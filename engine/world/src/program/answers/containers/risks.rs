@@ -43,7 +43,7 @@ impl Candidate {
                         .to_owned(),
                 });
             }
-            Storage::Volume(_) | Storage::HostDirectory => return None,
+            Storage::Volume(_) | Storage::PathOnHost => return None,
         };
         Some(ContainerProblem {
             what: format!("its data in {dir} {what}"),

@@ -1,0 +1,187 @@
+//! The one list of the copies that a search has found, for a person to choose from.
+
+use std::cmp::Reverse;
+
+use super::claim::Claim;
+use super::{Comparison, CopySearch, DataCopy, FileContent, FoundKind, FoundPath, Source, compare};
+use crate::host::HostName;
+use crate::view::View;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListedCopy {
+    /// As `HOST:/PATH`.
+    pub path: String,
+    /// Seconds since the epoch.
+    pub written_s: Option<i64>,
+    /// None if it wasn't read.
+    pub revision: Option<i64>,
+    pub keys: Option<u64>,
+    /// The positions in the list of the copies that it contains.
+    pub contains: Vec<usize>,
+    /// Why it can't be used, or why a person has to vouch for it.
+    pub caveat: Option<String>,
+    /// The value for `-e` that makes `repair` use it.
+    pub argument: Option<String>,
+}
+
+/// Something that was found, but gave no data.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UnreadCopy {
+    pub path: String,
+    pub modified_s: i64,
+    pub why: String,
+    /// Whether it is likely to be a sound copy that a person can use.
+    pub is_promising: bool,
+}
+
+impl DataCopy<'_> {
+    /// The value for `-e` that makes `repair` use a found copy.
+    pub(crate) fn argument(&self) -> Option<String> {
+        match self.source {
+            Source::Directory(_, path) => Some(format!("etcd_data_copy={path}")),
+            Source::File(..) => Some(format!("snapshot={}", self.source)),
+            Source::Member(_)
+            | Source::Cluster
+            | Source::Backup(_)
+            | Source::Snapshot
+            | Source::Nothing => None,
+        }
+    }
+}
+
+impl View {
+    /// The copies that may have writes which the members lack, the best first.
+    pub fn copy_list(&self) -> Vec<ListedCopy> {
+        if self.copy_search != CopySearch::Complete {
+            return Vec::new();
+        }
+        let mut copies = self.unused_copies();
+        copies.retain(|copy| !self.backup_copies().any(|backup| backup.replaces(copy)));
+        // After a move to new addresses, nothing shows that a snapshot is this cluster's.
+        if self.is_empty_cluster() || self.member_copies().iter().all(DataCopy::is_blank) {
+            copies.extend(
+                self.readable_copies()
+                    .filter(|copy| self.claim(copy) == Claim::None),
+            );
+        }
+        let row = |(at, copy): (usize, &DataCopy<'_>)| ListedCopy {
+            path: copy.source.to_string(),
+            written_s: copy.time_s,
+            revision: Some(copy.database.revision),
+            keys: copy
+                .database
+                .keys
+                .filter(|_| copy.pending_writes.is_empty()),
+            contains: (at + 1..copies.len())
+                .filter(|other| compare(copy, &copies[*other]) == Comparison::Contains)
+                .collect(),
+            caveat: self.doubt_about(copy),
+            argument: copy.argument(),
+        };
+        let unread = self
+            .unread_copies(self.newest_write_s())
+            .into_iter()
+            .map(|unread| ListedCopy {
+                path: unread.path,
+                written_s: Some(unread.modified_s),
+                caveat: Some(unread.why),
+                ..ListedCopy::default()
+            });
+        copies.iter().enumerate().map(row).chain(unread).collect()
+    }
+
+    /// What was found but gave no data, if it was written after this time. The newest comes first.
+    pub fn unread_copies(&self, after_s: Option<i64>) -> Vec<UnreadCopy> {
+        let mut all = Vec::new();
+        for (host, spec) in &self.specs {
+            for found in self
+                .found_on(host)
+                .iter()
+                .filter(|found| Some(found.modified_s) > after_s)
+            {
+                let path = format!("{host}:{}", found.path);
+                let mut named = self
+                    .snapshots
+                    .keys()
+                    .chain(self.backups.iter().map(|backup| &backup.path));
+                let is_named = named.any(|name| std::path::Path::new(name).starts_with(&path));
+                let Some((why, may_be_sound)) = self.why_unread(host, found).filter(|_| !is_named)
+                else {
+                    continue;
+                };
+                let is_promising = may_be_sound
+                    && self.is_likely_copy(host, found)
+                    && found.untrusted_writer(spec).is_none();
+                all.push(UnreadCopy {
+                    path,
+                    modified_s: found.modified_s,
+                    why,
+                    is_promising,
+                });
+            }
+        }
+        all.sort_by_key(|unread| Reverse((unread.is_promising, unread.modified_s)));
+        all
+    }
+
+    /// The reason, and whether the copy may be sound nevertheless.
+    fn why_unread(&self, host: &HostName, found: &FoundPath) -> Option<(String, bool)> {
+        const NOT_READ: &str = "not read: the search only reads the newest and the small copies";
+        let place = (host.clone(), found.path.clone());
+        if !found.is_directory() {
+            return match self.found_files.get(&place) {
+                Some(FileContent::Snapshot { .. } | FileContent::Unrelated) => None,
+                Some(FileContent::Damaged(why)) => Some((format!("it is damaged: {why}"), false)),
+                Some(FileContent::Unreadable(why)) => {
+                    Some((why.clone(), found.kind != FoundKind::Log))
+                }
+                None => Some((NOT_READ.to_owned(), self.is_among_newest(host, found))),
+            };
+        }
+        let stored = match self.directories.get(&place) {
+            _ if self.directory_copy(host, &found.path).is_some() => return None,
+            None => return Some((NOT_READ.to_owned(), false)),
+            Some(Err(why)) => return Some((why.clone(), true)),
+            Some(Ok(stored)) => stored,
+        };
+        let why = match &stored.database {
+            Some(Err(damage)) => format!("it is damaged: {damage}"),
+            Some(Ok(_)) | None => stored.log.as_ref().map(|_| "it has only a write-ahead log, which continues no database of a member or a backup".to_owned())?,
+        };
+        Some((why, false))
+    }
+
+    /// Whether no later file in its directory was read. Otherwise it is an earlier one of a series.
+    fn is_among_newest(&self, host: &HostName, file: &FoundPath) -> bool {
+        !self.found_on(host).iter().any(|other| {
+            other.is_next_to(file)
+                && other.modified_s >= file.modified_s
+                && self
+                    .found_files
+                    .contains_key(&(host.clone(), other.path.clone()))
+        })
+    }
+
+    /// What the search leaves open, for `not checked`.
+    pub(crate) fn unchecked_copies(&self) -> Vec<String> {
+        let hint = if self.copy_search == CopySearch::Quick {
+            "; `runbook status --deep` compares larger copies"
+        } else {
+            ""
+        };
+        let open = self.open_copies().into_iter().filter_map(|copy| {
+            let why = self
+                .why_unproven(&copy)
+                .filter(|_| copy.directory().is_some())?;
+            Some(format!(
+                "whether the members have all writes of {}: {why}{hint}",
+                copy.source
+            ))
+        });
+        let stops = self
+            .search_stops()
+            .into_iter()
+            .filter(|_| !self.serves_data());
+        open.chain(stops).collect()
+    }
+}

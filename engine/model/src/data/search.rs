@@ -1,0 +1,340 @@
+//! The search for copies on the members' hosts: what it asks, what it finds, and what is read of that.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::DataCopy;
+use crate::facts::V2Query;
+use crate::host::{HostName, MemberSpec};
+use crate::stored::{DiskQuery, DiskReading, StoredDatabase};
+use crate::view::{Needs, View};
+
+pub(super) const DAY_S: i64 = 24 * 60 * 60;
+/// Per host. A cron job may have made hundreds.
+const MOST_DIRECTORIES: usize = 8;
+const MOST_FILES: usize = 24;
+/// So much is fetched from each host just to list it, or to compare it in a healthy `status`.
+pub(super) const SMALL_BYTES: u64 = 32 << 20;
+
+/// A host, and a path on it.
+pub type PathOnHost = (HostName, String);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CopySearch {
+    #[default]
+    None,
+    /// Only data directories near the top of the file system. It takes milliseconds.
+    Quick,
+    Complete,
+}
+
+/// The search on one host.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct CopyQuery {
+    /// The member's own data, which is no copy.
+    pub data_dir: String,
+    pub wal_dir: String,
+    pub extent: CopySearch,
+}
+
+impl CopyQuery {
+    pub fn new(spec: &MemberSpec, extent: CopySearch) -> Self {
+        Self {
+            data_dir: spec.data_dir.clone(),
+            wal_dir: V2Query::of(spec).wal_dir,
+            extent,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchResult {
+    pub found: Vec<FoundPath>,
+    /// One sentence for each place where the search stopped early.
+    pub stops: Vec<String>,
+}
+
+impl SearchResult {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// What a host can tell from a file's first bytes. The likeliest copies come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FoundKind {
+    /// A data directory, or the `member` in it.
+    Directory,
+    /// The same without a database.
+    LogDirectory,
+    Database,
+    /// A compressed file or an archive in which the host has seen a database.
+    PackedDatabase,
+    /// Encrypted, or packed in a format that runbook can't open.
+    Sealed,
+    /// A file of a write-ahead log outside of a data directory.
+    Log,
+    /// An archive that the host can't see into.
+    Archive,
+}
+
+/// Something that may be a copy of any cluster's data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundPath {
+    pub path: String,
+    pub kind: FoundKind,
+    /// Bytes of the file, or of a directory's database.
+    pub size: u64,
+    pub modified_s: i64,
+    /// The users and groups that can change it, or `anyone`.
+    pub writers: BTreeSet<String>,
+}
+
+impl FoundPath {
+    pub const fn is_directory(&self) -> bool {
+        matches!(self.kind, FoundKind::Directory | FoundKind::LogDirectory)
+    }
+
+    pub(super) fn is_next_to(&self, other: &Self) -> bool {
+        Path::new(&self.path).parent() == Path::new(&other.path).parent()
+    }
+
+    /// Who could have planted it: any user can put a database into `/tmp`.
+    pub(super) fn untrusted_writer(&self, spec: &MemberSpec) -> Option<&str> {
+        let above = spec.data_dir.trim_end_matches(|c| c != '/');
+        let is_beside =
+            self.path.starts_with(above) && !["/", "/tmp/", "/var/tmp/"].contains(&above);
+        // In a container, and with `DynamicUser`, etcd's user has only a number.
+        let is_etcds = |name: &str| {
+            is_beside && (self.path.starts_with(&spec.data_dir) || name.parse::<u32>().is_ok())
+        };
+        let mut writers = self.writers.iter().map(String::as_str);
+        writers.find(|name| !["root", "etcd", &spec.user].contains(name) && !is_etcds(name))
+    }
+}
+
+/// What a found file has turned out to be.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileContent {
+    Snapshot {
+        /// It continues into the archive, if that has several snapshots.
+        path: String,
+        database: Box<StoredDatabase>,
+        /// Whether all of it was fetched and verified.
+        is_whole: bool,
+    },
+    Damaged(String),
+    /// It may well be sound. The text says why it can't be read.
+    Unreadable(String),
+    Unrelated,
+}
+
+impl View {
+    pub(super) fn found_on(&self, host: &HostName) -> &[FoundPath] {
+        self.facts(host).map_or(&[], |facts| &facts.copies.found)
+    }
+
+    /// The searches that the probes haven't made yet.
+    pub fn copy_queries(&self, extent: CopySearch) -> Vec<(HostName, CopyQuery)> {
+        if extent != CopySearch::Complete || self.has_pods() {
+            return Vec::new();
+        }
+        // With the directory that discovery is about to find, no host is searched twice.
+        let installed = self.installed_members(&self.specs).into_iter();
+        installed
+            .filter(|(host, _)| self.facts(host).is_some())
+            .map(|(host, spec)| (host, CopyQuery::new(&spec, extent)))
+            .collect()
+    }
+
+    /// Drops what is no further copy, and puts the rest into the order in which it is read.
+    pub fn sort_found(&mut self) {
+        let sorted = self.specs.values().map(|spec| {
+            let all = self.found_on(&spec.host).iter();
+            let mut all: Vec<_> = all
+                .filter(|found| self.is_new(spec, found))
+                .cloned()
+                .collect();
+            all.sort_by_cached_key(|found| {
+                let rank = found.kind.max(FoundKind::PackedDatabase);
+                (rank, Reverse((found.modified_s, found.path.clone())))
+            });
+            (spec.host.clone(), all)
+        });
+        for (host, all) in sorted.collect::<Vec<_>>() {
+            if let Some(Ok(facts)) = self.hosts.get_mut(&host) {
+                facts.copies.found = all;
+            }
+        }
+    }
+
+    /// Members that share a machine all find the same files, and the store may be there, too.
+    fn is_new(&self, spec: &MemberSpec, found: &FoundPath) -> bool {
+        let path = Path::new(&found.path);
+        let neighbors = self.specs.values().filter(|other| {
+            let both = self.facts(&spec.host).zip(self.facts(&other.host));
+            both.is_some_and(|(own, other)| own.is_same_machine(other))
+        });
+        let is_in_use = neighbors.clone().any(|other| {
+            other.data_dir == found.path
+                || other
+                    .wal_dir
+                    .as_ref()
+                    .is_some_and(|dir| path.starts_with(dir))
+        });
+        let nearest = neighbors
+            .filter(|other| self.found_on(&other.host).contains(found))
+            .min_by_key(|other| {
+                let pairs = other.data_dir.bytes().zip(found.path.bytes());
+                Reverse(pairs.take_while(|(a, b)| a == b).count())
+            });
+        let stored = self
+            .backups
+            .iter()
+            .filter(|backup| backup.id != backup.path);
+        let mut stores = stored.filter_map(|backup| Path::new(&backup.path).parent()?.parent());
+        !is_in_use
+            && nearest.is_none_or(|other| other.host == spec.host)
+            && !stores.any(|store| store.has_root() && path.starts_with(store))
+    }
+
+    pub fn directories_to_read(&self) -> Vec<(PathOnHost, DiskQuery)> {
+        let mut all = Vec::new();
+        for (host, spec) in self
+            .specs
+            .iter()
+            .filter(|(host, _)| self.facts(host).is_some())
+        {
+            let dirs = self.found_on(host).iter().filter(|found| {
+                self.copy_search != CopySearch::None
+                    && found.is_directory()
+                    && Some(&found.path) != spec.data_copy.as_ref()
+            });
+            let (trusted, others): (Vec<_>, Vec<_>) =
+                dirs.partition(|dir| dir.untrusted_writer(spec).is_none());
+            for dir in trusted.into_iter().chain(others).take(MOST_DIRECTORIES) {
+                // The end of a log can have 64 MB.
+                let skips_log =
+                    self.is_routine_look(Some(dir.modified_s)) && dir.kind == FoundKind::Directory;
+                let query = if skips_log {
+                    DiskQuery::DatabaseHeader
+                } else {
+                    DiskQuery::Header
+                };
+                all.push(((host.clone(), dir.path.clone()), query));
+            }
+            all.extend(
+                spec.data_copy
+                    .iter()
+                    .map(|path| ((host.clone(), path.clone()), DiskQuery::Header)),
+            );
+        }
+        all
+    }
+
+    /// Whether a healthy `status` meets a copy of this time again and again, and must spend little on it.
+    pub(crate) fn is_routine_look(&self, time_s: Option<i64>) -> bool {
+        self.copy_search == CopySearch::Quick
+            && self.serves_data()
+            && time_s < Some(self.now - DAY_S)
+    }
+
+    /// The largest database that is worth fetching for a comparison with this found copy.
+    pub(super) fn bytes_worth(&self, copy: &DataCopy<'_>) -> u64 {
+        if copy.directory().is_none() || self.is_routine_look(copy.time_s) {
+            SMALL_BYTES
+        } else if self.serves_data() || self.have_members_gone_on(copy) {
+            DiskReading::QUICK_BYTES
+        } else {
+            u64::MAX
+        }
+    }
+
+    /// Once the headers are read: the directories that a recovery may use.
+    pub fn directories_to_verify(&self, needs: &Needs) -> Vec<(PathOnHost, DiskQuery)> {
+        let most_bytes = match needs.disks {
+            DiskReading::None | DiskReading::Headers => return Vec::new(),
+            DiskReading::Quick => DiskReading::QUICK_BYTES,
+            DiskReading::All => u64::MAX,
+        };
+        self.unused_copies()
+            .into_iter()
+            .filter(|copy| !self.is_routine_look(copy.time_s))
+            .filter(|copy| copy.database.size <= most_bytes.min(self.bytes_worth(copy)))
+            .filter_map(|copy| Some((copy.directory()?, DiskQuery::Whole)))
+            .collect()
+    }
+
+    /// The next file of each host, and whether to fetch all of it. A few blocks describe a plain database.
+    pub fn files_to_read(&self) -> Vec<(HostName, FoundPath, bool)> {
+        if self.copy_search != CopySearch::Complete {
+            return Vec::new();
+        }
+        let is_open = self.snapshots.is_empty() && !self.has_named_backup && !self.serves_data();
+        let newest_s = self.newest_write_s();
+        let next = |host: &HostName| {
+            let mut bytes_left = SMALL_BYTES;
+            let files = self
+                .found_on(host)
+                .iter()
+                .filter(|found| !found.is_directory());
+            files.take(MOST_FILES).find_map(|file| {
+                let fits = bytes_left
+                    .checked_sub(file.size)
+                    .inspect(|left| bytes_left = *left)
+                    .is_some();
+                let may_be_best =
+                    is_open && Some(file.modified_s) > newest_s && self.is_likely_copy(host, file);
+                let is_whole = match file.kind {
+                    FoundKind::Database => fits,
+                    FoundKind::PackedDatabase | FoundKind::Archive => {
+                        (fits || may_be_best).then_some(true)?
+                    }
+                    FoundKind::Sealed
+                    | FoundKind::Log
+                    | FoundKind::Directory
+                    | FoundKind::LogDirectory => false,
+                };
+                let is_read = self
+                    .found_files
+                    .contains_key(&(host.clone(), file.path.clone()));
+                (!is_read).then(|| (host.clone(), file.clone(), is_whole))
+            })
+        };
+        self.specs.keys().filter_map(next).collect()
+    }
+
+    /// If a file's content is hidden, only its place can set it apart from all other programs' files.
+    pub(super) fn is_likely_copy(&self, host: &HostName, file: &FoundPath) -> bool {
+        let is_plain =
+            |found: &FoundPath| !matches!(found.kind, FoundKind::Sealed | FoundKind::Archive);
+        is_plain(file)
+            || file.path.to_lowercase().contains("etcd")
+            || self
+                .found_on(host)
+                .iter()
+                .any(|other| is_plain(other) && other.is_next_to(file))
+    }
+
+    /// Where the searches stopped early.
+    pub fn search_stops(&self) -> Vec<String> {
+        let hosts = self
+            .specs
+            .keys()
+            .filter(|_| self.copy_search == CopySearch::Complete);
+        let stops = hosts.filter_map(|host| Some((host, &self.facts(host)?.copies.stops)));
+        stops
+            .filter(|(_, stops)| !stops.is_empty())
+            .map(|(host, stops)| {
+                format!(
+                    "the search for copies on {host} is incomplete: {}",
+                    stops.join("; ")
+                )
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,79 @@
+//! Parses what `search.sh` has found.
+
+use runbook_model::data::{FoundKind, FoundPath, SearchResult};
+
+use crate::program::names::normalize_path;
+use crate::text::escape_line;
+
+pub(super) fn parse_copies(text: &str) -> SearchResult {
+    let mut result = SearchResult::default();
+    let mut lines = text
+        .lines()
+        .filter_map(|line| line.split_once(' '))
+        .peekable();
+    while let Some((word, rest)) = lines.next() {
+        let parts = std::iter::from_fn(|| lines.next_if(|(word, _)| *word == "part"));
+        let parts: Vec<_> = parts.filter_map(|(_, part)| Part::parse(part)).collect();
+        if word == "stopped" {
+            result
+                .stops
+                .extend(describe_stop(rest).filter(|new| !result.stops.contains(new)));
+        } else if let (Some(kind), Some(first)) = (kind_of(word), parts.first()) {
+            // The path becomes a value of `-e`, where braces would start a template.
+            let Some(path) = normalize_path(rest).ok().filter(|path| !path.contains('{')) else {
+                result.stops.push(format!(
+                    "rename {} to have it read",
+                    escape_line(rest.as_bytes())
+                ));
+                continue;
+            };
+            let writers = parts.iter().flat_map(|part| &part.writers);
+            result.found.push(FoundPath {
+                path,
+                kind,
+                size: first.size,
+                modified_s: first.modified_s,
+                writers: writers.map(|name| (*name).to_owned()).collect(),
+            });
+        }
+    }
+    result
+}
+
+fn kind_of(word: &str) -> Option<FoundKind> {
+    serde_json::from_value(word.into()).ok()
+}
+
+fn describe_stop(text: &str) -> Option<String> {
+    let (why, place) = text.split_once(' ')?;
+    let place = escape_line(place.as_bytes());
+    Some(match why {
+        "program" => format!("the host has no `{place}`"),
+        "mount" => format!("the mount {place} doesn't answer"),
+        "depth" => format!("it went no deeper than {place}"),
+        things => format!("it reached its limit for {things} at {place}"),
+    })
+}
+
+struct Part<'a> {
+    size: u64,
+    modified_s: i64,
+    writers: Vec<&'a str>,
+}
+
+impl<'a> Part<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let mut words = text.splitn(4, ' ');
+        let (size, modified_s) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+        let mode = u32::from_str_radix(words.next()?, 8).ok()?;
+        let (user, group) = words.next()?.split_once(':')?;
+        let mut writers = vec![user];
+        writers.extend((mode & 0o020 != 0).then_some(group));
+        writers.extend((mode & 0o002 != 0).then_some("anyone"));
+        Some(Self {
+            size,
+            modified_s,
+            writers,
+        })
+    }
+}
