@@ -150,6 +150,7 @@ impl OrderExecutor<'_> {
                 run,
                 limit,
             }));
+            let salvage = async { salvage.await.map_err(|error| error.to_string()) };
             save_from_disk(spec, destination, salvage).await
         };
         match timeout_at(self.deadline, saving).await {

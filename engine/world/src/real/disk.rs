@@ -9,6 +9,7 @@ use runbook_model::stored::{DiskQuery, LoggedWrite, StoredData, StoredDatabase, 
 use runbook_snapshot::{KeyHistory, VerifiedSnapshot, VerifyError, Wal, verify};
 
 use super::disk_blocks::{BLOCK_BYTES, Blocks};
+use super::disk_error::DiskError;
 use super::disk_files::{Sent, Transfer, text};
 use super::snapshot::alarms;
 use super::verified_files::ALLOW;
@@ -25,7 +26,7 @@ impl RealWorld {
         &self,
         spec: &MemberSpec,
         query: DiskQuery,
-    ) -> Result<StoredData, String> {
+    ) -> Result<StoredData, DiskError> {
         let (header, mut whole) = (DatabasePart::Block(BLOCK_BYTES, 0), None);
         let mut sent = match query {
             DiskQuery::Whole => {
@@ -75,7 +76,7 @@ impl RealWorld {
         spec: &MemberSpec,
         size: u64,
         first: Vec<u8>,
-    ) -> Result<StoredData, String> {
+    ) -> Result<StoredData, DiskError> {
         let blocks = Blocks::new(size, first);
         loop {
             let stored = describe(KeyHistory::of_source(blocks.clone()).map_err(text), size);
@@ -84,11 +85,7 @@ impl RealWorld {
             };
             let part = DatabasePart::Block(BLOCK_BYTES, number);
             let sent = self.fetch(spec, part, None, self.transfer()).await?;
-            blocks.add(
-                number,
-                sent.block
-                    .ok_or("its database was removed while it was read")?,
-            );
+            blocks.add(number, sent.block.ok_or(DiskError::Removed)?);
         }
     }
 
@@ -99,7 +96,7 @@ impl RealWorld {
         part: DatabasePart,
         log_from: Option<u64>,
         transfer: Transfer<'_>,
-    ) -> Result<Sent, String> {
+    ) -> Result<Sent, DiskError> {
         let sent = self.receive(&spec.host, transfer, |context| {
             program::send_data(context, spec, part, log_from, &[])
         });
@@ -110,14 +107,18 @@ impl RealWorld {
     ///
     /// # Errors
     /// If it can't be read there, or stored here.
-    pub async fn fetch_upload(&self, host: &HostName, path: &str) -> Result<TemporaryFile, String> {
+    pub async fn fetch_upload(
+        &self,
+        host: &HostName,
+        path: &str,
+    ) -> Result<TemporaryFile, DiskError> {
         let sent = self.receive(host, self.transfer(), |context| {
             program::send_upload(context, path)
         });
         sent.await?
             .database
             .inspect(|file| self.state.snapshots.note_fetched(&file.path()))
-            .ok_or_else(|| "the host sent no file".to_owned())
+            .ok_or(DiskError::NotSent("file"))
     }
 }
 
@@ -146,13 +147,13 @@ pub(super) type Examined = (StoredData, Option<DiskSnapshot>);
 
 /// Verifies a database that was fetched. It gets its trailing hash first, so that saving it needs
 /// neither a copy nor another pass.
-pub(super) fn examine_fetched(file: &Arc<TemporaryFile>) -> Result<Examined, String> {
+pub(super) fn examine_fetched(file: &Arc<TemporaryFile>) -> Result<Examined, DiskError> {
     let stored = describe(KeyHistory::open(&file.path()).map_err(text), 0);
     if stored.sound_database().is_none() {
         let verified = verify(&file.path(), None, ALLOW);
         return Ok((with_verdict(stored, verified.as_ref()), None));
     }
-    let plain = PlainSnapshot::from_database(Arc::clone(file)).map_err(text)?;
+    let plain = PlainSnapshot::from_database(Arc::clone(file))?;
     Ok(examine(stored, plain))
 }
 

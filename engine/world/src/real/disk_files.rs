@@ -21,11 +21,11 @@ use tokio::io::{
 use tokio::time::timeout;
 
 use super::disk_blocks::BLOCK_BYTES;
+use super::disk_error::DiskError;
 use super::world::RealWorld;
 use crate::frame;
 use crate::program::{BadValue, ProgramContext};
 use crate::text::escape_line;
-use crate::transport::LinkError;
 
 const CHUNK_BYTES: usize = 256 << 10;
 const LINE_BYTES: u64 = 64 << 10;
@@ -92,16 +92,12 @@ impl RealWorld {
         host: &HostName,
         transfer: Transfer<'_>,
         compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
-    ) -> Result<Sent, String> {
-        let link = self.state.link(host).map_err(text)?;
-        let nonce = frame::nonce().map_err(text)?;
+    ) -> Result<Sent, DiskError> {
+        let link = self.state.link(host)?;
+        let nonce = frame::nonce()?;
         let context = self.context(&nonce, host, "", transfer.run);
         // In a shell of its own, which ends when the channel is dropped before the zeros of the log.
-        let started = link.run_with_input(&compile(&context).map_err(text)?).await;
-        let mut channel = started.map_err(|error| match error {
-            LinkError::NotSent(error) => error.to_string(),
-            LinkError::Lost(detail) => detail,
-        })?;
+        let mut channel = link.run_with_input(&compile(&context)?).await?;
         let mut files = Files {
             output: buffered(&mut channel.output),
             part: transfer.part,
@@ -140,7 +136,11 @@ struct Files<'a> {
 }
 
 impl Files<'_> {
-    async fn read(mut self, mut log: WalReader, last_entry: Option<u64>) -> Result<Sent, String> {
+    async fn read(
+        mut self,
+        mut log: WalReader,
+        last_entry: Option<u64>,
+    ) -> Result<Sent, DiskError> {
         let (mut sent, mut has_log) = (Sent::default(), false);
         let is_done = |log: &WalReader| {
             log.is_done() || last_entry.is_some_and(|index| log.wal().commit_index >= index)
@@ -151,7 +151,7 @@ impl Files<'_> {
             let (size, name) = rest.split_once(' ').unwrap_or((rest, ""));
             let mut left = size.parse().unwrap_or(0);
             match tag {
-                "end" if self.part.is_some() => return Err("its host sent no data".to_owned()),
+                "end" if self.part.is_some() => return Err(DiskError::NotSent("data")),
                 "end" => break,
                 "packed" if rest == "zstd" => self.output = buffered(ZstdDecoder::new(self.output)),
                 "packed" => self.output = buffered(GzipDecoder::new(self.output)),
@@ -164,10 +164,10 @@ impl Files<'_> {
                 }
                 "log-stamp" => sent.log_stamp = Some(rest.to_owned()),
                 "part" => {
-                    let (file, part) = self.part.take().ok_or("its host sent too much")?;
+                    let (file, part) = self.part.take().ok_or(DiskError::TooMuch)?;
                     self.write_to(file, part).await?;
                 }
-                "error" => return Err(escape_line(rest.as_bytes())),
+                "error" => return Err(DiskError::Refused(escape_line(rest.as_bytes()))),
                 "stat" => (sent.size, sent.changed_s) = (left, name.parse().ok()),
                 "database" => sent.database = Some(self.save(left).await?),
                 "changes" => {
@@ -181,7 +181,7 @@ impl Files<'_> {
                         .database
                         .as_ref()
                         .zip(range)
-                        .ok_or("its host sent too much")?;
+                        .ok_or(DiskError::TooMuch)?;
                     self.write_to(file, range).await?;
                 }
                 "file" if sent.files.len() <= MAX_TREE_FILES => {
@@ -199,9 +199,7 @@ impl Files<'_> {
                     let said = last_words(&String::from_utf8_lossy(&self.collect(left).await?));
                     let said =
                         escape_line(said.as_deref().unwrap_or("it gave no reason").as_bytes());
-                    return Err(format!(
-                        "etcd exited while it applied the log to a copy: {said}"
-                    ));
+                    return Err(DiskError::ReplayFailed(said));
                 }
                 _ => {}
             }
@@ -214,7 +212,7 @@ impl Files<'_> {
         Ok(sent)
     }
 
-    async fn collect(&mut self, size: u64) -> Result<Vec<u8>, String> {
+    async fn collect(&mut self, size: u64) -> Result<Vec<u8>, DiskError> {
         let (mut bytes, mut left) = (Vec::new(), size.min(BLOCK_BYTES));
         while left > 0 {
             bytes.extend(self.next_chunk(&mut left).await?);
@@ -222,32 +220,32 @@ impl Files<'_> {
         Ok(bytes)
     }
 
-    async fn save(&mut self, size: u64) -> Result<TemporaryFile, String> {
-        let copy = TemporaryFile::create().map_err(text)?;
-        copy.check_room(size).map_err(text)?;
+    async fn save(&mut self, size: u64) -> Result<TemporaryFile, DiskError> {
+        let copy = TemporaryFile::create()?;
+        copy.check_room(size)?;
         self.write_to(&copy, 0..size).await?;
         Ok(copy)
     }
 
     /// The base, cut or filled with zeros to this size.
-    async fn copy_base(&mut self, size: u64) -> Result<TemporaryFile, String> {
-        let base = self.base.map(File::open).transpose().map_err(text)?;
-        let copy = TemporaryFile::create().map_err(text)?;
-        copy.check_room(size).map_err(text)?;
+    async fn copy_base(&mut self, size: u64) -> Result<TemporaryFile, DiskError> {
+        let base = self.base.map(File::open).transpose()?;
+        let copy = TemporaryFile::create()?;
+        copy.check_room(size)?;
         let fill = move || {
             let filled = copy.reopen().and_then(|mut file| {
                 base.map(|mut base| std::io::copy(&mut base, &mut file))
                     .transpose()?;
                 file.set_len(size)
             });
-            filled.map_err(|error| text(copy.failed(error)))?;
+            filled.map_err(|error| copy.failed(error))?;
             Ok(copy)
         };
-        tokio::task::spawn_blocking(fill).await.map_err(text)?
+        tokio::task::spawn_blocking(fill).await?
     }
 
-    async fn write_to(&mut self, copy: &TemporaryFile, part: Range<u64>) -> Result<(), String> {
-        let failed = |error| copy.failed(error).to_string();
+    async fn write_to(&mut self, copy: &TemporaryFile, part: Range<u64>) -> Result<(), DiskError> {
+        let failed = |error| DiskError::from(copy.failed(error));
         let mut file = tokio::fs::File::from_std(copy.reopen().map_err(failed)?);
         file.seek(SeekFrom::Start(part.start))
             .await
@@ -262,7 +260,7 @@ impl Files<'_> {
     }
 
     /// The words of the next frame. Anything before it is noise, such as a login's banner.
-    async fn next_frame(&mut self) -> Result<String, String> {
+    async fn next_frame(&mut self) -> Result<String, DiskError> {
         loop {
             let mut line = Vec::new();
             let mut limited = (&mut self.output).take(LINE_BYTES);
@@ -278,7 +276,7 @@ impl Files<'_> {
     }
 
     /// The next bytes of a file, of which `left` are still to come.
-    async fn next_chunk(&mut self, left: &mut u64) -> Result<Vec<u8>, String> {
+    async fn next_chunk(&mut self, left: &mut u64) -> Result<Vec<u8>, DiskError> {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
         let mut limited = (&mut self.output).take(*left);
         arrived(timeout(self.idle, limited.read_buf(&mut chunk)).await.ok())?;
@@ -288,13 +286,11 @@ impl Files<'_> {
 }
 
 /// Checks the result of a read, which is none after a timeout.
-fn arrived(read: Option<std::io::Result<usize>>) -> Result<(), String> {
+fn arrived(read: Option<std::io::Result<usize>>) -> Result<(), DiskError> {
     match read {
         Some(Ok(1..)) => Ok(()),
-        Some(Ok(0)) => Err("its files end early: the disk or the connection has failed".to_owned()),
-        Some(Err(error)) => Err(format!(
-            "the connection failed while its files were read: {error}"
-        )),
-        None => Err("its host stopped sending its files".to_owned()),
+        Some(Ok(0)) => Err(DiskError::EndsEarly),
+        Some(Err(error)) => Err(DiskError::ConnectionLost(error.to_string())),
+        None => Err(DiskError::Stalled),
     }
 }

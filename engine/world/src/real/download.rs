@@ -38,7 +38,11 @@ impl OrderExecutor<'_> {
 
     async fn fetch(&self, source: &DownloadSource) -> Result<TemporaryFile, String> {
         match source {
-            DownloadSource::File(path) => self.world.fetch_upload(self.host, path).await,
+            DownloadSource::File(path) => self
+                .world
+                .fetch_upload(self.host, path)
+                .await
+                .map_err(|error| error.to_string()),
             DownloadSource::SnapshotWithout(_) => {
                 let spec = self
                     .world

@@ -11,7 +11,8 @@ use runbook_snapshot::Wal;
 use tokio::sync::Mutex;
 
 use super::disk::{Examined, examine_fetched};
-use super::disk_files::{Sent, Stamp, Transfer, text};
+use super::disk_error::DiskError;
+use super::disk_files::{Sent, Stamp, Transfer};
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
 use crate::program::{self, DatabasePart};
@@ -46,18 +47,18 @@ pub(super) struct FetchedDatabase {
     pub changed_s: Option<i64>,
     /// From before the transfer, so a file that was written meanwhile is never used again.
     stamp: String,
-    examined: OnceLock<Result<Examined, String>>,
+    examined: OnceLock<Result<Examined, DiskError>>,
 }
 
 impl FetchedDatabase {
-    pub async fn examined(self: &Arc<Self>) -> Result<Examined, String> {
+    pub async fn examined(self: &Arc<Self>) -> Result<Examined, DiskError> {
         let own = Arc::clone(self);
         let once = move || {
             own.examined
                 .get_or_init(|| examine_fetched(&own.file))
                 .clone()
         };
-        tokio::task::spawn_blocking(once).await.map_err(text)?
+        tokio::task::spawn_blocking(once).await?
     }
 }
 
@@ -85,7 +86,7 @@ impl RealWorld {
         spec: &MemberSpec,
         part: DatabasePart,
         log_from: u64,
-    ) -> Result<Sent, String> {
+    ) -> Result<Sent, DiskError> {
         let all = &self.state.settings.fetched_databases.logs;
         let place = (spec.host.clone(), spec.data_dir.clone());
         let mut known = all.lock().await.get(&place).cloned().unwrap_or_default();
@@ -102,7 +103,7 @@ impl RealWorld {
             }
             (Some(stamp), None) => {
                 let found = known.into_iter().find(|(own, _)| *own == stamp);
-                sent.wal = Some(found.ok_or("its host sent no log")?.1);
+                sent.wal = Some(found.ok_or(DiskError::NotSent("log"))?.1);
             }
             (None, _) => {}
         }
@@ -113,7 +114,7 @@ impl RealWorld {
     async fn check_stamp(
         &self,
         spec: &MemberSpec,
-    ) -> Result<(Sent, Option<Arc<FetchedDatabase>>), String> {
+    ) -> Result<(Sent, Option<Arc<FetchedDatabase>>), DiskError> {
         let sent = self
             .fetch(spec, DatabasePart::Stamp, None, self.transfer())
             .await?;
@@ -127,7 +128,7 @@ impl RealWorld {
     pub(super) async fn fetch_whole(
         &self,
         spec: &MemberSpec,
-    ) -> Result<Option<Arc<FetchedDatabase>>, String> {
+    ) -> Result<Option<Arc<FetchedDatabase>>, DiskError> {
         let (sent, known) = self.check_stamp(spec).await?;
         if known.is_some() {
             return Ok(known);
@@ -143,8 +144,8 @@ impl RealWorld {
         else {
             return Ok(None);
         };
-        let file = TemporaryFile::create().map_err(text)?;
-        file.check_room(sent.size).map_err(text)?;
+        let file = TemporaryFile::create()?;
+        file.check_room(sent.size)?;
         let streams = (sent.size / MIN_STREAM_BYTES)
             .min(cores)
             .clamp(1, MAX_STREAMS);

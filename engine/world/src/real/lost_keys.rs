@@ -254,7 +254,7 @@ impl Count<'_> {
             (None, Source::File(..)) => return Err("fetching it would take too long".to_owned()),
             (None, _) => return Err(format!("the database of {name} is damaged or missing")),
         };
-        let file = self.world.fetch_database(&place).await?;
+        let file = self.world.fetch_database(&place).await.map_err(text)?;
         let read = spawn_blocking(move || {
             let history = KeyHistory::of_source(TimedFile { file, deadline }).map_err(text)?;
             let result = read(&history).map_err(text)?;

@@ -31,6 +31,7 @@ mod cut_snapshots;
 mod delivery;
 mod disk;
 mod disk_blocks;
+mod disk_error;
 mod disk_files;
 mod download;
 mod fetched_databases;

@@ -58,7 +58,9 @@ impl Observe for RealWorld {
     }
 
     async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
-        Box::pin(self.read_disk(spec, query)).await
+        Box::pin(self.read_disk(spec, query))
+            .await
+            .map_err(|error| error.to_string())
     }
 
     async fn search_copies(&self, host: &HostName, query: &CopyQuery) -> SearchResult {

@@ -14,9 +14,9 @@ use tokio::io::AsyncReadExt as _;
 use tokio::task::spawn_blocking;
 
 use super::disk::{Examined, describe_log, examine_fetched, examine_plain};
-use super::disk_files::{Transfer, text};
+use super::disk_error::DiskError;
+use super::disk_files::Transfer;
 use super::fetched_databases::FetchedDatabase;
-use super::snapshot::with_help;
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
 use crate::program::{self, DatabasePart, Replay};
@@ -46,7 +46,7 @@ impl RealWorld {
     pub(super) async fn salvage(
         &self,
         job: Salvage<'_>,
-    ) -> Result<(DiskSnapshot, Arc<Wal>), String> {
+    ) -> Result<(DiskSnapshot, Arc<Wal>), DiskError> {
         let copy = job
             .spec
             .data_copy
@@ -60,7 +60,7 @@ impl RealWorld {
         let wal = sent.await?.wal.unwrap_or_default();
         let continues = describe_log(&wal).continues(&base.database);
         if let Some(base) = job.onto.filter(|_| !continues) {
-            return Err(format!("its log no longer continues {base}"));
+            return Err(DiskError::LogHasChanged(base.clone()));
         }
         let is_complete = !continues || wal.entries.requests.is_empty();
         let is_from_disk = !matches!(job.onto, Some(ReplayBase::Backup { .. }));
@@ -71,20 +71,19 @@ impl RealWorld {
         Ok((snapshot, wal))
     }
 
-    async fn fetch_base(&self, job: Salvage<'_>) -> Result<Base, String> {
+    async fn fetch_base(&self, job: Salvage<'_>) -> Result<Base, DiskError> {
         let spec = match job.onto {
             None => job.spec,
             Some(ReplayBase::Member { host }) => self
                 .specs
                 .get(host)
-                .ok_or(format!("`{host}` has no etcd member"))?,
+                .ok_or(DiskError::NoMember(host.clone()))?,
             Some(ReplayBase::Backup { path }) => {
                 let (state, path) = (Arc::clone(&self.state), PathBuf::from(path));
                 let open = move || state.snapshots.open(&path, &state.settings.backup_keys);
-                let plain = spawn_blocking(open).await.map_err(text)?;
-                let plain = plain.map_err(|error| with_help(&error))?;
+                let plain = spawn_blocking(open).await??;
                 let examined = spawn_blocking(move || examine_plain((*plain).clone()));
-                let (database, snapshot) = sound(examined.await.map_err(text)?)?;
+                let (database, snapshot) = sound(examined.await?)?;
                 return Ok(Base {
                     database,
                     snapshot: Some(snapshot),
@@ -100,7 +99,7 @@ impl RealWorld {
             }
         };
         let fetched = self.fetch_whole(spec).await?;
-        let fetched = fetched.ok_or(format!("`{}` has no database", spec.host))?;
+        let fetched = fetched.ok_or(DiskError::NoDatabase(spec.host.clone()))?;
         let (database, snapshot) = sound(fetched.examined().await?)?;
         Ok(Base {
             database,
@@ -116,7 +115,7 @@ impl RealWorld {
         job: Salvage<'_>,
         base: &Base,
         wal: &Wal,
-    ) -> Result<DiskSnapshot, String> {
+    ) -> Result<DiskSnapshot, DiskError> {
         let Salvage {
             spec,
             etcd,
@@ -124,29 +123,23 @@ impl RealWorld {
             limit,
             ..
         } = job;
-        let facts = self
-            .probe(&spec.host, &member_probe(spec))
-            .await
-            .map_err(text)?;
-        let tool = facts.restore_tool().ok_or("its host has no `etcdutl`")?;
-        let member_id = ids::member_id(&[Replay::PEER_URL], Replay::NAME).map_err(text)?;
+        let facts = self.probe(&spec.host, &member_probe(spec)).await?;
+        let tool = facts.restore_tool().ok_or(DiskError::NoRestoreTool)?;
+        let member_id = ids::member_id(&[Replay::PEER_URL], Replay::NAME)?;
         let cluster = format!("{}={}", Replay::NAME, Replay::PEER_URL);
-        let log = wal.for_replay(
-            member_id,
-            ids::cluster_id(Replay::NAME, &cluster).map_err(text)?,
-        );
+        let log = wal.for_replay(member_id, ids::cluster_id(Replay::NAME, &cluster)?);
         let here = base.snapshot.as_ref().map(|snapshot| snapshot.plain.path());
         let own = base.own.as_ref().zip(base.snapshot.as_ref());
         let own = own.map(|(own, snapshot)| (own.path.as_str(), sha256_of(snapshot, own.size)));
         let to_send = here
             .filter(|_| own.is_none())
             .unwrap_or(Path::new("/dev/null"));
-        let to_send = tokio::fs::File::open(to_send).await.map_err(text)?;
+        let to_send = tokio::fs::File::open(to_send).await?;
         let replay = Replay {
             etcd,
             tool: &tool.path,
             log_bytes: log.len() as u64,
-            database_bytes: to_send.metadata().await.map_err(text)?.len(),
+            database_bytes: to_send.metadata().await?.len(),
             own,
             limit_s: limit.as_secs(),
         };
@@ -161,11 +154,11 @@ impl RealWorld {
             program::replay(context, spec, &replay)
         });
         let sent = sent.await?;
-        let file = Arc::new(sent.database.ok_or("its host sent no database")?);
+        let file = Arc::new(sent.database.ok_or(DiskError::NotSent("database"))?);
         let examined = spawn_blocking(move || examine_fetched(&file));
-        let (replayed, snapshot) = sound(examined.await.map_err(text)??)?;
+        let (replayed, snapshot) = sound(examined.await??)?;
         if sent.sha256.as_deref() != Some(sha256_of(&snapshot, sent.size)) {
-            return Err("the replayed database arrived damaged".to_owned());
+            return Err(DiskError::ArrivedDamaged);
         }
         let (reached, wanted) = (
             replayed.applied_index.saturating_sub(1),
@@ -173,9 +166,7 @@ impl RealWorld {
         );
         // etcd 3.4 stores no term, and its index only with a write.
         if replayed.term.is_some() && reached < wanted as u64 {
-            return Err(format!(
-                "etcd applied only {reached} of {wanted} entries of its log"
-            ));
+            return Err(DiskError::ReplayIncomplete { reached, wanted });
         }
         Ok(snapshot)
     }
@@ -191,8 +182,7 @@ fn sha256_of(snapshot: &DiskSnapshot, size: u64) -> &str {
     }
 }
 
-fn sound((stored, snapshot): Examined) -> Result<(StoredDatabase, DiskSnapshot), String> {
-    let database = stored.database.ok_or("it has no database")?;
-    let database = database.map_err(|damage| format!("the database is damaged: {damage}"))?;
-    Ok((database, snapshot.ok_or("the database is damaged")?))
+fn sound((stored, snapshot): Examined) -> Result<(StoredDatabase, DiskSnapshot), DiskError> {
+    let database = stored.database.transpose().map_err(DiskError::Damaged)?;
+    database.zip(snapshot).ok_or(DiskError::NotSent("database"))
 }

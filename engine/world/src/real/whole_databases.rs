@@ -10,6 +10,7 @@ use runbook_run::world::{DatabasePair, SearchPlace};
 use runbook_snapshot::KeyHistory;
 use tokio::task::spawn_blocking;
 
+use super::disk_error::DiskError;
 use super::disk_files::text;
 use super::world::RealWorld;
 
@@ -18,7 +19,7 @@ type Opened = Vec<(SearchPlace, Result<Arc<KeyHistory>, String>)>;
 
 impl RealWorld {
     /// The file isn't verified. A temporary one lasts until it is closed.
-    pub(super) async fn fetch_database(&self, place: &SearchPlace) -> Result<File, String> {
+    pub(super) async fn fetch_database(&self, place: &SearchPlace) -> Result<File, DiskError> {
         match place {
             SearchPlace::Member(spec) => Box::pin(self.fetch_from_member(spec)).await,
             SearchPlace::Disk(spec) => self.fetch_from_disk(spec).await,
@@ -26,28 +27,26 @@ impl RealWorld {
                 let file = self
                     .with_snapshot(path, |plain| File::open(plain).ok())
                     .await;
-                file.ok_or_else(|| {
-                    "it can't be read or decrypted; `runbook backups verify` says why".to_owned()
-                })
+                file.ok_or(DiskError::UnreadableBackup)
             }
         }
     }
 
-    async fn fetch_from_member(&self, spec: &MemberSpec) -> Result<File, String> {
+    async fn fetch_from_member(&self, spec: &MemberSpec) -> Result<File, DiskError> {
         if let Some(known) = self.known_database(spec).await {
-            return File::open(known.plain.path()).map_err(text);
+            return Ok(File::open(known.plain.path())?);
         }
         match self.temporary_snapshot(spec).await {
-            Ok(file) => file.reopen().map_err(text),
+            Ok(file) => Ok(file.reopen()?),
             // Without quorum, no one can log in.
             Err(_) => self.fetch_from_disk(spec).await,
         }
     }
 
-    async fn fetch_from_disk(&self, spec: &MemberSpec) -> Result<File, String> {
+    async fn fetch_from_disk(&self, spec: &MemberSpec) -> Result<File, DiskError> {
         let fetched = self.fetch_whole(spec).await?;
-        let fetched = fetched.ok_or(format!("`{}` has no database", spec.host))?;
-        fetched.file.reopen().map_err(text)
+        let fetched = fetched.ok_or(DiskError::NoDatabase(spec.host.clone()))?;
+        Ok(fetched.file.reopen()?)
     }
 
     /// One pair at a time, which limits the memory.
@@ -83,7 +82,7 @@ impl RealWorld {
         if let Some((_, history)) = opened.iter().find(|(known, _)| known == place) {
             return history.clone();
         }
-        let file = self.fetch_database(place).await;
+        let file = self.fetch_database(place).await.map_err(text);
         let history = file.and_then(|file| KeyHistory::of_source(file).map(Arc::new).map_err(text));
         opened.push((place.clone(), history.clone()));
         history

@@ -1,0 +1,91 @@
+//! Why data couldn't be taken from a host's disk.
+
+use std::io;
+use std::sync::Arc;
+
+use runbook_backups::BackupError;
+use runbook_model::data::ReplayBase;
+use runbook_model::facts::HostError;
+use runbook_model::host::HostName;
+use runbook_snapshot::ids::IdError;
+use tokio::task::JoinError;
+
+use super::snapshot::with_help;
+use crate::program::BadValue;
+use crate::transport::LinkError;
+
+/// The messages follow the name of a member or a file.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum DiskError {
+    #[error(transparent)]
+    Host(#[from] HostError),
+    #[error(transparent)]
+    BadValue(#[from] BadValue),
+    #[error(transparent)]
+    Id(#[from] IdError),
+    /// The host's own words.
+    #[error("{0}")]
+    Refused(String),
+    #[error("the connection failed while its files were read: {0}")]
+    ConnectionLost(String),
+    #[error("its files end early: the disk or the connection has failed")]
+    EndsEarly,
+    #[error("its host stopped sending its files")]
+    Stalled,
+    #[error("its host sent no {0}")]
+    NotSent(&'static str),
+    #[error("its host sent too much")]
+    TooMuch,
+    #[error("its database was removed while it was read")]
+    Removed,
+    #[error("`{0}` has no database")]
+    NoDatabase(HostName),
+    #[error("`{0}` has no etcd member")]
+    NoMember(HostName),
+    #[error("the database is damaged: {0}")]
+    Damaged(String),
+    #[error("it can't be read or decrypted; `runbook backups verify` says why")]
+    UnreadableBackup,
+    #[error("its log no longer continues {0}")]
+    LogHasChanged(ReplayBase),
+    #[error("its host has no `etcdutl`")]
+    NoRestoreTool,
+    #[error("etcd exited while it applied the log to a copy: {0}")]
+    ReplayFailed(String),
+    #[error("etcd applied only {reached} of {wanted} entries of its log")]
+    ReplayIncomplete { reached: u64, wanted: usize },
+    #[error("the replayed database arrived damaged")]
+    ArrivedDamaged,
+    /// A backup or a temporary file on this machine.
+    #[error("{}", with_help(.0))]
+    Stored(Arc<BackupError>),
+    #[error("{0}")]
+    Local(Arc<io::Error>),
+}
+
+impl From<LinkError> for DiskError {
+    fn from(error: LinkError) -> Self {
+        match error {
+            LinkError::NotSent(error) => error.into(),
+            LinkError::Lost(detail) => Self::ConnectionLost(detail),
+        }
+    }
+}
+
+impl From<BackupError> for DiskError {
+    fn from(error: BackupError) -> Self {
+        Self::Stored(error.into())
+    }
+}
+
+impl From<io::Error> for DiskError {
+    fn from(error: io::Error) -> Self {
+        Self::Local(error.into())
+    }
+}
+
+impl From<JoinError> for DiskError {
+    fn from(error: JoinError) -> Self {
+        io::Error::from(error).into()
+    }
+}
