@@ -47,6 +47,8 @@ pub(super) enum PathPurpose {
     WrittenDir,
     /// A file or directory that runbook only reads.
     Read,
+    /// The same under a name that someone else chose. It never goes into a file of settings.
+    Found,
     /// A file that runbook writes.
     File,
 }
@@ -68,7 +70,8 @@ pub(super) fn invalid_extra(name: &str, value: Option<&str>) -> Option<&'static 
 }
 
 /// Why this can't be a path on a host, if it can't.
-pub(super) fn invalid_path(text: &str) -> Option<&'static str> {
+pub(super) fn invalid_path(text: &str, purpose: PathPurpose) -> Option<&'static str> {
+    let is_allowed = |c: char| is_path_char(c) || purpose == PathPurpose::Found && !c.is_control();
     let parts: Vec<&str> = text.split('/').collect();
     // A path may start above the inventory (`../data`). A later `..` is a mistake or an attack.
     let first_down = parts.iter().position(|p| *p != "..").unwrap_or(parts.len());
@@ -76,7 +79,7 @@ pub(super) fn invalid_path(text: &str) -> Option<&'static str> {
         Some("it is longer than 1024 bytes")
     } else if text.starts_with(['-', '~']) {
         Some("it starts with `-` or `~`")
-    } else if !text.chars().all(is_path_char) {
+    } else if !text.chars().all(is_allowed) {
         Some("only letters, digits and `/ . - _ + @ : = ,` are allowed")
     } else if parts[first_down..].contains(&"..") {
         Some("it contains `..`")
@@ -110,7 +113,7 @@ pub(super) fn forbidden_path(path: &Path, purpose: PathPurpose) -> Option<&'stat
     ];
     let text = path.to_string_lossy();
     let parts: Vec<&str> = text.split('/').filter(|p| !p.is_empty()).collect();
-    if purpose == PathPurpose::Read {
+    if matches!(purpose, PathPurpose::Read | PathPurpose::Found) {
         return None;
     }
     match parts.as_slice() {

@@ -95,7 +95,7 @@ impl<'a> MemberReader<'a> {
             peer_port,
             data_dir: paths.data_dir,
             wal_dir: paths.wal_dir,
-            data_copy: self.path("etcd_data_copy", PathPurpose::Read),
+            data_copy: self.path("etcd_data_copy", PathPurpose::Found),
             pki_dir: paths.pki_dir,
             client_cert: self.path("etcd_client_cert", PathPurpose::Read),
             client_key: self.path("etcd_client_key", PathPurpose::Read),
@@ -249,7 +249,7 @@ impl<'a> MemberReader<'a> {
     /// A path on the host: absolute, or, for a local host, relative to the inventory.
     fn path(&mut self, name: &'static str, purpose: PathPurpose) -> Option<String> {
         let text = self.vars.text(&[name])?.text;
-        let result = match invalid_path(&text) {
+        let result = match invalid_path(&text, purpose) {
             Some(reason) => Err(reason),
             None if text.starts_with('/') => Ok(join(Path::new("/"), &text)),
             None if self.is_local => Ok(join(self.inventory_dir(), &text)),
