@@ -12,7 +12,7 @@ use runbook_world::{RealWorld, WorldSettings};
 /// A host, a world that connects to it, and a temporary directory.
 pub struct Lab {
     pub world: RealWorld,
-    settings: WorldSettings,
+    pub settings: WorldSettings,
     pub host: HostName,
     dir: tempfile::TempDir,
 }

@@ -5,7 +5,7 @@ use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use runbook_model::backup_name::HostPath;
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_snapshot::{Allow, StreamDigest, VerifiedSnapshot, VerifyError, verify_with_progress};
 use runbook_text::activity::Activity;
 use sha2::{Digest as _, Sha256};
@@ -43,7 +43,11 @@ impl PlainSnapshot {
         if let Some(found) = keys.memory.searched(path) {
             return Ok(found?);
         }
-        if path.to_str().and_then(HostPath::parse).is_some() && !path.exists() {
+        if SnapshotName::from(&*path.to_string_lossy())
+            .on_host()
+            .is_some()
+            && !path.exists()
+        {
             return Err(BackupError::OnHost(path.to_owned()));
         }
         if path.is_dir() || path.ancestors().skip(1).any(Path::is_file) {

@@ -29,6 +29,7 @@ use crate::patch::FilePatch;
 use crate::program_values::LateValues;
 use crate::secret::SecretFile;
 use crate::snapshot::SecretSources;
+use crate::snapshot_name::SnapshotName;
 
 /// Owner and permission bits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -216,7 +217,8 @@ pub enum Action {
     /// matches.
     Upload {
         /// Path on the control host.
-        source: String,
+        #[cfg_attr(feature = "schema", schemars(with = "String"))]
+        source: SnapshotName,
         /// Absolute path on the host.
         dest: String,
         /// Lower-case hex. None for files created during the run (certificates): those are compared
@@ -299,7 +301,8 @@ pub enum Action {
     /// Writes files that a backup includes to the control host.
     RestoreSecrets {
         /// The backup.
-        source: String,
+        #[cfg_attr(feature = "schema", schemars(with = "String"))]
+        source: SnapshotName,
         /// Directory on the control host.
         dir: String,
         /// Directory on the control host where replaced files are kept.

@@ -24,35 +24,6 @@ pub enum Wanted {
     Id(String),
 }
 
-/// A text that begins like a time, but isn't one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InvalidTime;
-
-impl Wanted {
-    /// None if the text is the path of a file.
-    ///
-    /// # Errors
-    /// If it looks like a time, but isn't one, or has no time zone.
-    pub fn parse(text: &str) -> Result<Option<Self>, InvalidTime> {
-        match text {
-            "new" => return Ok(Some(Self::New)),
-            "latest" => return Ok(Some(Self::Latest)),
-            _ => {}
-        }
-        let begins_like_time = text
-            .get(..11)
-            .is_some_and(|start| has_pattern(start, "0000-00-00T"));
-        if !begins_like_time {
-            return Ok(None);
-        }
-        if is_id(text) {
-            return Ok(Some(Self::Id(text.to_owned())));
-        }
-        let time = text.parse().map_err(|_| InvalidTime)?;
-        Ok(Some(Self::Until(time)))
-    }
-}
-
 /// The name of a runbook that restores keys, as the IDs of its runs have it. A manifest names its
 /// run, so this marks safety backups, whatever the runbook is called.
 pub fn key_restore_name(runbook: &str) -> String {
@@ -79,7 +50,7 @@ pub fn is_id(name: &str) -> bool {
 }
 
 /// Whether a text has digits where the pattern has zeros, and is the same elsewhere.
-fn has_pattern(text: &str, pattern: &str) -> bool {
+pub(crate) fn has_pattern(text: &str, pattern: &str) -> bool {
     let fits = |(found, expected): (u8, u8)| match expected {
         b'0' => found.is_ascii_digit(),
         _ => found == expected,
@@ -126,58 +97,6 @@ impl<'a> PendingBackup<'a> {
     /// The path of a run's second or later backup in the same store.
     pub fn numbered_path(&self, run: &str, number: usize) -> PathBuf {
         self.store.join(format!("{RUN_PREFIX}{run}.{number}"))
-    }
-}
-
-/// A snapshot as it was at a revision. No such file exists: plans call it `SNAPSHOT/revision=N`, and
-/// whoever reads it cuts a temporary copy there, which always has the same bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EarlierRevision<'a> {
-    pub snapshot: &'a str,
-    pub revision: i64,
-}
-
-impl<'a> EarlierRevision<'a> {
-    /// None if this is any other path.
-    pub fn parse(path: &'a str) -> Option<Self> {
-        let (snapshot, revision) = path.rsplit_once("/revision=")?;
-        let revision = revision.parse().ok()?;
-        Some(Self { snapshot, revision })
-    }
-
-    /// The snapshot that a path names, and the revision if it has one.
-    pub fn split(path: &'a str) -> (&'a str, Option<i64>) {
-        Self::parse(path).map_or((path, None), |at| (at.snapshot, Some(at.revision)))
-    }
-}
-
-impl fmt::Display for EarlierRevision<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/revision={}", self.snapshot, self.revision)
-    }
-}
-
-/// A file or directory on a host, as scp names it: `etcd1:/backup/x.db`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HostPath<'a> {
-    /// A name or an address.
-    pub host: &'a str,
-    /// An absolute path.
-    pub path: &'a str,
-}
-
-impl<'a> HostPath<'a> {
-    /// None for URLs and local paths.
-    pub fn parse(text: &'a str) -> Option<Self> {
-        let (start, path) = text.split_at(text.find('/')?);
-        let host = start.strip_suffix(':')?;
-        (!host.is_empty() && !path.starts_with("//")).then_some(Self { host, path })
-    }
-}
-
-impl fmt::Display for HostPath<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.host, self.path)
     }
 }
 

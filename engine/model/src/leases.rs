@@ -145,7 +145,7 @@ impl LeaseRemoval {
 
 impl Action {
     /// For an upload: its source, and what it leaves out.
-    pub fn lease_removal(&self) -> Option<(&String, LeaseRemoval)> {
+    pub fn lease_removal(&self) -> Option<(&str, LeaseRemoval)> {
         let Self::Upload {
             source,
             without_leases_s,

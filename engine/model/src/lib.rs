@@ -67,6 +67,7 @@ pub mod shell;
 mod silence;
 pub mod sizing;
 pub mod snapshot;
+pub mod snapshot_name;
 pub mod step_quorum;
 pub mod step_role;
 pub mod stored;

@@ -18,6 +18,7 @@ use crate::peer_tls::RefusedCertificate;
 use crate::program::Program;
 use crate::snapshot::KnownBackup;
 pub use crate::snapshot::SnapshotFacts;
+use crate::snapshot_name::SnapshotName;
 use crate::stored::{DiskReading, Found, StoredData, StoredDatabase};
 use crate::vitals::Vitals;
 
@@ -34,7 +35,7 @@ pub struct Needs {
     /// How to query the members.
     pub query: MemberQuery,
     /// Snapshot files on the control host, with the SHA-256 expected of each, if any.
-    pub snapshots: BTreeMap<String, Option<String>>,
+    pub snapshots: BTreeMap<SnapshotName, Option<String>>,
     /// See [`View::disks_to_read`].
     #[serde(skip)]
     pub disks: DiskReading,

@@ -101,7 +101,7 @@ pub fn upload_digests(plan: &Plan) -> BTreeMap<String, String> {
                 source,
                 sha256: Some(sha256),
                 ..
-            } => Some((source.clone(), sha256.clone())),
+            } => Some((source.to_string(), sha256.clone())),
             _ => None,
         })
         .collect()

@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 /// The snapshots that a guard reads.
 pub fn snapshot_paths(guard: &PlannedGuard, plan: &Plan) -> Vec<String> {
     let needs = needs(&guard.guard, &plan.members);
-    needs.snapshots.into_keys().collect()
+    needs.snapshots.into_keys().map(String::from).collect()
 }
 
 /// Every path on the control host that the plan's guards, actions and undo read or write.
@@ -20,8 +20,9 @@ pub fn local_paths(plan: &Plan) -> BTreeSet<String> {
     let mut paths: BTreeSet<_> = of_guards.collect();
     for planned in plan.actions() {
         for action in planned.undo.iter().chain([&planned.action]) {
-            let mut action = action.clone();
-            paths.extend(action_paths(&mut action).into_iter().map(std::mem::take));
+            visit_paths(&mut action.clone(), |path| {
+                paths.insert(path.clone());
+            });
         }
     }
     paths.remove("");
@@ -49,8 +50,8 @@ pub fn move_paths(
         guards.extend(step.requires.iter_mut().chain(&mut step.ensures));
         for planned in step.work.iter_mut().flat_map(|work| &mut work.actions) {
             let actions = planned.undo.iter_mut().chain([&mut planned.action]);
-            for path in actions.flat_map(action_paths) {
-                move_path(path, moves);
+            for action in actions {
+                visit_paths(action, |path| move_path(path, moves));
             }
         }
     }
@@ -78,22 +79,26 @@ fn move_path(path: &mut String, moves: &BTreeMap<String, String>) {
     }
 }
 
-fn action_paths(action: &mut Action) -> Vec<&mut String> {
-    match action {
+fn visit_paths(action: &mut Action, mut visit: impl FnMut(&mut String)) {
+    if let Action::Upload { source, .. } | Action::RestoreSecrets { source, .. } = action {
+        let mut path = source.to_string();
+        visit(&mut path);
+        *source = path.into();
+    }
+    let others = match action {
         Action::SaveSnapshot {
             dest,
             onto: Some(ReplayBase::Backup { path }),
             ..
         } => vec![dest, path],
-        Action::Upload { source: path, .. } | Action::SaveSnapshot { dest: path, .. } => vec![path],
-        Action::RestoreSecrets {
-            source, dir, aside, ..
-        } => vec![source, dir, aside],
+        Action::SaveSnapshot { dest: path, .. } => vec![path],
+        Action::RestoreSecrets { dir, aside, .. } => vec![dir, aside],
         Action::Download { dest, .. } => vec![dest],
         Action::RestoreKeys { restore, .. } => vec![&mut restore.source, &mut restore.backup],
         Action::IssueCertificates { dir, aside, .. }
         | Action::RotateCa { dir, aside, .. }
         | Action::ReinstateCertificates { dir, aside, .. } => vec![dir, aside],
         _ => Vec::new(),
-    }
+    };
+    others.into_iter().for_each(visit);
 }

@@ -9,10 +9,11 @@ use std::path::Path;
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::Parameter;
 use runbook_inventory::Problem;
-use runbook_model::backup_name::{EarlierRevision, HostPath, Wanted, is_url};
+use runbook_model::backup_name::{Wanted, is_url};
 use runbook_model::host::HostName;
 use runbook_model::keys::LIVE;
 use runbook_model::plan;
+use runbook_model::snapshot_name::{EarlierRevision, Location, SnapshotName};
 use serde_json::Value as Json;
 
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, closest_match, quoted};
@@ -246,18 +247,21 @@ fn find_file(
         {
             Value::Text(word)
         }
-        (Type::Backup, Value::Text(path))
-            if HostPath::parse(&path)
-                .is_some_and(|at| !request.files.exists(&format!("{}:", at.host))) =>
-        {
-            Value::Text(path)
-        }
-        (Type::Path | Type::Backup, Value::Text(path)) => {
-            if *ty == Type::Backup
-                && let Ok(Some(wanted)) = Wanted::parse(&path)
-            {
-                return find_backup(request, parameter, &wanted).map(Value::Text);
+        (Type::Backup, Value::Text(text)) => {
+            let exists = |path: &str| {
+                request
+                    .files
+                    .exists(&dir.unwrap_or(Path::new("")).join(path).to_string_lossy())
+            };
+            match SnapshotName::from_typed(&text, exists).location() {
+                Location::Store(wanted) => Value::Text(find_backup(request, parameter, wanted)?),
+                Location::Host(_) | Location::Bucket => Value::Text(text),
+                Location::InvalidTime | Location::Pending | Location::Local => {
+                    find_file(request, parameter, &Type::Path, Value::Text(text), dir)?
+                }
             }
+        }
+        (Type::Path, Value::Text(path)) => {
             let path = request.inventory.context().process.expand_home(&path);
             let dir = dir.filter(|_| !is_url(Path::new(&path)));
             let joined =

@@ -156,7 +156,7 @@ impl PreparedRequest<'_> {
         calls
             .filter(|call| call.verb == Verb::Upload)
             .filter_map(|call| eval(&scope, call.arguments.get("source")?).ok()?.text())
-            .filter(|path| !self.needs.snapshots.contains_key(path))
+            .filter(|path| !self.needs.snapshots.contains_key(path.as_str()))
             .collect()
     }
 
@@ -528,7 +528,7 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
     all.members.clone_from(&specs);
     for value in prepared.values.values() {
         if let Value::Snapshot(path) = value {
-            all.snapshots.entry(path.clone()).or_default();
+            all.snapshots.entry(path.as_str().into()).or_default();
         }
     }
     let scope = scope_before_probe(prepared, &prepared.cluster);
@@ -545,7 +545,7 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
             // A file that the run itself creates can't be read yet, unless an earlier run created
             // it.
             if !prepared.request.files.exists(&path) {
-                all.snapshots.remove(&path);
+                all.snapshots.remove(path.as_str());
             }
         }
     }
@@ -622,7 +622,7 @@ fn add_content_needs(prepared: &PreparedRequest<'_>, all: &mut Needs) {
         verbs::keys::query(call).ok()
     }) {
         if let Some(path) = &query.snapshot {
-            all.snapshots.entry(path.clone()).or_default();
+            all.snapshots.entry(path.as_str().into()).or_default();
         }
         all.keys.insert(query);
     }

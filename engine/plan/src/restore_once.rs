@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::{Action, RestoredMember};
-use runbook_model::backup_name::HostPath;
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::host::HostName;
 use runbook_model::plan::{Change, Plan, PlanItem, PlannedAction};
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::view::View;
 
 use crate::verbs::changes;
@@ -54,11 +54,11 @@ pub(crate) fn connect(plan: &mut Plan) {
 /// That takes the same bytes, free pages included, which is only done if they leave plenty of the quota.
 pub(crate) fn keep_own_pages(plan: &mut Plan, view: &View) {
     let kept = Stake::of(plan).map(|stake| stake.kept);
-    let own_size = |host: &HostName, source: &str, size: Option<u64>| {
+    let own_size = |host: &HostName, source: &SnapshotName, size: Option<u64>| {
         if matches!(&kept, Some(Kept::Survivor { host: own, .. }) if own == host) {
             return Some(view.recovery_data(host)?.database.size);
         }
-        let named = HostPath::parse(source)?.host.trim_matches(['[', ']']);
+        let named = source.on_host()?.host.trim_matches(['[', ']']);
         size.filter(|_| {
             host.as_str() == named || view.specs.get(host).is_some_and(|s| s.address == named)
         })

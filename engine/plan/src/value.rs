@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 use runbook_dsl::catalogue::Type;
-use runbook_model::backup_name::Wanted;
 use runbook_model::host::HostName;
 use runbook_model::secret::MASK;
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_text::literal;
 use serde_json::Value as Json;
 
@@ -195,7 +195,8 @@ pub(crate) fn describe_type(ty: &Type) -> String {
         Type::Text | Type::Secret => "text".to_owned(),
         Type::Path => "a path".to_owned(),
         Type::Backup => {
-            "a snapshot file, `latest`, or a time such as `2026-12-17T10:00Z`".to_owned()
+            "a snapshot file such as `./FILE`, `latest`, or a time such as `2026-12-17T10:00Z`"
+                .to_owned()
         }
         Type::Url => "a URL such as `https://10.0.0.1:2380`".to_owned(),
         Type::Host => "a host of the inventory".to_owned(),
@@ -292,7 +293,8 @@ fn parse(name: &str, text: &str, ty: &Type) -> Option<Value> {
         Type::Path | Type::Backup => {
             let is_valid = !text.is_empty()
                 && !text.chars().any(char::is_control)
-                && (*ty == Type::Path || Wanted::parse(text).is_ok());
+                && (*ty == Type::Path
+                    || *SnapshotName::from(text).location() != Location::InvalidTime);
             is_valid.then(|| Value::Text(text.to_owned()))
         }
         Type::Url => is_url(text).then(|| Value::Text(text.to_owned())),

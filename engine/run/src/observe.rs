@@ -61,7 +61,7 @@ pub async fn observe<W: Observe>(
         let world = world.clone();
         tasks.spawn(async move {
             let facts = world.snapshot(&path, sha256.as_deref()).await;
-            QueryResult::Snapshot(path, Box::new(facts))
+            QueryResult::Snapshot(path.into(), Box::new(facts))
         });
     }
     let mut view = View {

@@ -17,6 +17,7 @@ use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem, WrittenKey
 use runbook_model::leases::Leases;
 use runbook_model::peer_tls::{PeerCheck, RefusedCertificate};
 use runbook_model::program_values::ProgramReport;
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_model::vitals::Sample;
@@ -119,7 +120,7 @@ pub trait Observe: Send + Sync + 'static {
     /// Verifies a snapshot file on the control host.
     fn snapshot(
         &self,
-        path: &str,
+        path: &SnapshotName,
         sha256: Option<&str>,
     ) -> impl Future<Output = SnapshotFacts> + Send;
 

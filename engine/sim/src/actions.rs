@@ -342,7 +342,7 @@ fn upload(model: &mut Model, name: &HostName, action: &Action) -> ActionResult {
         let mut dirs = dirs.map(|(end, _)| source.get(..end).unwrap_or_default());
         dirs.any(|dir| model.control.contains_key(&format!("{dir}/ca.crt")))
     };
-    let from = match model.control.get(source) {
+    let from = match model.control.get(source.as_str()) {
         Some(file) => file.clone(),
         // A certificate next to or below a CA was issued with it.
         None if issued() => control_file(source),

@@ -13,6 +13,7 @@ use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::program_values::ProgramReport;
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{
@@ -449,8 +450,8 @@ impl Observe for SimWorld {
         pairs.iter().map(compare).collect()
     }
 
-    async fn snapshot(&self, path: &str, _sha256: Option<&str>) -> SnapshotFacts {
-        let file = self.with(|model| model.control.get(path).cloned());
+    async fn snapshot(&self, path: &SnapshotName, _sha256: Option<&str>) -> SnapshotFacts {
+        let file = self.with(|model| model.control.get(path.as_str()).cloned());
         match file {
             Some(file) => file.facts(),
             None => SnapshotFacts {

@@ -100,7 +100,7 @@ fn a_backup_is_missing_until_it_is_forgotten() {
     let store = SignedStore::new();
     let [first, lost, _, _] = [1, 2, 3, 4].map(|day| store.add(day));
     fs::remove_dir_all(store.dir(&lost)).unwrap();
-    let until = Wanted::parse("2026-12-02T12:00Z").unwrap().unwrap();
+    let until = Wanted::Until("2026-12-02T12:00Z".parse().unwrap());
     let chosen = store.backups.choose(&until, now()).unwrap();
     assert_eq!((&chosen.backup.id, &chosen.skipped[0].id), (&first, &lost));
     let error = store.backups.forget(&first).unwrap_err();

@@ -9,6 +9,7 @@ use runbook_backups::{
     BackupError, BackupKeys, Backups, Cluster, KeepRules, Manifest, PlainSnapshot, RunBackup,
     Store, Wanted,
 };
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use tempfile::TempDir;
 
 use crate::{CONTENT, add, backups, now, read};
@@ -83,7 +84,9 @@ fn finds_backups_by_time_name_and_run() {
     assert_eq!(store.files().len(), 5);
 
     let choose = |text: &str| {
-        let wanted = Wanted::parse(text).unwrap().unwrap();
+        let Location::Store(wanted) = SnapshotName::from(text).location().clone() else {
+            panic!("{text} is a path")
+        };
         store
             .backups
             .choose(&wanted, now())
@@ -376,25 +379,6 @@ fn refuses_rules_that_keep_nothing() {
         error.to_string(),
         "`dayly 3d` isn't a rule for backups to keep"
     );
-}
-
-#[test]
-fn tells_backups_from_paths() {
-    let is_path = |text: &str| Wanted::parse(text) == Ok(None);
-    assert!(
-        [
-            "backup.db",
-            "./latest",
-            "/2026-12-17T10:00Z",
-            "2026-12-17.db",
-            "日本語日本語日本語.db"
-        ]
-        .into_iter()
-        .all(is_path)
-    );
-    for text in ["2026-12-17T10:00", "2026-13-17T10:00Z", "2026-12-17Tea.db"] {
-        assert!(Wanted::parse(text).is_err(), "{text}");
-    }
 }
 
 #[test]

@@ -9,7 +9,6 @@ use super::resource::{
     CertificateChange, DataDirChange, FileState, LocalUse, Resource, ScratchUse, SystemChange,
 };
 use super::{Action, FileContent};
-use crate::backup_name::EarlierRevision;
 use crate::change::ClusterChange;
 use crate::data::ReplayBase;
 use crate::package::PackageChange;
@@ -102,7 +101,7 @@ impl Action {
                 ..
             } => {
                 let format = newest([
-                    (2, EarlierRevision::parse(source).is_some()),
+                    (2, source.earlier().is_some()),
                     (3, without_leases_s.is_some() || *defragment),
                     (4, lease_evidence.is_some()),
                 ]);

@@ -223,7 +223,7 @@ fn restored(plan: &Plan) -> Option<Kept> {
     let actions = || plan.actions().map(|planned| &planned.action);
     let on_host = restored_on_host(plan)?;
     let path = actions().find_map(|action| match action {
-        Action::Upload { source, dest, .. } if dest == on_host => Some(source.clone()),
+        Action::Upload { source, dest, .. } if dest == on_host => Some(source.to_string()),
         _ => None,
     });
     let survivor = actions().find_map(|action| match action {

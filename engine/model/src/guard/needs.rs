@@ -349,7 +349,7 @@ fn of_members(
 
 fn snapshot(path: &str, sha256: Option<String>) -> Needs {
     Needs {
-        snapshots: BTreeMap::from([(path.to_owned(), sha256)]),
+        snapshots: BTreeMap::from([(path.into(), sha256)]),
         ..Needs::default()
     }
 }

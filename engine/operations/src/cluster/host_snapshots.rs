@@ -2,8 +2,8 @@
 
 use runbook_backups::BackupKeys;
 use runbook_inventory::Inventory;
-use runbook_model::backup_name::{EarlierRevision, HostPath};
 use runbook_model::host::HostName;
+use runbook_model::snapshot_name::{HostPath, SnapshotName};
 use runbook_report::text::escape;
 
 use super::open::{Cluster, Target};
@@ -13,14 +13,13 @@ use crate::inputs::request::{ClusterRequest, ConnectionOptions};
 
 /// Afterwards, `keys` open the path like a local one. Does nothing for other paths.
 pub(crate) async fn fetch(
-    path: &str,
+    path: &SnapshotName,
     keys: &BackupKeys,
     inventory: &Inventory,
     options: &ConnectionOptions,
     context: &Context,
 ) -> Result<(), Failure> {
-    let (path, _) = EarlierRevision::split(path);
-    let Some(on_host) = HostPath::parse(path) else {
+    let Some(on_host) = path.on_host() else {
         return Ok(());
     };
     let hosts = [find_host(on_host, inventory, options)?];
@@ -32,7 +31,7 @@ pub(crate) async fn fetch(
 
 /// Fetches a host's snapshot for a command that makes no plan.
 pub fn fetch_for_cluster(
-    path: &str,
+    path: &SnapshotName,
     keys: &BackupKeys,
     cluster: &ClusterRequest,
     context: &Context,
@@ -42,7 +41,7 @@ pub fn fetch_for_cluster(
 }
 
 fn find_host(
-    path: HostPath<'_>,
+    path: &HostPath,
     inventory: &Inventory,
     options: &ConnectionOptions,
 ) -> Result<HostName, Failure> {

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use jiff::Timestamp;
 use runbook_backups::BackupError;
-use runbook_model::backup_name::{HostPath, Wanted};
 use runbook_model::snapshot::KnownBackup;
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_model::view::View;
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
@@ -17,9 +17,16 @@ use crate::context::{Context, Failure};
 use crate::inputs::request::ClusterRequest;
 use crate::inputs::{backups, inventories};
 
+fn parse(text: &str) -> SnapshotName {
+    SnapshotName::from_typed(text, |path| Path::new(path).exists())
+}
+
 /// False for a backup of the store, such as `latest`, an id or a time.
-pub(crate) fn is_path(name: &str) -> bool {
-    matches!(Wanted::parse(name), Ok(None))
+pub(crate) fn is_path(text: &str) -> bool {
+    !matches!(
+        parse(text).location(),
+        Location::Store(_) | Location::InvalidTime
+    )
 }
 
 /// The result's id names the same snapshot for `restore.etcdrb`.
@@ -30,16 +37,17 @@ pub(crate) async fn read(
     world: &RealWorld,
     context: &Context,
 ) -> Result<KnownBackup, Failure> {
-    if let Ok(Some(wanted)) = Wanted::parse(name) {
+    let name = parse(name);
+    if let Location::Store(wanted) = name.location() {
         let (backups, _) = backups::of_cluster(cluster, context)?;
-        return Ok(backups.choose(&wanted, Timestamp::now())?.backup.known());
+        return Ok(backups.choose(wanted, Timestamp::now())?.backup.known());
     }
-    let (path, keys) = (with_host_name(name, view), world.backup_keys());
+    let (path, keys) = (with_host_name(&name, view), world.backup_keys());
     let inventory = inventories::read(&cluster.inventory, context)?;
     host_snapshots::fetch(&path, keys, &inventory, &cluster.connection, context).await?;
     let facts = world.snapshot(&path, None).await;
     keys.memory
-        .searched(Path::new(&path))
+        .searched(Path::new(path.as_str()))
         .transpose()
         .map_err(BackupError::from)?;
     if !facts.refused.is_empty() {
@@ -53,26 +61,26 @@ pub(crate) async fn read(
         .as_ref()
         .and_then(|source| u64::from_str_radix(&source.cluster_id, 16).ok());
     Ok(KnownBackup {
-        id: path.clone(),
+        id: path.to_string(),
         revision: facts.current_revision(),
         cluster_id: cluster_id.unwrap_or(0),
         size: facts.size,
         taken_s: facts.taken_s,
         database: world.snapshot_data(&path).await,
-        path,
+        path: path.into(),
         ..KnownBackup::default()
     })
 }
 
 /// Without an inventory, hosts are named by their addresses, but people know them by their names.
-fn with_host_name(name: &str, view: &View) -> String {
-    let renamed = HostPath::parse(name).and_then(|file| {
+fn with_host_name(name: &SnapshotName, view: &View) -> SnapshotName {
+    let renamed = name.on_host().and_then(|file| {
         let mut specs = view.specs.values();
         let own = specs
             .clone()
             .find(|spec| spec.host.as_str() == file.host)
             .or_else(|| specs.find(|spec| spec.name == file.host))?;
-        Some(format!("{}:{}", own.host, file.path))
+        Some(format!("{}{}", own.host, &name[file.host.len()..]).into())
     });
-    renamed.unwrap_or_else(|| name.to_owned())
+    renamed.unwrap_or_else(|| name.clone())
 }

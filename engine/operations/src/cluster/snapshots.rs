@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use runbook_backups::TemporaryFile;
 use runbook_model::cluster::MemberStatus;
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::view::SnapshotFacts;
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
@@ -45,7 +46,7 @@ pub fn snapshot_of_cluster(
 
 /// Reads a snapshot as a real run does, without any hosts.
 pub fn read_snapshot(
-    path: &str,
+    path: &SnapshotName,
     sha256: Option<&str>,
     context: &Context,
 ) -> Result<SnapshotFacts, Failure> {

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use runbook_backups::{
     Backup, BackupError, Backups, Chosen, KeepRules, Listing, Pruned, Unusable, Wanted,
 };
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_report::text::escape;
 
 use crate::cluster::machines;
@@ -31,8 +32,8 @@ pub fn list_backups(cluster: &ClusterRequest, context: &Context) -> Result<Store
 
 /// The backup that the command line names, and the newer ones that can't be used.
 pub fn choose(backups: &Backups, text: &str, context: &Context) -> Result<Chosen, Failure> {
-    let wanted = match Wanted::parse(text) {
-        Ok(Some(wanted)) if wanted != Wanted::New => wanted,
+    let wanted = match SnapshotName::from(text).location() {
+        Location::Store(wanted) if *wanted != Wanted::New => wanted.clone(),
         _ => {
             return Err(Failure::with_message(
                 exit::USAGE,

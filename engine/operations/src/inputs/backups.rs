@@ -7,8 +7,8 @@ use runbook_backups::{
 };
 use runbook_inventory::{BackupSettings, Inventory};
 use runbook_model::action::Action;
-use runbook_model::backup_name::EarlierRevision;
 use runbook_model::plan::Plan;
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_run::RunState;
 
 use super::inventories;
@@ -166,9 +166,8 @@ pub fn keys(settings: &BackupSettings, context: &Context) -> BackupKeys {
 /// isn't at hand only fails the step that uses it, which may already be done.
 pub fn unlock_keys(plan: &Plan, keys: &BackupKeys) -> Result<(), Failure> {
     let is_new = |path: &str| RunBackup::parse(Path::new(path)).is_some();
-    let may_be_encrypted = |path: &str| {
-        let (snapshot, _) = EarlierRevision::split(path);
-        is_new(snapshot) || snapshot.ends_with(".age")
+    let may_be_encrypted = |name: &SnapshotName| {
+        *name.location() == Location::Pending || name.original().ends_with(".age")
     };
     let work = plan.steps().flat_map(|step| &step.work);
     for planned in work.flat_map(|work| &work.actions) {
@@ -176,7 +175,7 @@ pub fn unlock_keys(plan: &Plan, keys: &BackupKeys) -> Result<(), Failure> {
             Action::SaveSnapshot { dest, .. } if is_new(dest) => keys.unlock_signing_key(),
             Action::Upload { source, .. } if may_be_encrypted(source) => keys.unlock_identity(),
             Action::RestoreKeys { restore, .. }
-                if may_be_encrypted(&restore.source) || restore.needs_backup() =>
+                if may_be_encrypted(&restore.source.as_str().into()) || restore.needs_backup() =>
             {
                 keys.unlock_identity()
             }

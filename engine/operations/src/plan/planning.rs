@@ -6,13 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use runbook_backups::{BackupError, Wanted, is_url};
+use runbook_backups::{BackupError, Wanted};
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{CheckedRunbook, Parameter};
 use runbook_inventory::{Arguments, Inventory, Overrides};
-use runbook_model::backup_name::{EarlierRevision, HostPath, key_restore_name};
+use runbook_model::backup_name::key_restore_name;
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_model::view::{SnapshotFacts, View};
 use runbook_plan::{
     PlanError, PlanErrorKind, PlanningError, PreparedRequest, Request, WITHOUT_HASH_OVERRIDE,
@@ -83,7 +84,13 @@ impl Inputs {
                 .arguments
                 .get(&parameter.name.value)
                 .and_then(|value| value.as_str());
-            given.is_some_and(|text| matches!(Wanted::parse(text), Ok(None | Some(Wanted::Id(_)))))
+            given.map(SnapshotName::from).is_some_and(|name| {
+                !matches!(
+                    name.location(),
+                    Location::Store(Wanted::New | Wanted::Latest | Wanted::Until(_))
+                        | Location::InvalidTime
+                )
+            })
         };
         let mut parameters = self.checked.parameters().iter();
         (runbook_plan::restores_data(&self.checked) || runbook_plan::restores_keys(&self.checked))
@@ -253,7 +260,7 @@ pub async fn check_snapshots(
 ) -> Result<(), Failure> {
     for (path, sha256) in &prepared.needs().snapshots {
         let facts = world.snapshot(path, sha256.as_deref()).await;
-        let given = Path::new(EarlierRevision::split(path).0);
+        let given = Path::new(path.original());
         let found = world
             .backup_keys()
             .memory
@@ -266,8 +273,8 @@ pub async fn check_snapshots(
                 context.warn_once(&escape(&warning));
             }
         }
-        let is_url = is_url(Path::new(path));
-        let is_cut = EarlierRevision::parse(path).is_some();
+        let is_url = *path.location() == Location::Bucket;
+        let is_cut = path.earlier().is_some();
         // It couldn't be downloaded, decrypted or cut, so it may well be valid.
         if (is_url || is_cut || path.ends_with(".age")) && facts.sha256.is_empty() {
             return Err(Failure::input(facts.refused.join("; "), None));
@@ -298,8 +305,12 @@ fn announce_found(given: &Path, found: &Path, context: &Context) {
 }
 
 /// Why an existing snapshot can't be used.
-pub fn snapshot_failure(path: &str, facts: &SnapshotFacts, may_lack_hash: bool) -> Option<Failure> {
-    let is_on_host = HostPath::parse(path).is_some();
+pub fn snapshot_failure(
+    path: &SnapshotName,
+    facts: &SnapshotFacts,
+    may_lack_hash: bool,
+) -> Option<Failure> {
+    let is_on_host = path.on_host().is_some();
     let harmless = if is_on_host {
         "nothing was changed"
     } else {

@@ -8,6 +8,7 @@ use runbook_inventory::Arguments;
 use runbook_model::history::UnfinishedRun;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::{Plan, PlanItem};
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::units::time;
 use runbook_model::view::{Needs, View};
 use runbook_plan::{Files as _, Observer, PlannedCluster, PreparedRequest, plan_cluster};
@@ -172,9 +173,12 @@ impl<'a> RealHosts<'a> {
         let cluster = Cluster::open(target, self.options, self.context)?;
         cluster.world.hide(prepared.secrets());
         let (needs, keys) = (prepared.needs(), cluster.world.backup_keys());
-        let of_keys = needs.keys.iter().flat_map(|query| &query.snapshot);
-        for path in needs.snapshots.keys().chain(of_keys) {
-            host_snapshots::fetch(path, keys, inventory, self.options, self.context).await?;
+        let of_keys = needs
+            .keys
+            .iter()
+            .filter_map(|query| query.snapshot.as_deref().map(SnapshotName::from));
+        for path in needs.snapshots.keys().cloned().chain(of_keys) {
+            host_snapshots::fetch(&path, keys, inventory, self.options, self.context).await?;
         }
         Ok(HostAccess {
             cluster,

@@ -179,7 +179,7 @@ impl DriftCheck<'_> {
         let mut snapshots = BTreeMap::new();
         for (path, sha256) in &prepared.needs().snapshots {
             let found = access.cluster.world.snapshot(path, sha256.as_deref()).await;
-            snapshots.insert(path.clone(), found);
+            snapshots.insert(path.to_string(), found);
         }
         let mut sent = upload_digests(&saved.plan);
         sent.retain(|path, _| !snapshots.contains_key(path));

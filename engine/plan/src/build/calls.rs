@@ -300,7 +300,7 @@ impl PlanBuilder<'_> {
         let mut own = all.iter().filter(|change| change.step >= first);
         let read = own.find_map(|change| {
             let path = match change.action {
-                Action::Upload { source, .. } => source,
+                Action::Upload { source, .. } => source.as_str(),
                 Action::RestoreKeys { restore, .. } => &restore.source,
                 _ => return None,
             };

@@ -45,7 +45,7 @@ fn restored_backup(plan: &Plan, view: &View, now_s: i64) -> Option<RestoredBacku
         _ => None,
     };
     let (path, removal) = plan.actions().find_map(|planned| match &planned.action {
-        Action::Upload { source, .. } if Some(source) == restored.as_ref() => {
+        Action::Upload { source, .. } if Some(source.as_str()) == restored.as_deref() => {
             planned.action.lease_removal()
         }
         Action::RestoreKeys { restore, .. } if restored.is_none() && restore.put.is_none() => {
@@ -58,7 +58,7 @@ fn restored_backup(plan: &Plan, view: &View, now_s: i64) -> Option<RestoredBacku
         .get(path)
         .filter(|found| found.refused.is_empty())?;
     Some(RestoredBackup {
-        path: path.clone(),
+        path: path.to_owned(),
         taken_s: found.taken_s,
         age_s: found.taken_s.map(|taken_s| now_s - taken_s),
         earlier_revision: found.cut.as_ref().map(|_| found.current_revision()),

@@ -181,7 +181,7 @@ impl<'a> PlanBuilder<'a> {
     pub(super) fn mark_predicted(&self, guard: PlannedGuard) -> PlannedGuard {
         let view = &self.prediction.view;
         let mut snapshots = needs(&guard.guard, &view.specs).snapshots.into_keys();
-        let is_unsaved = snapshots.any(|path| view.created_files.contains(&path));
+        let is_unsaved = snapshots.any(|path| view.created_files.contains(path.as_str()));
         let verdict = match guard.guard {
             Guard::Succeeds { .. } => Verdict::unknown(CHECKED_LATER),
             // The run measures that first.

@@ -92,7 +92,7 @@ impl Prediction {
                     action
                         .lease_removal()
                         .filter(|(_, removal)| !removal.is_empty())
-                        .map(|(source, removal)| (source.clone(), removal)),
+                        .map(|(source, removal)| (source.to_owned(), removal)),
                 );
                 self.serve_certificate(host, dest, sha256.is_some());
                 self.apply_to_host(host, action);

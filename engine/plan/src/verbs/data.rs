@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use runbook_model::action::Action;
 use runbook_model::action::aside_within;
-use runbook_model::backup_name::EarlierRevision;
 use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::host::MemberSpec;
 use runbook_model::plan::Change;
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::units;
 use runbook_model::view::SnapshotFacts;
 use runbook_snapshot::ids;
@@ -261,7 +261,9 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     // A file that the operator names may be of any cluster. A saved plan names its backup as a file,
     // and has to come out with the same overridden guard.
     let is_checked = |path: &str| {
-        run.files.is_chosen_backup(EarlierRevision::split(path).0) || run.accepts_other_cluster
+        run.files
+            .is_chosen_backup(SnapshotName::from(path).original())
+            || run.accepts_other_cluster
     };
     if let Some((path, _)) = found.filter(|(path, _)| is_checked(path)) {
         let (members, path) = (context.member_hosts(), path.clone());

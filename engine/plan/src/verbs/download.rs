@@ -1,11 +1,9 @@
 //! `download`, and `save-snapshot ... without`.
 
-use std::path::Path;
-
 use runbook_model::action::{Action, DownloadSource};
-use runbook_model::backup_name::{PendingBackup, is_url};
 use runbook_model::guard::Guard;
 use runbook_model::keys::KeyName;
+use runbook_model::snapshot_name::{Location, SnapshotName};
 
 use super::{ActionDraft, VerbContext, Work, changes, refuse};
 use crate::error::PlanResult;
@@ -61,7 +59,10 @@ fn to_new_file(
     source: DownloadSource,
     dest: String,
 ) -> PlanResult<Work> {
-    if is_url(Path::new(&dest)) || PendingBackup::parse(Path::new(&dest)).is_some() {
+    if matches!(
+        SnapshotName::from(&*dest).location(),
+        Location::Bucket | Location::Pending
+    ) {
         return refuse(
             "only a complete backup can go into a store or a bucket",
             "name a file on this machine",

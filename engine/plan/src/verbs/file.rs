@@ -312,7 +312,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
         undo: host_files::restore_previous(&file.dest),
         change,
         action: Action::Upload {
-            source: file.source,
+            source: file.source.into(),
             dest: file.dest,
             sha256,
             size,

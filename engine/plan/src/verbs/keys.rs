@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use runbook_model::action::Action;
-use runbook_model::backup_name::{EarlierRevision, PendingBackup};
+use runbook_model::backup_name::PendingBackup;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::Guard;
 use runbook_model::key_restore::{
@@ -13,6 +13,7 @@ use runbook_model::key_restore::{
 };
 use runbook_model::keys::{KeyName, LIVE};
 use runbook_model::plan::Change;
+use runbook_model::snapshot_name::SnapshotName;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, cluster, refuse, unchanged};
 use crate::error::PlanResult;
@@ -68,8 +69,8 @@ pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
             revision: None,
         });
     }
-    let from = call.required_text("from")?;
-    let (snapshot, revision) = EarlierRevision::split(&from);
+    let from = SnapshotName::from(call.required_text("from")?);
+    let (snapshot, revision) = (from.original(), from.earlier().map(|at| at.revision));
     if snapshot == LIVE && revision.is_none() {
         return refuse(
             "`live` needs the revision to take the keys from",

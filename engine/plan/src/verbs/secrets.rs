@@ -178,7 +178,7 @@ fn write_here(
         change: changes(format!("{before} -> {}", files.join(", "))),
         undo: reinstate(context, dir, &replaced),
         action: Action::RestoreSecrets {
-            source,
+            source: source.into(),
             dir: dir.to_owned(),
             aside: backup_dir(dir, context.call.run.id),
             files,

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use runbook_model::action::Action;
-use runbook_model::backup_name::{HostPath, PendingBackup, is_url};
+use runbook_model::backup_name::PendingBackup;
 use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_model::units;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, secrets};
@@ -105,15 +106,14 @@ fn check_destination(context: &VerbContext<'_>, dest: &str) -> PlanResult<()> {
         }
         .into());
     }
-    if PendingBackup::parse(Path::new(dest)).is_none() {
-        if HostPath::parse(dest).is_some() {
-            let why = format!("`{dest}` is on a host, but snapshots are saved on this machine");
-            return Err(PlanErrorKind::Expression { why }.into());
-        }
-        if is_url(Path::new(dest)) {
-            let why = format!("`{dest}` is an object: `to=new` saves a backup in `backup_store`");
-            return Err(PlanErrorKind::Expression { why }.into());
-        }
+    let problem = match SnapshotName::from(dest).location() {
+        Location::Host(_) => Some("on a host, but snapshots are saved on this machine"),
+        Location::Bucket => Some("an object: `to=new` saves a backup in `backup_store`"),
+        Location::Store(_) | Location::InvalidTime | Location::Pending | Location::Local => None,
+    };
+    if let Some(problem) = problem {
+        let why = format!("`{dest}` is {problem}");
+        return Err(PlanErrorKind::Expression { why }.into());
     }
     if context.view.created_files.contains(dest) {
         return refuse(

@@ -24,7 +24,7 @@ fn apply(host: &mut HostFacts, action: &Action) {
     let mut action = action.clone();
     // The digests of certificates are unknown until they are issued.
     if let Action::Upload { source, sha256, .. } = &mut action
-        && let Ok(content) = std::fs::read(source)
+        && let Ok(content) = std::fs::read(source.as_str())
     {
         *sha256 = Some(facts::sha256(&content));
     }

@@ -283,7 +283,7 @@ impl<W: World> Executor<W> {
         let saved = snapshot.filter(|path| !self.has_yet_to_save(path));
         needs
             .snapshots
-            .extend(saved.map(|path| (path.to_owned(), None)));
+            .extend(saved.map(|path| (path.into(), None)));
         let view = self.fresh_view(&[], needs).await?;
         for (host, probe) in view.iter().flat_map(|view| &view.cluster.members) {
             if matches!(probe, MemberProbe::Serving(_)) || probe.has_no_leader() {

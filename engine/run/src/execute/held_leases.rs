@@ -12,7 +12,7 @@ pub(super) async fn check(world: &impl Observe, plan: &Plan) -> Option<RunFailur
         .filter_map(|planned| planned.action.lease_removal());
     let (source, removal) = uploads.find(|(_, removal)| !removal.evidence.alive.is_empty())?;
     let spec = plan.members.get(removal.evidence.serving.as_ref()?)?;
-    let saved = world.leases(&SearchPlace::File(source.clone())).await;
+    let saved = world.leases(&SearchPlace::File(source.to_owned())).await;
     let now = world.leases(&SearchPlace::Member(spec.clone())).await;
     let why = match saved.zip(now) {
         Some((saved, now)) => {

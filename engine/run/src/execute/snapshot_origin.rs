@@ -4,6 +4,7 @@
 use runbook_model::action::Action;
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, PlanStep};
+use runbook_model::snapshot_name::SnapshotName;
 
 use super::Executor;
 use crate::world::World;
@@ -17,9 +18,9 @@ impl<W: World> Executor<W> {
             .filter_map(|(host, action)| self.upload_source(host, snapshot_without_origin(action)?))
             .collect();
         for path in paths {
-            if !self.new_snapshots.contains_key(&path) {
+            if !self.new_snapshots.contains_key(path.as_str()) {
                 let facts = self.world.snapshot(&path, None).await;
-                self.new_snapshots.insert(path, facts);
+                self.new_snapshots.insert(path.into(), facts);
             }
         }
     }
@@ -37,7 +38,7 @@ impl<W: World> Executor<W> {
     fn fill_origin(&self, host: &HostName, action: &mut Action) {
         let facts = snapshot_without_origin(action)
             .and_then(|on_host| self.upload_source(host, on_host))
-            .and_then(|path| self.new_snapshots.get(&path));
+            .and_then(|path| self.new_snapshots.get(path.as_str()));
         let (Some(facts), Action::RestoreDataDir { origin, bump, .. }) = (facts, action) else {
             return;
         };
@@ -49,7 +50,7 @@ impl<W: World> Executor<W> {
     }
 
     /// The file on this machine that the run uploads to a path on a host.
-    fn upload_source(&self, host: &HostName, on_host: &str) -> Option<String> {
+    fn upload_source(&self, host: &HostName, on_host: &str) -> Option<SnapshotName> {
         let work = self.plan.steps().flat_map(|s| &s.work);
         let own = work.filter(|w| w.host == *host).flat_map(|w| &w.actions);
         own.filter_map(|planned| match &planned.action {

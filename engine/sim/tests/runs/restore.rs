@@ -70,7 +70,7 @@ fn failed_path(spec: &MemberSpec) -> String {
 fn upload_snapshot(specs: &Specs, sha256: &str) -> PlanStep {
     let work = on_each(specs, |_| {
         let upload = Action::Upload {
-            source: SNAPSHOT.to_owned(),
+            source: SNAPSHOT.into(),
             dest: UPLOADED.to_owned(),
             sha256: Some(sha256.to_owned()),
             size: Some(20_512),

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::{Needs, SnapshotFacts, View};
 use runbook_run::observe;
@@ -46,7 +47,7 @@ impl Observe for JustDamaged {
         self.after.search(place, search).await
     }
 
-    async fn snapshot(&self, path: &str, sha256: Option<&str>) -> SnapshotFacts {
+    async fn snapshot(&self, path: &SnapshotName, sha256: Option<&str>) -> SnapshotFacts {
         self.after.snapshot(path, sha256).await
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_etcd::IMAGE_TOOL;
-use runbook_model::data::CopySearch;
+use runbook_model::data::{CopyQuery, CopySearch};
 use runbook_model::diagnosis::log_patterns;
 use runbook_model::facts::{
     Endpoint, EvidenceQuery, HELPERS, PATH_DIRS, ProbeRequest, ServiceQuery,
@@ -107,16 +107,7 @@ pub fn probe(
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     call_indexed(&mut calls, "data_dir", &request.data_dirs)?;
     if let Some(query) = &request.copies {
-        let classifier = if query.extent == CopySearch::Complete {
-            CLASSIFIER
-        } else {
-            ""
-        };
-        let places = context.search_path.unwrap_or("/").replace(':', "\n");
-        calls += &format!(
-            "search_copies {}\n",
-            words([&query.data_dir, &query.wal_dir, &places, classifier])?
-        );
+        calls += &compile_search(query, context)?;
     }
     if let Some(query) = &request.v2_store {
         let dirs = normalize_paths([&query.snap_dir, &query.wal_dir]);
@@ -171,6 +162,19 @@ pub fn probe(
     ];
     libraries.extend(request.fresh_packages.then_some(FRESH_LISTS));
     Ok(wrap_program(&libraries, &(context.assignments()? + &calls)))
+}
+
+fn compile_search(query: &CopyQuery, context: &ProgramContext<'_>) -> Result<String, NulByte> {
+    let classifier = if query.extent == CopySearch::Complete {
+        CLASSIFIER
+    } else {
+        ""
+    };
+    let places = context.search_path.unwrap_or("/").replace(':', "\n");
+    Ok(format!(
+        "search_copies {}\n",
+        words([&query.data_dir, &query.wal_dir, &places, classifier])?
+    ))
 }
 
 fn compile_files(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use runbook_backups::{BackupKeys, Manifest, TemporaryFile, verify_snapshot};
-use runbook_model::backup_name::EarlierRevision;
 use runbook_model::snapshot::{CutFacts, SnapshotFacts};
+use runbook_model::snapshot_name::EarlierRevision;
 use runbook_snapshot::{Cut, VerifiedSnapshot, cut};
 
 use super::snapshot::{UnpackedSnapshots, facts, source, with_help};

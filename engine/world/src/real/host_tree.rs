@@ -8,8 +8,8 @@ use std::sync::Arc;
 use runbook_backups::{
     BackupError, BackupKeys, FileTree, MAX_TREE_FILES, PlainSnapshot, TREE_BLOCK_SIZE, TreeFile,
 };
-use runbook_model::backup_name::HostPath;
 use runbook_model::host::HostName;
+use runbook_model::snapshot_name::HostPath;
 use tokio::runtime::Handle;
 
 use super::disk_files::Sent;
@@ -38,10 +38,10 @@ impl RealWorld {
     pub async fn fetch_snapshot(
         self: Arc<Self>,
         host: HostName,
-        path: HostPath<'_>,
+        path: &HostPath,
         keys: BackupKeys,
     ) -> Result<PlainSnapshot, BackupError> {
-        let tree = self.host_tree(host, path.host);
+        let tree = self.host_tree(host, &path.host);
         let path = path.to_string();
         tokio::task::spawn_blocking(move || PlainSnapshot::find(path.as_ref(), &tree, &keys))
             .await

@@ -328,7 +328,7 @@ impl RealWorld {
         sha256: Option<&str>,
         revision: Option<i64>,
     ) -> Result<SnapshotKeys, String> {
-        let refused = self.snapshot(path, sha256).await.refused;
+        let refused = self.snapshot(&path.into(), sha256).await.refused;
         if !refused.is_empty() {
             return Err(format!("`{path}` can't be used: {}", refused.join("; ")));
         }

@@ -1,6 +1,5 @@
 //! Reads hosts, members, snapshot files and the clock.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,6 +13,7 @@ use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::leases::Leases;
 use runbook_model::peer_tls::{PeerCheck, RefusedCertificate};
 use runbook_model::program::TIME_LIMIT_S;
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_model::vitals::Sample;
@@ -110,8 +110,8 @@ impl Observe for RealWorld {
         self.members.credentials(spec).ok()?.client_name()
     }
 
-    async fn snapshot(&self, path: &str, sha256: Option<&str>) -> SnapshotFacts {
-        let (file, expected) = (PathBuf::from(path), sha256.map(str::to_owned));
+    async fn snapshot(&self, path: &SnapshotName, sha256: Option<&str>) -> SnapshotFacts {
+        let (file, expected) = (path.clone(), sha256.map(str::to_owned));
         // Hashing a large file would block the async threads.
         let state = Arc::clone(&self.state);
         // The members' probes report a password file that can't be read.

@@ -7,9 +7,9 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
-use runbook_model::backup_name::HostPath;
 use runbook_model::facts::V2Query;
 use runbook_model::host::HostName;
+use runbook_model::snapshot_name::SnapshotName;
 use sha2::{Digest as _, Sha256};
 
 use super::fetched_databases::FetchedDatabase;
@@ -30,7 +30,7 @@ pub(super) struct Candidates {
 }
 
 impl RealWorld {
-    pub(super) async fn own_files(&self, host: &HostName, source: &str) -> Candidates {
+    pub(super) async fn own_files(&self, host: &HostName, source: &SnapshotName) -> Candidates {
         let member = self.specs.get(host);
         let copy = member.and_then(|spec| Some(spec.in_directory(spec.data_copy.as_ref()?)));
         let (mut paths, mut database) = (Vec::new(), None);
@@ -45,8 +45,8 @@ impl RealWorld {
                 .or(database);
         }
         // The snapshot was found on a host, so that host needs no changes to its database.
-        if let Some(named) = HostPath::parse(source) {
-            paths.push(named.path.to_owned());
+        if let Some(named) = source.on_host() {
+            paths.push(named.path.clone());
             database = None;
         }
         Candidates { paths, database }

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use runbook_backups::{BackupKeys, Manifest, SealedSecrets, SecretFiles};
-use runbook_model::backup_name::EarlierRevision;
 use runbook_model::facts::{FileQuery, ProbeRequest, sha256};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::snapshot::{ENCRYPTION_FILE, SavedSecrets, SecretSources};
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_pki::store::transfer::{read_all, write_all};
 use runbook_pki::{PkiError, hide_from_git, inspect};
 use runbook_run::world::Observe as _;
@@ -103,13 +103,13 @@ pub(super) fn describe(
 
 /// The arguments are those of `Action::RestoreSecrets`. Returns whether any file changed.
 pub(super) fn restore(
-    source: &str,
+    source: &SnapshotName,
     dir: &Path,
     aside: &Path,
     names: &[String],
     keys: &BackupKeys,
 ) -> Result<bool, String> {
-    let manifest = Manifest::of(EarlierRevision::split(source).0.as_ref(), keys);
+    let manifest = Manifest::of(source.original().as_ref(), keys);
     let opened = manifest.and_then(|manifest| open(&manifest, keys));
     let mut files = opened.ok_or_else(|| format!("`{source}` has no manifest with secrets"))??;
     if let Some(name) = names.iter().find(|name| !files.contains_key(*name)) {

@@ -1,12 +1,11 @@
 //! The snapshot that hosts get for a restore: without free pages, and without the leases that end.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
 use runbook_backups::{BackupKeys, TemporaryFile};
-use runbook_model::backup_name::EarlierRevision;
 use runbook_model::leases::LeaseRemoval;
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_snapshot::{CutError, HistoryError, KeyHistory, Revocation, VerifiedSnapshot};
 
 use super::snapshot::{UnpackedSnapshots, with_help};
@@ -19,7 +18,7 @@ impl UnpackedSnapshots {
     /// `sha256` is the planned one of `source`. Blocks while it writes the copy.
     pub(super) fn to_restore(
         &self,
-        source: &str,
+        source: &SnapshotName,
         sha256: Option<&str>,
         removal: &LeaseRemoval,
         keys: &BackupKeys,
@@ -50,15 +49,15 @@ impl UnpackedSnapshots {
 
     fn original(
         &self,
-        source: &str,
+        source: &SnapshotName,
         sha256: Option<&str>,
         keys: &BackupKeys,
     ) -> Result<VerifiedSnapshot, String> {
-        let verified = match EarlierRevision::parse(source) {
+        let verified = match source.earlier() {
             Some(earlier) => self.cut(earlier, keys)?.verified.clone(),
             None => {
                 let plain = self
-                    .open(Path::new(source), keys)
+                    .open(source.as_ref(), keys)
                     .map_err(|error| with_help(&error))?;
                 let verified = self.verified.verify(&plain, None);
                 verified.map_err(|error| format!("`{source}`: {error}; {}", error.help()))?

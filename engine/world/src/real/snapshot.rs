@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
 use runbook_backups::{BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup, TemporaryFile};
-use runbook_model::backup_name::EarlierRevision;
 use runbook_model::cluster::Alarm;
 use runbook_model::host::MemberSpec;
 use runbook_model::snapshot::{CheckedLogin, SnapshotFacts, SnapshotSource, SnapshotUsers};
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_snapshot::{Auth, Database, SnapshotReport, defragmented_from, parse_sha256};
 use secrecy::ExposeSecret as _;
 
@@ -28,13 +28,13 @@ impl RealWorld {
         path: &str,
         read: impl FnOnce(&Path) -> Option<T> + Send + 'static,
     ) -> Option<T> {
-        let (state, path) = (Arc::clone(&self.state), path.to_owned());
+        let (state, path) = (Arc::clone(&self.state), SnapshotName::from(path));
         let open = move || {
             let (unpacked, keys) = (
                 &state.snapshots,
                 &state.settings.backup_keys.without_asking(),
             );
-            match EarlierRevision::parse(&path) {
+            match path.earlier() {
                 Some(earlier) => read(&unpacked.cut(earlier, keys).ok()?.file.path()),
                 None => read(unpacked.open(path.as_ref(), keys).ok()?.path()),
             }
@@ -131,11 +131,12 @@ impl UnpackedSnapshots {
     /// are: then the planned size is that of the file.
     pub(super) fn path_to_send(
         &self,
-        path: &Path,
+        name: &SnapshotName,
         size: Option<u64>,
         keys: &BackupKeys,
     ) -> Result<PathBuf, String> {
-        if let Some(earlier) = path.to_str().and_then(EarlierRevision::parse) {
+        let path = Path::new(name.as_str());
+        if let Some(earlier) = name.earlier() {
             return Ok(self.cut(earlier, keys)?.file.path());
         }
         let is_planned = |size| {
@@ -145,7 +146,7 @@ impl UnpackedSnapshots {
         if let Some(Ok(found)) = keys.memory.searched(path) {
             return Ok(found.path().to_owned());
         }
-        if RunBackup::parse(path).is_none() && size.is_none_or(is_planned) {
+        if *name.location() != Location::Pending && size.is_none_or(is_planned) {
             return Ok(path.to_owned());
         }
         Ok(self
@@ -158,13 +159,14 @@ impl UnpackedSnapshots {
 
 /// Verifies a snapshot file, and compares its users with `user`. Blocks while it hashes the file.
 pub(super) fn snapshot_facts(
-    path: &Path,
+    name: &SnapshotName,
     sha256: Option<&str>,
     unpacked: &UnpackedSnapshots,
     settings: &WorldSettings,
     user: Option<&EtcdUser>,
 ) -> SnapshotFacts {
-    if let Some(earlier) = path.to_str().and_then(EarlierRevision::parse) {
+    let path = Path::new(name.as_str());
+    if let Some(earlier) = name.earlier() {
         return unpacked.facts_of_cut(earlier, sha256, settings, user);
     }
     let keys = &settings.backup_keys;

@@ -4,7 +4,6 @@
 use std::fs::File;
 use std::io::Read;
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 
 use runbook_backups::Codec;
@@ -132,7 +131,7 @@ impl OrderExecutor<'_> {
                 let (snapshots, keys) = (&state.snapshots, &state.settings.backup_keys);
                 if !is_restored {
                     let path = snapshots
-                        .path_to_send(Path::new(&source), size, keys)
+                        .path_to_send(&source, size, keys)
                         .map_err(UploadSourceError::Snapshot)?;
                     let sha256 = sha256.or_else(|| snapshots.verified.sha256(&path));
                     return open_source(index, path.display().to_string(), sha256, size);

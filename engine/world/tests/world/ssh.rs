@@ -333,7 +333,7 @@ async fn resumes_an_interrupted_upload() {
     std::fs::write(&source, &big).unwrap();
     proxy.cut_after(5_000_000, false);
     let upload = Action::Upload {
-        source,
+        source: source.into(),
         dest: lab.path("dest"),
         sha256: None,
         size: None,

@@ -9,8 +9,8 @@ use runbook_backups::{BackupKeys, Backups, PlainSnapshot, Unusable, Wanted};
 use runbook_inventory::parse_yaml;
 use runbook_keys::Keyspace;
 use runbook_kubernetes::{Decoder, EncryptionConfig};
-use runbook_model::backup_name::HostPath;
 use runbook_model::keys::LIVE;
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_operations::cluster::host_snapshots::fetch_for_cluster;
 use runbook_operations::cluster::snapshots::snapshot_of_cluster;
 use runbook_operations::context::{Context, Failure, exit};
@@ -88,27 +88,25 @@ impl SourceArgs {
         from: &str,
         context: &Context,
     ) -> Result<(String, PlainSnapshot), Failure> {
-        let wanted = match Wanted::parse(from) {
-            Ok(Some(Wanted::New)) | Err(_) => {
+        let name = SnapshotName::from_typed(from, |path| Path::new(path).exists());
+        let wanted = match name.location() {
+            Location::Store(Wanted::New) | Location::InvalidTime => {
                 return Err(Failure::with_message(
                     exit::USAGE,
                     format!("`{}` isn't a backup", escape(from)),
                     "use a file, `live`, `latest`, a name from `runbook backups`, or a time such as `2026-12-17T10:00Z`".to_owned(),
                 ));
             }
-            Ok(Some(wanted)) => wanted,
-            Ok(None) => {
+            Location::Store(wanted) => wanted,
+            Location::Pending | Location::Bucket | Location::Host(_) | Location::Local => {
                 // A file only needs an inventory for the key that decrypts it.
                 let keys = match self.cluster.inventory.inventory.is_empty() {
                     true => BackupKeys::default(),
                     false => self.backups(context)?.keys().clone(),
                 };
                 let cluster = self.cluster.request();
-                if HostPath::parse(from).is_some()
-                    && !Path::new(from).exists()
-                    && !cluster.inventory.sources(context).is_empty()
-                {
-                    fetch_for_cluster(from, &keys, &cluster, context)?;
+                if name.on_host().is_some() && !cluster.inventory.sources(context).is_empty() {
+                    fetch_for_cluster(&name, &keys, &cluster, context)?;
                 }
                 let plain = PlainSnapshot::open(Path::new(from), &keys)?;
                 plain.check_format()?;
@@ -117,7 +115,7 @@ impl SourceArgs {
             }
         };
         let backups = self.backups(context)?;
-        let chosen = backups.choose(&wanted, Timestamp::now())?;
+        let chosen = backups.choose(wanted, Timestamp::now())?;
         for Unusable { id, why, .. } in &chosen.skipped {
             eprintln!("{id} is skipped: {}", escape(why));
         }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use runbook_model::backup_name::EarlierRevision;
 use runbook_model::view::SnapshotFacts;
 use runbook_operations::cluster::snapshots::read_snapshot;
 use runbook_operations::context::{Context, Failure};
@@ -127,17 +126,19 @@ pub(super) fn control_files(
         snapshots: Vec::new(),
     };
     for (path, sha256) in &prepared.needs().snapshots {
-        let given = Path::new(EarlierRevision::split(path).0);
+        let given = Path::new(path.original());
         if !given.exists() && !given.ancestors().any(Path::is_file) {
             files.simulate(path, "a snapshot of the simulated cluster");
-            control.snapshots.push(path.clone());
+            control.snapshots.push(path.to_string());
             continue;
         }
         let facts = read_snapshot(path, sha256.as_deref(), context)?;
         if let Some(failure) = snapshot_failure(path, &facts, true) {
             return Err(failure);
         }
-        control.files.insert(path.clone(), control_snapshot(facts));
+        control
+            .files
+            .insert(path.to_string(), control_snapshot(facts));
     }
     for path in prepared.upload_sources() {
         control

@@ -100,7 +100,7 @@ fn add_control_files(
         let store = || state.snapshot_store();
         let file = match files.state(path) {
             None => {
-                state.snapshots.push(path.clone());
+                state.snapshots.push(path.to_string());
                 continue;
             }
             Some(FileCondition::Missing) => continue,
@@ -110,7 +110,7 @@ fn add_control_files(
                 ControlFile::snapshot_of(store(), Some(minor_version(version)))
             }
         };
-        state.control.insert(path.clone(), file);
+        state.control.insert(path.to_string(), file);
     }
     for path in prepared.upload_sources() {
         if files.is_missing(&path) {

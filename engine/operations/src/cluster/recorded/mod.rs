@@ -11,7 +11,6 @@ use runbook_backups::{BackupError, BackupKeys, PlainSnapshot};
 use runbook_etcd::CertificateFiles;
 use runbook_model::action::Outcome;
 use runbook_model::auth::{AuthFacts, AuthState, Logins};
-use runbook_model::backup_name::HostPath;
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::data::KeyEvidence;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest, sha256};
@@ -20,6 +19,7 @@ use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::leases::Leases;
 use runbook_model::peer_tls::{PeerCheck, RefusedCertificate};
 use runbook_model::plan::Plan;
+use runbook_model::snapshot_name::{HostPath, SnapshotName};
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::{SnapshotFacts, View};
 use runbook_model::vitals::Sample;
@@ -137,7 +137,7 @@ impl RecordedWorld {
     pub async fn fetch_snapshot(
         self: Arc<Self>,
         host: HostName,
-        _: HostPath<'_>,
+        _: &HostPath,
         _: BackupKeys,
     ) -> Result<PlainSnapshot, BackupError> {
         unimplemented!("recording a snapshot on {host}")
@@ -267,7 +267,7 @@ impl Observe for RecordedWorld {
         self.answer(question, ask).await
     }
 
-    async fn snapshot(&self, path: &str, sha256: Option<&str>) -> SnapshotFacts {
+    async fn snapshot(&self, path: &SnapshotName, sha256: Option<&str>) -> SnapshotFacts {
         self.real.snapshot(path, sha256).await
     }
 

@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 
 use runbook_backups::{Backups, RunBackup, TemporaryFile};
 use runbook_model::action::Action;
-use runbook_model::backup_name::{EarlierRevision, HostPath};
 use runbook_model::facts::sha256;
 use runbook_model::host::Install;
 use runbook_model::plan::Plan;
+use runbook_model::snapshot_name::{EarlierRevision, SnapshotName};
 use runbook_plan::{Files as _, local_paths, move_paths};
 use runbook_report::text::escape;
 use runbook_run::RunState;
@@ -87,7 +87,8 @@ impl RunFiles<'_> {
         fetched: &mut FetchedFiles,
     ) -> Result<String, Failure> {
         let is_read = usage.is_needed && !usage.is_saved_later;
-        let is_on_host = is_read && HostPath::parse(path).is_some();
+        let name = SnapshotName::from(path);
+        let is_on_host = is_read && name.on_host().is_some();
         if is_on_host && (!self.is_adopted || usage.sha256.is_some()) {
             let Reconnection {
                 world,
@@ -97,7 +98,7 @@ impl RunFiles<'_> {
             } = self.hosts;
             // If that host or its file is gone, the run's uploads may still be there.
             let found = host_snapshots::fetch(
-                path,
+                &name,
                 world.backup_keys(),
                 inventory,
                 connection,
@@ -212,7 +213,7 @@ impl RunFiles<'_> {
 
     /// A store that can't be read offers none; the hosts may still have the file.
     fn candidates(&self, path: &str, usage: &FileUse, plan: &Plan) -> Vec<String> {
-        if let Some(earlier) = EarlierRevision::parse(path) {
+        if let Some(earlier) = SnapshotName::from(path).earlier() {
             return self.candidates_to_cut(earlier);
         }
         let mut candidates = Vec::new();
@@ -294,7 +295,7 @@ impl RunFiles<'_> {
             true => self
                 .hosts
                 .world
-                .snapshot(path, sha256)
+                .snapshot(&path.into(), sha256)
                 .await
                 .refused
                 .is_empty(),

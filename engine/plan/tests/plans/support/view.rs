@@ -87,7 +87,7 @@ pub fn bare(needs: &Needs) -> View {
         view.cluster.members.insert(host.clone(), refused());
     }
     for path in needs.snapshots.keys() {
-        view.snapshots.insert(path.clone(), snapshot());
+        view.snapshots.insert(path.to_string(), snapshot());
     }
     view
 }

@@ -7,6 +7,7 @@ use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::event::Event;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
 use runbook_run::world::{
@@ -101,7 +102,7 @@ impl Observe for Laptop {
         self.awake().await.search(place, search).await
     }
 
-    async fn snapshot(&self, path: &str, sha256: Option<&str>) -> SnapshotFacts {
+    async fn snapshot(&self, path: &SnapshotName, sha256: Option<&str>) -> SnapshotFacts {
         self.awake().await.snapshot(path, sha256).await
     }
 

@@ -193,7 +193,7 @@ async fn uploads_files_once() {
     std::fs::write(&source, &big).unwrap();
     std::fs::write(lab.path("small"), b"\0\xff\n").unwrap();
     let upload = |source: String, dest: String| Action::Upload {
-        source,
+        source: source.into(),
         dest,
         sha256: None,
         size: None,
@@ -266,7 +266,7 @@ async fn removes_an_uploaded_file_and_its_directory() {
     let lab = Lab::local().locked("r1").await;
     std::fs::write(lab.path("small"), b"x").unwrap();
     let upload = Action::Upload {
-        source: lab.path("small"),
+        source: lab.path("small").into(),
         dest: lab.path("up/s"),
         sha256: None,
         size: None,

@@ -139,7 +139,7 @@ async fn resumes_an_interrupted_upload() {
         .set_len(200 << 20)
         .unwrap();
     let upload = |name: &str| Action::Upload {
-        source: lab.path(name),
+        source: lab.path(name).into(),
         dest: lab.path(&format!("up/{name}")),
         sha256: None,
         size: None,

@@ -38,7 +38,7 @@ impl FileLab {
         let source = self.0.path(&format!("source of {name}"));
         std::fs::write(&source, content).unwrap();
         Action::Upload {
-            source,
+            source: source.into(),
             dest: self.0.path(name),
             sha256: None,
             size: None,
