@@ -75,5 +75,4 @@ in_tar() {
   esac
 }
 
-"$@"
-exit 0
+"$@" || true

@@ -9,17 +9,19 @@
 # CLASSIFIER, which is the text of classify.sh, it only takes a quick look for data directories.
 search_copies() {
   frame copies
-  (
-    own=$1 own_log=$2 classifier=$4 IFS=$NL
-    set -f
-    has_programs find timeout || exit 0
-    skip_places
-    roots=$(for place in "${own%/*}" $3; do roots_in "${place%/}"; done)
-    [ -n "$roots" ] || exit 0
-    dirs=$(walk 4 32k | head -n 2000)
-    [ -z "$classifier" ] || search_everything
-    for dir in $(printf '%s\n' "$dirs" | sed -nE 's#^[^/]*(/.*)/(snap|wal)$#\1#p' | sort -u); do tell_directory "$dir"; done
-  ) 2>/dev/null </dev/null
+  (tell_copies "$@") 2>/dev/null </dev/null
+}
+
+tell_copies() {
+  own=$1 own_log=$2 classifier=$4 IFS=$NL
+  set -f
+  has_programs find timeout || return 0
+  skip_places
+  roots=$(for place in "${own%/*}" $3; do roots_in "${place%/}"; done)
+  [ -n "$roots" ] || return 0
+  dirs=$(walk 4 32k | head -n 2000)
+  [ -z "$classifier" ] || search_everything
+  for dir in $(printf '%s\n' "$dirs" | sed -nE 's#^[^/]*(/.*)/(snap|wal)$#\1#p' | sort -u); do tell_directory "$dir"; done
 }
 
 has_programs() {
