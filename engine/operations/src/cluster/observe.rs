@@ -183,7 +183,8 @@ async fn observe_hosts(
                 world,
             });
         }
-        for (source, addresses) in view.member_sources() {
+        // One list at a time: the next may know the same machines by other names, as only they can show.
+        if let Some((source, addresses)) = view.member_sources().into_iter().next() {
             context.inform(escape(&format!(
                 "{source} also names {}; connecting there",
                 addresses.join(", ")
