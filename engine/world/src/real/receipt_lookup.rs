@@ -95,11 +95,20 @@ impl OrderExecutor<'_> {
     ) -> Result<Vec<Outcome>, HostError> {
         let mut outcomes = self.outcomes_from(receipt, range)?;
         if is_upload {
-            // A file is renamed to its final name and then recorded. One without a record is either
-            // missing, or found when it's sent again.
+            // Sending a file again is always safe, so nobody has to decide that. A file that may
+            // have been replaced counts as failed, so that its undo isn't skipped.
+            let unrecorded = if receipt.status.as_deref() == Some("broken") {
+                Outcome::NotStarted
+            } else {
+                Outcome::Failed {
+                    status: None,
+                    reason: "it was interrupted: the file may have been replaced".to_owned(),
+                    output: String::new(),
+                }
+            };
             for outcome in &mut outcomes {
                 if matches!(outcome, Outcome::Unknown { .. }) {
-                    *outcome = Outcome::NotStarted;
+                    outcome.clone_from(&unrecorded);
                 }
             }
         }

@@ -14,6 +14,20 @@ settle() {
   [ $# = 0 ] || sync -- "$@"
 }
 
+# sync_receipt PATH...: syncs the receipt as it is now, the lists that an undo reads, and these paths.
+sync_receipt() {
+  for record in "$D/started" "$D/nonce" "$D/live" "$D/exit" "${D%/*}/made" "${D%/*}/labels" "${S%/*/*}/written" "${S%/*/*}/secret-files"; do
+    [ ! -s "$record" ] || set -- "$@" "$record"
+  done
+  sync -- "$@" "$D" "${D%/*}"
+}
+
+# end_receipt STATUS: readers ignore `exit` while it is empty.
+end_receipt() {
+  printf '%s\n' "$1" >"$D/exit"
+  sync_receipt
+}
+
 # Runs an action in a subshell. Its exit status is 0 for unchanged, 10 for changed, and anything
 # else for failed.
 run() {

@@ -52,7 +52,7 @@ open_pipe() {
 follow_live() {
   if [ -e "$D/started" ]; then
     read -r pid start boot nonce <"$D/started"
-    [ "$nonce" = "$N" ] || frame nonce "$nonce"
+    [ "${nonce:-$N}" = "$N" ] || frame nonce "$nonce"
   fi
   frame live
   tail -s 0.1 -c +1 -f --pid=$$ "$D/live" 2>/dev/null &
@@ -64,7 +64,7 @@ await() {
   while [ ! -s "$D/exit" ]; do
     if [ -e "$D/started" ]; then
       read -r pid start boot nonce <"$D/started"
-      [ "$nonce" = "$N" ] || frame nonce "$nonce"
+      [ "${nonce:-$N}" = "$N" ] || frame nonce "$nonce"
       read -r now </proc/sys/kernel/random/boot_id
       if [ "$boot" != "$now" ] || ! alive "$pid" "$start"; then return; fi
     else

@@ -13,14 +13,13 @@ outer() {
     exit 0
   fi
   # From here on, the receipt shows that the program was started, even after a power cut.
-  sync "$D/started" "$D" "$S/runs/$RUN"
+  sync_receipt
   timeout -k 3 "$LIMIT" /bin/sh "$0" inner "$S" "$D" </dev/null >>"$D/live" 2>&1 &
   group=$!
   wait "$group"
   status=$?
   case $status in 124 | 137) end_group ;; esac
-  # Readers ignore this file while it is empty.
-  printf '%s\n' "$status" >"$D/exit"
+  end_receipt "$status"
   rm -f "$D/started.$$" "$0"
 }
 

@@ -19,18 +19,27 @@ receipt() {
     else
       status=dead
       [ ! -s "$D/exit" ] || read -r status <"$D/exit"
-      frame nonce "$nonce"
-      frame receipt "$status"
-      cat "$D/live"
+      tell_receipt "${status:-dead}"
     fi
-  elif [ -s "$D/nonce" ]; then
-    # An incomplete upload. The files that arrived are in place, the others are not.
-    read -r nonce <"$D/nonce"
-    frame nonce "$nonce"
-    frame receipt broken
-    cat "$D/live"
+  elif [ -e "$D/nonce" ]; then
+    # An incomplete upload. `broken` means that the files without a record weren't touched.
+    if read -r nonce <"$D/nonce" && has_recorded_each_file; then tell_receipt broken; else tell_receipt dead; fi
   else
     frame never
   fi
   frame end
+}
+
+# tell_receipt STATUS: without its nonce, a torn receipt can't be read, and all outcomes are unknown.
+tell_receipt() {
+  [ -z "$nonce" ] || frame nonce "$nonce"
+  frame receipt "$1"
+  [ -z "$nonce" ] || cat "$D/live"
+}
+
+has_recorded_each_file() {
+  for mark in "$D"/*.put; do
+    index=${mark##*/}
+    [ ! -e "$mark" ] || grep -qsE " end ${index%.put} 1?0$" "$D/live" || return 1
+  done
 }

@@ -7,8 +7,8 @@ begin_uploads() {
   D=$S/runs/$RUN/$KEY
   [ -z "$STEP" ] || await_forward
   (umask 077 && mkdir -p "$D") || { frame error; printf '%s' "cannot write in $D"; frame end; exit 0; }
-  if [ -s "$D/exit" ]; then
-    read -r _ _ _ nonce <"$D/started"
+  # If a power cut has torn the receipt, the files are compared again.
+  if [ -s "$D/exit" ] && [ -s "$D/live" ] && read -r _ _ _ nonce <"$D/started"; then
     frame nonce "$nonce"
     read -r status <"$D/exit"
     frame receipt "$status"
@@ -18,17 +18,19 @@ begin_uploads() {
   fi
   # So that the receipt can be read even if the connection ends.
   (umask 077 && printf '%s\n' "$N" >"$D/nonce" && : >"$D/live")
+  [ ! -e "$D/started" ] || rm -f -- "$D/started" "$D/exit"
 }
 
 # upload_step INDEX FUNCTION
 upload_step() {
   run "$@"
   frame 'end' "$1" "$rc" >>"$D/live"
+  [ "$rc" = 0 ] || [ -e "$D/$1.put" ] || sync_receipt
 }
 
 end_uploads() {
   printf '0 0 0 %s\n' "$N" >"$D/started"
-  printf '0\n' >"$D/exit"
+  end_receipt 0
   frame stopped
   frame end
   exit 0
@@ -46,10 +48,10 @@ put() {
   label_like "$2" "$1"
   keep "$2"
   [ -e "$MADE" ] || MADE=$1
-  must sync -- "$1" "$MADE"
   # If the connection ends before this is reported, the file must not look as if it had been there
   # before.
   : >"$D/$I.put"
+  sync_receipt "$1" "$MADE" || fail "\`$2\` cannot be synced to disk" $?
   must mv -fT -- "$1" "$2"
   must sync -- "${2%/*}/"
   changed

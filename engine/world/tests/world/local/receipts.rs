@@ -167,6 +167,29 @@ async fn resumes_an_interrupted_upload() {
     );
     let whole = Receipt::Ended(vec![done(true), done(true)]);
     assert_eq!(receipt(&lab, &order).await, whole);
+
+    // What a power cut may leave: records that are empty, and later ones that are missing.
+    let record = |name: &str| lab.path(&format!("state/c/h1/runs/r1/1-1/{name}"));
+    let order = super::order("r1", vec![upload("small")]);
+    for (empty, missing) in [
+        ("started live exit nonce", ""),
+        ("started", ""),
+        ("live", ""),
+        ("live", "started exit"),
+        ("nonce live", "started exit"),
+    ] {
+        for name in empty.split_whitespace() {
+            std::fs::write(record(name), "").unwrap();
+        }
+        for name in missing.split_whitespace() {
+            std::fs::remove_file(record(name)).unwrap();
+        }
+        let Receipt::Ended(outcomes) = receipt(&lab, &order).await else {
+            panic!("no outcome with empty {empty}");
+        };
+        assert!(failed(&outcomes[0]).1.contains("may have been replaced"));
+        assert_eq!(lab.apply(order.clone()).await.unwrap(), [done(true)]);
+    }
 }
 
 /// A change of the cluster leaves no receipt on the host. If nothing came after it, it may have
