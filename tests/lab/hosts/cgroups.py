@@ -77,6 +77,13 @@ def init_of(name):
     return None
 
 
+def freeze(name: str) -> None:
+    """Suspends all processes of the group. `end` still kills them."""
+    for hierarchy in hierarchies():
+        if (hierarchy / name / "cgroup.freeze").exists():
+            (hierarchy / name / "cgroup.freeze").write_text("1")
+
+
 def end(name, seconds=10):
     """Kills all processes of the group at once, like a power failure, and removes the group."""
     groups = [hierarchy / name for hierarchy in hierarchies()]

@@ -4,7 +4,7 @@ import argparse
 import os
 import sys
 
-from . import access, base, engines, machine, network, wire
+from . import access, base, engines, machine, network, power, wire
 from . import lab as whole
 from .names import LABS, Lab, LabError
 
@@ -67,6 +67,8 @@ def parser():
     add_words(sub)
 
     for name, text, function in (("kill", "power off: every process ends at once, the disk stays", do_kill),
+                                 ("own-disk", "boot hosts again on file systems of their own, for `power-cut`", do_own_disk),
+                                 ("power-cut", "power off, and lose what wasn't synced", do_power_cut),
                                  ("boot", "boot hosts that are off, and wait for them", do_boot),
                                  ("cut", "pull the network cable", do_cut),
                                  ("rejoin", "put the network cable back", do_rejoin)):
@@ -174,6 +176,16 @@ def do_run(lab, options):
 def do_kill(lab, options):
     for host in selected(lab, options.hosts):
         machine.power_off(host)
+
+
+def do_own_disk(lab, options):
+    for host in selected(lab, options.hosts):
+        power.move_to_image(host)
+    do_boot(lab, options)
+
+
+def do_power_cut(lab, options):
+    power.cut(selected(lab, options.hosts))
 
 
 def do_boot(lab, options):
