@@ -5,7 +5,7 @@ use crate::action::{DataDirChange, Resource};
 use crate::forecast::Reach;
 use crate::guard::Guard;
 use crate::host::HostName;
-use crate::plan::{Plan, PlanItem, PlanStep, PlannedGuard};
+use crate::plan::{Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
 use crate::quorum::quorum;
 
 /// How much of a plan's prediction still holds after its programs, the least first.
@@ -27,6 +27,16 @@ impl PlannedGuard {
             }
             _ => Vec::new(),
         }
+    }
+}
+
+impl PlanStep {
+    /// Whether its author has asked that the step keeps quorum.
+    pub fn asks_for_quorum(&self) -> bool {
+        let is_quorum_safe = |planned: &PlannedGuard| {
+            matches!(planned.guard, Guard::QuorumSafe { .. }) && !planned.negated
+        };
+        self.strategy == Strategy::RollingQuorumSafe || self.requires.iter().any(is_quorum_safe)
     }
 }
 
@@ -103,7 +113,22 @@ impl Plan {
         }
     }
 
+    /// People turn clusters off on purpose, such as with a cloud's tool. Only a guard of that step or
+    /// of a later one shows that the cluster is meant to stay up.
+    fn may_turn_cluster_off(&self) -> bool {
+        self.steps().fold(false, |may_be_off, step| {
+            let local = step.work.iter().filter(|work| work.host.is_here());
+            let mut actions = local.flat_map(|work| &work.actions);
+            let has_program = !step.role.is_beside_work()
+                && actions.any(|one| self.is_unpredictable(one) && !self.leaves_etcd(one));
+            (may_be_off || has_program) && !step.asks_for_quorum()
+        })
+    }
+
     fn promise(&self) -> Promise {
+        if self.may_turn_cluster_off() {
+            return Promise::Nothing;
+        }
         let (mut promise, mut in_outage) = (Promise::EveryMember, false);
         let expects_stop = |planned: &PlannedGuard| {
             let says_stopped = matches!(planned.guard, Guard::AllStopped { .. });

@@ -229,7 +229,11 @@ impl GuardArguments<'_> {
             },
             GuardName::QuorumSafe => Guard::QuorumSafe {
                 members,
-                stopping: batch.to_vec(),
+                stopping: batch
+                    .iter()
+                    .filter(|host| !host.is_here())
+                    .cloned()
+                    .collect(),
             },
             GuardName::SnapshotVerified => Guard::SnapshotVerified {
                 path: self.path(),

@@ -76,6 +76,7 @@ fn cluster_ids(members: &[HostName], view: &View) -> BTreeSet<u64> {
         .collect()
 }
 
+/// A program on this machine may stop any one member, so `here` counts as a healthy voter.
 pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &View) -> Verdict {
     if cluster_ids(members, view).len() > 1 {
         return violated("the members belong to different clusters");
@@ -83,12 +84,19 @@ pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &Vi
     let seen = view.quorum();
     let lost = stopping
         .iter()
-        .filter(|h| serving(h, view).is_some_and(|s| !s.is_learner && s.leader != 0))
+        .filter(|h| h.is_here() || serving(h, view).is_some_and(|s| !s.is_learner && s.leader != 0))
         .count();
     if seen.survives_stop(lost) {
         return holds(format!("{}, {} may stop", count(seen), seen.can_lose()));
     }
-    let names: Vec<_> = stopping.iter().map(|h| format!("`{h}`")).collect();
+    let name = |host: &HostName| {
+        if host.is_here() {
+            "a member".to_owned()
+        } else {
+            format!("`{host}`")
+        }
+    };
+    let names: Vec<_> = stopping.iter().map(name).collect();
     if seen.healthy + seen.unknown >= quorum(seen.voters) + lost {
         let unknown = voters::unknown(view).join(", ");
         return unknown_help(

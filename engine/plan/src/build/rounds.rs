@@ -7,7 +7,7 @@ use runbook_dsl::expr::Expr;
 use runbook_dsl::span::Node;
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::host::HostName;
-use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
+use runbook_model::plan::{HostWork, PlanItem, PlanStep, PlannedGuard};
 
 use super::PlanBuilder;
 use super::exposure::{Exposure, MembersBefore, changes};
@@ -22,6 +22,8 @@ pub(super) struct Round {
     /// Set once a step may have stopped the member without checking that it is back: how many
     /// milliseconds that may take.
     limit_ms: Option<u64>,
+    /// Not set by programs on this machine alone, which may be meant to turn the member off.
+    expects_return: bool,
 }
 
 impl PlanBuilder<'_> {
@@ -32,12 +34,19 @@ impl PlanBuilder<'_> {
             return self.plan_items(items);
         };
         let (quorum, limit_ms) = (self.members_view().quorum(), None);
-        self.pacing.rounds.push(Round { member, limit_ms });
+        self.pacing.rounds.push(Round {
+            member,
+            limit_ms,
+            expects_return: false,
+        });
         let planned = self.plan_items(items);
         let round = self.pacing.rounds.pop();
         planned?;
-        let Some((limit_ms, member)) =
-            round.and_then(|round| round.limit_ms.zip(Some(round.member)))
+        let Some(Round {
+            member,
+            limit_ms: Some(limit_ms),
+            expects_return,
+        }) = round
         else {
             return Ok(());
         };
@@ -45,6 +54,10 @@ impl PlanBuilder<'_> {
             || self.pacing.stopped_by_programs.contains(&member)
             || self.quorum_override().is_some();
         if stays_down || quorum.is_lost() {
+            return Ok(());
+        }
+        if !expects_return {
+            self.warn("a loop over members runs a program on this machine, and doesn't wait for a member that it stops: add `require quorum-safe(...)` to its step, or write `leaves etcd` after the program".to_owned());
             return Ok(());
         }
         if !quorum.holds() {
@@ -65,7 +78,7 @@ impl PlanBuilder<'_> {
     }
 
     /// Notes what a step means for the member of its round. On hosts without a member, the step's
-    /// `quorum-safe` is about that member.
+    /// `quorum-safe` is about that member. Outside of a loop, a program on this machine may stop any.
     pub(super) fn count_in_round(
         &mut self,
         step: &Step,
@@ -73,22 +86,33 @@ impl PlanBuilder<'_> {
         exposure: &Exposure,
         before: &MembersBefore,
     ) {
-        let Some(member) = self.pacing.rounds.last().map(|round| round.member.clone()) else {
+        let may_disturb = |work: &&HostWork| {
+            changes(step, work)
+                .any(|(call, _)| call.verb == Verb::Shell && may_disturb_member(call))
+        };
+        let programs = planned.work.iter().filter(may_disturb);
+        let (local, remote): (Vec<_>, Vec<_>) = programs
+            .map(|work| work.host.clone())
+            .partition(HostName::is_here);
+        let of_round = self.pacing.rounds.last().map(|round| &round.member);
+        let Some(member) = of_round.or(local.first()).cloned() else {
             return;
         };
-        let elsewhere = planned.work.iter().filter(|work| work.host != member);
-        let mut calls = elsewhere
-            .flat_map(|work| changes(step, work))
-            .map(|(call, _)| call);
-        let mut may_stop = calls.any(|call| call.verb == Verb::Shell && may_disturb_member(call))
+        let mut may_stop = remote.iter().any(|host| *host != member)
             || exposure.stop.is_some() && exposure.dependencies.contains_key(&member);
-        let has_changes = planned.changing_hosts().next().is_some();
+        let has_changes = planned
+            .work
+            .iter()
+            .flat_map(|work| changes(step, work))
+            .any(|(call, _)| call.verb != Verb::Shell || may_disturb_member(call));
         for guard in planned.requires.iter_mut().filter(|_| has_changes) {
             may_stop |= self.count_as_stopping(guard, &member, before);
         }
-        for round in self.pacing.rounds.iter_mut().filter(|_| may_stop) {
-            let limit_ms = planned.timeout_ms.max(DEFAULT_TIMEOUT_MS);
-            round.limit_ms = round.limit_ms.max(Some(limit_ms));
+        let limit_ms =
+            (may_stop || !local.is_empty()).then(|| planned.timeout_ms.max(DEFAULT_TIMEOUT_MS));
+        for round in &mut self.pacing.rounds {
+            round.limit_ms = round.limit_ms.max(limit_ms);
+            round.expects_return |= may_stop || planned.asks_for_quorum();
         }
     }
 

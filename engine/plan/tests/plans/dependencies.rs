@@ -238,6 +238,52 @@ fn a_round_whose_program_leaves_etcd_waits_for_nothing() {
     );
 }
 
+const GUARD: &str = "require quorum-safe(members)";
+
+fn local_step(guard: &str, claim: &str) -> String {
+    format!(
+        "step \"Cloud {{m.name}}\" on here {{\n{guard}\nshell \"cloud off\" check \"false\" {claim}\n}}"
+    )
+}
+
+#[test]
+fn a_guarded_local_program_needs_a_spare_member_unless_it_leaves_etcd() {
+    for (claim, is_refused) in [("", true), ("leaves etcd", false)] {
+        let step = local_step(GUARD, claim);
+        for lines in [
+            format!("for m in members {{\n{step}\n}}"),
+            step.replace(" {m.name}", ""),
+        ] {
+            planned_on(&lines, |_| ()).unwrap();
+            let refusal = planned_on(&lines, with_third_down).err();
+            let is_guard = refusal.map(|text| text.starts_with("quorum-safe"));
+            assert_eq!(is_guard, is_refused.then_some(true), "{lines}");
+        }
+    }
+}
+
+#[test]
+fn a_local_program_may_turn_members_off_unless_a_guard_asks_for_quorum() {
+    for (guard, claim, voters, waits) in [
+        ("", "", 0, false),
+        (GUARD, "", 2, true),
+        (GUARD, "leaves etcd", 3, false),
+    ] {
+        let step = local_step(guard, claim);
+        let lines = format!("for m in members {{\n{step}\n}}");
+        let plan = planned_on(&lines, |_| ()).unwrap();
+        let has_wait = plan
+            .items
+            .iter()
+            .any(|item| matches!(item, PlanItem::Ensure(_)));
+        assert_eq!(
+            (plan.promised_voters(), has_wait),
+            (voters, waits),
+            "{step}"
+        );
+    }
+}
+
 #[test]
 fn a_hidden_file_is_not_absent_even_if_the_runbook_names_no_member() {
     let plan_with_hidden = |path: &str| {
