@@ -69,7 +69,8 @@ class Site:
         self.wiped |= set() if self.kept_as else {host}
 
     def restore(self, host, directory, *flags):
-        self.lab.inside(f"{self.lab.bin}/etcdutl", "snapshot", "restore", self.path(host, SNAPSHOT), "--data-dir", self.path(host, directory), *flags, check=True)
+        tool = "etcdctl" if self.lab.version.startswith("3.4") else "etcdutl"
+        self.lab.inside(f"{self.lab.bin}/{tool}", "snapshot", "restore", self.path(host, SNAPSHOT), "--data-dir", self.path(host, directory), *flags, check=True)
 
     def set(self, host, flag, value):
         variable = f"ETCD_{flag.upper().replace('-', '_')}"
