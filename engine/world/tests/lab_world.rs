@@ -560,7 +560,7 @@ async fn reaches_a_member_through_ssh() {
         dest: dest.clone(),
     };
     assert_eq!(lab.apply(step(2, vec![save])).await.unwrap(), [done(true)]);
-    let facts = lab.world.snapshot(&dest, None).await;
+    let facts = lab.world.snapshot(&dest.as_str().into(), None).await;
     assert!(
         facts.refused.is_empty() && facts.has_hash && facts.size > 0,
         "{facts:?}"
