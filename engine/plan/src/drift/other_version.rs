@@ -58,16 +58,12 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
     out
 }
 
-/// Earlier versions didn't count the member of a loop's round as stopping.
+/// Versions differ in which programs they count as stopping a member.
 fn is_same_check(now: &Guard, saved: &Guard) -> bool {
     match (now, saved) {
-        (
-            Guard::QuorumSafe { members, .. },
-            Guard::QuorumSafe {
-                members: then,
-                stopping,
-            },
-        ) if !stopping.iter().any(|host| then.contains(host)) => members == then,
+        (Guard::QuorumSafe { members, .. }, Guard::QuorumSafe { members: then, .. }) => {
+            members == then
+        }
         _ => now == saved,
     }
 }
