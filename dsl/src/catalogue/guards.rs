@@ -55,6 +55,8 @@ pub enum GuardName {
     CertsRenewable,
     /// `certificates-served(members)`
     CertificatesServed,
+    /// `restartable(members)`
+    Restartable,
     /// `membership-settled(members, leaving?)`
     MembershipSettled,
     /// `removal-safe(members, leaving)`
@@ -413,6 +415,13 @@ pub static GUARDS: &[GuardEntry] = &[
         MEMBERS,
         "every member serves the certificate that this machine has for it (compared by serial number)",
         "ensure certificates-served(members) within 1m",
+    ),
+    entry(
+        GuardName::Restartable,
+        "restartable",
+        MEMBERS,
+        "no test shows that a running member would fail at its next start; after `ensure`, defects from before the run don't count",
+        "ensure restartable(members) within 10s",
     ),
     entry(
         GuardName::MembershipSettled,

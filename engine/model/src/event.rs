@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::Outcome;
 use crate::guard::Verdict;
 use crate::host::HostName;
+use crate::inspection::Baseline;
 use crate::key_restore::WrittenKeys;
 use crate::plan::Plan;
 use crate::quorum::Quorum;
@@ -63,6 +64,8 @@ pub enum Event {
         /// Reason of an override that let the run continue.
         overridden: Option<String>,
     },
+    /// What was wrong with the members, or unknown, before the first change.
+    MembersInspected { baseline: Baseline },
     /// A step begins.
     StepStarted { step: usize },
     /// Written before work is sent: from now on the host may have been changed.

@@ -103,6 +103,10 @@ pub struct HostFacts {
     /// Where requested paths and those in their settings lead, if a symbolic link is on the way.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub real_paths: BTreeMap<String, String>,
+    /// The programs, units and environment files of the running etcds. Known only if paths were
+    /// requested.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub start_files: BTreeSet<String>,
     /// By requested unit. Known only if an etcd is running.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub dependents: BTreeMap<String, Dependents>,

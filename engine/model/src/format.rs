@@ -25,14 +25,14 @@ impl Format {
     /// A plan, also in a journal or a plan file. [`plan_version`] says which version it gets.
     pub const PLAN: Self = Self {
         subject: "its plan's format",
-        newest: 4,
+        newest: 5,
     };
     /// The document around a saved plan. Only one that records scripts needs version 3.
     pub const SAVED_PLAN: Self = Self::of_file(3);
     /// A plan for several clusters, which contains a saved plan for each.
     pub const FLEET_PLAN: Self = Self::of_file(1);
     /// [`journal_version`] says which version a journal gets.
-    pub const JOURNAL: Self = Self::of_file(4);
+    pub const JOURNAL: Self = Self::of_file(5);
     /// A backup's manifest, and the record of pruned backups. Only a manifest with CAs or secrets
     /// needs version 2.
     pub const MANIFEST: Self = Self::of_file(2);
@@ -203,6 +203,12 @@ pub fn plan_version(plan: &Plan) -> u32 {
 }
 
 fn version_without_actions(plan: &Plan) -> u32 {
+    if plan
+        .guards()
+        .any(|planned| matches!(planned.guard, Guard::Restartable { .. }))
+    {
+        return 5;
+    }
     if NEW_IN_PLAN_4.iter().any(|is_used| is_used(plan)) {
         return 4;
     }
@@ -239,6 +245,7 @@ pub fn journal_version(first: &Event) -> u32 {
     };
     let has_records_of_4 = |plan: &Plan| NEW_IN_JOURNAL_4.iter().any(|is_used| is_used(plan));
     match first {
+        Event::RunStarted { plan, .. } if plan.inspects_members() => 5,
         Event::RunStarted { plan, .. } if has_records_of_4(plan) => 4,
         Event::RunStarted { plan, .. } if has_records_of_3(plan) => 3,
         _ => 2,

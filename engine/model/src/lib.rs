@@ -44,6 +44,7 @@ pub mod format;
 pub mod guard;
 pub mod history;
 pub mod host;
+pub mod inspection;
 pub mod installation;
 pub mod json;
 pub mod key_restore;

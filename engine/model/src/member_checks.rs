@@ -5,8 +5,9 @@ use crate::action::{DataDirChange, Resource};
 use crate::forecast::Reach;
 use crate::guard::Guard;
 use crate::host::HostName;
-use crate::plan::{Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
-use crate::quorum::quorum;
+use crate::plan::{HostWork, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
+use crate::quorum::{Quorum, quorum};
+use crate::view::View;
 
 /// How much of a plan's prediction still holds after its programs, the least first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,12 +41,119 @@ impl PlanStep {
     }
 }
 
+impl HostWork {
+    fn changed_resources(&self) -> impl Iterator<Item = Resource<'_>> {
+        let changes = self.actions.iter().filter(|planned| planned.changes_host());
+        changes.flat_map(|planned| planned.action.resources())
+    }
+
+    /// Whether it changes anything on its host that a member there could depend on.
+    pub fn may_affect_member(&self) -> bool {
+        self.changed_resources().any(|resource| match resource {
+            Resource::File { .. }
+            | Resource::Service { .. }
+            | Resource::DataDir { .. }
+            | Resource::System(_)
+            | Resource::Unknown => true,
+            Resource::LocalFile { .. }
+            | Resource::Scratch { .. }
+            | Resource::Auth(_)
+            | Resource::Keys { .. }
+            | Resource::Cluster(_) => false,
+        })
+    }
+}
+
 impl Plan {
+    /// Whether the run inspects the members before its first change and at its end.
+    pub fn inspects_members(&self) -> bool {
+        let mut work = self.steps().flat_map(|step| &step.work);
+        let changes_hosts =
+            work.any(|work| self.members.contains_key(&work.host) && work.may_affect_member());
+        let has_guard = self
+            .guards()
+            .any(|planned| matches!(planned.guard, Guard::Restartable { .. }));
+        has_guard || changes_hosts && !self.is_rehearsal() && !self.is_backup()
+    }
+
+    /// The hosts where a change may harm a running etcd, whether or not the plan has members.
+    pub fn hosts_with_concerned_etcd<'p>(
+        &'p self,
+        view: &'p View,
+    ) -> impl Iterator<Item = &'p HostName> {
+        let work = self.all_steps().flat_map(|step| &step.work);
+        work.filter_map(|work| {
+            let facts = view.facts(&work.host)?;
+            work.changed_resources()
+                .any(|resource| facts.concerns_etcd(resource))
+                .then_some(&work.host)
+        })
+    }
+
+    /// Says so if a member is already down, and a step may harm another one that quorum needs.
+    pub fn risk_without_spare_member(&self) -> Option<String> {
+        let is_tight = |now: Quorum| now.holds() && now.can_lose() == 0 && now.healthy < now.voters;
+        let is_risky = |step: &&PlanStep| {
+            let has_side_effect = step
+                .work
+                .iter()
+                .any(|work| self.side_effect(step, &work.host) > Some(Reach::Starts));
+            is_tight(step.quorum_after)
+                && !self.is_in_outage(step)
+                && (has_side_effect
+                    || step.pending_check().is_some()
+                    || self.has_local_program(step))
+        };
+        let step = self
+            .steps()
+            .find(is_risky)
+            .filter(|_| is_tight(self.quorum_before))?;
+        Some(format!(
+            "only {} of {} members are healthy, so writes stop if the step \"{}\" harms one of them",
+            self.quorum_before.healthy, self.quorum_before.voters, step.title
+        ))
+    }
+
+    /// Whether a program `on here` may stop members, such as through a cloud's API.
+    fn has_local_program(&self, step: &PlanStep) -> bool {
+        let local = step.work.iter().filter(|work| work.host.is_here());
+        let mut actions = local.flat_map(|work| &work.actions);
+        !step.role.is_beside_work()
+            && actions.any(|one| self.is_unpredictable(one) && !self.leaves_etcd(one))
+    }
+
+    /// Whether a later step works on the host, so that a change there may only be half done.
+    pub fn goes_on_after(&self, step: &PlanStep, host: &HostName) -> bool {
+        let later = self.steps().filter(|later| later.number > step.number);
+        later
+            .flat_map(|later| &later.work)
+            .any(|work| work.host == *host && work.may_affect_member())
+    }
+
+    /// Whether the step runs a program or changes another service next to a running member, and then
+    /// asks whether members are healthy. A member that was just cut off still says that it is.
+    fn needs_proof_of_health(&self, step: &PlanStep, host: &HostName) -> bool {
+        let asks = step.ensures.iter().any(|planned| {
+            matches!(&planned.guard, Guard::ClusterHealthy { members } if members.contains(host))
+                && !planned.negated
+                && planned.is_binding()
+        });
+        let work = step
+            .work
+            .iter()
+            .filter(|work| work.host == *host && self.planned_member_change(work).is_none());
+        asks && work
+            .flat_map(HostWork::changed_resources)
+            .any(|resource| matches!(resource, Resource::Unknown | Resource::Service { .. }))
+    }
+
     /// Whether the step restarts the host's member, starts it after the run has stopped it, or may
     /// have harmed it. A member with new data doesn't count: its runbook says when it has to serve.
     pub fn disturbs_member(&self, step: &PlanStep, host: &HostName) -> bool {
         let is_awaited = step.pending_check();
-        if is_awaited.is_some_and(|check| check.awaited_members().contains(host)) {
+        if is_awaited.is_some_and(|check| check.awaited_members().contains(host))
+            || self.needs_proof_of_health(step, host)
+        {
             return true;
         }
         if let Some(reach) = self.side_effect(step, host) {
@@ -117,11 +225,7 @@ impl Plan {
     /// of a later one shows that the cluster is meant to stay up.
     fn may_turn_cluster_off(&self) -> bool {
         self.steps().fold(false, |may_be_off, step| {
-            let local = step.work.iter().filter(|work| work.host.is_here());
-            let mut actions = local.flat_map(|work| &work.actions);
-            let has_program = !step.role.is_beside_work()
-                && actions.any(|one| self.is_unpredictable(one) && !self.leaves_etcd(one));
-            (may_be_off || has_program) && !step.asks_for_quorum()
+            (may_be_off || self.has_local_program(step)) && !step.asks_for_quorum()
         })
     }
 

@@ -1,8 +1,8 @@
 //! What one member demands of another's certificate. Checking it takes cryptography, so the world
 //! does that.
 
-use crate::endpoint_url::EndpointUrl;
-use crate::guard::listed_member;
+use runbook_etcd::Settings;
+
 use crate::host::{HostName, Scheme};
 use crate::view::View;
 
@@ -40,29 +40,22 @@ impl View {
     pub fn peer_checks(&self, is_complete: bool) -> Vec<PeerCheck<'_>> {
         let asked = || self.cluster.members.keys();
         let pairs = asked().flat_map(|a| asked().map(move |b| (a, b)));
+        let running = |host| Some((host, self.installation(host)?.running_settings()?));
         pairs
             .filter(|(a, b)| a != b && (is_complete || !(self.is_led(a) && self.is_led(b))))
-            .filter_map(|(verifier, owner)| self.peer_check(verifier, owner))
+            .filter_map(|(verifier, owner)| self.peer_check(running(verifier)?, running(owner)?))
             .collect()
     }
 
-    fn peer_check<'a>(
+    pub(crate) fn peer_check<'a>(
         &'a self,
-        verifier: &'a HostName,
-        owner: &'a HostName,
+        (verifier, demands): (&'a HostName, &'a Settings),
+        (owner, own): (&'a HostName, &'a Settings),
     ) -> Option<PeerCheck<'a>> {
         let spec = self.specs.get(owner).filter(|spec| {
             spec.peer_scheme() == Scheme::Https && spec.former_addresses.is_empty()
         })?;
-        let (demands, own) = (
-            self.installation(verifier)?.running_settings()?,
-            self.installation(owner)?.running_settings()?,
-        );
         let file = own.get("peer-cert-file")?;
-        let listed = listed_member(owner, self).and_then(|member| member.peer_urls.first());
-        let url = listed
-            .map(String::as_str)
-            .or(own.list("initial-advertise-peer-urls").next());
         Some(PeerCheck {
             verifier,
             trusted: self
@@ -72,8 +65,8 @@ impl View {
             owner,
             file,
             certificate: self.facts(owner)?.certificates.get(file)?,
-            dialed: url
-                .and_then(EndpointUrl::parse)
+            dialed: self
+                .dialed_url(owner)
                 .map_or_else(|| spec.peer_address().to_owned(), |url| url.host),
             is_for_dialing: own.get("peer-client-cert-file").is_none(),
             allowed_names: demands.list("peer-cert-allowed-cn").collect(),

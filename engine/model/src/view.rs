@@ -12,6 +12,7 @@ use crate::data::{ComparedCopies, CopySearch, FileContent, PathOnHost};
 use crate::facts::{HostError, HostFacts, ProbeRequest};
 use crate::history::UnfinishedRun;
 use crate::host::{HostName, MemberSpec};
+use crate::inspection::Inspection;
 use crate::key_restore::{ComparedKeys, KeyQuery, KeyRestore, KeysProblem};
 use crate::leases::{LeaseEvidence, LeaseRemoval, Leases};
 use crate::peer_tls::RefusedCertificate;
@@ -28,6 +29,9 @@ pub struct Needs {
     /// The members to take a first sample of, if they know a leader. Guards never ask for this.
     #[serde(skip)]
     pub vitals: BTreeSet<HostName>,
+    /// The members to fill [`View::inspection`] for.
+    #[serde(skip)]
+    pub inspected: BTreeSet<HostName>,
     /// Hosts to probe, each with what to ask.
     pub hosts: BTreeMap<HostName, ProbeRequest>,
     /// Members to query, by host.
@@ -89,6 +93,7 @@ impl Needs {
             self.hosts.entry(host).or_default().merge(&request);
         }
         self.members.extend(other.members);
+        self.inspected.extend(other.inspected);
         self.query.hash_at = self.query.hash_at.or(other.query.hash_at);
         self.query.timeout_ms = self.query.timeout_ms.max(other.query.timeout_ms);
         self.keys.extend(other.keys);
@@ -133,6 +138,9 @@ pub struct View {
     /// How well the members work, if that was asked.
     #[serde(skip)]
     pub vitals: BTreeMap<HostName, Vitals>,
+    /// Whether the members can start again, if that was asked.
+    #[serde(skip)]
+    pub inspection: Option<Inspection>,
     /// The certificates of members that other members don't accept.
     #[serde(skip)]
     pub refused_certificates: Vec<RefusedCertificate>,

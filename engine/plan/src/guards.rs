@@ -253,6 +253,7 @@ impl GuardArguments<'_> {
                 revision: self.int("revision")?,
             },
             GuardName::CertsRenewable => Guard::CertsRenewable { members },
+            GuardName::Restartable => Guard::Restartable { members },
             GuardName::CertificatesServed => Guard::CertificatesServed { members },
             GuardName::QuorumLost => Guard::QuorumLost { members },
             GuardName::ClusterHealthy => Guard::ClusterHealthy { members },

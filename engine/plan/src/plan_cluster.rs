@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::plan::{HostWork, Plan};
+use runbook_model::plan::Plan;
 use runbook_model::view::View;
 
 use crate::build::plan;
@@ -90,31 +90,16 @@ pub async fn plan_cluster<O: Observer>(
     }
 }
 
-/// The members' hosts where the plan changes something that a running etcd depends on. Every probe
+/// The members' hosts where the plan may harm a running etcd, now or at its next start. Every probe
 /// shows that, so a runbook that has nothing to do with etcd never pays for a look at the members.
 fn hosts_with_exposed_etcd(
     prepared: &PreparedRequest<'_>,
     plan: &Plan,
     view: &View,
 ) -> Vec<HostName> {
-    let is_exposed = |work: &&HostWork| {
-        let Some(facts) = view.facts(&work.host) else {
-            return false;
-        };
-        let changes = work.actions.iter().filter(|planned| planned.may_change());
-        let mut resources = changes.flat_map(|planned| planned.action.resources());
-        resources.any(|resource| {
-            let mut etcds = facts.etcd_processes.iter();
-            etcds.any(|etcd| etcd.dependency_on(facts, resource).is_some())
-        })
-    };
     let (inventory, group) = (prepared.request.inventory, prepared.group());
-    let exposed = plan
-        .all_steps()
-        .flat_map(|step| &step.work)
-        .filter(is_exposed);
-    let hosts = exposed.map(|work| work.host.clone());
-    hosts
+    plan.hosts_with_concerned_etcd(view)
         .filter(|host| !inventory.clusters_on(host, group).is_empty())
+        .cloned()
         .collect()
 }

@@ -153,7 +153,7 @@ const fn asks_only_api(guard: GuardName) -> bool {
     use GuardName::{
         AllServing, AllUnlisted, AnyServing, BelowQuota, CertsValid, Changed, ClusterHealthy,
         InventoryMatches, MembershipSettled, NoAlarm, NoCorruption, QuorumSafe, Reachable,
-        RevisionAtLeast, SameHash, SameVersion, VersionRuns, Writable,
+        Restartable, RevisionAtLeast, SameHash, SameVersion, VersionRuns, Writable,
     };
     matches!(
         guard,
@@ -170,6 +170,7 @@ const fn asks_only_api(guard: GuardName) -> bool {
             | NoCorruption
             | QuorumSafe
             | Reachable
+            | Restartable
             | RevisionAtLeast
             | SameHash
             | SameVersion

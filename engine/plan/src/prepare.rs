@@ -53,6 +53,12 @@ impl PreparedRequest<'_> {
         &self.needs
     }
 
+    /// Whether the runbook neither names members nor may stop any. Then checking them isn't worth a
+    /// question.
+    pub fn only_watches_members(&self) -> bool {
+        self.members.is_empty() && walk::disturbed_hosts(&self.runbook).is_empty()
+    }
+
     /// The same, plus what this view has shown to be needed: a path or a program may contain a value
     /// that was read from its host.
     pub fn needs_after(&self, view: &View) -> Needs {

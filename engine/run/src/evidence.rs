@@ -11,6 +11,7 @@ use runbook_model::view::{Needs, View};
 use runbook_model::vitals::{RaftRead, Vitals};
 use tokio::task::JoinSet;
 
+use crate::inspect::PendingInspection;
 use crate::observe_data::read_copies;
 use crate::world::Observe;
 
@@ -23,8 +24,10 @@ const PAUSE_MS: u64 = 1_500;
 const SLOW_READS: usize = 3;
 
 /// Adds to a view what a diagnosis needs: logs, the paths between members, and data on disks. Unless
-/// `is_deep`, it asks nothing of a healthy cluster, and leaves out large databases.
+/// `is_deep`, it only inspects a healthy cluster's members, and leaves out large databases.
 pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_deep: bool) {
+    let led = view.specs.keys().filter(|host| view.is_led(host));
+    let inspection = PendingInspection::start(world, view, led.cloned().collect());
     second_samples(world, view, is_deep).await;
     let mut tasks = JoinSet::new();
     for (host, request) in evidence_requests(view, is_deep) {
@@ -64,6 +67,7 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
         }
     }
     check_peer_certificates(&**world, view, true);
+    inspection.finish(&**world, view).await;
 }
 
 /// Adds to a view the member lists on the disks.

@@ -23,6 +23,7 @@ mod evidence;
 mod execute;
 mod failure;
 mod history;
+mod inspect;
 mod journal;
 mod key_restore;
 mod local_lock;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runbook_model::cluster::{ClusterView, MemberProbe, MemberQuery};
-use runbook_model::facts::{HostError, HostFacts};
-use runbook_model::guard::Guard;
+use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
+use runbook_model::guard::{Guard, installation_probe};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::PlannedGuard;
 use runbook_model::view::{Needs, SnapshotFacts, View};
@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::evidence::{check_peer_certificates, first_sample};
+use crate::inspect::PendingInspection;
 use crate::observe_data::read_copies;
 use crate::world::{Observe, World};
 
@@ -39,7 +40,7 @@ pub async fn observe<W: Observe>(
 ) -> View {
     let semaphore = Arc::new(Semaphore::new(forks.max(1)));
     let mut tasks = JoinSet::new();
-    for (host, request) in needs.hosts.clone() {
+    for (host, request) in host_requests(&**world, needs, specs) {
         let (world, semaphore) = (world.clone(), semaphore.clone());
         tasks.spawn(async move {
             let _permit = semaphore.acquire_owned().await;
@@ -107,7 +108,29 @@ pub async fn observe<W: Observe>(
     check_peer_certificates(&**world, &mut view, false);
     read_contents(world, needs, &mut view).await;
     Box::pin(read_copies(world, &mut view, needs)).await;
+    if !needs.inspected.is_empty() {
+        let hosts = needs.inspected.iter().cloned().collect();
+        PendingInspection::start(world, &view, hosts)
+            .finish(&**world, &mut view)
+            .await;
+    }
     view
+}
+
+fn host_requests(
+    world: &impl Observe,
+    needs: &Needs,
+    specs: &BTreeMap<HostName, MemberSpec>,
+) -> BTreeMap<HostName, ProbeRequest> {
+    let mut requests = needs.hosts.clone();
+    let inspected = needs.inspected.iter().filter_map(|host| specs.get(host));
+    for spec in inspected.filter(|spec| world.can_test_members() && !spec.is_pod) {
+        requests
+            .entry(spec.host.clone())
+            .or_default()
+            .merge(&installation_probe(spec));
+    }
+    requests
 }
 
 async fn read_contents<W: Observe>(world: &Arc<W>, needs: &Needs, view: &mut View) {

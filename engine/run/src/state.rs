@@ -7,6 +7,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::event::{Event, Record, RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
+use runbook_model::inspection::Baseline;
 use runbook_model::key_restore::WrittenKeys;
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep};
 use runbook_model::quorum::Quorum;
@@ -45,6 +46,8 @@ pub struct RunState {
     pub stop_requested: bool,
     /// Set if the run is being rolled back: why.
     pub rollback: Option<String>,
+    /// The members before the first change. None if they weren't inspected.
+    pub baseline: Option<Baseline>,
     /// As last seen.
     pub quorum: Option<Quorum>,
     /// How the run ended; none: it is running or crashed.
@@ -348,11 +351,7 @@ impl RunState {
                 self.later_overrides.extend(overrides.clone());
             }
             Event::Locked { hosts } => self.apply_locks(hosts),
-            Event::Unlocked { hosts } => {
-                for host in hosts {
-                    self.locked.remove(host);
-                }
-            }
+            Event::Unlocked { hosts } => self.locked.retain(|host| !hosts.contains(host)),
             Event::GuardChecked {
                 step,
                 text,
@@ -385,6 +384,7 @@ impl RunState {
                 withheld,
                 ..
             } => self.host_mut(*step, host).note_output(gave, withheld),
+            Event::MembersInspected { baseline } => self.baseline = Some(baseline.clone()),
             Event::QuorumSeen { quorum } => self.quorum = Some(*quorum),
             Event::Confirmed { .. } => {
                 if matches!(self.current_item(), Some(PlanItem::Confirm { .. })) {

@@ -13,6 +13,7 @@ use runbook_model::data::{CopyQuery, FileContent, FoundPath, KeyEvidence, Search
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::inspection::{TestAnswers, TestRequest};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem, WrittenKeys};
 use runbook_model::leases::Leases;
 use runbook_model::peer_tls::{PeerCheck, RefusedCertificate};
@@ -39,6 +40,20 @@ pub trait Observe: Send + Sync + 'static {
         spec: &MemberSpec,
         query: MemberQuery,
     ) -> impl Future<Output = MemberProbe> + Send;
+
+    /// Simulated and recorded hosts have no processes and files to try things on.
+    fn can_test_members(&self) -> bool {
+        false
+    }
+
+    /// Tries on a host what its running member needs, in one round trip.
+    fn test_member(
+        &self,
+        _: &HostName,
+        _: &TestRequest,
+    ) -> impl Future<Output = Result<TestAnswers, HostError>> + Send {
+        async { Ok(TestAnswers::default()) }
+    }
 
     /// Times a read through Raft, for at most `limit_ms`, and reads the metrics. None if this world
     /// measures nothing.

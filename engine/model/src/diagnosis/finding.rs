@@ -99,6 +99,8 @@ pub enum Cause {
     StartedByHand,
     /// Its data would be gone with its container.
     DataNotPersistent,
+    /// It serves, but a test of its next start has failed.
+    NotRestartable,
 }
 
 impl Cause {
@@ -159,6 +161,7 @@ impl Cause {
             Self::UnusedCopy => "unused-copy",
             Self::StartedByHand => "started-by-hand",
             Self::DataNotPersistent => "data-not-persistent",
+            Self::NotRestartable => "not-restartable",
         }
     }
 

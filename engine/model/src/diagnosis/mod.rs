@@ -32,6 +32,7 @@ use crate::cluster::MemberProbe;
 use crate::facts::{EvidenceQuery, ProbeRequest, ServiceQuery};
 use crate::guard::{peers, service};
 use crate::host::{HostName, MemberSpec, ServiceManager};
+use crate::inspection::Inspection;
 use crate::peer_tls::PEER_FILES;
 use crate::view::View;
 use crate::vitals::RaftRead;
@@ -79,6 +80,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
             .into_iter()
             .chain(risk)
             .chain(restarts)
+            .chain(not_restartable(&spec.host, view))
             .chain(by_hand::unsupervised(&spec.host, view))
             .chain(peers::refusal(spec, view));
         Vec::from_iter(all.map(|found| pod::adapt_task(found.on(&spec.host), view)))
@@ -95,6 +97,23 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
             .any(|known| (known.cause, &known.host) == (new.cause, &new.host))
     })
     .collect()
+}
+
+fn not_restartable(host: &HostName, view: &View) -> Option<Finding> {
+    let defects = view
+        .inspection
+        .as_ref()?
+        .defects()
+        .filter(|defect| defect.host == host);
+    let evidence: BTreeSet<_> = defects.map(|defect| defect.what.to_owned()).collect();
+    (!evidence.is_empty()).then(|| {
+        Finding::new(
+            Cause::NotRestartable,
+            "it runs, but may not serve after its next start",
+        )
+        .shown_by(evidence)
+        .with_task("correct that before any member restarts")
+    })
 }
 
 /// What was wanted, but couldn't be read; each with its hosts and the reason.
@@ -137,6 +156,7 @@ pub fn not_checked(view: &View) -> Vec<String> {
         .as_ref()
         .and_then(|read| read.as_ref().err());
     lines
+        .chain(view.inspection.iter().flat_map(Inspection::unchecked))
         .chain(view.unchecked_copies())
         .chain(prefixes.map(|why| format!("the largest prefixes: {why}")))
         .collect()

@@ -72,6 +72,10 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::CertsValid { members, within_s } => certificates::valid(members, *within_s, view),
         Guard::CertsRenewable { members } => certificates::renewable(members, view),
         Guard::CertificatesUsable { members } => certificates::usable(members, view),
+        Guard::Restartable { members } => match &view.inspection {
+            Some(inspection) => inspection.verdict(members, None),
+            None => Verdict::unknown(super::CHECKED_LATER),
+        },
         Guard::CertificatesServed { members } => certificates::served(members, view),
         Guard::MembershipSettled { joining, .. } => {
             membership::settled(joining, &view.without_strays(joining))

@@ -204,6 +204,8 @@ pub enum Guard {
     CertificatesUsable { members: Vec<HostName> },
     /// Every member serves its certificate from the control host.
     CertificatesServed { members: Vec<HostName> },
+    /// No test shows that a running member would fail at its next start.
+    Restartable { members: Vec<HostName> },
     /// Every listed member is a healthy voter that is up to date; no alarm, no leftover learner.
     MembershipSettled {
         /// All members in the inventory.

@@ -116,6 +116,10 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::ClusterFormed { members } | Guard::ClusterAbsent { members } => {
             and_members(of_hosts(members, specs), members)
         }
+        Guard::Restartable { members } => Needs {
+            inspected: members.iter().cloned().collect(),
+            ..of_members(members, specs, None)
+        },
         Guard::SameHash { members } => of_members(members, specs, Some(0)),
         Guard::ClusterHealthy { members }
         | Guard::NoAlarm { members }

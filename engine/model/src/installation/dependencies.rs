@@ -10,7 +10,7 @@ use runbook_etcd::{CONFIG_FILE, Settings};
 use super::{Installation, Runtime};
 use crate::action::{FileState, Resource, ServiceState, SystemChange};
 use crate::endpoint_url::EndpointUrl;
-use crate::facts::{Account, EtcdProcess, FileKind, HostFacts};
+use crate::facts::{Account, EtcdProcess, FileKind, HostFacts, Launcher};
 use crate::forecast::Reach;
 use crate::package::PackageChange;
 
@@ -109,7 +109,31 @@ fn rights_at(facts: &HostFacts, path: &str, is_dir: bool, (needed, need): &(Stri
     rights
 }
 
+impl HostFacts {
+    /// Whether a change may harm an etcd that runs here, now or at its next start.
+    pub fn concerns_etcd(&self, resource: Resource<'_>) -> bool {
+        self.etcd_processes.iter().any(|etcd| {
+            matches!(resource, Resource::Unknown | Resource::Service { .. })
+                || matches!(resource, Resource::File { path, .. } if etcd.starts_with_file(self, path))
+                || etcd.dependency_on(self, resource).is_some()
+        })
+    }
+}
+
 impl EtcdProcess {
+    fn starts_with_file(&self, facts: &HostFacts, path: &str) -> bool {
+        let mut files = facts
+            .start_files
+            .iter()
+            .map(String::as_str)
+            .chain(self.settings.get(CONFIG_FILE));
+        // A new drop-in, or a unit file that takes precedence.
+        matches!(&self.launcher, Launcher::Unit(unit) if path.contains(&format!("/{unit}.service")))
+            || files.any(|file| {
+                rights_at(facts, path, false, &(file.to_owned(), Need::AtStart(READ))) != 0
+            })
+    }
+
     /// What a change does to this etcd, as far as its own settings tell. For services, see
     /// [`Installation::dependency_on`].
     pub fn dependency_on(&self, facts: &HostFacts, resource: Resource<'_>) -> Option<Dependency> {
@@ -325,6 +349,43 @@ mod tests {
         for path in others.into_iter().chain(["/srv/etcd.yml"]) {
             assert!(!depends_on(&flags, &[], path), "{path}");
         }
+    }
+
+    #[test]
+    fn the_files_of_the_next_start_concern_etcd() {
+        let etcd = EtcdProcess {
+            launcher: Launcher::Unit("kv".to_owned()),
+            ..EtcdProcess::default()
+        };
+        let facts = HostFacts {
+            etcd_processes: vec![etcd],
+            start_files: ["/opt/kv/env".to_owned()].into(),
+            ..HostFacts::default()
+        };
+        let concerns = |path| {
+            facts.concerns_etcd(Resource::File {
+                path,
+                state: FileState::Absent,
+            })
+        };
+        assert!(
+            [
+                "/opt/kv/env",
+                "/opt/kv",
+                "/etc/systemd/system/kv.service.d/a.conf"
+            ]
+            .into_iter()
+            .all(concerns)
+        );
+        assert!(
+            !["/opt/kv/notes", "/etc/systemd/system/mykv.service"]
+                .into_iter()
+                .any(concerns)
+        );
+        assert!(
+            facts.concerns_etcd(Resource::Unknown)
+                && !HostFacts::default().concerns_etcd(Resource::Unknown)
+        );
     }
 
     #[test]

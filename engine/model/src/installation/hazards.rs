@@ -130,7 +130,7 @@ impl Installation<'_> {
     }
 
     /// Why etcd would exit at its next start.
-    pub(super) fn start_failures(&self) -> Vec<Hazard> {
+    pub(crate) fn start_failures(&self) -> Vec<Hazard> {
         let settings = self.start_settings();
         let failures = [
             self.missing_address(&settings),

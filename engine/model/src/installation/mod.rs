@@ -27,6 +27,7 @@ pub use hazards::Hazard;
 pub use installer::Installer;
 pub(crate) use old_host::too_old;
 pub(crate) use process::{own_process, several_etcds};
+pub(crate) use restart::is_literal;
 pub use restart::{PlannedStart, hazards_of_work, stops_service};
 pub use unreadable::BECOME_HELP;
 pub use urls::{listens_at, moved_urls};

@@ -201,8 +201,6 @@ impl PlannedStart {
             installation.running_settings()?,
             installation.start_settings(),
         );
-        // systemd, the kubelet or a shell may change the other values before etcd gets them.
-        let is_literal = |value: &str| !value.contains(['$', '%', '"', '\'', '\\', ' ']);
         let (flag, setting) = planned.iter().find(|(flag, setting)| {
             let file = setting
                 .source
@@ -225,6 +223,11 @@ impl PlannedStart {
             setting.source, setting.value
         ))
     }
+}
+
+/// systemd, the kubelet or a shell may change other values before etcd gets them.
+pub(crate) fn is_literal(value: &str) -> bool {
+    !value.contains(['$', '%', '"', '\'', '\\', ' '])
 }
 
 /// A stopped pod's manifest is edited in another directory, so files are compared by name.

@@ -79,6 +79,7 @@ fn history(
     };
     let target = Target {
         members: members.into_iter().map(without_login).collect(),
+        needs_login: false,
         ..Target::hosts(inventory, &hosts)
     };
     let world = Cluster::open(target, options, context)?.world;

@@ -323,6 +323,7 @@ async fn observe_members(
         inventory,
         hosts: &hosts,
         members: specs.clone(),
+        needs_login: true,
         backup_keys: keys,
     };
     let mut world = Cluster::open(target, &request.connection, context)?.world;

@@ -28,6 +28,8 @@ pub(crate) struct Target<'a> {
     pub inventory: &'a Inventory,
     pub hosts: &'a [HostName],
     pub members: BTreeMap<HostName, MemberSpec>,
+    /// Whether to ask for etcd's password if nothing gives it.
+    pub needs_login: bool,
     pub backup_keys: BackupKeys,
 }
 
@@ -38,6 +40,7 @@ impl<'a> Target<'a> {
             inventory,
             hosts,
             members: BTreeMap::new(),
+            needs_login: false,
             backup_keys: BackupKeys::default(),
         }
     }
@@ -61,13 +64,14 @@ impl Cluster {
             inventory,
             hosts,
             members,
+            needs_login,
             backup_keys,
         } = target;
         let connections = inventories::connections(inventory, hosts, options)?;
         #[cfg(test)]
         let connections = super::recorded::unless_replayed(connections, context);
         check_this_machine(&connections, inventory, context)?;
-        let etcd_user = etcd_user(&members, context)?;
+        let etcd_user = etcd_user(&members, needs_login, context)?;
         let passwords = passwords(&connections, inventory, options, context)?;
         let mut settings =
             WorldSettings::new(connections.clone(), context.environment.control_dir());

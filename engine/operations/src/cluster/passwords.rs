@@ -131,6 +131,7 @@ fn read_once(file: &Path, context: &Context) -> Result<SecretText, String> {
 /// has no user, or a file with the password.
 pub fn etcd_user(
     members: &BTreeMap<HostName, MemberSpec>,
+    may_ask: bool,
     context: &Context,
 ) -> Result<Option<EtcdUser>, Failure> {
     let of_inventory = members
@@ -146,7 +147,7 @@ pub fn etcd_user(
     };
     let password = match &context.environment.etcd_password {
         Some(password) => password.clone(),
-        None if has_file => return Ok(None),
+        None if has_file || !may_ask => return Ok(None),
         None => context
             .cluster_password(
                 &format!("password of the etcd user {}", escape(name)),

@@ -72,7 +72,7 @@ impl<'a> Tasks<'a> {
     pub fn ask_for_password(&self, at: usize) {
         // The cluster's first task reports any failure.
         self.workers.run(&self.plan.clusters[at].name, |context| {
-            etcd_user(&self.file(at)?.saved.plan.members, context)
+            etcd_user(&self.file(at)?.saved.plan.members, true, context)
         });
     }
 

@@ -168,6 +168,7 @@ impl<'a> RealHosts<'a> {
             inventory,
             hosts: &hosts,
             members: members(prepared),
+            needs_login: !prepared.only_watches_members(),
             backup_keys: self.inputs.files.backup_keys(),
         };
         let cluster = Cluster::open(target, self.options, self.context)?;

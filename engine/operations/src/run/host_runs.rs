@@ -51,6 +51,7 @@ impl InventoryHosts {
         };
         let target = Target {
             members: specs.into_iter().map(without_login).collect(),
+            needs_login: false,
             ..Target::hosts(&inventory, &hosts)
         };
         let world = Cluster::open(target, &connection, context)?.world;

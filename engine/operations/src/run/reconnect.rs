@@ -103,6 +103,7 @@ pub fn reconnect(
         inventory: &inventory_now,
         hosts: &hosts,
         members,
+        needs_login: true,
         backup_keys: backups::keys(&backup_settings, context),
     };
     let Cluster { members, world, .. } = Cluster::open(target, &connection, context)?;

@@ -108,6 +108,7 @@ pub(super) fn admit(
     }
     if options.questions.before_irreversible && context.ui.can_confirm() {
         confirm_logins(plan, context)?;
+        confirm_last_members(planned, context)?;
     }
     Ok(None)
 }
@@ -131,6 +132,26 @@ fn confirm_logins(plan: &Plan, context: &Context) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// Without a terminal, the plan's warning is all: scripts have no `--yes` for this.
+fn confirm_last_members(planned: &PlannedRun, context: &Context) -> Result<(), Failure> {
+    let Some(risk) = planned.plan.risk_without_spare_member() else {
+        return Ok(());
+    };
+    if context.ui.confirm(&format!(
+        "In {}, {}. Go on?",
+        escape(&planned.plan.cluster),
+        escape(&risk)
+    )) {
+        return Ok(());
+    }
+    let help = "repair the cluster first: `runbook status` shows how";
+    Err(Failure::with_message(
+        exit::REFUSED,
+        "the run wasn't confirmed; nothing was changed",
+        help.to_owned(),
+    ))
 }
 
 /// `digest` is given if the plan was saved.

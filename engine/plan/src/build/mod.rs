@@ -80,8 +80,15 @@ fn plan_for_hosts(prepared: &PreparedRequest<'_>, observed: &View) -> Result<Pla
             cluster: Default::default(),
             ..observed.clone()
         };
-        if let (plan, false) = plan_on(prepared, &hosts_only, observed)? {
-            return Ok(plan);
+        if let (mut plan, false) = plan_on(prepared, &hosts_only, observed)? {
+            let is_member = |host| observed.specs.contains_key(host);
+            if !plan.hosts_with_concerned_etcd(observed).any(is_member) {
+                return Ok(plan);
+            }
+            if !observed.quorum().holds() {
+                plan.warnings.push("etcd won't be checked after the run, because too few members answer now: `runbook status` shows why".to_owned());
+                return Ok(plan);
+            }
         }
     }
     Ok(plan_on(prepared, observed, observed)?.0)
@@ -110,6 +117,7 @@ fn plan_on(
             pods::add(&mut plan, observed, prepared.request.overrides);
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, prepared.request.now);
+            plan.warnings.extend(plan.risk_without_spare_member());
             plan.version = plan_version(&plan);
             Ok((plan, needs_members))
         }
@@ -493,7 +501,7 @@ impl<'a> PlanBuilder<'a> {
         let request = &self.prepared.request;
         let guard = guards::plan_guard(request, &self.scope(view), used, batch, view)?;
         let verdict = match guard.guard {
-            Guard::Succeeds { .. } => Verdict::unknown(CHECKED_LATER),
+            Guard::Succeeds { .. } | Guard::Restartable { .. } => Verdict::unknown(CHECKED_LATER),
             _ => guard.verdict.expected(),
         };
         Ok(PlannedGuard { verdict, ..guard })

@@ -198,7 +198,7 @@ impl PlanBuilder<'_> {
             && fault_tolerance(quorum.voters) > 0
         {
             self.require_spare_member(planned, exposure, stop);
-        } else if spare == 0 && exposure.has_program {
+        } else if spare == 0 && exposure.has_program && quorum.healthy == quorum.voters {
             self.warn(format!(
                 "if step {number} stops a member, the cluster is down until it is back"
             ));

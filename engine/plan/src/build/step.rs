@@ -183,7 +183,7 @@ impl<'a> PlanBuilder<'a> {
         let mut snapshots = needs(&guard.guard, &view.specs).snapshots.into_keys();
         let is_unsaved = snapshots.any(|path| view.created_files.contains(path.as_str()));
         let verdict = match guard.guard {
-            Guard::Succeeds { .. } => Verdict::unknown(CHECKED_LATER),
+            Guard::Succeeds { .. } | Guard::Restartable { .. } => Verdict::unknown(CHECKED_LATER),
             // The run measures that first.
             Guard::FsyncWithin { .. } => guard.verdict.expected(),
             _ if is_unsaved && matches!(guard.verdict, Verdict::Unknown { .. }) => {

@@ -125,7 +125,10 @@ fn event_text(event: &Event, tracker: &Tracker) -> Option<String> {
             return host_text(event, tracker);
         }
         Event::ActionStarted { .. } | Event::Output { .. } => return None,
-        Event::KeysWritten { .. } | Event::ProgramPrinted { .. } | Event::DataKept { .. } => {
+        Event::MembersInspected { .. }
+        | Event::KeysWritten { .. }
+        | Event::ProgramPrinted { .. }
+        | Event::DataKept { .. } => {
             return None;
         }
         Event::StepsReopened { .. } => "some earlier steps will run again".to_owned(),

@@ -264,6 +264,7 @@ impl Tracker {
             | Event::Locked { .. }
             | Event::Unlocked { .. }
             | Event::Confirmed { .. }
+            | Event::MembersInspected { .. }
             | Event::KeysWritten { .. }
             | Event::ProgramPrinted { .. }
             | Event::StopRequested => {}

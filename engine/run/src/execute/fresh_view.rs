@@ -72,33 +72,36 @@ impl<W: World> Executor<W> {
         if specs.is_empty() {
             return Ok(());
         }
+        if let Some(quorum) = self.checks.at_end {
+            return self.record_quorum(quorum);
+        }
         let members = specs.keys().cloned().collect();
         let mut needs = needs(&Guard::QuorumLost { members }, &specs);
         // Only the hosts of members that don't answer are asked.
         needs.hosts.clear();
         needs.disks = DiskReading::None;
         let is_electing = |view: &View| view.cluster.serving().any(|(_, s)| s.leader == 0);
-        if let Some(view) = self.last_view(&needs).filter(|view| !is_electing(view)) {
-            return self.record_quorum(view.quorum());
-        }
         let since = Instant::now();
         let mut stop = self.options.stop.clone();
+        let mut last = self.last_view(&needs);
         let observe_until_settled = async {
             loop {
-                let view = observe(&self.world, &needs, &specs, self.options.forks).await;
+                let view = match last.take() {
+                    Some(view) => view,
+                    None => {
+                        Arc::new(observe(&self.world, &needs, &specs, self.options.forks).await)
+                    }
+                };
                 if !is_electing(&view) || since.elapsed() >= ELECTION_TIMEOUT {
-                    return view;
+                    return self.proven_quorum(&view).await.0;
                 }
                 self.world.sleep(ELECTION_POLL_MS).await;
             }
         };
-        let view = tokio::select! {
-            view = observe_until_settled => view,
-            () = stop.at_least(Stop::Now) => View {
-                specs: specs.clone(),
-                ..View::default()
-            },
+        let quorum = tokio::select! {
+            quorum = observe_until_settled => quorum,
+            () = stop.at_least(Stop::Now) => View { specs: specs.clone(), ..View::default() }.quorum(),
         };
-        self.record_quorum(view.quorum())
+        self.record_quorum(quorum)
     }
 }

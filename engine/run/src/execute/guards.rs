@@ -91,7 +91,7 @@ impl<W: World> Executor<W> {
     ) -> Result<Option<RunFailure>, RunError> {
         let needs = self.passive_needs(guard);
         let last = needs.as_ref().and_then(|needs| self.last_view(needs));
-        let verdict = last.map(|view| evaluate_planned(guard, &[], &view));
+        let verdict = last.map(|view| self.evaluate_outcome(guard, &view));
         if let Some(verdict) = verdict.filter(Verdict::holds) {
             self.record(vec![guard_event(step, guard, &[], verdict)])?;
             return Ok(None);
@@ -110,7 +110,7 @@ impl<W: World> Executor<W> {
             let Some(view) = self.fresh_view(&[guard], more).await? else {
                 return Ok(Some(RunFailure::Interrupted));
             };
-            let verdict = evaluate_planned(guard, &[], &view);
+            let verdict = self.evaluate_outcome(guard, &view);
             let elapsed = started.elapsed().as_millis();
             if verdict.holds() || elapsed >= limit {
                 let passes = guard.passes(&verdict);

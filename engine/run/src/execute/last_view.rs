@@ -9,7 +9,7 @@ use runbook_model::guard::{Guard, needs};
 use runbook_model::plan::{PlanItem, PlannedGuard};
 use runbook_model::view::{Needs, View};
 
-use super::Executor;
+use super::{Executor, RunError};
 use crate::world::World;
 
 pub(super) struct LastView {
@@ -25,6 +25,17 @@ impl<W: World> Executor<W> {
         last.needs.covers(needs.clone()).then(|| last.view.clone())
     }
 
+    /// The last view if that will do, or else a fresh one. None: the operator wants to stop.
+    pub(super) async fn current_view(
+        &mut self,
+        needs: Needs,
+    ) -> Result<Option<Arc<View>>, RunError> {
+        match self.last_view(&needs) {
+            Some(view) => Ok(Some(view)),
+            None => self.fresh_view(&[], needs).await,
+        }
+    }
+
     /// What a guard needs; none if it writes or runs a program, which must happen in its own turn.
     pub(super) fn passive_needs(&self, guard: &PlannedGuard) -> Option<Needs> {
         let is_active = matches!(guard.guard, Guard::Writable { .. } | Guard::Succeeds { .. });
@@ -37,6 +48,8 @@ impl<W: World> Executor<W> {
         for needs in guards.map_while(|guard| self.passive_needs(guard)) {
             all.merge(needs);
         }
+        // The first look usually comes while members are still starting.
+        all.inspected.clear();
         all
     }
 

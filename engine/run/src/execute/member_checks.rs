@@ -2,13 +2,13 @@
 //! as healthy as its plan said. A status alone shows neither: a member reports it without Raft.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use runbook_model::cluster::MemberProbe;
 use runbook_model::guard::MEMBER_TIMEOUT_MS;
 use runbook_model::host::HostName;
 use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
+use runbook_model::quorum::Quorum;
 use runbook_model::view::{Needs, View};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -30,6 +30,8 @@ pub(super) struct MemberChecks {
     passed: BTreeMap<HostName, usize>,
     /// The members that failed the last check, although they may report a leader.
     pub(super) failed: Vec<HostName>,
+    /// Set if the check at the end has passed with all voters.
+    pub(super) at_end: Option<Quorum>,
     /// The ends of the undone rounds whose members have come back, by their index among the items.
     undone_rounds: BTreeSet<usize>,
 }
@@ -64,7 +66,21 @@ impl<W: World> Executor<W> {
             };
             hosts.retain(|host| is_last_batch && is_restarted(host));
         }
-        let failure = self.check_members(&hosts, step.timeout_ms).await?;
+        // A member that wasn't restarted has nothing to load.
+        let may_restart = step.pending_check().is_some()
+            || step
+                .work
+                .iter()
+                .any(|work| plan.planned_member_change(work).is_some());
+        let limit_ms = if may_restart {
+            step.timeout_ms
+        } else {
+            step.timeout_ms.min(END_LIMIT_MS)
+        };
+        let failure = match self.check_members(&hosts, limit_ms).await? {
+            None => self.inspect_disturbed(step, &hosts).await?,
+            failure => failure,
+        };
         let passed = hosts.into_iter().filter(|_| failure.is_none());
         self.checks
             .passed
@@ -140,16 +156,16 @@ impl<W: World> Executor<W> {
             .filter(|(host, state)| state.skipped.is_some() && plan.members.contains_key(*host));
         let skipped: BTreeSet<_> = skipped.map(|(host, _)| host).collect();
         let promised = plan.promised_voters().saturating_sub(skipped.len());
-        if promised == 0 || !self.state.changed() {
+        if !self.state.changed() || promised == 0 && self.inspected_hosts().is_empty() {
             return Ok(None);
         }
         let all: Vec<_> = plan.members.keys().cloned().collect();
         let (since, limit) = (Instant::now(), self.with_load_time(END_LIMIT_MS));
         let view = loop {
-            let Some(view) = self.members_view(&all).await? else {
+            let Some(view) = self.current_view(self.member_needs(&all)).await? else {
                 return Ok(Some(RunFailure::Interrupted));
             };
-            let seen = view.quorum();
+            let (seen, stuck) = self.proven_quorum(&view).await;
             // If this machine has never had an answer, silence may be its own lack of access.
             let unasked = if plan.quorum_before.healthy == 0 {
                 seen.unknown
@@ -157,10 +173,11 @@ impl<W: World> Executor<W> {
                 0
             };
             if seen.healthy + unasked >= promised {
+                self.checks.at_end = Some(seen).filter(|seen| seen.healthy == seen.voters);
                 break view;
             }
             if since.elapsed() >= limit {
-                let why = all.iter().find_map(|host| unhealthy(&view, host));
+                let why = all.iter().find_map(|host| unhealthy(&view, host)).or(stuck);
                 return Ok(Some(RunFailure::NotEnsured(format!(
                     "the run leaves {} of {} members healthy, but its plan said at least {promised}{}",
                     seen.healthy,
@@ -172,17 +189,44 @@ impl<W: World> Executor<W> {
                 return Ok(Some(RunFailure::Interrupted));
             }
         };
-        let is_unchecked = |host: &HostName| {
-            let passed = self.checks.passed.get(host).copied().unwrap_or(0);
+        let serving: Vec<_> = all.into_iter().filter(|host| view.is_led(host)).collect();
+        let is_unchecked = |host: &&HostName| {
+            let passed = self.checks.passed.get(*host).copied().unwrap_or(0);
             let mut later = plan.steps().filter(|step| step.number > passed);
-            unhealthy(&view, host).is_none() && later.any(|step| plan.disturbs_member(step, host))
+            promised > 0 && later.any(|step| plan.disturbs_member(step, host))
         };
-        let unchecked: Vec<_> = all
-            .iter()
-            .filter(|host| is_unchecked(host))
-            .cloned()
-            .collect();
-        self.check_members(&unchecked, END_LIMIT_MS).await
+        let unchecked: Vec<_> = serving.iter().filter(is_unchecked).cloned().collect();
+        let failure = match self.check_members(&unchecked, END_LIMIT_MS).await? {
+            None => self.inspect_at_end(&serving, promised > 0).await?,
+            failure => failure,
+        };
+        self.checks.at_end.take_if(|_| failure.is_some());
+        Ok(failure)
+    }
+
+    /// The quorum without the voters that report a leader but commit nothing, and the error of one of
+    /// them. A member that the run has cut off remembers its leader for an election timeout.
+    pub(super) async fn proven_quorum(&self, view: &View) -> (Quorum, Option<String>) {
+        let mut quorum = view.quorum();
+        let mut work = self.plan.steps().flat_map(|step| &step.work);
+        if self.plan.is_backup()
+            || self.plan.is_rehearsal()
+            || !work.any(|work| work.may_affect_member() && self.state.touched_host(&work.host))
+        {
+            return (quorum, None);
+        }
+        let led = self.plan.members.keys().filter(|host| view.is_led(host));
+        let errors = self
+            .write_errors(&led.cloned().collect::<Vec<_>>(), view)
+            .await;
+        let mut stuck = None;
+        for error in errors.into_values() {
+            if let WriteError::Unanswered(why) = error {
+                quorum.healthy = quorum.healthy.saturating_sub(1);
+                stuck.get_or_insert(why);
+            }
+        }
+        (quorum, stuck)
     }
 
     /// Waits until each of these members has a leader, and has committed a write.
@@ -195,7 +239,7 @@ impl<W: World> Executor<W> {
         self.checks.failed.clear();
         let mut hosts = hosts.to_vec();
         while !hosts.is_empty() {
-            let Some(view) = self.members_view(&hosts).await? else {
+            let Some(view) = self.current_view(self.member_needs(&hosts)).await? else {
                 return Ok(Some(RunFailure::Interrupted));
             };
             let errors = self.write_errors(&hosts, &view).await;
@@ -269,18 +313,14 @@ impl<W: World> Executor<W> {
         errors
     }
 
-    /// What these members report since the run last acted or waited. None: the operator wants to stop.
-    async fn members_view(&mut self, hosts: &[HostName]) -> Result<Option<Arc<View>>, RunError> {
+    pub(super) fn member_needs(&self, hosts: &[HostName]) -> Needs {
         let mut needs = Needs {
             members: self.plan.members.clone(),
             ..Needs::default()
         };
         needs.members.retain(|host, _| hosts.contains(host));
         needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
-        match self.last_view(&needs) {
-            Some(view) => Ok(Some(view)),
-            None => self.fresh_view(&[], needs).await,
-        }
+        needs
     }
 
     fn with_load_time(&self, limit_ms: u64) -> Duration {

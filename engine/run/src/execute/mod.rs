@@ -8,6 +8,7 @@ mod fresh_view;
 mod gate;
 mod guards;
 mod held_leases;
+mod inspections;
 mod last_view;
 mod locks;
 mod member_checks;
@@ -447,7 +448,11 @@ impl<W: World> Executor<W> {
             if self.stop_requested()? {
                 return Ok(RunEnd::Interrupted);
             }
-            let flow = match next(&plan, &self.state) {
+            let next = next(&plan, &self.state);
+            if !matches!(next, Next::Requires | Next::End(_)) {
+                Box::pin(self.take_baseline()).await?;
+            }
+            let flow = match next {
                 Next::Requires => self.check_requirements().await?,
                 Next::Confirm(prompt) => self.confirm(prompt).await?,
                 Next::Irreversible => self.pass_point_of_no_return().await?.into(),
@@ -498,7 +503,7 @@ impl<W: World> Executor<W> {
         let guards: Vec<_> = plan.requires.iter().collect();
         let more = Needs {
             backups: plan.replay_bases(),
-            ..Needs::default()
+            ..self.baseline_needs()
         };
         let Some(view) = self.fresh_view(&guards, more).await? else {
             return Ok(Flow::Failed(RunFailure::Interrupted));

@@ -49,6 +49,9 @@ impl<W: World> Executor<W> {
                 ..ProbeRequest::default()
             });
             needs.hosts.insert(work.host.clone(), request);
+            if self.restarts_as_it_is(step, &work.host) {
+                needs.inspected = self.inspected_hosts();
+            }
         }
         needs
     }
@@ -60,12 +63,16 @@ impl<W: World> Executor<W> {
         hosts: &[HostName],
         view: &View,
     ) -> Option<RunFailure> {
-        let stopping = self.stopping(step, hosts).into_iter();
-        let hazards = stopping.filter_map(|work| {
+        let stopping = self.stopping(step, hosts);
+        let hazards = stopping.iter().filter_map(|work| {
             let facts = view.facts(&work.host)?.clone();
             Some(hazards_of_work(view, &work.host, facts, &work.actions))
         });
-        let verdict = Hazard::verdict(&hazards.flatten().collect::<Vec<_>>())?;
+        let Some(verdict) = Hazard::verdict(&hazards.flatten().collect::<Vec<_>>()) else {
+            return stopping
+                .iter()
+                .find_map(|work| self.refuse_restart(step, &work.host, view));
+        };
         let (why, help) = (verdict.headline(), verdict.help().unwrap_or_default());
         Some(RunFailure::Refused(format!("{why}; {help}")))
     }

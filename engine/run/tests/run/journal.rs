@@ -271,10 +271,10 @@ fn events_keep_their_stored_names() {
 #[test]
 fn refuses_what_a_newer_release_wrote() {
     for (record, reason) in [
-        (r#""format":5,"event":7"#, "its format is 5"),
+        (r#""format":6,"event":7"#, "its format is 6"),
         (
-            r#""event":{"plan":{"version":5}}"#,
-            "its plan's format is 5",
+            r#""event":{"plan":{"version":6}}"#,
+            "its plan's format is 6",
         ),
         (r#""event":{"event":"later"}"#, "doesn't know `later`"),
         (

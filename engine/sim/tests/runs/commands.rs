@@ -117,7 +117,7 @@ impl Observer for Hosts {
     async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Infallible> {
         let specs = prepared.members().iter();
         let specs: BTreeMap<_, _> = specs.map(|m| (m.host.clone(), m.clone())).collect();
-        if self.rounds == 0 {
+        if self.declared.is_empty() {
             self.declared.clone_from(&specs);
         }
         self.rounds += 1;

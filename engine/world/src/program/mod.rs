@@ -10,6 +10,7 @@
 //! | `action`, `rehearse` | the part of a program that carries out an action |
 //! | `probe` | the program that reads a host |
 //! | `answers`, `api_server`, `clock` | turn a probe's frames into facts |
+//! | `inspect` | the program that tests a running member |
 //! | `container` | what reads, stops and starts a member's container |
 //! | `disk` | the programs that send a member's data |
 //! | `lock` | the programs for locks, and for the hosts' journals and histories |
@@ -22,6 +23,7 @@ mod api_server;
 mod clock;
 mod container;
 mod disk;
+mod inspect;
 mod link;
 mod lock;
 mod names;
@@ -36,6 +38,7 @@ pub use container::{ContainerQuery, locate_container};
 pub use disk::{
     DatabasePart, Replay, list_files, replay, send_block, send_data, send_part, send_upload,
 };
+pub use inspect::{member_tests, test_answers};
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
 pub use order::{

@@ -18,7 +18,7 @@ use super::names::{check_name, normalize_path, path_component, sysctl_path};
 use super::{KnownTools, MEMBER, ProgramContext, wrap_program};
 use crate::quote::{NulByte, script_with, word, words};
 
-const PROBE: &str = concat!(
+pub(super) const PROBE: &str = concat!(
     include_str!("sh/probe.sh"),
     include_str!("sh/dependencies.sh"),
     include_str!("sh/logs.sh"),
@@ -35,7 +35,8 @@ const V2_STORE: &str = include_str!("sh/v2_store.sh");
 
 /// The fixed parts of the program.
 #[cfg(test)]
-pub(super) const SOURCES: [&str; 7] = [
+pub(super) const SOURCES: [&str; 8] = [
+    super::inspect::INSPECT,
     CLASSIFIER,
     super::PRELUDE,
     ENGINE,
@@ -241,6 +242,9 @@ fn compile_dependencies(calls: &mut String, request: &ProbeRequest) -> Result<()
     let files = request.files.iter().map(|file| &file.path);
     let paths = normalize_paths(files.chain(&request.unread_files).chain(&request.dirs));
     call(calls, "real_paths", &paths)?;
+    if !paths.is_empty() {
+        calls.push_str("start_files\n");
+    }
     if !paths.is_empty() && !request.users.is_empty() {
         calls.push_str("accounts\n");
     }
@@ -354,7 +358,7 @@ pub(super) fn unit_of(manifest: &str) -> Option<&str> {
 }
 
 /// Skips invalid addresses. Each endpoint is identified by its index in the request.
-fn compile_connects(endpoints: &[Endpoint]) -> Result<String, NulByte> {
+pub(super) fn compile_connects(endpoints: &[Endpoint]) -> Result<String, NulByte> {
     let mut all = Vec::new();
     for (at, end) in endpoints.iter().enumerate() {
         if let Ok(address) = check_name("address", &end.address) {
@@ -464,7 +468,11 @@ fn call(calls: &mut String, function: &str, arguments: &[String]) -> Result<(), 
 }
 
 /// Calls the function for each path, with the path's index.
-fn call_indexed(calls: &mut String, function: &str, paths: &[String]) -> Result<(), NulByte> {
+pub(super) fn call_indexed(
+    calls: &mut String,
+    function: &str,
+    paths: &[String],
+) -> Result<(), NulByte> {
     for (at, one) in paths.iter().enumerate() {
         if let Ok(one) = normalize_path(one) {
             calls.push_str(&format!("{function} {at} {}\n", word(&one)?));

@@ -6,15 +6,11 @@ use runbook_model::history::RunSummary;
 use runbook_model::host::HostName;
 use runbook_run::world::{JournalUpdate, KeptHistory, KeptJournal, KeptRun};
 
-use super::receipt::connection_error;
+use super::exchange::garbled;
 use super::world::RealWorld;
-use crate::frame::{self, Frame, FrameReader};
+use crate::frame::Frame;
 use crate::program::{self, LockCommand, ProgramContext, parse_lock};
 use crate::text::escape_line;
-use crate::transport::LinkError;
-
-/// Bytes of one answer. Journals of several turns, each with large files in its plan, fit.
-const ANSWER_LIMIT: usize = 256 << 20;
 
 /// A run's lock on a host.
 #[derive(Clone, Copy, Debug)]
@@ -158,63 +154,22 @@ impl RealWorld {
         Ok(kept)
     }
 
-    /// Running one of these programs twice does no harm, so it's retried after a lost connection.
     async fn run_lock_program(
-        &self,
-        target: LockTarget<'_>,
-        command: LockCommand<'_>,
-        journal: &JournalUpdate,
-    ) -> Result<Vec<Frame>, HostError> {
-        let limit_s = self.state.settings.probe_timeout_s;
-        let link = self.state.link(target.host)?;
-        let with_retry = link.with_retry(|| self.run_once(target, command, journal));
-        let frames = link.within(limit_s, Box::pin(with_retry)).await?;
-        frames.iter().try_for_each(|f| check(target.host, f))?;
-        Ok(frames)
-    }
-
-    async fn run_once(
         &self,
         LockTarget { host, cluster, run }: LockTarget<'_>,
         command: LockCommand<'_>,
         journal: &JournalUpdate,
     ) -> Result<Vec<Frame>, HostError> {
-        let link = self.state.link(host)?;
-        let nonce = frame::nonce().map_err(|e| garbled(host, e))?;
-        let context = ProgramContext {
-            journal: Some(journal),
-            ..self.context(&nonce, host, cluster, run)
+        let compile = |nonce: &str| {
+            let context = ProgramContext {
+                journal: Some(journal),
+                ..self.context(nonce, host, cluster, run)
+            };
+            program::lock(&context, command).map_err(|e| garbled(host, e))
         };
-        let program = program::lock(&context, command).map_err(|e| garbled(host, e))?;
-        let mut channel = match link.run(&program).await {
-            Ok(channel) => channel,
-            Err(LinkError::NotSent(error)) => return Err(error),
-            Err(LinkError::Lost(detail)) => return Err(garbled(host, detail)),
-        };
-        let mut reader = FrameReader::new(&mut channel.output, &nonce);
-        let (mut frames, mut bytes) = (Vec::new(), 0);
-        while let Some(frame) = reader.next().await {
-            if frame.tag() == "end" {
-                drop(reader);
-                link.release(channel);
-                return Ok(frames);
-            }
-            bytes += frame.payload.len() + size_of::<Frame>();
-            if bytes > ANSWER_LIMIT {
-                return Err(garbled(host, "its records of runs are too large"));
-            }
-            frames.push(frame);
-        }
-        let noise = reader.noise();
-        drop(reader);
-        Err(connection_error(&link, &mut channel, &noise).await)
-    }
-}
-
-fn garbled(host: &HostName, detail: impl ToString) -> HostError {
-    HostError::Garbled {
-        host: host.clone(),
-        detail: detail.to_string(),
+        let frames = self.exchange(host, &compile).await?;
+        frames.iter().try_for_each(|f| check(host, f))?;
+        Ok(frames)
     }
 }
 

@@ -34,6 +34,7 @@ mod disk_blocks;
 mod disk_error;
 mod disk_files;
 mod download;
+mod exchange;
 mod fetched_databases;
 mod file_sender;
 mod forward;

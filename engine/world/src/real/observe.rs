@@ -9,6 +9,7 @@ use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::data::{CopyQuery, FileContent, FoundPath, KeyEvidence, SearchResult};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::inspection::{TestAnswers, TestRequest};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::leases::Leases;
 use runbook_model::peer_tls::{PeerCheck, RefusedCertificate};
@@ -19,6 +20,7 @@ use runbook_model::view::SnapshotFacts;
 use runbook_model::vitals::Sample;
 use runbook_run::world::{DatabasePair, KeptHistory, KeptRun, Observe, SearchPlace};
 
+use super::exchange::garbled;
 use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
 use super::world::RealWorld;
@@ -47,6 +49,25 @@ impl Observe for RealWorld {
             // Its port may be reachable although the run has no connection to its host.
             Err(_) => Box::pin(self.member_on_host(spec, query)).await,
         }
+    }
+
+    fn can_test_members(&self) -> bool {
+        true
+    }
+
+    async fn test_member(
+        &self,
+        host: &HostName,
+        request: &TestRequest,
+    ) -> Result<TestAnswers, HostError> {
+        let compile = |nonce: &str| {
+            program::member_tests(&self.context(nonce, host, "", ""), request)
+                .map_err(|error| garbled(host, error))
+        };
+        Ok(program::test_answers(
+            request,
+            &self.exchange(host, &compile).await?,
+        ))
     }
 
     async fn sample(&self, spec: &MemberSpec, limit_ms: u64) -> Option<Sample> {

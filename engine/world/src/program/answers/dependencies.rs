@@ -29,6 +29,13 @@ impl ProbeAnswers<'_> {
         self.facts.accounts.insert(pid, account);
     }
 
+    pub(super) fn read_start_files(&mut self, text: &str) {
+        let paths = text
+            .lines()
+            .map(|path| path.trim_end_matches(" (deleted)").to_owned());
+        self.facts.start_files.extend(paths);
+    }
+
     /// The host sends everything in the settings that looks like a path, which may be part of a secret.
     /// So only the paths that were asked for, and those of files and directories, are kept.
     pub(super) fn read_real_paths(&mut self, frame: &Frame) {

@@ -125,6 +125,7 @@ impl<'a> ProbeAnswers<'a> {
             "stats" => self.read_stats(&frame.payload),
             "targets" => self.read_targets(frame),
             "real-paths" => self.read_real_paths(frame),
+            "start-files" => self.read_start_files(&frame.text()),
             "account" => self.read_account(frame),
             "stop-with" | "stop-at-start" | "start-after" => self.read_dependents(frame),
             "hashes" => self.read_hashes(&frame.payload),

@@ -16,6 +16,20 @@ real_paths() {
   )
 }
 
+# Prints the programs of the etcds, and the programs and files that their units name.
+start_files() {
+  for pid in $etcd_pids; do
+    frame start-files
+    readlink -- "/proc/$pid/exe"
+    unit=
+    while IFS= read -r line; do
+      case $line in *.service) unit=${line##*/} ;; esac
+    done <"/proc/$pid/cgroup"
+    [ -z "$unit" ] || systemctl show -p FragmentPath -p EnvironmentFiles -p ExecStart -- "$unit" |
+      sed -n 's/^[A-Za-z]*=\({ path=\)\{0,1\}\(\/[^ ]*\).*/\2/p'
+  done 2>/dev/null
+}
+
 # For each etcd, prints its user's name and number on one line, and those of its groups on the next.
 accounts() {
   for pid in $etcd_pids; do

@@ -1,0 +1,181 @@
+//! Makes an inspection from what the hosts have tried, and from what the view already shows.
+
+use std::collections::BTreeMap;
+
+use runbook_etcd::redaction::is_public;
+
+use super::{Answer, Inspection, Subject, TestAnswers};
+use crate::facts::{Connect, Endpoint, HostError};
+use crate::host::HostName;
+use crate::installation::{BECOME_HELP, Installation, Runtime, is_literal};
+use crate::peer_tls::{PeerCheck, RefusedCertificate};
+use crate::view::View;
+
+type Refusal<'a> = &'a dyn Fn(&PeerCheck<'_>) -> Option<RefusedCertificate>;
+
+impl View {
+    /// Sets [`View::inspection`]. `tried` has the answer to each [`View::test_request`].
+    pub fn add_inspection(
+        &mut self,
+        hosts: &[HostName],
+        mut tried: BTreeMap<HostName, Result<TestAnswers, HostError>>,
+        refusal: Refusal<'_>,
+    ) {
+        for (host, answers) in &mut tried {
+            if let (Ok(answers), Some(Ok(facts))) = (answers, self.hosts.get_mut(host)) {
+                facts.certificates.append(&mut answers.certificates);
+            }
+        }
+        let unchecked = |why: String| BTreeMap::from([(Subject::Host, Answer::Unchecked(why))]);
+        let mut inspection = Inspection::default();
+        for host in hosts {
+            let answers = match (tried.get(host), self.hosts.get(host)) {
+                (Some(Ok(tried)), _) => self.answers_about(host, hosts, tried, refusal),
+                (Some(Err(error)), _) | (None, Some(Err(error))) => unchecked(error.to_string()),
+                _ if self.specs.get(host).is_some_and(|spec| spec.is_pod) => {
+                    unchecked("only a restart tests a pod's start".to_owned())
+                }
+                _ if self.is_led(host) => unchecked("its process wasn't found".to_owned()),
+                _ => continue,
+            };
+            inspection.0.insert(host.clone(), answers);
+        }
+        self.inspection = Some(inspection);
+    }
+
+    fn answers_about(
+        &self,
+        host: &HostName,
+        hosts: &[HostName],
+        tried: &TestAnswers,
+        refusal: Refusal<'_>,
+    ) -> BTreeMap<Subject, Answer> {
+        let mut answers = tried.tests.clone();
+        let Some(installation) = self.installation(host) else {
+            return answers;
+        };
+        for (peer, url) in self.dialed_peers(host, hosts) {
+            let endpoint = Endpoint::from(&url).to_string();
+            let answer = path_answer(
+                &format!("{peer} at {endpoint}"),
+                tried.endpoints.get(&endpoint),
+            );
+            if matches!(answer, Answer::Bad(_)) {
+                answers.remove(&Subject::HandshakeWith(peer.clone()));
+            }
+            answers.insert(Subject::PathTo(peer.clone()), answer);
+        }
+        let own = installation.inspected_settings();
+        let others = hosts
+            .iter()
+            .filter(|peer| *peer != host)
+            .filter_map(|peer| self.installation(peer));
+        for other in others.filter(|other| other.process.is_some()) {
+            let (peer, demands) = (&other.spec.host, other.inspected_settings());
+            if let Some(refused) = self
+                .peer_check((peer, &demands), (host, &own))
+                .and_then(|check| refusal(&check))
+            {
+                let what = format!(
+                    "{} {}, so its peers would refuse it",
+                    refused.file, refused.why
+                );
+                answers.insert(Subject::TrustedBy(peer.clone()), Answer::Bad(what));
+            }
+        }
+        answers.extend(
+            uncovered_address(&installation, refusal)
+                .map(|what| (Subject::ClientUrl, Answer::Bad(what))),
+        );
+        answers.insert(Subject::Settings, settings_answer(&installation));
+        answers
+    }
+}
+
+/// The peer runs, so even a refused connection is a defect.
+fn path_answer(peer: &str, connect: Option<&Connect>) -> Answer {
+    let why = match connect {
+        Some(Connect::Accepted) => return Answer::Good,
+        Some(Connect::NotTried { why }) => return Answer::Unchecked(why.clone()),
+        None => return Answer::Unchecked(format!("{peer} wasn't dialed")),
+        Some(Connect::Refused) => "is refused".to_owned(),
+        Some(Connect::Rejected) => "is rejected by a firewall".to_owned(),
+        Some(Connect::Silent { limit_s }) => format!("gets no answer within {limit_s} s"),
+        Some(Connect::Failed { why }) => format!("fails: {why}"),
+    };
+    Answer::Bad(format!("a new connection to {peer} {why}"))
+}
+
+fn uncovered_address(installation: &Installation<'_>, refusal: Refusal<'_>) -> Option<String> {
+    let (file, host) = (
+        installation.next_server_certificate()?,
+        &installation.spec.host,
+    );
+    let certificate = installation.facts.certificates.get(&file)?;
+    let refused = refusal(&PeerCheck {
+        verifier: host,
+        // It is unknown which CAs the clients trust.
+        trusted: certificate,
+        owner: host,
+        file: &file,
+        certificate,
+        dialed: installation.spec.address.clone(),
+        is_for_dialing: false,
+        allowed_names: Vec::new(),
+    })?;
+    refused.is_unfit.then(|| format!("{file} {}", refused.why))
+}
+
+fn settings_answer(installation: &Installation<'_>) -> Answer {
+    let unchecked = |why: &str| Answer::Unchecked(why.to_owned());
+    let running = installation.running_settings();
+    let Some(running) = running.filter(|_| installation.unreadable_settings().is_none()) else {
+        return Answer::Unchecked(format!("its settings can't be read; {BECOME_HELP}"));
+    };
+    let service = installation.service();
+    match installation.runtime {
+        Runtime::Unit if !installation.is_started_by_unit() => {
+            return unchecked("its unit didn't start it");
+        }
+        Runtime::Unit => {
+            if let Some(problem) = service.and_then(|service| service.problem.clone()) {
+                return Answer::Bad(problem);
+            }
+            if service.is_some_and(|service| !service.unloaded_files.is_empty()) {
+                return unchecked(
+                    "systemd hasn't loaded the changed unit; run `systemctl daemon-reload`",
+                );
+            }
+            if installation.unit_program().is_none() {
+                return unchecked("its unit doesn't start etcd directly");
+            }
+        }
+        Runtime::Process | Runtime::StaticPod(_) => {}
+        // A container keeps the definition that it has started with.
+        Runtime::Container(_) => return Answer::Good,
+        Runtime::Pod(_) | Runtime::Unmanaged(_) | Runtime::Embedded(_) => {
+            return unchecked("another program decides how it starts");
+        }
+    }
+    if let Some(failure) = installation.start_failures().into_iter().next() {
+        return Answer::Bad(failure.what);
+    }
+    let next = installation.inspected_settings();
+    let untried = next.iter().filter(|(flag, setting)| {
+        let value = setting.value.as_str();
+        // etcd ignores the `initial-` settings once it has data.
+        !flag.starts_with("initial-")
+            && is_literal(value)
+            && running.get(flag).map_or(!value.is_empty(), |now| {
+                now != value && is_public(flag, value)
+            })
+    });
+    let untried: Vec<_> = untried.map(|(flag, _)| format!("`{flag}`")).collect();
+    if untried.is_empty() {
+        return Answer::Good;
+    }
+    Answer::Unchecked(format!(
+        "only a restart fully tests the change of {}",
+        untried.join(", ")
+    ))
+}

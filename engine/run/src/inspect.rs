@@ -1,0 +1,40 @@
+//! Has the hosts test their running members.
+
+use std::sync::Arc;
+
+use runbook_model::facts::HostError;
+use runbook_model::host::HostName;
+use runbook_model::inspection::TestAnswers;
+use runbook_model::view::View;
+use tokio::task::JoinSet;
+
+use crate::world::Observe;
+
+/// Tests that are under way. Other queries can run meanwhile.
+pub(crate) struct PendingInspection {
+    hosts: Vec<HostName>,
+    tasks: JoinSet<(HostName, Result<TestAnswers, HostError>)>,
+}
+
+impl PendingInspection {
+    /// The view has to show how these members are installed.
+    pub(crate) fn start<W: Observe>(world: &Arc<W>, view: &View, mut hosts: Vec<HostName>) -> Self {
+        hosts.retain(|_| world.can_test_members());
+        let mut tasks = JoinSet::new();
+        for host in &hosts {
+            if let Some(request) = view.test_request(host, &hosts) {
+                let (world, host) = (world.clone(), host.clone());
+                tasks.spawn(async move {
+                    let answers = world.test_member(&host, &request).await;
+                    (host, answers)
+                });
+            }
+        }
+        Self { hosts, tasks }
+    }
+
+    pub(crate) async fn finish(self, world: &impl Observe, view: &mut View) {
+        let tried = self.tasks.join_all().await.into_iter().collect();
+        view.add_inspection(&self.hosts, tried, &|check| world.refusal(check));
+    }
+}

@@ -1,0 +1,118 @@
+//! Compiles the program that tests a running member, and reads its answers.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use runbook_model::facts::ProbeRequest;
+use runbook_model::inspection::{Answer, HostTest, MemberFiles, Test, TestAnswers, TestRequest};
+use runbook_model::systemd::unit_name;
+
+use super::probe::{PROBE, call_indexed, compile_connects};
+use super::{KnownTools, ProbeAnswers, ProgramContext, wrap_program};
+use crate::frame::Frame;
+use crate::quote::{NulByte, word, words};
+use crate::text::escape_line;
+
+pub(super) const INSPECT: &str = include_str!("sh/inspect.sh");
+
+pub fn member_tests(
+    context: &ProgramContext<'_>,
+    request: &TestRequest,
+) -> Result<String, NulByte> {
+    let mut calls = format!(
+        "{}PID={}\nCONFINED={}\nNEXT_USER={}\n",
+        context.assignments()?,
+        request.pid,
+        if request.is_confined { "1" } else { "" },
+        word(request.next_user.as_deref().unwrap_or_default())?
+    );
+    call_indexed(&mut calls, "certificate", &request.certificates)?;
+    let all: BTreeSet<_> = request.tests.iter().flat_map(watched_paths).collect();
+    calls += &format!("if read_account; then\nfind_unchanged {}\n", words(all)?);
+    for (at, test) in request.tests.iter().enumerate() {
+        let call = format!("answer {at} {} &", compile_test(&test.test)?);
+        calls += &if test.inputs.is_empty() {
+            call + "\n"
+        } else {
+            format!(
+                "if are_unchanged {}; then frame tested {at} 0; else {call} fi\n",
+                words(watched_paths(test))?
+            )
+        };
+    }
+    calls += &format!(
+        "fi\n{}wait\nframe end\n",
+        compile_connects(&request.endpoints)?
+    );
+    Ok(wrap_program(&[PROBE, INSPECT], &calls))
+}
+
+/// A file is also another one if a directory above it was replaced. Directories such as /etc change
+/// all the time, but aren't replaced.
+fn watched_paths(test: &HostTest) -> BTreeSet<&str> {
+    let above = test
+        .inputs
+        .iter()
+        .flat_map(|path| Path::new(path).ancestors());
+    let above = above
+        .filter(|path| path.components().count() > 2)
+        .filter_map(Path::to_str);
+    above
+        .chain(test.inputs.iter().map(String::as_str))
+        .collect()
+}
+
+fn compile_test(test: &Test) -> Result<String, NulByte> {
+    let paths = |files: &MemberFiles| {
+        let dirs = [&files.data_dir, &files.wal_dir].map(|dir| dir.clone().unwrap_or_default());
+        [&dirs[..], &files.readable].concat()
+    };
+    let (function, arguments) = match test {
+        Test::Files(files) => ("test_files", paths(files)),
+        Test::StartFiles(files) => ("test_start_files", paths(files)),
+        Test::Unit(unit) => ("test_unit", vec![unit_name(unit)]),
+        Test::Program { unit, path, flags } => (
+            "test_program",
+            [&[unit_name(unit), path.clone()], &flags[..]].concat(),
+        ),
+        Test::Keys(pairs) => ("test_keys", pairs.concat()),
+        Test::Handshake {
+            peer,
+            endpoint,
+            pair,
+        } => (
+            "test_handshake",
+            [[peer.to_string(), endpoint.to_string()], pair.clone()].concat(),
+        ),
+    };
+    Ok(format!("{function} {}", words(arguments)?))
+}
+
+pub fn test_answers(request: &TestRequest, frames: &[Frame]) -> TestAnswers {
+    let probe = ProbeRequest {
+        endpoints: request.endpoints.clone(),
+        certificates: request.certificates.clone(),
+        ..ProbeRequest::default()
+    };
+    let mut answers = ProbeAnswers::new(&probe, None);
+    let (tested, others): (Vec<_>, Vec<_>) =
+        frames.iter().partition(|frame| frame.tag() == "tested");
+    for frame in others {
+        answers.read(frame, &KnownTools::new());
+    }
+    let (facts, ..) = answers.finish(0, 0);
+    let answer = |at| match tested.iter().find(|frame| frame.number(0) == Some(at)) {
+        Some(frame) if frame.number(1) == Some(0) => Answer::Good,
+        Some(frame) if frame.number(1) == Some(1) => Answer::Bad(escape_line(&frame.payload)),
+        Some(frame) => Answer::Unchecked(escape_line(&frame.payload)),
+        None => Answer::Unchecked("its process has just ended".to_owned()),
+    };
+    let tests = request.tests.iter().enumerate();
+    TestAnswers {
+        endpoints: facts.endpoints,
+        certificates: facts.certificates,
+        tests: tests
+            .map(|(at, test)| (test.subject.clone(), answer(at)))
+            .collect(),
+    }
+}

@@ -1,0 +1,206 @@
+# shellcheck shell=sh disable=SC2154,SC2016,SC2086
+# Tries what a running member needs, and what its next start needs. PID is its process, CONFINED is set
+# if that is in a container, and NEXT_USER is the user of its next start, if a unit names one.
+#
+# A test returns 0 if it passes, 1 if it fails, and anything else if it can't be made. It prints why.
+
+# Fails if the process has ended.
+read_account() {
+  uid='' gid='' groups='' capabilities=0
+  while read -r key first rest; do
+    case $key in
+      Uid:) uid=$first ;;
+      Gid:) gid=$first ;;
+      Groups:) for group in $first $rest; do groups=$groups,$group; done ;;
+      CapEff:) capabilities=$first ;;
+    esac
+  done 2>/dev/null <"/proc/$PID/status"
+  [ -n "$uid" ]
+}
+
+# find_unchanged PATH...: lists in UNCHANGED the paths that haven't changed since the process started. A
+# link is listed twice: as itself, and with `L` for its target. Times are in hundredths of a second.
+find_unchanged() {
+  UNCHANGED=$NL
+  start_of "$PID" || return 0
+  now=$(date +%s%2N)
+  IFS='. ' read -r seconds hundredths _ </proc/uptime
+  since=$((now - $seconds$hundredths + START))
+  UNCHANGED=$NL$({
+    stat -c '%.2Z %n' -- "$@"
+    for path; do [ ! -L "$path" ] || stat -L -c '%.2Z L%n' -- "$path"; done
+  } 2>/dev/null | while read -r time path; do
+    [ "${time%.*}${time#*.}" -gt "$since" ] || printf '%s\n' "$path"
+  done)$NL
+}
+
+are_unchanged() {
+  for path; do
+    case $UNCHANGED in *"$NL$path$NL"*) ;; *) return 1 ;; esac
+    [ ! -L "$path" ] || case $UNCHANGED in *"${NL}L$path$NL"*) ;; *) return 1 ;; esac
+  done
+}
+
+# answer INDEX TEST...: prints the result with a single write, because tests run at the same time.
+answer() {
+  index=$1
+  shift
+  said=$("$@" 2>&1 </dev/null)
+  printf '\n%s tested %s %s\n%.400s' "$N" "$index" "$?" "$said"
+}
+
+fails() { printf '%s' "$1" && exit 1; }
+untestable() { printf '%s' "$1" && exit 2; }
+needs_program() { command -v "$1" >/dev/null || untestable "the host has no \`$1\`"; }
+
+# Sets AS to the command that runs another one with the rights of the process.
+act_as_process() {
+  AS=
+  [ "$WHO" != "$uid" ] || return 0
+  [ "$WHO" = 0 ] || untestable 'testing the files of its user needs `--become`'
+  # CAP_DAC_OVERRIDE and CAP_DAC_READ_SEARCH.
+  [ $((0x$capabilities & 6)) = 0 ] || return 0
+  needs_program setpriv
+  AS="setpriv --reuid $uid --regid $gid --groups $gid$groups"
+}
+
+act_as_next_user() {
+  case $NEXT_USER in
+    '' | "$uid") ;;
+    *)
+      next=$(id -u -- "$NEXT_USER" 2>/dev/null) || fails "its unit names the user $NEXT_USER, who doesn't exist"
+      if [ "$next" != "$uid" ]; then
+        uid=$next gid=$(id -g -- "$NEXT_USER") groups=,$(id -G -- "$NEXT_USER" | tr ' ' ,) capabilities=0
+      fi
+      ;;
+  esac
+  act_as_process
+}
+
+# locate_file PATH: sets AT. A file that isn't on the host may be in the member's image.
+locate_file() {
+  AT=$1
+  [ -e "$AT" ] || [ ! -e "/proc/$PID/root$AT" ] || AT=/proc/$PID/root$AT
+}
+
+# try_files BASE DATA_DIR WAL_DIR FILE...: the paths are below the working directory, whose name is BASE.
+try_files() {
+  $AS sh -c '
+    base=$1 data=$2 log=$3
+    shift 3
+    lacks() { printf "etcd can\047t %s %s" "$1" "$base$2"; exit 9; }
+    for file; do [ -r ".$file" ] || lacks read "$file"; done
+    [ -n "$data" ] || exit 0
+    data=${data%/}
+    for dir in "$data" "$data/member" "$data/member/snap" ${log:+"$log"}; do
+      [ -r ".$dir" ] && [ -w ".$dir" ] && [ -x ".$dir" ] || lacks "write in" "$dir"
+    done
+    [ -e ".$data/member/snap/db" ] || lacks find "$data/member/snap/db"
+    for file in ".$data/member/snap/db" ${log:+".$log"/*.wal}; do
+      [ -r "$file" ] && [ -w "$file" ] || [ ! -e "$file" ] || lacks write "${file#.}"
+    done
+  ' files "$@"
+  case $? in 0) ;; 9) exit 1 ;; *) exit 2 ;; esac
+}
+
+# test_files DATA_DIR WAL_DIR FILE...: the first two may be empty.
+test_files() {
+  act_as_process
+  data=$1 log=$2
+  shift 2
+  if [ -z "$CONFINED" ]; then
+    # systemd may give the process other mounts than the host has.
+    cd "/proc/$PID/root" 2>/dev/null || cd / || exit 2
+    try_files '' "$data" "${log:-$data/member/wal}" "$@"
+    return
+  fi
+  for file; do
+    locate_file "$file"
+    # A link may only lead somewhere within the container.
+    [ ! -L "$AT" ] || continue
+    cd "${AT%/*}/" 2>/dev/null || untestable "$file isn't on the host"
+    try_files "${file%/*}" '' '' "/${file##*/}"
+  done
+  [ -n "$data" ] || return 0
+  locate_file "$data/member"
+  [ -e "$AT" ] && cd "${AT%/*}" || untestable "$data isn't on the host"
+  if [ -n "$log" ]; then log=; else log=/member/wal; fi
+  try_files "$data" / "$log"
+}
+
+test_start_files() {
+  act_as_next_user
+  test_files "$@"
+}
+
+# test_unit NAME: as it is on the disk. Complaints about other units don't count.
+test_unit() {
+  needs_program systemd-analyze
+  said=$(timeout 10 systemd-analyze --man=no verify -- "$1" 2>&1) && return 0
+  why=$(printf '%s\n' "$said" | grep -F -- "$1" | grep -vi 'ignoring' | head -n 1)
+  [ -n "$why" ] && [ "$WHO" = 0 ] || untestable "\`systemd-analyze verify $1\` fails"
+  fails "systemd wouldn't start it: $why"
+}
+
+# test_program UNIT PATH FLAG...: etcd ignores a variable that it doesn't know, but not such a flag.
+test_program() {
+  unit=$1 program=$2
+  shift 2
+  act_as_next_user
+  locate_file "$program"
+  # A shell would run a file of an unknown format as a script, which systemd doesn't.
+  case $(head -c 4 -- "$AT" 2>/dev/null | tr -d '\0') in
+    ?ELF) ;;
+    '#!'*) untestable "$program is a script" ;;
+    *) fails "$program isn't a program" ;;
+  esac
+  while :; do
+    # setpriv keeps root's rights until it has started a program, so that must not be etcd.
+    said=$($AS timeout 10 "$AT" --version "$@" 2>&1)
+    case $?:$said in
+      0:*'etcd Version'*) return 0 ;;
+      124:* | *UNSUPPORTED_ARCH*) untestable "$program doesn't print its version" ;;
+    esac
+    said=${said%%"$NL"*} count=$#
+    unknown=${said#flag provided but not defined: }
+    for flag; do
+      shift
+      [ "${flag%%=*}" = "-$unknown" ] || set -- "$@" "$flag"
+    done
+    [ $# != "$count" ] || fails "$program doesn't run as etcd: $said"
+    case $(systemctl show -p ExecStart -- "$unit") in *[-\ ]"$unknown"[=\ ]*) fails "$program has no flag -$unknown" ;; esac
+  done
+}
+
+# test_keys CERTIFICATE KEY...: a CA has no key. Nothing of a key leaves the host.
+test_keys() {
+  needs_program openssl
+  while [ $# -gt 0 ]; do
+    locate_file "$1"
+    [ -r "$AT" ] || untestable "$1 can't be read"
+    public=$(openssl x509 -noout -pubkey -in "$AT" 2>/dev/null) || fails "$1 has no certificate"
+    if [ -n "$2" ]; then
+      locate_file "$2"
+      [ -r "$AT" ] || untestable "$2 can't be read"
+      [ "$(openssl pkey -pubout -passin pass: -in "$AT" 2>/dev/null)" = "$public" ] || fails "$2 isn't the key of $1"
+    fi
+    shift 2
+  done
+}
+
+# test_handshake PEER ENDPOINT CERTIFICATE KEY: etcd checks the address in a peer's certificate after the
+# handshake, so only an answer shows that it accepts it. `-CAfile` makes openssl send the file's chain.
+test_handshake() {
+  needs_program openssl
+  locate_file "$3"
+  chain=$AT
+  locate_file "$4"
+  said=$(printf 'GET /version HTTP/1.0\r\n\r\n' |
+    timeout 3 openssl s_client -quiet -connect "$2" -cert "$chain" -CAfile "$chain" -key "$AT" -pass pass: 2>&1)
+  case $?:$said in
+    *HTTP/1.*) return 0 ;;
+    124:*) ;;
+    *depth=*) fails "$3 is refused by the etcd that runs on $1" ;;
+  esac
+  untestable "openssl completes no handshake with its peers"
+}
