@@ -193,6 +193,9 @@ class Writer:
     `gap` is the longest time in seconds without a write: by default, enough for an election or a member that is stopping.
     """
 
+    # A restore is meant to lose writes.
+    may_lose = False
+
     def __init__(self, lab, hosts, during, gap=10):
         self.lab, self.during, self.gap = lab, during, gap
         pki = lab.dir / "pki/etcd"
@@ -207,8 +210,8 @@ class Writer:
     def __exit__(self, *_):
         out, _ = self.process.communicate(timeout=120)
         seen = json.loads(out)
-        fact(f"{self.during}: {seen['acknowledged']} writes acknowledged, none lost",
-             seen["acknowledged"] > 0 and seen["lost_count"] == 0, seen)
+        fact(f"{self.during}: {seen['acknowledged']} writes acknowledged{'' if self.may_lose else ', none lost'}",
+             seen["acknowledged"] > 0 and (self.may_lose or seen["lost_count"] == 0), seen)
         time_limit(f"{self.during}: the longest gap between writes", seen["longest_gap"], self.gap)
 
 

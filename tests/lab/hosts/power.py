@@ -15,9 +15,13 @@ EXT4_IOC_SHUTDOWN = 0x8004587D
 EXT4_GOING_FLAGS_NOLOGFLUSH = 2
 
 
+def has_image(host: Host) -> bool:
+    return _image(host).exists()
+
+
 def move_to_image(host: Host) -> None:
     """Gives the host a file system of its own, with its files so far. The host is off afterward."""
-    if _image(host).exists():
+    if has_image(host):
         raise LabError(f"{host.name} has its own file system already")
     machine.power_off(host)
     mounts.unmount_below(host.root)

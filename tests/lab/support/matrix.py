@@ -4,6 +4,7 @@ import json
 import os
 import re
 
+from ending import await_members, own_disks, survives_restarts
 from measure import Case, measured, until
 from scenario import fact
 from shipped import intact, runbooks
@@ -55,6 +56,9 @@ def run_cells(lab, name, chosen):
     words = runbooks(lab, name) | {"downgrade": ["-e", f"version={lab.older}", "-e", f"to={lab.dir}/down.db"]}
     lab.planned |= set(words)  # fidelity checks that planning changes nothing
     plain = lab.inventory
+    if EVERY:
+        own_disks(lab)
+        await_members(lab, lab.hosts[:2] if chosen[0] == "scale-up" else lab.hosts)
     for runbook in chosen:
         before = settings(lab, MAY_CHANGE.get(runbook, ()))
         names = certificates(lab) if runbook.startswith("rotate-") else None
@@ -74,8 +78,11 @@ def run_cells(lab, name, chosen):
                  {host: set(before[host]) ^ set(after[host]) for host in kept})
         if runbook in READING and not EVERY:
             continue
-        lab.lab("kill", *lab.hosts)
-        lab.lab("boot", *lab.hosts)
         left = lab.hosts[:2] if runbook == "scale-down" else lab.hosts
+        if EVERY:
+            survives_restarts(lab, f"{name}, {runbook}", left)
+        else:
+            lab.lab("kill", *lab.hosts)
+            lab.lab("boot", *lab.hosts)
         fact(f"{name}, {runbook}: all members are back after a reboot of all hosts, with all keys", intact(lab, left),
              lab.on("etcd1", "journalctl -u etcd -u kubelet | tail"))

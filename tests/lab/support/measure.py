@@ -193,6 +193,8 @@ GUARDS = {
     "reachable": lambda lab, g, c: all(lab.lab("ssh", h, "sudo -n true", check=False).returncode == 0 for h in g["hosts"]),
     "certificates-served": lambda lab, g, c: all(served(lab, h) == standing(lab, h) for h in g["members"]),
     "cluster-healthy": lambda lab, g, c: all(c.health.get(h) for h in g["members"]) and len(c.leaders) == 1 and 0 not in c.leaders,
+    # Only `survives_restarts` can show the rest.
+    "restartable": lambda lab, g, c: all(c.health.get(h) for h in g["members"]),
     "cluster-formed": lambda lab, g, c: c.members is not None and len(c.members) == len(g["members"]),
     "writable": lambda lab, g, c: lab.ctl("put", PROBES + "/fidelity", "x", hosts=g["members"]).returncode == 0,
     "same-hash": lambda lab, g, c: len(lab.hashes()) == 1,
