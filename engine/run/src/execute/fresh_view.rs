@@ -20,6 +20,8 @@ use crate::world::World;
 /// How long members that just started or lost their leader may take to elect one, before the final
 /// quorum is recorded.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
+/// After an undo has opened a blocked path, the members' connections still wait for TCP to try again.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const ELECTION_POLL_MS: u64 = 200;
 
 impl<W: World> Executor<W> {
@@ -81,6 +83,7 @@ impl<W: World> Executor<W> {
         needs.hosts.clear();
         needs.disks = DiskReading::None;
         let is_electing = |view: &View| view.cluster.serving().any(|(_, s)| s.leader == 0);
+        let is_expected_back = self.state.rollback.is_some() && self.plan.quorum_before.healthy == specs.len();
         let since = Instant::now();
         let mut stop = self.options.stop.clone();
         let mut last = self.last_view(&needs);
@@ -92,7 +95,9 @@ impl<W: World> Executor<W> {
                         Arc::new(observe(&self.world, &needs, &specs, self.options.forks).await)
                     }
                 };
-                if !is_electing(&view) || since.elapsed() >= ELECTION_TIMEOUT {
+                let all_run = view.cluster.serving().count() == specs.len();
+                let limit = if is_expected_back && all_run { RECONNECT_TIMEOUT } else { ELECTION_TIMEOUT };
+                if !is_electing(&view) || since.elapsed() >= limit {
                     return self.proven_quorum(&view).await.0;
                 }
                 self.world.sleep(ELECTION_POLL_MS).await;
