@@ -84,8 +84,9 @@ def freeze(name: str) -> None:
             (hierarchy / name / "cgroup.freeze").write_text("1")
 
 
-def end(name, seconds=10):
-    """Kills all processes of the group at once, like a power failure, and removes the group."""
+def end(name, seconds=60):
+    """Kills all processes of the group at once, like a power failure, and removes the group.
+    A process that waits for a busy disk only ends when the disk has answered."""
     groups = [hierarchy / name for hierarchy in hierarchies()]
     deadline = time.monotonic() + seconds
     while pids(name):
