@@ -31,6 +31,8 @@ pub enum Function {
     Remaining,
     /// `blank(TARGET)`
     Blank,
+    /// `unready(TARGET)`
+    Unready,
     /// `api-servers(TARGET)`
     ApiServers,
     /// `unpatched(TARGET)`
@@ -188,6 +190,13 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         true,
         "the hosts where no member is set up: etcd doesn't run, and its program, unit, settings or certificates are missing",
         "target fresh = blank(members) expect any",
+    ),
+    of_target(
+        Function::Unready,
+        "unready",
+        true,
+        "the hosts whose member doesn't answer although it isn't stopped: it is starting, hangs, or keeps being restarted",
+        "target restarting = unready(members) expect any",
     ),
     of_target(
         Function::ApiServers,

@@ -85,6 +85,57 @@ impl View {
         listed.find(|member| host_of(member, self).is_some_and(|spec| spec.host == *host))
     }
 
+    /// The URL at which the others dial a member without a leader, if neither its host nor its
+    /// settings have that address anymore.
+    pub fn outdated_peer_url(&self, host: &HostName) -> Option<&String> {
+        let entry = self
+            .entry_of(host)
+            .filter(|entry| self.is_outdated(entry, &self.specs[host]))?;
+        entry.peer_urls.first()
+    }
+
+    /// The hosts in the only host's settings, if its data knows each of them at another address. No
+    /// list can confirm them, so the operator has to name them.
+    pub fn moved_hosts(&self) -> Option<Vec<String>> {
+        let spec = self
+            .specs
+            .values()
+            .next()
+            .filter(|_| self.specs.len() == 1)?;
+        self.entry_of(&spec.host)
+            .filter(|entry| self.is_outdated(entry, spec))?;
+        let old: Vec<_> = self
+            .member_list()?
+            .iter()
+            .filter_map(Member::peer_endpoint)
+            .collect();
+        let new: Vec<_> = self
+            .initial_cluster(spec)
+            .iter()
+            .filter_map(Member::address)
+            .collect();
+        (new.len() > 1 && old.iter().all(|known| !new.contains(&known.address))).then_some(new)
+    }
+
+    fn is_outdated(&self, entry: &Member, spec: &MemberSpec) -> bool {
+        let own = self
+            .facts(&spec.host)
+            .map_or(&[][..], |facts| &facts.addresses);
+        let is_own = |url: &String| {
+            Some(
+                own.contains(
+                    &EndpointUrl::parse(url)?
+                        .ip()
+                        .filter(|ip| !ip.is_loopback())?,
+                ),
+            )
+        };
+        !self.quorum().holds()
+            && spec.former_addresses.is_empty()
+            && is_own(&spec.peer_url()) == Some(true)
+            && entry.peer_urls.iter().all(|url| is_own(url) == Some(false))
+    }
+
     /// The voters that only disks list, and that aren't in the inventory.
     pub fn unqueried_voters(&self) -> impl Iterator<Item = &Member> {
         let listed = self
@@ -118,7 +169,11 @@ impl View {
     /// The same, grouped by where they were found.
     pub fn member_sources(&self) -> Vec<(String, Vec<String>)> {
         // An address doesn't name a pod or a container.
-        if self.has_pods() || self.has_container_peers() || self.has_final_hosts {
+        if self.has_pods()
+            || self.has_container_peers()
+            || self.has_final_hosts
+            || self.moved_hosts().is_some()
+        {
             return Vec::new();
         }
         let reported = self.cluster.membership().unwrap_or_default();

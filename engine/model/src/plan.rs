@@ -15,6 +15,9 @@ use crate::quorum::Quorum;
 use crate::snapshot::KnownBackup;
 use crate::step_role::StepRole;
 
+/// The names of shipped files begin with this.
+pub const EMBEDDED: &str = "embedded:";
+
 /// A run, decided before it starts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -156,7 +159,7 @@ impl Plan {
         let source = self.sources.get(planned.place.source);
         planned.may_change()
             && self.is_authors_program(planned)
-            && !source.is_some_and(|source| source.name.starts_with("embedded:"))
+            && !source.is_some_and(|source| source.name.starts_with(EMBEDDED))
     }
 
     /// Whether its author says that it stops no member.

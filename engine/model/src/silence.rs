@@ -22,7 +22,7 @@ use crate::pod::PodFacts;
 use crate::quorum::Quorum;
 use crate::view::View;
 
-const WAITS_FOR_LEADER: &str = "etcd is running, and its log says that it waits for a leader";
+const WAITS_FOR_LEADER: &str = "etcd is running, and reports that it waits for a leader";
 
 impl MemberSpec {
     /// What to ask the host while the member takes long to answer.
@@ -46,6 +46,16 @@ impl MemberSpec {
                 cause: SilentCause::NoLeader,
                 detail: WAITS_FOR_LEADER.to_owned(),
             })
+    }
+}
+
+impl SilentCause {
+    /// Otherwise this machine lacks a route, a certificate or a login, and the member may well serve.
+    pub(crate) const fn is_about_member(self) -> bool {
+        matches!(
+            self,
+            Self::Down | Self::NoLeader | Self::Timeout | Self::Refused | Self::Error
+        )
     }
 }
 

@@ -49,6 +49,13 @@ impl Vitals {
     }
 }
 
+/// What a client gets from the cluster. None where it wasn't tried, or needs a login.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct ClientTrial {
+    pub takes_writes: Option<bool>,
+    pub keys: Option<u64>,
+}
+
 /// Operations since the member started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Durations {
@@ -173,6 +180,33 @@ impl View {
                 .cluster
                 .serving()
                 .all(|(host, status)| status.revision <= 1 || keys(host) == Some(0.0))
+    }
+
+    /// The number of keys in the metrics of a member that works.
+    pub(crate) fn reported_keys(&self) -> Option<u64> {
+        let mut working = self.vitals.iter().filter(|(host, _)| self.is_in_step(host));
+        format!(
+            "{:.0}",
+            working.find_map(|(_, vitals)| vitals.metrics()?.keys)?
+        )
+        .parse()
+        .ok()
+    }
+
+    /// The cluster's age in seconds, if it still has its first leader. A new cluster begins in term 1,
+    /// and each election raises the term.
+    pub fn age_of_new_cluster(&self) -> Option<i64> {
+        let (host, _) = self
+            .cluster
+            .serving()
+            .find(|(_, status)| status.leader == status.member_id && status.raft_term == 2)?;
+        let started_s: i64 = format!("{:.0}", self.vitals.get(host)?.metrics()?.started_s?)
+            .parse()
+            .ok()?;
+        let offset_s = self
+            .facts(host)
+            .map_or(0, |facts| facts.clock_offset_ms / 1000);
+        Some((self.now + offset_s - started_s).max(0))
     }
 
     /// Whether the read took too long, apart from the way between this machine and the member.

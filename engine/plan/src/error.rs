@@ -6,6 +6,7 @@ use miette::{Diagnostic, LabeledSpan, NamedSource, SourceCode};
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_dsl::span::Span;
 use runbook_etcd::version::Version;
+use runbook_model::plan::EMBEDDED;
 use thiserror::Error;
 
 /// How a target selects its hosts.
@@ -15,6 +16,8 @@ pub enum HostSelection {
     Group,
     /// By the observed state of the cluster.
     State,
+    /// By the data that they have.
+    Data,
     /// By name, or as the rest of a group without the named hosts.
     Name,
 }
@@ -110,7 +113,7 @@ pub enum PlanErrorKind {
         help: Option<String>,
     },
     /// A target without hosts that must have some.
-    #[error("the target `{name}` is empty")]
+    #[error("{}", if *by == HostSelection::Data { "no member has data that can be read".to_owned() } else { format!("the target `{name}` is empty") })]
     EmptyTarget { name: String, by: HostSelection },
     /// A number of hosts that the runbook doesn't allow.
     #[error("the target `{name}` has {found} hosts ({hosts}), but the runbook expects {expected}")]
@@ -384,6 +387,9 @@ impl PlanErrorKind {
                 HostSelection::State => {
                     "no member matches right now: `runbook status` shows which members answer"
                 }
+                HostSelection::Data => {
+                    "`runbook repair` searches the hosts and the backups for other copies"
+                }
                 HostSelection::Name => {
                     "at least one host must be left: choose other hosts, or fewer, with `-e`"
                 }
@@ -474,6 +480,7 @@ impl PlanError {
         let source = problem
             .span
             .and_then(|span| runbook.sources().get(span.source))
+            .filter(|source| !source.name.starts_with(EMBEDDED))
             .map(|s| NamedSource::new(&s.name, s.text.clone()));
         Self {
             kind: *problem.kind,

@@ -35,6 +35,7 @@ pub(crate) fn needs_view(name: &str) -> bool {
             | "moved"
             | "remaining"
             | "blank"
+            | "unready"
             | "unpatched"
             | API_SERVERS
     )
@@ -82,6 +83,7 @@ pub(crate) fn select(
             .into_iter()
             .filter(|h| view.installation(h).is_some_and(|found| found.is_blank()))
             .collect(),
+        "unready" => hosts.into_iter().filter(|h| is_unready(h, view)).collect(),
         "listed" if view.cluster.membership().is_none() => hosts,
         "listed" => hosts
             .into_iter()
@@ -111,6 +113,13 @@ pub(crate) fn select(
         "furthest" => furthest(&hosts, view).into_iter().collect(),
         _ => best(&hosts, view).into_iter().collect(),
     })
+}
+
+fn is_unready(host: &HostName, view: &View) -> bool {
+    let service = view.installation(host).and_then(|found| found.service());
+    let is_wanted = service.is_some_and(|service| service.is_running())
+        || view.pod(host).is_some_and(|pod| !pod.is_stopped());
+    is_wanted && view.cluster.status(host).is_none()
 }
 
 /// True if that is unknown: a host must not be passed over silently.

@@ -107,6 +107,7 @@ fn check_count(scope: &EvalScope<'_>, target: &Target, hosts: &[HostName]) -> Op
 fn selection(hosts: &Expr) -> HostSelection {
     match hosts {
         Expr::Call(of, _) if of.value == "group" => HostSelection::Group,
+        Expr::Call(of, _) if of.value == "furthest" => HostSelection::Data,
         Expr::Call(of, _) if needs_view(&of.value) => HostSelection::State,
         // The operator named no hosts, so the default applies.
         Expr::Binary(Op::Or, _, default) => selection(&default.value),

@@ -5,6 +5,8 @@ mod bundle;
 mod certificates;
 mod found;
 mod pods;
+mod question;
+mod screen;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -21,6 +23,8 @@ pub use self::advice::{Advice, AdvisedRun, Choice, NotChosen, findings_text, war
 pub use self::bundle::members_for_bundle;
 pub(crate) use self::certificates::SOON_S;
 pub use self::found::FoundCopy;
+pub use self::question::{Answer, Question};
+pub use self::screen::{result_text, state_text};
 use crate::plan::host_list;
 use crate::style::Style;
 use crate::text::{escape, wrap};

@@ -11,7 +11,7 @@ use runbook_model::view::{Needs, View};
 use runbook_model::vitals::{RaftRead, Vitals};
 use tokio::task::JoinSet;
 
-use crate::inspect::PendingInspection;
+use crate::inspect::{PendingInspection, test_failed_members};
 use crate::observe_data::read_copies;
 use crate::world::Observe;
 
@@ -68,6 +68,7 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
     }
     check_peer_certificates(&**world, view, true);
     inspection.finish(&**world, view).await;
+    test_failed_members(world, view).await;
 }
 
 /// Adds to a view the member lists on the disks.

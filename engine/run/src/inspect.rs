@@ -38,3 +38,17 @@ impl PendingInspection {
         view.add_inspection(&self.hosts, tried, &|check| world.refusal(check));
     }
 }
+
+/// Tests the start of each member that has failed. The view has to have the hosts' evidence.
+pub(crate) async fn test_failed_members<W: Observe>(world: &Arc<W>, view: &mut View) {
+    let mut tasks = JoinSet::new();
+    for host in view.failed_members() {
+        if let Some(request) = view.start_test_request(&host) {
+            let world = world.clone();
+            tasks.spawn(async move { (world.test_member(&host, &request).await, host) });
+        }
+    }
+    for (answers, host) in tasks.join_all().await {
+        view.add_start_tests(host, answers.unwrap_or_default());
+    }
+}

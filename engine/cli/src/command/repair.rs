@@ -2,17 +2,23 @@
 
 use clap::Args;
 use runbook_model::diagnosis::{not_checked, warnings};
+use runbook_model::plan::EMBEDDED;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::{Allowed, advise};
 use runbook_operations::health::examination::Examination;
+use runbook_operations::plan::real_hosts::PlannedRun;
 use runbook_operations::run::repair::Repair;
 use runbook_report::diagnostic::render;
-use runbook_report::plan::{PlanDocument, human, preamble};
-use runbook_report::status::{Advice, findings_text, quorum_text, warnings_text};
+use runbook_report::plan::{PlanDocument, brief, human};
+use runbook_report::status::{
+    Advice, Answer, Question, findings_text, quorum_text, result_text, state_text, warnings_text,
+};
+use runbook_report::text::escape;
 use serde_json::{Value, json};
 
 use super::CommandResult;
 use crate::args::{ClusterArgs, Format};
+use crate::ui::input::{can_ask, read_answer, read_yes};
 use crate::ui::output::{print, print_json, stderr_style, stdout_style};
 use crate::ui::{ProgressFormat, ViewOptions};
 
@@ -20,7 +26,7 @@ use crate::ui::{ProgressFormat, ViewOptions};
 #[command(after_help = "\
 Examples:
   runbook repair -i 10.0.0.11, -u ops --become    # one member's address is enough
-  runbook repair -i prod.inv -C                   # what is wrong, and the plan of the first run
+  runbook repair -i prod.inv -C                   # what is wrong, and what the first run would do
   runbook repair -i prod.inv -e snapshot=etcd1:/backup/etcd.tar.gz
 
 It looks at the cluster again after each run, until it is healthy (exit code 0) or only a person can
@@ -28,7 +34,7 @@ go on (3). `--yes` never accepts a loss of writes that a disk still has; an over
 pub struct RepairArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
-    /// Show the findings and the plan of the first run, without changing anything
+    /// Show the findings and what the first run would do, without changing anything; -v adds its steps
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
     /// Don't ask before each run
@@ -43,7 +49,7 @@ pub struct RepairArgs {
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
-    /// Show one line per finished step, instead of the plans and a live view
+    /// Show one line per finished step, instead of a live view
     #[arg(short, long)]
     pub quiet: bool,
 }
@@ -68,7 +74,11 @@ const OVERRIDES: [&str; 13] = [
 impl RepairArgs {
     pub const fn view(&self) -> ViewOptions {
         ViewOptions {
-            format: if self.quiet {
+            format: if !self.is_verbose() {
+                ProgressFormat::Brief {
+                    is_live: !self.quiet,
+                }
+            } else if self.quiet {
                 ProgressFormat::Quiet
             } else {
                 ProgressFormat::Human
@@ -76,6 +86,10 @@ impl RepairArgs {
             verbose: self.cluster.connection.verbose,
             diff: false,
         }
+    }
+
+    const fn is_verbose(&self) -> bool {
+        self.cluster.connection.verbose > 0
     }
 
     /// Says why the repair stops, and then what to do next.
@@ -124,6 +138,7 @@ fn repeat(
     context: &Context,
 ) -> CommandResult {
     let style = stdout_style();
+    let can_ask = can_ask() && !args.yes && !args.dry_run;
     loop {
         let examination = repair.examine()?;
         let Examination { view, findings, .. } = &examination;
@@ -132,60 +147,163 @@ fn repeat(
         report["warnings"] = json!(warnings(view, findings));
         report["not_checked"] = json!(not_checked(view));
         report["advice"] = Value::Null;
-        args.say(
-            &(quorum_text(view, style)
-                + &findings_text(findings, style)
-                + &warnings_text(view, findings, style)),
-        )?;
         if findings.is_empty() {
-            let advice = advise(&examination, context);
-            let what = if view.is_empty_cluster() {
-                ", but empty: it has no keys"
-            } else if repair.runs.is_empty() && advice.choices.is_empty() {
-                "; nothing to do"
-            } else {
-                ""
-            };
-            args.say(&format!(
-                "the cluster is healthy{what}\n{}",
-                advice.text(style)
-            ))?;
-            if examination.has_snapshot() && repair.runs.is_empty() && advice.command.is_none() {
-                args.say(&format!(
-                    "the snapshot wasn't used; to go back to it: runbook exec restore.etcdrb{}\n",
-                    examination.flags(context)
-                ))?;
-            }
-            if !advice.choices.is_empty() || !advice.found.is_empty() {
-                report["advice"] = json!(advice);
-            }
-            return Ok(exit::OK);
+            return finish(args, &examination, repair, report, context);
         }
-        let (mut advice, planned) = repair.advise(&examination)?;
+        let (mut advice, next) = repair.advise(&examination);
+        if advice.run.is_none()
+            && advice.choices.is_empty()
+            && repair.has_only_outsiders(&examination)
+        {
+            return finish(args, &examination, repair, report, context);
+        }
         report["advice"] = json!(advice);
-        args.say(&advice.explanation(style))?;
-        let planned = match planned {
-            Ok(planned) => planned,
-            Err(failure) => return args.stop(&failure, &advice),
+        let question = advice.question().filter(|_| can_ask && next.is_err());
+        args.say(&situation(
+            args,
+            &examination,
+            &advice,
+            can_ask && (next.is_ok() || question.is_some()),
+        ))?;
+        let next = match (next, question) {
+            (Ok(next), _) => next,
+            (Err(failure), None) => return args.stop(&failure, &advice),
+            (Err(failure), Some(question)) => {
+                let Some((answer, reason)) = choose(question) else {
+                    args.say(&advice.commands(style))?;
+                    return args.stop(&failure, &advice);
+                };
+                match repair.choose(&examination, answer, reason)? {
+                    Some(next) => next,
+                    None => continue,
+                }
+            }
         };
-        args.say(&match args.dry_run || !args.quiet {
-            true => format!("\n{}\n", human(&planned.plan, style, args.view().detail())),
-            false => preamble(&planned.plan, &planned.view, style),
-        })?;
+        let plan = &next.planned.plan;
+        let shown = if args.is_verbose() {
+            human(plan, style, args.view().detail())
+        } else {
+            brief(plan, style)
+        };
+        args.say(&format!("\n{shown}"))?;
         if args.dry_run {
-            report["plan"] = json!(PlanDocument::of(&planned.plan));
+            report["plan"] = json!(PlanDocument::of(plan));
             args.say(&advice.last_line(style))?;
             return Ok(exit::OK);
         }
-        match repair.start(planned, args.yes) {
-            Ok(Some(end)) => return Ok(end.exit_code()),
-            Ok(None) => args.say("\n")?,
-            // There is no terminal to ask on.
-            Err(failure) if failure.code == exit::USAGE && !args.yes => {
-                advice.command = advice.command.map(|command| command + " --yes");
-                return args.stop(&failure, &advice);
-            }
-            Err(failure) => return Err(failure),
+        if !args.yes && !can_ask {
+            advice.command = advice.command.map(|command| command + " --yes");
+            let why = "a repair needs confirmation, but there is no terminal to ask on";
+            return args.stop(
+                &Failure::usage(why, "read the plan, then pass --yes"),
+                &advice,
+            );
         }
+        let is_confirmed = args.yes || confirm(&next.planned)?;
+        if let Some(end) = repair.start(next, is_confirmed)? {
+            return Ok(end.exit_code());
+        }
+        args.say("\n")?;
     }
+}
+
+/// An operator who is about to be asked needs no commands.
+fn situation(
+    args: &RepairArgs,
+    examination: &Examination,
+    advice: &Advice,
+    is_asked: bool,
+) -> String {
+    let (Examination { view, findings, .. }, style) = (examination, stdout_style());
+    let warnings = warnings_text(view, findings, style);
+    if args.is_verbose() {
+        return quorum_text(view, style)
+            + &findings_text(findings, style)
+            + &warnings
+            + &advice.explanation(style);
+    }
+    let has_run = advice.run.is_some() || is_asked && !advice.is_doubtful;
+    let rest = if is_asked {
+        advice.copies(style)
+    } else {
+        advice.commands(style)
+    };
+    state_text(view, findings, has_run, style) + &warnings + &rest
+}
+
+/// The answer and its reason. None if the operator stops.
+fn choose(mut question: Question) -> Option<(Answer, String)> {
+    eprint!("\n{}", question.text(stderr_style()));
+    let ask = |prompt| read_answer(prompt).filter(|answer| !answer.is_empty());
+    let number = loop {
+        let typed = ask("Type a number to see its plan, or nothing to stop: ")?;
+        match typed.parse::<usize>() {
+            Ok(number) if (1..=question.answers.len()).contains(&number) => break number,
+            _ => eprintln!("there is no answer `{}`", escape(&typed)),
+        }
+    };
+    let reason = ask("Type a reason for the journal, or nothing to stop: ")?;
+    Some((question.answers.swap_remove(number - 1), reason))
+}
+
+/// Asks once, before anything starts. False if the run has to ask by itself: a hook's questions belong
+/// where its author has put them.
+fn confirm(planned: &PlannedRun) -> Result<bool, Failure> {
+    let (plan, cluster) = (&planned.plan, escape(&planned.plan.cluster));
+    let is_confirmed = if !planned.needs_confirmation() {
+        read_yes(&format!("Run {} on {cluster}?", plan.runbook))
+    } else if plan
+        .sources
+        .iter()
+        .all(|source| source.name.starts_with(EMBEDDED))
+    {
+        read_answer(&format!(
+            "Type {cluster} to continue, anything else to stop (-v shows all steps): "
+        ))
+        .is_some_and(|typed| typed == plan.cluster)
+    } else {
+        return Ok(false);
+    };
+    is_confirmed
+        .then_some(true)
+        .ok_or_else(|| Failure::with_message(exit::REFUSED, "the run wasn't started", None))
+}
+
+fn finish(
+    args: &RepairArgs,
+    examination: &Examination,
+    repair: &Repair<'_>,
+    report: &mut Value,
+    context: &Context,
+) -> CommandResult {
+    let (Examination { view, findings, .. }, style) = (examination, stdout_style());
+    let advice = if findings.is_empty() {
+        advise(examination, context)
+    } else {
+        Advice::default()
+    };
+    let trial = examination.try_as_client(!args.dry_run, context)?;
+    report["result"] = json!(trial);
+    let is_untouched = repair.runs.is_empty() && advice.choices.is_empty();
+    args.say(
+        &[
+            findings_text(findings, style),
+            warnings_text(view, findings, style),
+            result_text(view, trial, is_untouched, style),
+            advice.text(style),
+        ]
+        .concat(),
+    )?;
+    if examination.has_snapshot() && repair.runs.is_empty() && advice.command.is_none() {
+        args.say(&format!(
+            "the snapshot wasn't used; to go back to it: runbook exec restore.etcdrb{}\n",
+            examination.flags(context)
+        ))?;
+    }
+    if !advice.choices.is_empty() || !advice.found.is_empty() {
+        report["advice"] = json!(advice);
+    }
+    let has_failed = trial.takes_writes == Some(false);
+    report["healthy"] = json!(!has_failed);
+    Ok(if has_failed { exit::REFUSED } else { exit::OK })
 }

@@ -31,6 +31,12 @@ pub fn read_answer(prompt: &str) -> Option<String> {
     Some(answer.trim().to_owned())
 }
 
+/// Asks a question whose answer is no by default.
+pub fn read_yes(question: &str) -> bool {
+    let answer = read_answer(&format!("{question} (y/N) ")).unwrap_or_default();
+    matches!(answer.to_lowercase().as_str(), "y" | "yes")
+}
+
 /// Reads a line without echo. Echo is turned off before the prompt appears, so that fast typing is
 /// hidden too.
 ///

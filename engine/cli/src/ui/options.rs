@@ -42,6 +42,9 @@ pub enum ProgressFormat {
     Human,
     /// One line per finished step, then the result
     Quiet,
+    /// For `repair`: only the steps that do something, and a live view if it is set.
+    #[value(skip)]
+    Brief { is_live: bool },
     /// One timestamped line per event
     Plain,
     /// One JSON object per event, on standard output

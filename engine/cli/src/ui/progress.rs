@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use runbook_model::event::{Event, StepEnd};
+use runbook_model::event::Event;
 use runbook_model::plan::{PlanItem, PlanStep};
 use runbook_operations::context::{RunStart, RunUi};
 use runbook_report::impact::Impact;
@@ -60,8 +60,10 @@ impl ProgressView {
         let verbosity = Verbosity::of(view.verbose);
         let live = sink.is_watched() && verbosity == Verbosity::Normal;
         let renderer = match format {
-            ProgressFormat::Quiet => Renderer::Steps,
-            ProgressFormat::Human if live => Renderer::Live(LiveView::new(stderr_style())),
+            ProgressFormat::Human | ProgressFormat::Brief { is_live: true } if live => {
+                Renderer::Live(LiveView::new(stderr_style()))
+            }
+            ProgressFormat::Quiet | ProgressFormat::Brief { .. } => Renderer::Steps,
             ProgressFormat::Human | ProgressFormat::Plain => Renderer::Plain,
             ProgressFormat::Jsonl => Renderer::Jsonl,
         };
@@ -80,6 +82,7 @@ impl ProgressView {
             asking: false,
             printed_ms: jiff::Timestamp::now().as_millisecond(),
         };
+        state.tracker.is_brief = matches!(format, ProgressFormat::Brief { .. });
         // The earlier events of a resumed run aren't shown.
         for record in start.earlier {
             state.apply(record.at_ms, &record.event);
@@ -260,7 +263,7 @@ impl ViewState {
             }
             Renderer::Steps => {
                 if let Event::StepEnded { step, end } = event
-                    && *end != StepEnd::Skipped
+                    && self.tracker.shows_end(*end)
                 {
                     self.sink.line(&finished_step(*step, *end, &self.tracker));
                 }

@@ -6,7 +6,7 @@ use runbook_model::secret::SecretText;
 use runbook_operations::context::threads::lock;
 use runbook_operations::context::{ClusterUi, Notice, RolloutUi, RunStart, RunUi, Ui};
 
-use super::input::{can_ask, read_answer, read_hidden};
+use super::input::{can_ask, read_hidden, read_yes};
 use super::output::{Sink, stderr_is_terminal, stderr_style};
 use super::progress::ProgressView;
 use super::rollout::RolloutView;
@@ -55,8 +55,7 @@ impl Ui for Terminal {
     }
 
     fn confirm(&self, question: &str) -> bool {
-        let answer = read_answer(&format!("{question} (y/N) ")).unwrap_or_default();
-        matches!(answer.to_lowercase().as_str(), "y" | "yes")
+        read_yes(question)
     }
 
     fn can_ask_secret(&self) -> bool {

@@ -128,7 +128,7 @@ fn near_quota(view: &View) -> Option<Finding> {
     (!uses.is_empty()).then(|| {
         Finding::new(Cause::NearQuota, "the database is almost as large as its quota")
             .shown_by(uses)
-            .with_task("if compaction and defragmentation free too little, delete keys or raise `etcd_quota_bytes` in the inventory; `runbook keys top --from live` shows the largest prefixes")
+            .with_task("if compaction and defragmentation free too little, delete keys or raise `etcd_quota_bytes`; `runbook keys top --from live` shows the largest prefixes")
     })
 }
 
@@ -229,15 +229,20 @@ fn unstable_leader(view: &View) -> Option<Finding> {
 /// A member that runs, at another address than the inventory's.
 fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let listed = listed_member(&spec.host, view).filter(|_| spec.former_addresses.is_empty())?;
-    // Then the URL comes from its own settings, and a finding about its peers names it.
-    if !view.is_led(&spec.host) && super::peers::refusal(spec, view).is_some() {
+    let is_declared = spec.is_declared("etcd_peer_address")
+        || spec.is_declared("etcd_address") && spec.settings_files.is_empty();
+    // Then the URL comes from its own settings, and the member's own findings name it.
+    if !view.is_led(&spec.host)
+        && (!view.quorum().holds() && !is_declared || super::peers::refusal(spec, view).is_some())
+    {
         return None;
     }
     let (url, urls) = (spec.peer_url(), listed.peer_urls.join(","));
-    let summary = format!("the cluster reaches it at {urls}, the inventory says {url}");
+    let summary = format!("the cluster reaches it at {urls}, but it should be at {url}");
     // `member-update.etcdrb` restarts the member, which a cluster of one can't afford.
     let is_alone = view.quorum().voters == 1 && listed.has_default_peer_url();
-    (!listed.peer_urls.contains(&url)).then(|| Finding {
+    let is_unused = is_alone && view.specs.len() == 1 && !is_declared;
+    (!listed.peer_urls.contains(&url) && !is_unused).then(|| Finding {
         task: is_alone.then(|| {
             format!(
                 "before you add members, run `etcdctl member update {:x} --peer-urls={url}`",
@@ -252,11 +257,13 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
     let listed = view.member_list().unwrap_or_default().iter();
     // With `--limit`, a member may be on a host that was left out.
     listed
-        .filter(|_| !view.is_limited && view.other_cluster.is_none())
+        .filter(|_| {
+            !view.is_limited && view.other_cluster.is_none() && view.moved_hosts().is_none()
+        })
         .filter(|member| host_of(member, view).is_none())
         .map(|member| {
             let summary = format!(
-                "member {} is not in the inventory",
+                "member {} is on none of the known hosts",
                 member_text(member, None)
             );
             let state = if member.name.is_empty() {

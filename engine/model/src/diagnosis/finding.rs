@@ -164,22 +164,6 @@ impl Cause {
             Self::NotRestartable => "not-restartable",
         }
     }
-
-    /// Whether the member can't run again with the data that it has.
-    pub const fn needs_new_data(self) -> bool {
-        matches!(
-            self,
-            Self::DamagedLog
-                | Self::DamagedDatabase
-                | Self::OutdatedData
-                | Self::NoData
-                | Self::NotSetUp
-                | Self::Removed
-                | Self::OtherCluster
-                | Self::RestoredAlone
-                | Self::DataDiffers
-        )
-    }
 }
 
 impl Serialize for Cause {

@@ -6,13 +6,14 @@ use super::log::{RECENT_S, complaint, last_line, recent_slow_syncs};
 use super::peers::refusal;
 use super::performance::{FASTER_DISK, stalled};
 use super::restored_alone::{is_scattered, restored_alone};
-use super::supervisors::Supervisors;
+use super::supervisors::{Supervisors, has_failed};
 use super::{Cause, Finding};
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::data::DataCopy;
 use crate::facts::{HostError, HostFacts};
 use crate::guard::{CLOCK_LIMIT_MS, blocked_path, listed_member, peers};
 use crate::host::MemberSpec;
+use crate::inspection::Subject;
 use crate::installation::BECOME_HELP;
 use crate::quorum::quorum;
 use crate::stored::{StoredDatabase, StoredLog};
@@ -25,7 +26,10 @@ const LEAST_FREE_BYTES: u64 = 128 << 20;
 const SLOW_SYNCS: usize = 3;
 
 const BRING_BACK: &str = "check that the host is up and that this machine can reach it; if it is gone for good, \
-    give its name in the inventory to a new machine";
+    give its name or its address to a new machine";
+
+const FIND_CAUSE: &str =
+    "if no run helps, fix what etcd names in the journal or in its container's output";
 
 pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     let member = Member { spec, view };
@@ -42,6 +46,14 @@ pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
             member.supervisors(facts).kubelet(),
             refusal(spec, view).filter(|_| !view.is_led(&spec.host) || view.is_stalled(&spec.host)),
             member.full_disk(facts),
+            member.taken_port(facts).filter(|_| {
+                facts.container.is_none()
+                    && view
+                        .cluster
+                        .members
+                        .get(&spec.host)
+                        .is_some_and(MemberProbe::is_down)
+            }),
             member.slow_disk(facts),
             clock(facts),
             member.cut_off(),
@@ -277,6 +289,13 @@ impl<'a> Member<'a> {
             return cannot_start(cause).shown_by([evidence]);
         }
 
+        if let Some(listed) = view.outdated_peer_url(host) {
+            let summary = format!(
+                "its data has the old peer URL {listed}, but its settings have {}",
+                self.spec.peer_url()
+            );
+            return Finding::new(Cause::AddressChanged, summary);
+        }
         if view.running_members() >= quorum(view.quorum().voters) {
             return Finding::new(Cause::NoLeader, "it has no leader, although enough members run")
                 .with_task("if this lasts, check that the members can reach each other's peer ports, and accept each other's certificates");
@@ -332,10 +351,29 @@ impl<'a> Member<'a> {
         let finding = finding.or_else(|| self.obstacle(facts));
         let finding = finding.or_else(|| self.not_set_up());
         let finding = finding.or_else(|| self.supervisors(facts).obstacle(self.view));
+        let known = cause.filter(|cause| *cause != Cause::Crashes);
+        let finding = finding.or_else(|| self.of_log(known?, facts));
+        let finding = finding.or_else(|| self.failed_test());
         let finding = finding.or_else(|| self.of_log(cause?, facts));
         let finding = finding.or_else(|| self.supervisors(facts).killer(self.view.now));
         let finding = finding.unwrap_or_else(|| self.unexplained(facts));
         finding.shown_by(quoted).shown_by(self.data_left())
+    }
+
+    /// What a test of its start shows, whatever etcd has printed.
+    fn failed_test(&self) -> Option<Finding> {
+        let mut defects = self.view.inspection.as_ref()?.defects();
+        let defect = defects
+            .find(|defect| *defect.host == self.spec.host && defect.subject.peer().is_none())?;
+        let (cause, task) = if *defect.subject == Subject::StartFiles {
+            (
+                Cause::NoPermission,
+                "put that file in place, and let etcd's user read it",
+            )
+        } else {
+            (Cause::BadSetting, "correct that file or setting")
+        };
+        Some(Finding::new(cause, format!("can't start: {}", defect.what)).with_task(task))
     }
 
     /// As after a new operating system, next to the old data disk.
@@ -387,7 +425,7 @@ impl<'a> Member<'a> {
         };
         let data = self.view.usable_data(host)?;
         Some(match &data.base {
-            Some(base) => format!("its log can be applied to {base}"),
+            Some(base) => format!("its write-ahead log can be applied to {base}"),
             None if stored.is_partial => format!("its database is at {}", data.position()),
             None => format!("its database is intact, at {}", data.position()),
         })
@@ -396,7 +434,7 @@ impl<'a> Member<'a> {
     fn moved(&self) -> Option<Finding> {
         let former = self.spec.former_addresses.first()?;
         let summary = format!(
-            "its address has changed: etcd is set up for {former}, which the host no longer has; the inventory says {}",
+            "its address has changed: etcd is set up for {former}, which the host no longer has; it is now at {}",
             self.spec.address
         );
         Some(Finding::new(Cause::AddressChanged, summary))
@@ -411,18 +449,8 @@ impl<'a> Member<'a> {
             );
             return Some(Finding::new(Cause::WrongOwner, summary).shown_by([file.clone()]));
         }
-        let ports = [self.spec.client_port, self.spec.peer_port].into_iter();
-        let mut listeners =
-            ports.filter_map(|port| Some((port, facts.ports.get(&port)?.as_ref()?)));
-        if let Some((port, other)) = listeners
-            .find(|(_, found)| !found.command.is_empty() && !found.command.contains("etcd"))
-        {
-            let summary = format!("can't start: another program has its port {port}");
-            let task = format!(
-                "stop `{}` (process {}), or move it to another port",
-                other.command, other.pid
-            );
-            return Some(Finding::new(Cause::PortTaken, summary).with_task(task));
+        if let Some(finding) = self.taken_port(facts) {
+            return Some(finding);
         }
         let service = facts.services.get(&self.spec.unit)?;
         if let Some(problem) = &service.problem {
@@ -430,6 +458,20 @@ impl<'a> Member<'a> {
             return Some(finding.with_task("put back what is missing, or correct the unit"));
         }
         self.full_disk(facts)
+    }
+
+    fn taken_port(&self, facts: &HostFacts) -> Option<Finding> {
+        let ports = [self.spec.client_port, self.spec.peer_port].into_iter();
+        let mut listeners =
+            ports.filter_map(|port| Some((port, facts.ports.get(&port)?.as_ref()?)));
+        let (port, other) = listeners
+            .find(|(_, found)| !found.command.is_empty() && !found.command.contains("etcd"))?;
+        let summary = format!("can't start: another program has its port {port}");
+        let task = format!(
+            "stop `{}` (process {}), or move it to another port",
+            other.command, other.pid
+        );
+        Some(Finding::new(Cause::PortTaken, summary).with_task(task))
     }
 
     /// None if the host shows that this cause is gone, or has never been.
@@ -441,38 +483,40 @@ impl<'a> Member<'a> {
             {
                 return None;
             }
-            Cause::DiskFull => "free space or inodes on the disks of its data and its log",
+            Cause::DiskFull => {
+                "free space or inodes on the disks of its data and its write-ahead log"
+            }
             Cause::DiskFault => {
                 "repair or replace the disk, and mount it for writing; `dmesg` shows the kernel's errors"
             }
-            Cause::NoPermission => "let etcd's user use the file that the log names",
+            Cause::NoPermission => "let etcd's user use the file that etcd names",
             Cause::AddressChanged => {
-                "give the host the address that the log names again, or set `etcd_address` to one that it has"
+                "give the host the address that etcd names again, or set `etcd_address` to one that it has"
             }
-            Cause::BadSetting => "correct the setting that the log names",
-            Cause::Crashes => "read its log, and fix what it names",
+            Cause::BadSetting => "correct the setting that etcd names",
+            Cause::Crashes => FIND_CAUSE,
             _ => return Some(cannot_start(cause)),
         };
         Some(cannot_start(cause).with_task(task))
     }
 
     fn unexplained(&self, facts: &HostFacts) -> Finding {
-        if !is_crash_loop(facts) {
+        if !has_failed(&self.spec.host, self.view) {
             let unread = facts
                 .log
                 .tail
                 .is_empty()
-                .then(|| "its log is empty, or can't be read".to_owned());
+                .then(|| "the journal has nothing from etcd, or can't be read".to_owned());
             return Finding::new(Cause::Stopped, "stopped")
                 .shown_by(unread)
                 .shown_by(distinct(self.supervisors(facts).unit_complaints(), 2));
         }
         let evidence = last_line(&facts.log).map(|line| quote(&line));
         cannot_start(Cause::Crashes)
-            .shown_by([
-                evidence.unwrap_or_else(|| "its log doesn't say why, or can't be read".to_owned())
-            ])
-            .with_task("read its log, and fix what it names")
+            .shown_by([evidence.unwrap_or_else(|| {
+                "etcd doesn't say why, or the journal can't be read".to_owned()
+            })])
+            .with_task(FIND_CAUSE)
     }
 
     /// It may well be running.
@@ -573,7 +617,7 @@ impl<'a> Member<'a> {
         (count >= SLOW_SYNCS).then(|| {
             Finding::new(Cause::SlowDisk, "its disk is slow")
                 .shown_by([format!(
-                    "{count} writes to its log took over a second in the last {} minutes",
+                    "{count} writes to its write-ahead log took over a second in the last {} minutes",
                     RECENT_S / 60
                 )])
                 .with_task(FASTER_DISK)
@@ -607,13 +651,15 @@ impl<'a> Member<'a> {
 fn mismatch(database: &StoredDatabase, log: &StoredLog) -> Option<(Cause, String)> {
     let (applied, last, needed) = (database.applied_index, log.last_index, log.snapshot_index);
     if applied > last {
-        let text = format!("its log ends at entry {last}, but its database is at entry {applied}");
+        let text = format!(
+            "its write-ahead log ends at entry {last}, but its database is at entry {applied}"
+        );
         Some((Cause::DamagedLog, text))
     } else if applied < needed {
         let text = format!("its database is at entry {applied}, but etcd needs entry {needed}");
         Some((Cause::DamagedDatabase, text))
     } else {
-        let text = "its database and its log are of different histories".to_owned();
+        let text = "its database and its write-ahead log are of different histories".to_owned();
         (applied >= log.base_index && !log.continues(database))
             .then_some((Cause::DamagedDatabase, text))
     }
@@ -624,7 +670,7 @@ fn is_crash_loop(facts: &HostFacts) -> bool {
 }
 
 fn quote(line: &str) -> String {
-    format!("its log says \"{line}\"")
+    format!("etcd says \"{line}\"")
 }
 
 pub(super) fn cannot_start(cause: Cause) -> Finding {

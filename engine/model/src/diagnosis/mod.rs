@@ -7,7 +7,9 @@
 mod by_hand;
 mod clues;
 mod cluster;
+mod cures;
 mod finding;
+mod ladder;
 mod last_words;
 mod log;
 mod member;
@@ -17,15 +19,17 @@ mod pod;
 mod rebuild;
 mod remedy;
 mod restored_alone;
+mod situation;
 mod supervisors;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use clues::public_settings;
 pub use finding::{Cause, Finding};
+pub use ladder::remedies;
 pub use last_words::last_words;
 pub use log::log_patterns;
-pub use remedy::{Override, Remedies, Remedy, Rival, remedies};
+pub use remedy::{Override, Remedies, Remedy, Rival};
 
 use self::supervisors::Supervisors;
 use crate::cluster::MemberProbe;
@@ -80,7 +84,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
             .into_iter()
             .chain(risk)
             .chain(restarts)
-            .chain(not_restartable(&spec.host, view))
+            .chain(facts.and_then(|_| not_restartable(&spec.host, view)))
             .chain(by_hand::unsupervised(&spec.host, view))
             .chain(peers::refusal(spec, view));
         Vec::from_iter(all.map(|found| pod::adapt_task(found.on(&spec.host), view)))

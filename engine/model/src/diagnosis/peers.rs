@@ -139,7 +139,7 @@ fn logged(spec: &MemberSpec, view: &View) -> Option<Finding> {
         ),
         false => (
             format!("it refuses connections from {other}"),
-            "correct the certificate or the setting that its log names",
+            "correct the certificate or the setting that etcd names",
         ),
     };
     Some(

@@ -11,7 +11,7 @@ use crate::vitals::{Durations, Metrics, RaftRead};
 pub(super) const FASTER_DISK: &str = "move other work off that disk, or give etcd a faster one";
 pub(super) const WHY_ELECTIONS: &str =
     "unless members were restarted, look for slow disks, busy processors and lost packets";
-const LESS_LOAD: &str = "unless its disk or a path between members is to blame, slow down the busiest clients, or give etcd more processors; its log names the requests that took too long";
+const LESS_LOAD: &str = "unless its disk or a path between members is to blame, slow down the busiest clients, or give etcd more processors; etcd's warnings name the requests that took too long";
 
 pub(super) fn stalled(host: &HostName, view: &View) -> Option<Finding> {
     let RaftRead::TimedOut { ms } = view.vitals.get(host)?.second.as_ref()?.read else {
@@ -111,7 +111,7 @@ fn slow_disk(host: &HostName, view: &View) -> Option<Finding> {
     };
     let kinds = [
         (
-            "syncs of the log",
+            "syncs of the write-ahead log",
             thresholds::SYNC_S,
             before.syncs,
             now.syncs,

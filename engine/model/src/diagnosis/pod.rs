@@ -1,31 +1,16 @@
-//! What is wrong with members in pods, and which runs can help.
+//! What is wrong with members in pods.
 
 use super::clues::quote;
 use super::log::{RECENT_S, complaint};
 use super::member::cannot_start;
 use super::peers::refusal;
-use super::{Cause, Finding, Override, Remedies, Remedy};
+use super::{Cause, Finding};
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::LogFacts;
 use crate::host::MemberSpec;
-use crate::pod::{FINALIZER, PodFacts, STOP_HOOK};
+use crate::pod::{FINALIZER, PodFacts};
 use crate::units::age;
 use crate::view::View;
-
-/// The remedies that change no definition.
-const ON_PODS: [&str; 7] = [
-    "maintain.etcdrb",
-    "recover-corrupt.etcdrb",
-    "recover-majority.etcdrb",
-    "recover-nospace.etcdrb",
-    "replace.etcdrb",
-    "restore.etcdrb",
-    "start.etcdrb",
-];
-const WITH_HOOKS: Override = (
-    STOP_HOOK,
-    "the pods' `preStop` hooks run, and can't be undone",
-);
 
 /// `of_api` is the finding that etcd's own answers support.
 pub(super) fn findings(spec: &MemberSpec, view: &View, of_api: Option<Finding>) -> Vec<Finding> {
@@ -76,7 +61,7 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
             };
         }
     };
-    let logged = complaint(log).map(|(_, text)| format!("its log says \"{text}\""));
+    let logged = complaint(log).map(|(_, text)| format!("etcd says \"{text}\""));
     finding
         .shown_by(
             pod.message
@@ -139,7 +124,7 @@ fn down(pod: &PodFacts, log: &LogFacts) -> Finding {
             cannot_start(cause).with_task("enlarge its PersistentVolumeClaim")
         }
         Some(cause) => cannot_start(cause)
-            .with_task("correct what its log names, in the StatefulSet or on its volume"),
+            .with_task("correct what etcd names, in the StatefulSet or on its volume"),
         None => {
             Finding::new(Cause::Crashes, "down: its container has exited").with_task(describe(pod))
         }
@@ -206,19 +191,4 @@ pub(super) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
     };
     finding.task = Some(task.to_owned());
     finding
-}
-
-/// Keeps those remedies for hosts that work on pods, too.
-pub(super) fn adapt_remedies(view: &View, mut out: Remedies) -> Remedies {
-    for remedies in out.choices.iter_mut().chain([&mut out.candidates]) {
-        remedies.retain(|remedy| ON_PODS.contains(&remedy.runbook.as_str()));
-        for Remedy { may_override, .. } in remedies {
-            may_override.push(WITH_HOOKS);
-        }
-    }
-    out.choices.retain(|choice| !choice.is_empty());
-    if view.cluster.has_separate_clusters() {
-        out.task = Some("check that all pods in the inventory belong to one StatefulSet; if they do, compare their keys before you replace any member".to_owned());
-    }
-    out
 }

@@ -159,6 +159,10 @@ fn risk_of_running(with_quorum: &'static str, view: &View) -> &'static str {
         "this host becomes a cluster of its own, beside its former cluster"
     } else if view.quorum().holds() {
         with_quorum
+    } else if view.specs.keys().all(|host| view.facts(host).is_some())
+        && view.quorum().voters <= view.specs.len()
+    {
+        "the members that still run are stopped, although they might yet elect a leader"
     } else {
         SILENT_ARE_DEAD
     }
@@ -233,6 +237,10 @@ pub(super) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
         .chain(view.backup_copies());
     let gap = others.find_map(|other| Gap::between(copy, &other).filter(|gap| gap.needs_consent));
     remedy.keeps_all = gap.is_none();
+    remedy.kept_keys = copy
+        .database
+        .keys
+        .or_else(|| view.reported_keys().filter(|_| copy.is_working));
     if let Some(gap) = gap {
         remedy.effect += &format!("; {}", gap.risk());
     }
@@ -249,7 +257,7 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         _ => format!("rebuilds the cluster from {host}, at {}", data.position()),
     };
     if let Some(base) = &data.base {
-        effect += &format!("; the log is applied to {base}");
+        effect += &format!("; its write-ahead log is applied to {base}");
     }
     if data.host().and_then(|host| view.log_damage(host)).is_some()
         || data.log.is_some_and(|log| log.damage.is_some())
@@ -261,13 +269,13 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
     if let Source::Directory(_, path) = data.source {
         remedy.arguments.push(format!("etcd_data_copy={path}"));
     }
-    remedy.may_override = vec![
+    remedy.may_override.extend([
         ("attested-dead", if_running),
         CORRUPT_SNAPSHOT,
         SEVERAL_CLUSTERS,
         BEHIND_ANOTHER,
         DISCARD,
-    ];
+    ]);
     remedy
 }
 
@@ -280,7 +288,7 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
     let mut remedy = Remedy::new("restore", effect);
     let name = (!backup.is_latest).then(|| format!("snapshot={}", backup.id));
     remedy.arguments.extend(name);
-    remedy.may_override = vec![
+    remedy.may_override.extend([
         ("attested-dead", SILENT_ARE_DEAD),
         ("restore-over-live", if_running),
         CLOCK_SKEW,
@@ -288,6 +296,6 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
         WITHOUT_HASH,
         CORRUPT_SNAPSHOT,
         DISCARD,
-    ];
+    ]);
     remedy
 }

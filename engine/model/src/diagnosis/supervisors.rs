@@ -4,8 +4,8 @@ use super::clues::{distinct, quote};
 use super::log::{RECENT_S, recent_signals};
 use super::performance::few_files;
 use super::{Cause, Finding, KUBELET};
-use crate::facts::{HostFacts, LogLine, Speaker};
-use crate::host::MemberSpec;
+use crate::facts::{HostFacts, LogLine, Speaker, StartEnd};
+use crate::host::{HostName, MemberSpec};
 use crate::view::View;
 
 /// The kubelet repeats a complaint within this many seconds while its cause lasts.
@@ -21,6 +21,42 @@ const UNIT_FAILURES: [&str; 7] = [
     "Condition check",
 ];
 const BACKOFF: &str = "CrashLoopBackOff";
+
+/// Whether the member's last starts have failed, whatever etcd has printed.
+pub(super) fn keeps_failing(host: &HostName, view: &View) -> bool {
+    view.specs
+        .get(host)
+        .zip(view.facts(host))
+        .is_some_and(|(spec, facts)| {
+            facts.log.crash_loop().is_some()
+                || facts
+                    .pod
+                    .as_ref()
+                    .is_some_and(|pod| pod.state == BACKOFF || pod.restarts > 1)
+                || Supervisors { spec, facts }.is_backing_off()
+        })
+}
+
+/// Whether at least its last start has failed. A signal isn't a failure of the member.
+pub(super) fn has_failed(host: &HostName, view: &View) -> bool {
+    let last = view.facts(host).and_then(|facts| facts.log.starts.last());
+    keeps_failing(host, view)
+        || last.is_some_and(
+            |start| matches!(&start.end, StartEnd::Failed(how) if how.contains("code=exited")),
+        )
+}
+
+impl View {
+    /// The members that are down after a failure, and whose start is worth testing.
+    pub fn failed_members(&self) -> Vec<HostName> {
+        let down = self
+            .cluster
+            .members
+            .iter()
+            .filter(|(host, probe)| probe.is_down() && has_failed(host, self));
+        down.map(|(host, _)| host.clone()).collect()
+    }
+}
 
 pub(super) struct Supervisors<'a> {
     pub spec: &'a MemberSpec,
@@ -70,6 +106,13 @@ impl<'a> Supervisors<'a> {
         service
             .and_then(|service| service.static_pod.as_ref())
             .is_some_and(|pod| pod.moved_to.is_none())
+    }
+
+    fn is_backing_off(&self) -> bool {
+        self.is_wanted_pod()
+            && self
+                .lines(Speaker::Kubelet, REPEATED_S)
+                .any(|line| line.text.contains(BACKOFF))
     }
 
     pub fn kubelet(&self) -> Option<Finding> {
@@ -150,15 +193,12 @@ impl<'a> Supervisors<'a> {
 
     /// For a member that is down, and whose own log doesn't say why.
     pub fn killer(&self, now: i64) -> Option<Finding> {
-        let backoff = self
-            .lines(Speaker::Kubelet, REPEATED_S)
-            .find(|line| self.is_wanted_pod() && line.text.contains(BACKOFF));
         let signal = self
             .facts
             .log
             .crash_loop()
             .filter(|how| how.contains("code=killed"));
-        if backoff.is_none() && signal.is_none() {
+        if !self.is_backing_off() && signal.is_none() {
             return None;
         }
         if let Some(line) = self.out_of_memory() {

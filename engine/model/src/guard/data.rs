@@ -133,7 +133,7 @@ pub(super) fn below_quota(members: &[HostName], view: &View) -> Verdict {
         ),
         Verdict::Violated { observed, .. } => violated_help(
             observed,
-            "delete keys that you don't need, or raise `etcd_quota_bytes` in the inventory; `runbook status` then shows the next step",
+            "delete keys that you don't need, or raise `etcd_quota_bytes`; `runbook status` then shows the next step",
         ),
         other => other,
     }

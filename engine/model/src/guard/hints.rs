@@ -6,7 +6,7 @@ use crate::cluster::SilentCause;
 use crate::host::MemberSpec;
 
 /// For a member that isn't in the inventory.
-pub const FOREIGN_MEMBER: &str = "if it runs on a host in the inventory, set `etcd_name` there to its name; otherwise add its host to the group";
+pub const FOREIGN_MEMBER: &str = "if it runs on one of these hosts, set `etcd_name` there to its name; otherwise add its host to those of `-i`";
 pub(super) const LAGGING: &str = "wait until it has caught up: `runbook status` shows the lag";
 pub(super) const MISSING_MEMBERS: &str =
     "`runbook status` shows how to add them; or remove them from the inventory group";
@@ -26,24 +26,22 @@ impl SilentCause {
                 "check that the host is up and that this machine can reach `etcd_address` on `etcd_client_port`"
             }
             SilentCause::NoCertificate => {
-                "set `pki_dir` in the inventory to the directory on this machine with ca.crt, client.crt and client.key, or set \
+                "set `pki_dir` to the directory on this machine with ca.crt, client.crt and client.key, or set \
                  ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY, or `etcd_client_cert` and `etcd_client_key` to files on a member's host"
             }
             SilentCause::CertificateRefused => {
-                "use a client certificate that the cluster's CA issued: set `pki_dir` in the inventory, or ETCDCTL_CERT and ETCDCTL_KEY"
+                "use a client certificate that the cluster's CA issued: set `pki_dir`, or ETCDCTL_CERT and ETCDCTL_KEY"
             }
             SilentCause::CertificateExpired => {
                 "renew the certificate with the tool that issued it; if that was runbook, use `rotate-certs.etcdrb`"
             }
             SilentCause::CertificateUntrusted => {
-                "set `pki_dir` in the inventory or ETCDCTL_CACERT to the CA that issued the members' certificates, and `etcd_address` to a \
+                "set `pki_dir` or ETCDCTL_CACERT to the CA that issued the members' certificates, and `etcd_address` to a \
                  name or address that they are valid for"
             }
-            SilentCause::Scheme => {
-                "set `etcd_scheme` in the inventory to what the member uses: `http` or `https`"
-            }
+            SilentCause::Scheme => "set `etcd_scheme` to what the member uses: `http` or `https`",
             SilentCause::Denied => {
-                "log in as an etcd user with the role `root`: set `etcd_username` and `etcd_password_file` in the inventory, or \
+                "log in as an etcd user with the role `root`: set `etcd_username` and `etcd_password_file`, or \
                  ETCDCTL_USER and ETCDCTL_PASSWORD; or use a client certificate whose common name is such a user"
             }
             SilentCause::NoLeader => REPAIR,

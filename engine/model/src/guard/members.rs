@@ -138,12 +138,21 @@ pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
     let probe = |host: &HostName| view.cluster.members.get(host);
     let is_down = |host: &HostName| probe(host).is_some_and(MemberProbe::is_down);
     let is_learner = |host: &HostName| serving(host, view).is_some_and(|s| s.is_learner);
-    let (electing, undecided): (Vec<_>, Vec<_>) = members
+    let (mut electing, undecided): (Vec<_>, Vec<_>) = members
         .iter()
         .filter(|host| !is_down(host) && !is_learner(host))
         .partition(|host| probe(host).is_some_and(MemberProbe::has_no_leader));
     // Voters that the inventory doesn't have may be running, too.
     let strangers = voters::strangers(view);
+    // A single member that can be dialed is enough for the others to connect.
+    if strangers.is_empty()
+        && undecided.is_empty()
+        && electing
+            .iter()
+            .all(|host| view.outdated_peer_url(host).is_some())
+    {
+        electing.clear();
+    }
     let may_run = electing.len() + undecided.len();
     // Taking dead hosts out of the inventory attests that they are off, unless they answer.
     let are_attested = view.cluster.membership().is_none()

@@ -60,7 +60,7 @@ pub(super) fn within_quota(
             list(&too_small)
         ),
         format!(
-            "set `etcd_quota_bytes={}MiB` or more in the inventory, and remove any quota from `etcd_extra`; this run then applies it",
+            "set `etcd_quota_bytes={}MiB` or more, and remove any quota from `etcd_extra`; this run then applies it",
             advised_mib.next_power_of_two()
         ),
     )

@@ -20,12 +20,13 @@ const RUNTIME_UNITS: &str = "/run/systemd/system";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TestRequest {
-    /// The member's process.
-    pub pid: u32,
+    /// The member's process. None if it is down: only its next start is tested then.
+    pub pid: Option<u32>,
     /// Whether it is in a container, where only the mounted part of a host's path concerns it.
     pub is_confined: bool,
     /// Whom the next start runs as. None if that is the user of the process.
     pub next_user: Option<String>,
+    pub unit: String,
     pub endpoints: Vec<Endpoint>,
     pub certificates: Vec<String>,
     pub tests: Vec<HostTest>,
@@ -53,9 +54,8 @@ pub enum Test {
     Files(MemberFiles),
     /// As the user of the next start.
     StartFiles(MemberFiles),
-    Unit(String),
+    Unit,
     Program {
-        unit: String,
         path: String,
         flags: Vec<String>,
     },
@@ -116,8 +116,9 @@ impl<'a> Installation<'a> {
     /// A pod or a container starts with the settings that it runs with.
     pub(super) fn inspected_settings(&self) -> Cow<'a, Settings> {
         let next = self.start_settings();
+        let is_unknown = next.is_empty() && self.unit_program().is_none();
         match self.running_settings() {
-            Some(running) if next.is_empty() || self.is_confined() => Cow::Borrowed(running),
+            Some(running) if is_unknown || self.is_confined() => Cow::Borrowed(running),
             Some(_) | None => next,
         }
     }
@@ -128,7 +129,7 @@ impl<'a> Installation<'a> {
 
     pub(super) fn is_started_by_unit(&self) -> bool {
         let unit = Launcher::Unit(self.spec.unit.clone());
-        self.runtime == Runtime::Unit && self.process.is_some_and(|etcd| etcd.launcher == unit)
+        self.runtime == Runtime::Unit && self.process.is_none_or(|etcd| etcd.launcher == unit)
     }
 
     /// The certificate for clients, if it is another file after the next start. Every new connection
@@ -196,16 +197,15 @@ impl<'a> Installation<'a> {
             readable.extend(absolute(next.get(CONFIG_FILE)));
             let files = MemberFiles {
                 readable: readable.clone(),
-                ..MemberFiles::with_data(next.get("data-dir"), &next)
+                ..MemberFiles::with_data(self.process.and(next.get("data-dir")), &next)
             };
             add(Subject::StartFiles, Test::StartFiles(files), &readable);
         }
         if let Some(path) = self.unit_program().filter(|_| self.is_started_by_unit()) {
-            let (unit, flags) = (self.spec.unit.clone(), testable_flags(&next));
+            let flags = testable_flags(&next);
             add(
                 Subject::Program,
                 Test::Program {
-                    unit,
                     path: path.to_owned(),
                     flags,
                 },
@@ -230,7 +230,7 @@ impl<'a> Installation<'a> {
                 .filter(|_| self.is_started_by_unit())
                 .map(|service| HostTest {
                     subject: Subject::Unit,
-                    test: Test::Unit(self.spec.unit.clone()),
+                    test: Test::Unit,
                     inputs: [
                         &service.sources[..],
                         &service.unloaded_files,
@@ -295,6 +295,23 @@ impl View {
             .collect()
     }
 
+    /// The tests of a member that is down. None unless a unit starts it as a known user.
+    pub fn start_test_request(&self, host: &HostName) -> Option<TestRequest> {
+        let installation = Installation {
+            process: None,
+            ..self.installation(host)?
+        };
+        let next = installation.next_start().filter(|_| {
+            installation.runtime == Runtime::Unit && !installation.has_dynamic_user()
+        })?;
+        Some(TestRequest {
+            next_user: Some(next.user.clone()),
+            unit: installation.spec.unit.clone(),
+            tests: installation.start_tests(&[]),
+            ..TestRequest::default()
+        })
+    }
+
     /// The tests of one member in an inspection of `hosts`. None if its process wasn't seen.
     pub fn test_request(&self, host: &HostName, hosts: &[HostName]) -> Option<TestRequest> {
         let installation = self.installation(host)?;
@@ -309,7 +326,8 @@ impl View {
         certificates.retain(|path| !installation.facts.certificates.contains_key(path));
         let has_named_user = installation.is_started_by_unit() && !installation.has_dynamic_user();
         Some(TestRequest {
-            pid: installation.process?.pid,
+            pid: Some(installation.process?.pid),
+            unit: installation.spec.unit.clone(),
             is_confined: installation.is_confined(),
             next_user: installation
                 .next_start()

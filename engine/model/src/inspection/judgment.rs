@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use runbook_etcd::Settings;
 use runbook_etcd::redaction::is_public;
 
 use super::{Answer, Inspection, Subject, TestAnswers};
@@ -10,6 +11,14 @@ use crate::host::HostName;
 use crate::installation::{BECOME_HELP, Installation, Runtime, is_literal};
 use crate::peer_tls::{PeerCheck, RefusedCertificate};
 use crate::view::View;
+
+/// With etcd's default for one of these, a member doesn't find its data, or nobody finds the member.
+const PLACES: [&str; 4] = [
+    "data-dir",
+    "wal-dir",
+    "listen-peer-urls",
+    "listen-client-urls",
+];
 
 type Refusal<'a> = &'a dyn Fn(&PeerCheck<'_>) -> Option<RefusedCertificate>;
 
@@ -41,6 +50,23 @@ impl View {
             inspection.0.insert(host.clone(), answers);
         }
         self.inspection = Some(inspection);
+    }
+
+    /// Adds the failures in the answer to a [`View::start_test_request`].
+    pub fn add_start_tests(&mut self, host: HostName, mut tried: TestAnswers) {
+        let failure = self
+            .installation(&host)
+            .and_then(|found| found.start_failures().into_iter().next());
+        tried
+            .tests
+            .extend(failure.map(|failure| (Subject::Settings, Answer::Bad(failure.what))));
+        tried
+            .tests
+            .retain(|_, answer| matches!(answer, Answer::Bad(_)));
+        self.inspection
+            .get_or_insert_default()
+            .0
+            .insert(host, tried.tests);
     }
 
     fn answers_about(
@@ -161,16 +187,36 @@ fn settings_answer(installation: &Installation<'_>) -> Answer {
         return Answer::Bad(failure.what);
     }
     let next = installation.inspected_settings();
-    let untried = next.iter().filter(|(flag, setting)| {
+    // Only a unit shows all that the process will get.
+    changes_answer(running, &next, installation.runtime == Runtime::Unit)
+}
+
+fn changes_answer(running: &Settings, next: &Settings, is_next_complete: bool) -> Answer {
+    let is_dropped = |flag: &&str| {
+        is_next_complete && next.get(flag).is_none() && next.value(flag) != running.value(flag)
+    };
+    let dropped = running.iter().map(|(flag, _)| flag).filter(is_dropped);
+    let dropped: Vec<_> = dropped.collect();
+    if let Some(flag) = PLACES.iter().find(|flag| dropped.contains(flag)) {
+        return Answer::Bad(format!(
+            "its settings no longer have `{flag}`, which is {} now",
+            running.value(flag)
+        ));
+    }
+    let changed = next.iter().filter(|(flag, setting)| {
         let value = setting.value.as_str();
-        // etcd ignores the `initial-` settings once it has data.
-        !flag.starts_with("initial-")
-            && is_literal(value)
+        is_literal(value)
             && running.get(flag).map_or(!value.is_empty(), |now| {
                 now != value && is_public(flag, value)
             })
     });
-    let untried: Vec<_> = untried.map(|(flag, _)| format!("`{flag}`")).collect();
+    let untried: Vec<_> = changed
+        .map(|(flag, _)| flag)
+        .chain(dropped)
+        // etcd ignores these once it has data.
+        .filter(|flag| !flag.starts_with("initial-"))
+        .map(|flag| format!("`{flag}`"))
+        .collect();
     if untried.is_empty() {
         return Answer::Good;
     }
@@ -178,4 +224,35 @@ fn settings_answer(installation: &Installation<'_>) -> Answer {
         "only a restart fully tests the change of {}",
         untried.join(", ")
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(pairs: &[(&str, &str)]) -> Settings {
+        let mut settings = Settings::default();
+        for (flag, value) in pairs {
+            settings.set(flag, value, "etcd.conf");
+        }
+        settings
+    }
+
+    #[test]
+    fn a_dropped_setting_is_a_change() {
+        let (data, level) = (("data-dir", "/srv/etcd"), ("log-level", "debug"));
+        let running = settings(&[data, level, ("initial-cluster-state", "existing")]);
+        let answer = |next: &[_]| changes_answer(&running, &settings(next), true);
+        assert_eq!(answer(&[data, level]), Answer::Good);
+        assert_eq!(
+            answer(&[data]),
+            Answer::Unchecked("only a restart fully tests the change of `log-level`".to_owned())
+        );
+        assert_eq!(
+            answer(&[]),
+            Answer::Bad(
+                "its settings no longer have `data-dir`, which is /srv/etcd now".to_owned()
+            )
+        );
+    }
 }

@@ -145,8 +145,15 @@ impl View {
                 Some(status) => listed.id == status.member_id,
                 None => listed.name == found.name,
             });
-            // No other member could reach it there, so its settings say what was meant.
-            let listed = listed.filter(|m| self.specs.len() == 1 || !m.has_default_peer_url());
+            // The list only outranks the settings while the members are known to reach each other by it.
+            let is_unset = settings.get("initial-advertise-peer-urls").is_none();
+            let listed = listed.filter(|m| {
+                if m.has_default_peer_url() {
+                    is_unset && self.specs.len() == 1
+                } else {
+                    is_unset || self.cluster.led_member().is_some()
+                }
+            });
             use_peer_urls(&mut found, settings, listed);
         }
         keep_script_values(&mut found, installation, self.specs.len() > 1);

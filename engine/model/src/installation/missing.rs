@@ -38,6 +38,16 @@ impl View {
         self.specs.keys().filter(is_missing).collect()
     }
 
+    /// The hosts without etcd, if a cluster can be rebuilt from the others.
+    pub fn hosts_to_leave_out(&self) -> Vec<&HostName> {
+        let missing = self.hosts_without_etcd();
+        if missing.len() == self.specs.len() {
+            Vec::new()
+        } else {
+            missing
+        }
+    }
+
     /// What a person has to do before one of [`View::hosts_without_etcd`] can have a member. None
     /// if the host shows nothing that a run would lack.
     pub fn setup_task(&self, host: &HostName) -> Option<String> {

@@ -14,14 +14,16 @@ use crate::support::*;
 
 /// Each remedy with its arguments.
 pub fn candidates(view: &View) -> Vec<String> {
-    let found = remedies(view, &diagnose(view)).candidates.into_iter();
+    let found = remedies(view, &diagnose(view), &[]).candidates.into_iter();
     found
         .map(|remedy| [vec![remedy.runbook], remedy.arguments].concat().join(" "))
         .collect()
 }
 
 fn task(view: &View) -> String {
-    remedies(view, &diagnose(view)).task.unwrap_or_default()
+    remedies(view, &diagnose(view), &[])
+        .task
+        .unwrap_or_default()
 }
 
 pub fn causes(view: &View) -> Vec<Cause> {
@@ -87,7 +89,7 @@ fn an_unknown_complaint_is_quoted_and_not_explained() {
     });
     let finding = &diagnose(&view)[0];
     assert_eq!(finding.summary, "can't run: the cause is unknown");
-    assert_eq!(finding.evidence[0], "its log says \"the moon is full\"");
+    assert_eq!(finding.evidence[0], "etcd says \"the moon is full\"");
     assert!(finding.task.is_some());
 }
 
@@ -95,7 +97,10 @@ fn an_unknown_complaint_is_quoted_and_not_explained() {
 fn a_log_that_cannot_be_read_is_named() {
     let finding = &diagnose(&three(|view| stop(view, 2)))[0];
     assert_eq!(finding.cause, Cause::Stopped);
-    assert_eq!(finding.evidence[0], "its log is empty, or can't be read");
+    assert_eq!(
+        finding.evidence[0],
+        "the journal has nothing from etcd, or can't be read"
+    );
 }
 
 #[test]
@@ -220,7 +225,7 @@ fn a_person_decides_between_disks_that_contradict_each_other() {
         compare_keys(&mut view);
         let findings = diagnose(&view);
         assert_eq!(causes(&view).contains(&Cause::DataDiffers), differs);
-        let found = remedies(&view, &findings);
+        let found = remedies(&view, &findings, &[]);
         assert_eq!(
             (found.task.is_some(), found.candidates.is_empty()),
             (differs, differs)

@@ -55,7 +55,7 @@ fn add_snapshot(view: &mut View, path: &str, owner: &str, age_s: i64, keys: &str
 
 /// Whether `repair` starts a run by itself, and what it says otherwise.
 fn decision(view: &View) -> (bool, Option<Rival>) {
-    let found = remedies(view, &diagnose(view));
+    let found = remedies(view, &diagnose(view), &[]);
     (!found.candidates.is_empty(), found.rival)
 }
 
@@ -237,7 +237,7 @@ fn a_directory_has_its_own_database_with_its_log() {
     assert!(copy.id.is_some() && !copy.is_serving && !copy.is_working);
     assert_eq!(
         copy.dated_position(),
-        "revision 3, with 1 more write in its log (as of 1970-01-12 13:46:35 UTC)"
+        "revision 3, with 1 more write in its write-ahead log (as of 1970-01-12 13:46:35 UTC)"
     );
 }
 

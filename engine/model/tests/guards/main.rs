@@ -13,6 +13,7 @@ mod evidence;
 mod found_copies;
 mod hosts;
 mod installation;
+mod ladder;
 mod losses;
 mod membership;
 mod old_hosts;

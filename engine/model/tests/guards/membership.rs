@@ -9,7 +9,8 @@ use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::view::View;
 
 const CLUSTER: u64 = 0xc1;
-const FOREIGN: &str = "if it runs on a host in the inventory, set `etcd_name` there to its name; otherwise add its host to the group";
+const FOREIGN: &str = "if it runs on one of these hosts, set `etcd_name` there to its name; \
+                       otherwise add its host to those of `-i`";
 const REPAIR: &str = "`runbook status` shows the cause, and how to repair it";
 
 fn host(n: usize) -> HostName {

@@ -1,12 +1,15 @@
 //! Turns remedies into advice. A command is only suggested after it was planned, and no guard refused.
 
+use std::cmp::Reverse;
+
 use runbook_model::diagnosis::{Override, Remedies, Remedy, remedies};
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, NotChosen};
+use runbook_report::text::escape;
 
 use super::examination::Examination;
 use super::next_step;
-use crate::context::{Context, Failure};
+use crate::context::{Context, Failure, exit};
 use crate::inputs::command_line::quoted;
 use crate::inputs::inventories::hook_files;
 use crate::inputs::library::EMBEDDED;
@@ -23,13 +26,14 @@ pub struct Allowed {
 }
 
 pub fn advise(examination: &Examination, context: &Context) -> Advice {
-    plan_remedy(examination, &Allowed::default(), context).0
+    plan_remedy(examination, &Allowed::default(), &[], context).0
 }
 
 /// Plans the remedies in order, until one is allowed. If none is, plans the choices that a person has.
 pub fn plan_remedy(
     examination: &Examination,
     allowed: &Allowed,
+    tried: &[Remedy],
     context: &Context,
 ) -> (Advice, Option<PlannedRun>) {
     let (view, mut advice) = (&examination.view, Advice::default());
@@ -39,7 +43,7 @@ pub fn plan_remedy(
             task: Some(task),
             ..Remedies::default()
         },
-        None => remedies(view, &examination.findings),
+        None => remedies(view, &examination.findings, tried),
     };
     for copy in view.copy_list() {
         let command = copy
@@ -51,10 +55,7 @@ pub fn plan_remedy(
     let unplanned = found.not_chosen.len();
     let mut not_chosen = found.not_chosen;
     let mut first_of = |candidates: Vec<Remedy>| {
-        for remedy in candidates
-            .into_iter()
-            .flat_map(|remedy| remedy.or_without_missing(view))
-        {
+        for remedy in candidates {
             let request = request_for(examination, &remedy, allowed);
             match try_remedy(&request, &remedy, context) {
                 Ok((planned, needed)) => {
@@ -72,6 +73,14 @@ pub fn plan_remedy(
         let choice = first_of(candidates).map(|(run, _)| Choice::from(run));
         advice.choices.extend(choice);
     }
+    // A count is no reason for an order unless each choice has one.
+    let are_counted = advice
+        .choices
+        .iter()
+        .all(|choice| choice.remedy.kept_keys.is_some());
+    advice.choices.sort_by_key(|Choice { remedy, .. }| {
+        Reverse((remedy.keeps_all, remedy.kept_keys.filter(|_| are_counted)))
+    });
     let refusals = not_chosen[unplanned..]
         .iter()
         .map(|(runbook, why)| format!("fix what keeps {runbook} from running: {why}"))
@@ -81,9 +90,37 @@ pub fn plan_remedy(
         .map(|(runbook, reason)| NotChosen { runbook, reason })
         .collect();
     advice.task = found.task.filter(|_| run.is_none() || !has_choices);
+    if let Some(task) = found.doubt.filter(|_| !advice.choices.is_empty()) {
+        (advice.task, advice.is_doubtful) = (Some(task.to_owned()), true);
+    }
     advice.run = run;
     next_step::add(&mut advice, found.rival, refusals, examination, context);
     (advice, chosen)
+}
+
+/// Plans a choice again, now with the overrides that the operator has accepted by choosing it.
+pub(crate) fn plan_choice(
+    examination: &Examination,
+    remedy: &Remedy,
+    allowed: &Allowed,
+    context: &Context,
+) -> Result<PlannedRun, Failure> {
+    let why = match try_remedy(&request_for(examination, remedy, allowed), remedy, context) {
+        Ok((planned, needed))
+            if needed
+                .iter()
+                .all(|(name, _)| allowed.overrides.iter().any(|own| own == name)) =>
+        {
+            return Ok(planned);
+        }
+        Ok(_) => "it would now give up more".to_owned(),
+        Err(why) => escape(&why),
+    };
+    Err(Failure::with_message(
+        exit::REFUSED,
+        format!("the cluster has changed since the question: {why}"),
+        "run the same command again".to_owned(),
+    ))
 }
 
 /// What to do if the examination may have missed members. A run would then split the cluster.
@@ -91,6 +128,12 @@ fn blind_spot(examination: &Examination) -> Option<String> {
     let view = &examination.view;
     if examination.cluster.inventory.limit.is_some() {
         return Some("to see which run would repair this, leave out `--limit`".to_owned());
+    }
+    if let Some(hosts) = view.moved_hosts() {
+        return Some(format!(
+            "name all hosts at their new addresses; the settings have {}",
+            hosts.join(", ")
+        ));
     }
     (view.lacks_voters() && view.hosts_without_etcd().len() == view.specs.len()).then(|| {
         "no etcd was found here: pass another member's address with `-i`; if all hosts were reinstalled or reset, `runbook exec restore.etcdrb` sets up blank hosts, and with kubeadm, run `kubeadm init` first".to_owned()

@@ -1,6 +1,7 @@
 //! Finds out what is wrong with a cluster.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use runbook_model::cluster::MemberQuery;
@@ -8,6 +9,7 @@ use runbook_model::diagnosis::{Cause, Finding, Remedy, diagnose};
 use runbook_model::history::UnfinishedRun;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::View;
+use runbook_model::vitals::ClientTrial;
 use runbook_monitor::BackupStatus;
 use runbook_run::{gather_evidence, unfinished_run};
 use runbook_snapshot::census;
@@ -39,6 +41,7 @@ pub struct Examination {
     /// to ask them again, instead of taking them for the operator's choice.
     unconfirmed: Option<Vec<String>>,
     given: BTreeMap<String, String>,
+    world: Arc<RealWorld>,
     pub view: View,
     pub findings: Vec<Finding>,
     /// None if the inventory's settings for backups can't be used.
@@ -51,15 +54,41 @@ impl Examination {
         self.request().flags(context)
     }
 
-    /// The `repair` that uses the copy which `argument` names, instead of any that was named before.
-    pub(super) fn repair_with(&self, argument: &str, context: &Context) -> String {
+    /// The request that uses the copy which `argument` names, instead of any that was named before.
+    pub(crate) fn request_with(&self, argument: &str) -> ClusterRequest {
         let mut request = self.request();
         request.inventory.variables.take(&[SNAPSHOT, DATA_COPY]);
+        request.inventory.variables.extra.push(as_extra(argument));
+        request
+    }
+
+    /// The `repair` for that request.
+    pub(super) fn repair_with(&self, argument: &str, context: &Context) -> String {
+        let mut request = self.request_with(argument);
+        let extra = request.inventory.variables.extra.pop().unwrap_or_default();
         format!(
             "runbook repair{} -e {}",
             request.flags(context),
-            quoted(&as_extra(argument))
+            quoted(&extra)
         )
+    }
+
+    /// Asks the leader, as a client would.
+    pub fn try_as_client(
+        &self,
+        may_write: bool,
+        context: &Context,
+    ) -> Result<ClientTrial, Failure> {
+        let mut serving = self.view.cluster.serving();
+        let Some((host, _)) = serving.find(|(_, status)| status.leader == status.member_id) else {
+            return Ok(ClientTrial::default());
+        };
+        context.block_on(async {
+            Ok(self
+                .world
+                .try_as_client(&self.view.specs[host], may_write)
+                .await)
+        })
     }
 
     /// Whether the operator has named a snapshot.
@@ -195,6 +224,7 @@ async fn observe_and_diagnose(
         cluster,
         unconfirmed,
         given,
+        world,
         view,
         findings,
         backups,

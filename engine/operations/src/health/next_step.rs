@@ -1,6 +1,6 @@
 //! Decides the last line of `status` and `repair`: a command to paste, or else a person's tasks.
 
-use runbook_model::diagnosis::{Finding, Rival};
+use runbook_model::diagnosis::{Cause, Finding, Rival};
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, Transport};
 use runbook_report::status::Advice;
@@ -8,7 +8,7 @@ use runbook_report::status::Advice;
 use super::examination::Examination;
 use crate::context::Context;
 use crate::inputs::command_line::quoted;
-use crate::inputs::inventories::{connections, read};
+use crate::inputs::inventories::{connections, is_list, read};
 
 /// `refusals` say why the runs that could have helped can't start.
 pub(super) fn add(
@@ -31,8 +31,13 @@ pub(super) fn add(
             return;
         }
     }
+    advice.has_rival = rival.is_some();
+    if let Some(Rival::Best(argument)) = &rival {
+        advice.best_copy = Some(argument.clone());
+    }
     let repair = || format!("runbook repair{}", examination.flags(context));
     let keeps_all = match advice.choices.as_slice() {
+        _ if advice.is_doubtful => None,
         // Its plan would need an override to lose a write.
         [only] if only.overrides.is_empty() && advice.not_chosen.is_empty() => Some(only),
         all => all.iter().find(|choice| choice.remedy.keeps_all),
@@ -42,6 +47,16 @@ pub(super) fn add(
         .as_ref()
         .map(|run| run.repair_command.clone())
         .or_else(|| with_missing_flags(examination, context))
+        .or_else(|| {
+            let hosts = examination
+                .view
+                .moved_hosts()
+                .filter(|_| is_list(&examination.cluster.inventory, context))?;
+            Some(format!(
+                "runbook repair{}",
+                examination.request().with_hosts(&hosts).flags(context)
+            ))
+        })
         .or_else(|| {
             Some(format!(
                 "{} && {}",
@@ -73,8 +88,10 @@ pub(super) fn add(
             advice.open_tasks.push(task);
         }
     }
-    if advice.open_tasks.is_empty() {
-        advice.open_tasks = refusals;
+    // An unknown cause has no task that says what to do.
+    let is_specific = |found: &Finding| found.task.is_some() && found.cause != Cause::Crashes;
+    if advice.task.is_none() && !examination.findings.iter().any(is_specific) {
+        advice.open_tasks.extend(refusals);
     }
 }
 

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use runbook_model::diagnosis::{Cause, diagnose, remedies};
+use runbook_model::facts::Speaker;
 use runbook_model::plan::{Change, HostWork, Plan, PlanItem, PlanStep};
 use runbook_model::secret::SecretText;
 use runbook_model::version::Version;
@@ -193,6 +195,7 @@ impl Operator {
     fn report(&self) -> String {
         let context = self.context();
         let examination = examine(&self.cluster(), Depth::Quick, &context).unwrap();
+        check_way_forward(examination.view.clone());
         let mut report = format!(
             "== status\n{}{}",
             table(&examination.view, &examination.findings, UNWRAPPED),
@@ -218,6 +221,42 @@ impl Operator {
             report += &format!("\n== {name}{flag}\n{}\n", lines.join("\n"));
         }
         report.replace(self.dir.to_str().unwrap(), DIR)
+    }
+}
+
+/// There is a run or a specific task, also if nothing that etcd has printed is understood.
+fn check_way_forward(mut view: View) {
+    for _ in 0..2 {
+        let findings = diagnose(&view);
+        let found = remedies(&view, &findings, &[]);
+        let has_task = findings
+            .iter()
+            .any(|one| one.task.is_some() && one.cause != Cause::Crashes);
+        assert!(
+            findings.is_empty()
+                || has_task
+                || !found.candidates.is_empty()
+                || !found.choices.is_empty(),
+            "{findings:?}"
+        );
+        for log in view
+            .hosts
+            .values_mut()
+            .flatten()
+            .map(|facts| &mut facts.log)
+        {
+            let own = log
+                .lines
+                .iter_mut()
+                .filter(|line| line.speaker == Speaker::Etcd);
+            for line in own
+                .map(|line| &mut line.text)
+                .chain(&mut log.notable)
+                .chain(&mut log.tail)
+            {
+                *line = "the moon is full".to_owned();
+            }
+        }
     }
 }
 

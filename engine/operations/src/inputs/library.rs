@@ -95,7 +95,7 @@ pub enum LookupError {
 }
 
 /// Prefix of the names of embedded texts.
-pub const EMBEDDED: &str = "embedded:";
+pub const EMBEDDED: &str = runbook_model::plan::EMBEDDED;
 
 /// Finds a runbook by its path, or by its name with or without `.etcdrb`: in the directories of
 /// RUNBOOK_PATH, in `./playbooks`, then among the embedded ones. `embedded:NAME` skips the others.

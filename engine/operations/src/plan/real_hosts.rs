@@ -11,7 +11,9 @@ use runbook_model::plan::{Plan, PlanItem};
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::units::time;
 use runbook_model::view::{Needs, View};
-use runbook_plan::{Files as _, Observer, PlannedCluster, PreparedRequest, plan_cluster};
+use runbook_plan::{
+    Files as _, Observer, PlannedCluster, PlanningError, PreparedRequest, plan_cluster,
+};
 use runbook_report::plan::host_list;
 use runbook_report::review::LabeledValue;
 use runbook_report::text::escape;
@@ -97,7 +99,16 @@ pub fn make_plan(
     let copies = Copies::save(request, inputs, context)?;
     let mut hosts = RealHosts::new(&request.connection, inputs, context);
     context.block_on(async {
-        let PlannedCluster { mut plan, view } = plan_cluster(&inputs.request(), &mut hosts).await?;
+        let planned = plan_cluster(&inputs.request(), &mut hosts).await;
+        let PlannedCluster { mut plan, view } =
+            planned.map_err(|error| with_way_around(error, inputs))?;
+        if plan
+            .requires
+            .iter()
+            .any(|guard| guard.refuses() && guard.override_name.is_none())
+        {
+            plan.warnings.extend(way_around(inputs, &view));
+        }
         let access = hosts.into_access()?;
         add_figures(&mut plan, &view, &access.cluster.world, context).await;
         let can_run = inputs.run != DRY_RUN && refusal(&plan, &view).is_none();
@@ -109,6 +120,44 @@ pub fn make_plan(
             access,
         })
     })
+}
+
+/// A host that can't be set up needn't keep the others from serving.
+fn way_around(inputs: &Inputs, view: &View) -> Option<String> {
+    const WITHOUT: &str = "without";
+    let has_parameter = inputs
+        .checked
+        .parameters()
+        .iter()
+        .any(|known| known.name.value == WITHOUT);
+    let hosts: Vec<_> = view
+        .hosts_to_leave_out()
+        .into_iter()
+        .map(ToString::to_string)
+        .collect();
+    (has_parameter
+        && runbook_plan::restores_data(&inputs.checked)
+        && !inputs.arguments.contains_key(WITHOUT)
+        && !hosts.is_empty())
+    .then(|| {
+        format!(
+            "a host that can't be set up now can join later: add `-e {WITHOUT}={}`",
+            hosts.join(",")
+        )
+    })
+}
+
+fn with_way_around(error: PlanningError<Failure>, inputs: &Inputs) -> Failure {
+    let advice = match &error {
+        PlanningError::Plan(_, view) => way_around(inputs, view),
+        PlanningError::Request(_) | PlanningError::Observer(_) => None,
+    };
+    let mut failure = Failure::from(error);
+    failure.reports.extend(
+        advice
+            .map(|text| miette::miette!(severity = miette::Severity::Advice, "{}", escape(&text))),
+    );
+    failure
 }
 
 /// A plan that won't be run. The same cluster always gives the same one.

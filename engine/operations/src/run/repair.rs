@@ -1,17 +1,17 @@
 //! Repairs a cluster, one advised run at a time. It has no way of its own to change hosts.
 
-use runbook_model::diagnosis::{Cause, Finding};
+use runbook_model::diagnosis::{Cause, Finding, Remedy};
 use runbook_model::event::RunEnd;
 use runbook_model::host::HostName;
-use runbook_report::status::Advice;
-use runbook_report::text::escape;
+use runbook_report::status::{Advice, Answer};
 use serde::Serialize;
 
 use super::start::execute_plan;
 use super::supervise::Questions;
 use crate::context::{Context, Failure, exit};
-use crate::health::advice::{Allowed, plan_remedy};
+use crate::health::advice::{Allowed, plan_choice, plan_remedy};
 use crate::health::examination::{Depth, Examination, examine};
+use crate::inputs::inventories::is_list;
 use crate::inputs::request::ClusterRequest;
 use crate::plan::real_hosts::{PlannedRun, exit_code};
 
@@ -22,30 +22,47 @@ fn state_of(findings: &[Finding]) -> State {
     findings.iter().map(|f| (f.cause, f.host.clone())).collect()
 }
 
+/// A run that may start.
+pub struct NextRun {
+    pub planned: PlannedRun,
+    remedy: Remedy,
+    state: State,
+}
+
 /// A run that a repair has started.
 #[derive(Serialize)]
 pub struct RepairRun {
     pub run: String,
     pub runbook: String,
     pub exit_code: u8,
+    #[serde(skip)]
+    remedy: Remedy,
+    /// Before the run.
+    #[serde(skip)]
+    state: State,
 }
 
 pub struct Repair<'a> {
     /// With all hosts that were found so far: a run may drop a host from the member list.
     cluster: ClusterRequest,
+    /// The hosts that the operator has listed. None if an inventory names all hosts.
+    listed: Option<String>,
     allowed: Allowed,
     context: &'a Context,
-    tried: Vec<State>,
+    /// The operator's answers, for the journal of the next run.
+    answers: Vec<String>,
     pub runs: Vec<RepairRun>,
 }
 
 impl<'a> Repair<'a> {
-    pub const fn new(cluster: ClusterRequest, allowed: Allowed, context: &'a Context) -> Self {
+    pub fn new(cluster: ClusterRequest, allowed: Allowed, context: &'a Context) -> Self {
         Self {
+            listed: is_list(&cluster.inventory, context)
+                .then(|| cluster.inventory.sources(context).join(",")),
             cluster,
             allowed,
             context,
-            tried: Vec::new(),
+            answers: Vec::new(),
             runs: Vec::new(),
         }
     }
@@ -56,44 +73,43 @@ impl<'a> Repair<'a> {
         Ok(examination)
     }
 
-    /// The advice for a cluster with findings, and its run or why that may not start. Fails if the
-    /// cluster was in the same state before.
-    pub fn advise(
-        &mut self,
-        examination: &Examination,
-    ) -> Result<(Advice, Result<PlannedRun, Failure>), Failure> {
-        let state = state_of(&examination.findings);
-        if self.tried.contains(&state) {
-            let code = self
+    /// Whether all members serve, and only hosts are left that the operator never named.
+    pub fn has_only_outsiders(&self, examination: &Examination) -> bool {
+        let is_outsider = |host: &HostName| {
+            let is_named = |listed: &String| listed.split(',').any(|name| name == host.as_str());
+            !self.listed.as_ref().is_none_or(is_named) && examination.view.entry_of(host).is_none()
+        };
+        examination.view.has_working_quorum() == Some(true)
+            && self
                 .runs
                 .last()
-                .map(|run| run.exit_code)
-                .filter(|code| *code != exit::OK);
-            return Err(stopped(
-                code.unwrap_or(exit::REFUSED),
-                "the last run didn't change what is wrong",
-            ));
-        }
-        self.tried.push(state);
-        let (advice, planned) = plan_remedy(examination, &self.allowed, self.context);
+                .is_some_and(|run| run.exit_code == exit::OK)
+            && examination.findings.iter().all(|found| {
+                found.cause != Cause::UniqueData && found.host.as_ref().is_some_and(is_outsider)
+            })
+    }
+
+    /// The advice for a cluster with findings, and its run or why that may not start.
+    pub fn advise(&self, examination: &Examination) -> (Advice, Result<NextRun, Failure>) {
+        let state = state_of(&examination.findings);
+        let in_vain = self
+            .runs
+            .iter()
+            .filter(|run| run.exit_code != exit::OK || run.state == state);
+        let tried: Vec<_> = in_vain.map(|run| run.remedy.clone()).collect();
+        let (advice, planned) = plan_remedy(examination, &self.allowed, &tried, self.context);
         let is_allowed = |name| self.allowed.overrides.contains(name);
-        let planned = match advice.run.as_ref().zip(planned) {
-            None if examination.view.has_working_quorum() == Some(true) => {
-                Err(Failure::with_message(
-                    exit::REFUSED,
-                    "the cluster serves, but the findings above need a person",
-                    None,
-                ))
-            }
-            None => Err(Failure::with_message(
-                exit::REFUSED,
-                "no run can start yet: a person has to go on",
-                None,
-            )),
+        let next = match advice.run.as_ref().zip(planned) {
+            None => Err(self.without_run(examination, &state)),
             Some((run, planned))
                 if exit_code(&planned) == exit::OK && run.overrides.iter().all(is_allowed) =>
             {
-                Ok(planned)
+                let remedy = run.remedy.clone();
+                Ok(NextRun {
+                    planned,
+                    remedy,
+                    state,
+                })
             }
             Some((run, _)) => Err(Failure::with_message(
                 exit::REFUSED,
@@ -104,19 +120,67 @@ impl<'a> Repair<'a> {
                 ),
             )),
         };
-        Ok((advice, planned))
+        (advice, next)
+    }
+
+    fn without_run(&self, examination: &Examination, state: &State) -> Failure {
+        const IN_VAIN: &str = "the last run didn't change what is wrong: a person has to go on";
+        let (code, why) = match self.runs.last() {
+            Some(run) if run.exit_code == exit::ROLLED_BACK => (run.exit_code, IN_VAIN),
+            Some(run) if run.state == *state && run.exit_code != exit::OK => {
+                (run.exit_code, IN_VAIN)
+            }
+            Some(run) if run.state == *state => (exit::REFUSED, IN_VAIN),
+            _ if examination.view.has_working_quorum() == Some(true) => (
+                exit::REFUSED,
+                "the cluster serves, but the findings above need a person",
+            ),
+            _ => (exit::REFUSED, "no run can start yet: a person has to go on"),
+        };
+        Failure::with_message(code, why, None)
+    }
+
+    /// Follows the operator's answer. Its overrides only count for this one run. None if the cluster
+    /// has to be examined again, with the copy that the answer names.
+    pub fn choose(
+        &mut self,
+        examination: &Examination,
+        answer: Answer,
+        reason: String,
+    ) -> Result<Option<NextRun>, Failure> {
+        self.answers.push(format!(
+            "the operator chose the answer that {}; reason: {reason}",
+            answer.effect()
+        ));
+        match answer {
+            Answer::Copy { argument, .. } => {
+                self.cluster = examination.request_with(&argument);
+                Ok(None)
+            }
+            Answer::Run(choice) => {
+                let overrides = [choice.overrides, self.allowed.overrides.clone()].concat();
+                let allowed = Allowed {
+                    overrides,
+                    reason: Some(reason),
+                };
+                Ok(Some(NextRun {
+                    planned: plan_choice(examination, &choice.remedy, &allowed, self.context)?,
+                    remedy: choice.remedy,
+                    state: state_of(&examination.findings),
+                }))
+            }
+        }
     }
 
     /// Returns the run's end if the repair can't go on after it. A run that failed may have shown the
     /// real cause, so the repair goes on after a failure.
-    pub fn start(
-        &mut self,
-        planned: PlannedRun,
-        is_confirmed: bool,
-    ) -> Result<Option<RunEnd>, Failure> {
-        if !is_confirmed {
-            self.confirm(&planned)?;
-        }
+    pub fn start(&mut self, next: NextRun, is_confirmed: bool) -> Result<Option<RunEnd>, Failure> {
+        let NextRun {
+            mut planned,
+            remedy,
+            state,
+        } = next;
+        planned.plan.warnings.append(&mut self.answers);
         let (run, runbook) = (planned.plan.run.clone(), planned.plan.runbook.clone());
         let questions = Questions {
             before_irreversible: !is_confirmed,
@@ -128,36 +192,12 @@ impl<'a> Repair<'a> {
             run,
             runbook,
             exit_code,
+            remedy,
+            state,
         });
-        Ok((![exit::OK, exit::FAILED].contains(&exit_code)).then_some(end))
+        // A run that asks by itself is also rolled back if the operator says no.
+        let goes_on = [exit::OK, exit::FAILED].contains(&exit_code)
+            || exit_code == exit::ROLLED_BACK && is_confirmed;
+        Ok((!goes_on).then_some(end))
     }
-
-    fn confirm(&self, planned: &PlannedRun) -> Result<(), Failure> {
-        let (ui, plan) = (&self.context.ui, &planned.plan);
-        if !ui.can_confirm() {
-            return Err(Failure::usage(
-                "a repair needs confirmation, but there is no terminal to ask on",
-                "read the plan, then pass --yes",
-            ));
-        }
-        let question = format!("Run {} on {}?", plan.runbook, escape(&plan.cluster));
-        // A run with a `confirm` line asks by itself.
-        if planned.needs_confirmation() || ui.confirm(&question) {
-            return Ok(());
-        }
-        Err(Failure::with_message(
-            exit::REFUSED,
-            "the run wasn't started",
-            None,
-        ))
-    }
-}
-
-fn stopped(code: u8, why: &str) -> Failure {
-    let help = "do what is shown above, then run the same command again";
-    Failure::with_message(
-        code,
-        format!("{why}: a person has to go on"),
-        help.to_owned(),
-    )
 }

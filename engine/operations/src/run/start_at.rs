@@ -15,6 +15,8 @@ use crate::context::{Context, Failure, exit};
 /// For each release, newest first: the steps that it has inserted into shipped runbooks. A script
 /// that was written before that release counts without them.
 const INSERTED_STEPS: &[&[(&str, &str)]] = &[
+    // 0.4.0
+    &[("recover-majority", "Stop the survivor to read its disk")],
     // 620a72b5
     &[
         ("recover-majority", "Check the hosts that are left out"),

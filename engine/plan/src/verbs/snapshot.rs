@@ -42,7 +42,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     let etcd = context.facts.tool("etcd").filter(|_| from_disk);
     let onto = etcd.and(data).and_then(|data| data.base);
     let source = match (etcd, &onto) {
-        (_, Some(base)) => format!("the log of {}, applied to {base},", spec.name),
+        (_, Some(base)) => format!("the write-ahead log of {}, applied to {base},", spec.name),
         (Some(_), None) => format!(
             "{} of {}",
             spec.data_copy.as_deref().unwrap_or("the disk"),
@@ -89,7 +89,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     if let Some(damage) = context.view.log_damage(call.host) {
         work.notes.push(format!(
-            "the log of {} is damaged, so its last writes may be lost: {damage}",
+            "the write-ahead log of {} is damaged, so its last writes may be lost: {damage}",
             spec.name
         ));
     }

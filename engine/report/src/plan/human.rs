@@ -202,6 +202,11 @@ pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
     }
 }
 
+/// Only the warnings and the four lines.
+pub fn brief(plan: &Plan, style: Style) -> String {
+    warnings(plan, style, Detail::default()) + &Impact::of_plan(plan).text(style)
+}
+
 fn warnings(plan: &Plan, style: Style, detail: Detail) -> String {
     let mut out = String::new();
     for warning in detail.warnings(plan) {

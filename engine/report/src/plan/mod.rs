@@ -9,8 +9,8 @@ mod settings;
 mod summary;
 
 pub(crate) use action_lines::{ActionLine, action_lines, with_host_placeholder};
+pub use human::{brief, human, preamble, refused, remaining_steps};
 pub(crate) use human::{describe_on_failure, describe_order};
-pub use human::{human, preamble, refused, remaining_steps};
 pub(crate) use programs::without_known_script;
 pub(crate) use repeats::{Shown, fold_repeats};
 pub use selection::Detail;

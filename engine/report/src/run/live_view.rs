@@ -185,6 +185,9 @@ impl LiveView {
             bar.finish_and_clear();
         }
         self.current.set_message(String::new());
+        if !tracker.shows_end(end) {
+            return;
+        }
         let text = finished_step(step, end, tracker);
         self.print(&match end {
             StepEnd::Unchanged | StepEnd::Changed => text,

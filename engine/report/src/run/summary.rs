@@ -4,6 +4,7 @@
 use miette::{LabeledSpan, MietteDiagnostic, NamedSource, Report};
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
+use runbook_model::plan::EMBEDDED;
 use runbook_model::plan::{Place, Plan};
 use runbook_model::units::duration;
 
@@ -33,7 +34,9 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         if let Some(guard) = &tracker.failed_guard {
             out += &describe_failed_guard(tracker, plan, guard, style);
         }
-        out += &step_table(tracker, plan, style);
+        if !tracker.is_brief {
+            out += &step_table(tracker, plan, style);
+        }
     }
     for table in &tracker.tables {
         out += &format!(
@@ -63,13 +66,15 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         out.push('\n');
     }
     // The four lines would only repeat the plan, unless there is an outage to report.
-    let was_down = |impact: &Impact| impact.down.tone == Tone::Bad && !tracker.steps.is_empty();
+    let was_down = |impact: &Impact| {
+        impact.down.tone == Tone::Bad && !tracker.steps.is_empty() && !tracker.is_brief
+    };
     out.extend(
         Impact::of_run(tracker)
             .filter(was_down)
             .map(|impact| impact.text(style)),
     );
-    if let Some(health) = tracker.styled_health(style) {
+    if let Some(health) = tracker.styled_health(style).filter(|_| !tracker.is_brief) {
         out += &format!(
             "{} {} {health}\n",
             style.bold("cluster now:"),
@@ -174,13 +179,13 @@ struct Message {
 }
 
 impl Message {
-    /// With the lines of the runbook, if the place is known.
+    /// With the lines of the runbook, if the place is known and the runbook is the reader's own.
     fn render(self, plan: &Plan, place: Option<Place>, style: Style) -> String {
         let Message { title, label, help } = self;
         let mut diagnostic = MietteDiagnostic::new(title.clone());
         diagnostic.help = help;
         let source = place.and_then(|p| plan.sources.get(p.source).map(|s| (p, s)));
-        let report = match source {
+        let report = match source.filter(|(_, source)| !source.name.starts_with(EMBEDDED)) {
             Some((place, source)) => {
                 let length = place.end.saturating_sub(place.start);
                 diagnostic.labels = Some(vec![LabeledSpan::at(

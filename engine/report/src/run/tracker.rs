@@ -15,6 +15,8 @@ use crate::style::Style;
 
 #[derive(Clone, Debug, Default)]
 pub struct Tracker {
+    /// Leaves out steps that do nothing, and what `repair` says itself before and after the run.
+    pub is_brief: bool,
     /// Set once the run has started.
     pub plan: Option<Box<Plan>>,
     /// Milliseconds since the epoch.
@@ -144,6 +146,11 @@ impl Tracker {
         !self.has_had_quorum
             && quorum.is_lost()
             && self.plan.as_deref().is_some_and(creates_cluster)
+    }
+
+    /// Whether a step that ends so gets a line.
+    pub fn shows_end(&self, end: StepEnd) -> bool {
+        end != StepEnd::Skipped && !(self.is_brief && end == StepEnd::Unchanged)
     }
 
     fn start_step(&mut self, step: usize, at_ms: i64) {

@@ -27,6 +27,15 @@ pub struct Advice {
     /// Without a command: everything that a person has to do first.
     #[serde(skip)]
     pub open_tasks: Vec<String>,
+    /// Whether waiting may be better than any of the choices.
+    #[serde(skip)]
+    pub is_doubtful: bool,
+    /// Whether a found copy may be better than all choices.
+    #[serde(skip)]
+    pub has_rival: bool,
+    /// The value for `-e` that names the found copy which contains all other data.
+    #[serde(skip)]
+    pub best_copy: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -82,7 +91,7 @@ pub struct NotChosen {
 }
 
 /// Text from hosts stays on its line.
-fn paragraph(start: &str, text: &str, style: Style) -> String {
+pub(super) fn paragraph(start: &str, text: &str, style: Style) -> String {
     let indentation = " ".repeat(start.len() - start.trim_start().len() + 2);
     let text = escape_lines(text).replace('\n', " ");
     wrap(&format!("{start}{text}"), style.width, &indentation)
@@ -136,6 +145,23 @@ impl Advice {
     /// The run or the choices, and why nothing else was chosen. Commands aren't wrapped, so that they
     /// can be copied.
     pub fn explanation(&self, style: Style) -> String {
+        self.with_rejected(&self.not_chosen, style)
+    }
+
+    /// The same, without the runs that weren't chosen.
+    pub fn commands(&self, style: Style) -> String {
+        self.with_rejected(&[], style)
+    }
+
+    /// Only the table of the copies that were found.
+    pub fn copies(&self, style: Style) -> String {
+        found::table(&self.found, style)
+            .into_iter()
+            .map(|line| line + "\n")
+            .collect()
+    }
+
+    fn with_rejected(&self, rejected: &[NotChosen], style: Style) -> String {
         let mut lines = Vec::new();
         if let Some(command) = &self.other_cluster_command {
             lines.push(format!(
@@ -144,7 +170,7 @@ impl Advice {
                 escape(command)
             ));
         }
-        for NotChosen { runbook, reason } in &self.not_chosen {
+        for NotChosen { runbook, reason } in rejected {
             lines.push(paragraph(
                 "not chosen: ",
                 &format!("{runbook}: {reason}"),

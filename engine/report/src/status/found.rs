@@ -5,6 +5,7 @@ use runbook_model::units::{age, time};
 use serde::Serialize;
 
 use super::advice::Choice;
+use super::question::Answer;
 use crate::style::Style;
 use crate::text::escape;
 
@@ -117,12 +118,11 @@ pub(super) fn table(all: &[FoundCopy], style: Style) -> Vec<String> {
     lines
 }
 
-/// The command for each copy that is worth choosing, unless one of the `choices` uses that copy.
-pub(super) fn commands(
-    all: &[FoundCopy],
+/// The copies that are worth choosing, with their row numbers, unless one of the `choices` uses them.
+fn worth_choosing<'a>(
+    all: &'a [FoundCopy],
     choices: &[Choice],
-    style: Style,
-) -> impl Iterator<Item = String> {
+) -> impl Iterator<Item = (usize, &'a FoundCopy)> {
     let has_choice = move |at: usize| {
         choices
             .iter()
@@ -132,11 +132,25 @@ pub(super) fn commands(
     shown(all)
         .into_iter()
         .filter(move |at| !is_covered(all, *at) && !has_choice(*at))
-        .filter_map(move |at| {
-            let label = style.bold(format!("to use {}:", at + 1));
-            Some(format!(
-                "{label} {}",
-                escape(all[at].repair_command.as_ref()?)
-            ))
+        .map(|at| (at + 1, &all[at]))
+}
+
+pub(super) fn commands(
+    all: &[FoundCopy],
+    choices: &[Choice],
+    style: Style,
+) -> impl Iterator<Item = String> {
+    worth_choosing(all, choices).filter_map(move |(number, copy)| {
+        let label = style.bold(format!("to use {number}:"));
+        Some(format!("{label} {}", escape(copy.repair_command.as_ref()?)))
+    })
+}
+
+pub(super) fn answers(all: &[FoundCopy], choices: &[Choice]) -> impl Iterator<Item = Answer> {
+    worth_choosing(all, choices).filter_map(|(_, copy)| {
+        Some(Answer::Copy {
+            path: copy.path.clone(),
+            argument: copy.listed.argument.clone()?,
         })
+    })
 }

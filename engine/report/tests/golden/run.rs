@@ -120,8 +120,7 @@ fn guard_refused_in_step() {
     ];
     let reason = "all-stopped(members): 1 of 3 runs still: `etcd2`".to_owned();
     let text = summary_after(is_start_of(6), events, RunEnd::Failed { reason });
-    let line = text.find("step \"Restore\"").unwrap_or(usize::MAX);
-    assert!(line < text.find("steps:").unwrap(), "{text}");
+    assert!(!text.contains("step \"Restore\""), "shipped source: {text}");
     assert_snapshot!(text);
 }
 

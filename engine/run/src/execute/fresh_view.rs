@@ -83,7 +83,8 @@ impl<W: World> Executor<W> {
         needs.hosts.clear();
         needs.disks = DiskReading::None;
         let is_electing = |view: &View| view.cluster.serving().any(|(_, s)| s.leader == 0);
-        let is_expected_back = self.state.rollback.is_some() && self.plan.quorum_before.healthy == specs.len();
+        let is_expected_back =
+            self.state.rollback.is_some() && self.plan.quorum_before.healthy == specs.len();
         let since = Instant::now();
         let mut stop = self.options.stop.clone();
         let mut last = self.last_view(&needs);
@@ -96,7 +97,11 @@ impl<W: World> Executor<W> {
                     }
                 };
                 let all_run = view.cluster.serving().count() == specs.len();
-                let limit = if is_expected_back && all_run { RECONNECT_TIMEOUT } else { ELECTION_TIMEOUT };
+                let limit = if is_expected_back && all_run {
+                    RECONNECT_TIMEOUT
+                } else {
+                    ELECTION_TIMEOUT
+                };
                 if !is_electing(&view) || since.elapsed() >= limit {
                     return self.proven_quorum(&view).await.0;
                 }

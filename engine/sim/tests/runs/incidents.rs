@@ -299,7 +299,7 @@ impl OnCall<'_> {
             if tasks.filter(|finding| self.do_task(finding, &view)).count() > 0 {
                 continue;
             }
-            for remedy in remedies(&view, &findings).candidates {
+            for remedy in remedies(&view, &findings, &[]).candidates {
                 self.story
                     .push(format!("{} {:?}", remedy.runbook, remedy.arguments));
                 match self.planned(&remedy, &format!("r{round}")).await {

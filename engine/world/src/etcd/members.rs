@@ -9,6 +9,7 @@ use runbook_backups::TemporaryFile;
 use runbook_model::change::ClusterChange;
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::vitals::ClientTrial;
 use runbook_run::world::WriteError;
 use runbook_run::{ChangeError, ChangeTarget, change_cluster};
 
@@ -22,7 +23,7 @@ use super::snapshot::{
     Destination, DiskSnapshot, SaveError, SavedSnapshot, TransferProgress, save_snapshot,
     temporary_snapshot,
 };
-use super::write_probe::{WriteProbeError, empty_write, write_probe};
+use super::write_probe::{WriteProbeError, count_keys, empty_write, write_probe};
 
 /// Routes to members, and credentials for them. Certificates are read again for each call, since a
 /// run may replace them.
@@ -220,6 +221,27 @@ impl<F: Forward> Members<F> {
             }
             result => result.map_err(|error| WriteError::Unanswered(error.to_string())),
         }
+    }
+
+    /// Counts the keys, and tries an empty write if that is allowed.
+    pub async fn try_as_client(&self, spec: &MemberSpec, may_write: bool) -> ClientTrial {
+        let Ok(credentials) = self.credentials(spec) else {
+            return ClientTrial::default();
+        };
+        let mut trial = ClientTrial {
+            keys: Box::pin(count_keys(&self.routes, spec, &credentials))
+                .await
+                .ok(),
+            takes_writes: None,
+        };
+        if may_write {
+            trial.takes_writes = match Box::pin(empty_write(&self.routes, spec, &credentials)).await
+            {
+                Err(error) if error.is_denied() => None,
+                result => Some(result.is_ok()),
+            };
+        }
+        trial
     }
 
     /// Checks that the cluster accepts writes; see [`write_probe`].

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use etcd_client::Client;
+use etcd_client::{Client, GetOptions};
 use futures_util::future::join_all;
 use runbook_model::host::MemberSpec;
 use runbook_model::stored::PROBE_PREFIX;
@@ -104,6 +104,31 @@ pub async fn empty_write<F: Forward>(
     };
     routes
         .reusing(spec, credentials, ATTEMPT_LIMIT, delete)
+        .await
+}
+
+pub async fn count_keys<F: Forward>(
+    routes: &Routes<F>,
+    spec: &MemberSpec,
+    credentials: &Arc<Credentials>,
+) -> Result<u64, CallError> {
+    let count = |connection: MemberConnection| async move {
+        let get = |mut client: Client| async move {
+            client
+                .get(
+                    "",
+                    Some(GetOptions::new().with_all_keys().with_count_only()),
+                )
+                .await
+        };
+        Ok(connection
+            .call("count", ATTEMPT_LIMIT, get)
+            .await?
+            .count()
+            .unsigned_abs())
+    };
+    routes
+        .reusing(spec, credentials, ATTEMPT_LIMIT, count)
         .await
 }
 

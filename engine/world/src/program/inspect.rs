@@ -20,11 +20,12 @@ pub fn member_tests(
     request: &TestRequest,
 ) -> Result<String, NulByte> {
     let mut calls = format!(
-        "{}PID={}\nCONFINED={}\nNEXT_USER={}\n",
+        "{}PID={}\nCONFINED={}\nNEXT_USER={}\nUNIT={}\n",
         context.assignments()?,
-        request.pid,
+        request.pid.unwrap_or(0),
         if request.is_confined { "1" } else { "" },
-        word(request.next_user.as_deref().unwrap_or_default())?
+        word(request.next_user.as_deref().unwrap_or_default())?,
+        word(&unit_name(&request.unit))?
     );
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     let all: BTreeSet<_> = request.tests.iter().flat_map(watched_paths).collect();
@@ -70,11 +71,10 @@ fn compile_test(test: &Test) -> Result<String, NulByte> {
     let (function, arguments) = match test {
         Test::Files(files) => ("test_files", paths(files)),
         Test::StartFiles(files) => ("test_start_files", paths(files)),
-        Test::Unit(unit) => ("test_unit", vec![unit_name(unit)]),
-        Test::Program { unit, path, flags } => (
-            "test_program",
-            [&[unit_name(unit), path.clone()], &flags[..]].concat(),
-        ),
+        Test::Unit => ("test_unit", Vec::new()),
+        Test::Program { path, flags } => {
+            ("test_program", [std::slice::from_ref(path), flags].concat())
+        }
         Test::Keys(pairs) => ("test_keys", pairs.concat()),
         Test::Handshake {
             peer,

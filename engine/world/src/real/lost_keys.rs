@@ -164,7 +164,7 @@ impl Count<'_> {
         });
         if !kept.pending_writes.is_empty() {
             return Err(format!(
-                "the log of {} has to be applied first",
+                "the write-ahead log of {} has to be applied first",
                 kept.source
             ));
         }
@@ -175,11 +175,11 @@ impl Count<'_> {
         let incomplete = match copy.pending_writes.len() {
             0 => lacks_values.then(|| "values weren't compared".to_owned()),
             1 => Some(format!(
-                "1 more write is only in the log of {}",
+                "1 more write is only in the write-ahead log of {}",
                 copy.source
             )),
             count => Some(format!(
-                "{count} more writes are only in the log of {}",
+                "{count} more writes are only in the write-ahead log of {}",
                 copy.source
             )),
         };

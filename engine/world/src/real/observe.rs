@@ -17,7 +17,7 @@ use runbook_model::program::TIME_LIMIT_S;
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
 use runbook_model::view::SnapshotFacts;
-use runbook_model::vitals::Sample;
+use runbook_model::vitals::{ClientTrial, Sample};
 use runbook_run::world::{DatabasePair, KeptHistory, KeptRun, Observe, SearchPlace};
 
 use super::exchange::garbled;
@@ -197,6 +197,10 @@ impl Observe for RealWorld {
 }
 
 impl RealWorld {
+    pub async fn try_as_client(&self, spec: &MemberSpec, may_write: bool) -> ClientTrial {
+        self.members.try_as_client(spec, may_write).await
+    }
+
     pub(super) async fn probe_by_shell(
         &self,
         link: &Link,

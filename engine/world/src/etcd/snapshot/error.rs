@@ -75,7 +75,7 @@ impl SaveError {
                 "run the command again, or try another member: any that answers will do, even a learner"
             }
             SaveError::Disk { .. } => {
-                "its own files are unchanged; choose another member, or restore a backup"
+                "its own files are unchanged; `runbook repair` shows which other data is left"
             }
             SaveError::Stalled { .. } => {
                 "try another member, or find out why this one or the network is so slow"

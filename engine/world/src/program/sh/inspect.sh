@@ -1,12 +1,13 @@
 # shellcheck shell=sh disable=SC2154,SC2016,SC2086
-# Tries what a running member needs, and what its next start needs. PID is its process, CONFINED is set
-# if that is in a container, and NEXT_USER is the user of its next start, if a unit names one.
+# Tries what a running member needs, and what its next start needs. PID is its process, or 0 if it is
+# down. CONFINED is set if it is in a container. NEXT_USER is the user that its UNIT names, if any.
 #
 # A test returns 0 if it passes, 1 if it fails, and anything else if it can't be made. It prints why.
 
 # Fails if the process has ended.
 read_account() {
   uid='' gid='' groups='' capabilities=0
+  [ "$PID" != 0 ] || return 0
   while read -r key first rest; do
     case $key in
       Uid:) uid=$first ;;
@@ -71,6 +72,10 @@ act_as_next_user() {
       next=$(id -u -- "$NEXT_USER" 2>/dev/null) || fails "its unit names the user $NEXT_USER, who doesn't exist"
       if [ "$next" != "$uid" ]; then
         uid=$next gid=$(id -g -- "$NEXT_USER") groups=,$(id -G -- "$NEXT_USER" | tr ' ' ,) capabilities=0
+        for group in $(systemctl show -p Group -p SupplementaryGroups -- "$UNIT" | sed 's/^[A-Za-z]*=//'); do
+          group=$(getent group "$group" | cut -d: -f3)
+          groups=$groups${group:+,$group}
+        done
       fi
       ;;
   esac
@@ -133,19 +138,19 @@ test_start_files() {
   test_files "$@"
 }
 
-# test_unit NAME: as it is on the disk. Complaints about other units don't count.
+# Tests the unit as it is on the disk. Complaints about other units don't count.
 test_unit() {
   needs_program systemd-analyze
-  said=$(timeout 10 systemd-analyze --man=no verify -- "$1" 2>&1) && return 0
-  why=$(printf '%s\n' "$said" | grep -F -- "$1" | grep -vi 'ignoring' | head -n 1)
-  [ -n "$why" ] && [ "$WHO" = 0 ] || untestable "\`systemd-analyze verify $1\` fails"
+  said=$(timeout 10 systemd-analyze --man=no verify -- "$UNIT" 2>&1) && return 0
+  why=$(printf '%s\n' "$said" | grep -F -- "$UNIT" | grep -vi 'ignoring' | head -n 1)
+  [ -n "$why" ] && [ "$WHO" = 0 ] || untestable "\`systemd-analyze verify $UNIT\` fails"
   fails "systemd wouldn't start it: $why"
 }
 
-# test_program UNIT PATH FLAG...: etcd ignores a variable that it doesn't know, but not such a flag.
+# test_program PATH FLAG...: etcd ignores a variable that it doesn't know, but not such a flag.
 test_program() {
-  unit=$1 program=$2
-  shift 2
+  program=$1
+  shift
   act_as_next_user
   locate_file "$program"
   # A shell would run a file of an unknown format as a script, which systemd doesn't.
@@ -168,7 +173,7 @@ test_program() {
       [ "${flag%%=*}" = "-$unknown" ] || set -- "$@" "$flag"
     done
     [ $# != "$count" ] || fails "$program doesn't run as etcd: $said"
-    case $(systemctl show -p ExecStart -- "$unit") in *[-\ ]"$unknown"[=\ ]*) fails "$program has no flag -$unknown" ;; esac
+    case $(systemctl show -p ExecStart -- "$UNIT") in *[-\ ]"$unknown"[=\ ]*) fails "$program has no flag -$unknown" ;; esac
   done
 }
 

@@ -1,0 +1,112 @@
+//! The runs that remove one known cause. They come before anything that rebuilds a member.
+
+use super::Cause;
+use super::remedy::{Override, Remedy};
+use super::situation::{MemberState, Situation};
+use crate::agreement::Agreement;
+
+/// What `recover-nospace.etcdrb` leaves of the history, and a few writes since.
+const KEPT_REVISIONS: i64 = 1_100;
+
+const REPLACE_FILES: Override = (
+    "replace-files",
+    "certificates that someone else has installed are replaced, and kept as copies",
+);
+
+const BRIEF_OUTAGE: Override = (
+    "brief-outage",
+    "reads fail too while a member is defragmented",
+);
+
+impl Situation<'_> {
+    pub fn certificates(&self) -> Option<Remedy> {
+        if self.has(Cause::CertificateExpired) {
+            return Some(Remedy::new("rotate-certs", "renews the certificates"));
+        }
+        let mut remedy = Remedy::new(
+            "rotate-certs",
+            "gives each member its own certificates again",
+        );
+        remedy.may_override.push(REPLACE_FILES);
+        (self.has_refused_certificate() && self.has_one_ca()).then_some(remedy)
+    }
+
+    fn has_refused_certificate(&self) -> bool {
+        self.has(Cause::PeerRefused) && !self.view.refused_certificates.is_empty()
+    }
+
+    fn has_one_ca(&self) -> bool {
+        self.view
+            .peer_checks(true)
+            .windows(2)
+            .all(|pair| pair[0].trusted == pair[1].trusted)
+    }
+
+    /// etcd reads its CA file only at its start, so new files alone don't help a member with another CA.
+    pub fn with_other_ca(&self) -> Option<Remedy> {
+        let hosts = self.hosts(|cause| cause == Cause::PeerRefused);
+        let host = hosts
+            .first()
+            .filter(|_| self.has_refused_certificate() && !self.has_one_ca())?;
+        let effect =
+            format!("rebuilds {host} with the cluster's CA, and keeps its old data as a copy");
+        let mut remedy = Remedy::new("replace", effect).with_hosts("member", &[host]);
+        remedy.may_override.push(REPLACE_FILES);
+        Some(remedy)
+    }
+
+    pub fn corrupt_alarm(&self) -> Option<Remedy> {
+        let why = match self.view.cluster.agreement(&[]) {
+            Agreement::Same => "all members have the same data",
+            _ if self.view.quorum().voters == 1 => "there is no other member to compare with",
+            _ => return None,
+        };
+        let remedy = Remedy::new("recover-corrupt", format!("clears the alarm: {why}"));
+        self.has(Cause::Corrupt).then_some(remedy)
+    }
+
+    pub fn space(&self) -> Vec<Remedy> {
+        let view = self.view;
+        let mut all = Vec::new();
+        let is_raised = view.cluster.serving().any(|(host, _)| {
+            let wanted = view.specs.get(host).and_then(|spec| spec.quota_bytes);
+            wanted
+                .zip(view.quota(host))
+                .is_some_and(|(wanted, now)| wanted > now)
+        });
+        if is_raised && self.has(Cause::NearQuota) {
+            all.push(Remedy::new(
+                "set-quota",
+                "gives the members the larger quota of `etcd_quota_bytes`",
+            ));
+        }
+        let has_gaps = view
+            .cluster
+            .serving()
+            .any(|(_, s)| s.db_size_in_use < s.db_size / 4 * 3);
+        let is_compacted = view.cluster.serving().all(|(_, status)| {
+            let compacted = status.hash.map_or(0, |hash| hash.compact_revision);
+            compacted > 0 && status.revision - compacted <= KEPT_REVISIONS
+        });
+        let is_full_of_keys = self.has(Cause::NearQuota) && is_compacted && !has_gaps;
+        if self.has(Cause::Nospace) && !is_full_of_keys {
+            let mut remedy = Remedy::new(
+                "recover-nospace",
+                "drops old revisions, frees their space, and clears the alarm",
+            );
+            remedy
+                .may_override
+                .extend((view.quorum().can_lose() == 0).then_some(BRIEF_OUTAGE));
+            // No member can be replaced while the alarm is on.
+            let mut failed = self.in_state(MemberState::Lost);
+            failed.extend(
+                self.hosts(|cause| matches!(cause, Cause::AddressChanged | Cause::NotAMember)),
+            );
+            failed.retain(|host| view.cluster.status(host).is_none());
+            all.push(remedy.with_hosts("without", &failed));
+        } else if self.has(Cause::NearQuota) && has_gaps {
+            all.push(Remedy::new("maintain", "defragments the databases"));
+        }
+        all
+    }
+}

@@ -1,0 +1,401 @@
+//! Chooses the next run by the members' states: a person's task, a start, a replacement, or a rebuild.
+
+use super::by_hand::start_control_plane;
+use super::cluster::lacked_backup;
+use super::rebuild::{
+    DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, rival, separate,
+};
+use super::remedy::{Remedies, Remedy, names};
+use super::restored_alone::is_scattered;
+use super::situation::{MemberState, Need, Situation};
+use super::{Cause, Finding};
+use crate::agreement::Agreement;
+use crate::cluster::MemberProbe;
+use crate::data::{DataCopy, Kept, Stake};
+use crate::guard::listed_member;
+use crate::host::HostName;
+use crate::quorum::quorum;
+use crate::view::View;
+
+const WAIT_OR_CHOOSE: &str = "members may only be slow, or the network may be at fault: look again in a minute, and if nothing has changed, run the command of the choice";
+
+/// `tried` has the runs that have just failed, or have changed nothing. None of them is repeated.
+pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies {
+    let situation = Situation {
+        view,
+        findings,
+        tried,
+    };
+    // A run would wait in vain for a pod, perhaps after its point of no return.
+    if [Cause::Locked, Cause::KubeletStopped, Cause::StartedByHand]
+        .into_iter()
+        .any(|cause| situation.has(cause))
+    {
+        return Remedies::default();
+    }
+    let mut out = by_state(&situation);
+    let is_blocked = view.specs.keys().any(|host| situation.is_blocked(host));
+    for all in out.choices.iter_mut().chain([&mut out.candidates]) {
+        *all = all
+            .drain(..)
+            .flat_map(|remedy| remedy.or_without_missing(view))
+            .collect();
+        all.retain(|remedy| {
+            !(is_blocked && remedy.is_rebuild()
+                || tried.iter().any(|earlier| earlier.is_same_run(remedy)))
+        });
+    }
+    out.choices.retain(|choice| !choice.is_empty());
+    out
+}
+
+fn by_state(situation: &Situation<'_>) -> Remedies {
+    let view = situation.view;
+    if view.other_cluster.is_some() {
+        return separate(view);
+    }
+    if (is_scattered(view) || situation.has(Cause::UnusedCopy)) && view.quorum().holds() {
+        let mut out = Remedies::default();
+        rebuild(view, &mut out);
+        return out;
+    }
+    if view.cluster.has_separate_clusters() {
+        let task = format!(
+            "if these clusters are meant to be separate, repair each with only its own hosts; otherwise {DECIDE}"
+        );
+        return Remedies {
+            task: Some(task),
+            ..situation.with_unique_data()
+        };
+    }
+    if situation.has(Cause::UniqueData) {
+        return situation.with_unique_data();
+    }
+    if view.quorum().holds() {
+        let is_offered =
+            |copy: &DataCopy<'_>| view.needs_no_person(copy) && !view.is_routine_look(copy.time_s);
+        let unused = histories(view.unused_copies().into_iter().filter(is_offered));
+        let recoveries = unused
+            .iter()
+            .filter_map(|copy| Some(vec![from_copy(copy, view)?]));
+        let mut out = Remedies {
+            candidates: situation.with_quorum(),
+            choices: between_hashes(view).into_iter().chain(recoveries).collect(),
+            ..Remedies::default()
+        };
+        if view.is_empty_cluster() {
+            let sources = histories(unused.into_iter().chain(lacked_backup(view)));
+            out.rival = rival(&sources, view);
+        }
+        if view.has_working_quorum() == Some(true) {
+            let mut replacements = situation.replacements(&situation.unexplained());
+            replacements.retain(|remedy| remedy.runbook == "replace.etcdrb");
+            out.offer_in_doubt([replacements]);
+        }
+        if out.rival.is_some() {
+            let restores = out
+                .candidates
+                .extract_if(.., |remedy| remedy.runbook == "restore.etcdrb");
+            out.choices.extend(restores.map(|remedy| vec![remedy]));
+        }
+        return out;
+    }
+    situation.without_quorum()
+}
+
+/// How many of these members have the same cluster id on their disks, or may have.
+fn largest_cluster(hosts: Vec<&HostName>, view: &View) -> usize {
+    let id = |host| view.held_data(host).map_or(0, |copy| copy.cluster_id);
+    let ids: Vec<_> = hosts.into_iter().map(id).collect();
+    let size = |id: &u64| ids.iter().filter(|other| [0, *id].contains(other)).count();
+    ids.iter().map(size).max().unwrap_or(0)
+}
+
+impl<'a> Situation<'a> {
+    /// Members that were thrown out by `force-new-cluster` would form a second cluster.
+    fn startable(&self) -> Vec<&'a HostName> {
+        let mut hosts = self.in_state(MemberState::Stopped);
+        hosts
+            .retain(|host| self.view.member_list().is_none() || self.view.entry_of(host).is_some());
+        hosts
+    }
+
+    fn start(&self) -> Option<Remedy> {
+        let hosts = self.startable();
+        let needs_owner = self
+            .hosts(|cause| cause == Cause::WrongOwner)
+            .iter()
+            .any(|host| hosts.contains(host));
+        let first = if needs_owner {
+            "gives the data back to etcd's user, and "
+        } else {
+            ""
+        };
+        let mut remedy = Remedy::new("start", format!("{first}starts {}", names(&hosts)))
+            .with_hosts("only", &hosts);
+        remedy
+            .arguments
+            .extend(needs_owner.then(|| "chown=true".to_owned()));
+        (!hosts.is_empty()).then_some(remedy)
+    }
+
+    fn with_quorum(&self) -> Vec<Remedy> {
+        let view = self.view;
+        let mut all = Vec::from_iter(self.start().into_iter().chain(self.certificates()));
+        // A new member copies the leader's data, and would decide who is right.
+        if view.cluster.agreement(&[]) == Agreement::NoMajority {
+            return all;
+        }
+        let moved = self
+            .hosts(|cause| cause == Cause::AddressChanged)
+            .into_iter();
+        let (down, running): (Vec<_>, Vec<_>) =
+            moved.partition(|host| view.cluster.status(host).is_none());
+        let mut lost = self.in_state(MemberState::Lost);
+        lost.extend(
+            down.iter()
+                .filter(|host| !view.specs[**host].former_addresses.is_empty()),
+        );
+        all.extend(self.replacements(&lost));
+        all.extend(self.with_other_ca());
+        all.extend(self.corrupt_alarm());
+        all.extend(self.space());
+        if !running.is_empty() {
+            let effect = format!("moves {} to the configured peer URL", names(&running));
+            all.push(Remedy::new("member-update", effect).with_hosts("member", &running));
+        }
+        let mut new = self.hosts(|cause| cause == Cause::NotAMember);
+        new.retain(|host| view.facts(host).is_some() && !self.is_blocked(host));
+        let scale_up = |new: &[&HostName]| {
+            (!new.is_empty()).then(|| {
+                Remedy::new("scale-up", format!("adds {}", names(new))).with_hosts("new", new)
+            })
+        };
+        all.extend(scale_up(&new));
+        // A host that can't be set up must not keep the others out.
+        new.retain(|host| !view.hosts_without_etcd().contains(host));
+        all.extend(scale_up(&new));
+        all.dedup();
+        all.extend(
+            start_control_plane(view)
+                .filter(|_| !self.has(Cause::BehindBackup) && !view.is_empty_cluster()),
+        );
+        if let Some(backup) = lacked_backup(view) {
+            // An empty cluster isn't worth repairing. One with writes may be what someone wanted.
+            if view
+                .working_copies(view.specs.keys())
+                .iter()
+                .all(DataCopy::is_blank)
+            {
+                all.clear();
+            }
+            all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
+        }
+        all
+    }
+
+    /// The cluster works, but lacks writes that other members have.
+    fn with_unique_data(&self) -> Remedies {
+        let view = self.view;
+        let unique = view.newest_data(self.hosts(|cause| cause == Cause::UniqueData));
+        let sources = histories(
+            unique
+                .into_iter()
+                .chain(view.recoverable_directories())
+                .chain(lacked_backup(view)),
+        );
+        let rebuilds = sources.iter().filter_map(|copy| from_copy(copy, view));
+        let lost = self.hosts(|cause| cause == Cause::UniqueData || cause.needs_new_data());
+        let mut replacements = self.replacements(&lost);
+        for remedy in &mut replacements {
+            remedy.may_override.push(DISCARD);
+            remedy.kept_keys = view.reported_keys();
+        }
+        // If too few members would be left to replace the others, the cluster is made anew.
+        let working = view.newest_data(view.specs.keys().filter(|host| view.is_in_step(host)));
+        replacements.extend(working.first().and_then(|copy| from_copy(copy, view)));
+        Remedies {
+            candidates: self
+                .start()
+                .into_iter()
+                .chain(self.certificates())
+                .collect(),
+            choices: rebuilds
+                .map(|remedy| vec![remedy])
+                .chain([replacements])
+                .collect(),
+            task: Some(DECIDE.to_owned()),
+            ..Remedies::default()
+        }
+    }
+
+    /// etcd adds no member while another one is down, so all failed members have to leave first.
+    fn replacements(&self, lost: &[&HostName]) -> Vec<Remedy> {
+        let view = self.view;
+        if lost.iter().any(|host| self.is_blocked(host)) {
+            return Vec::new();
+        }
+        let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
+        let (running, mut failed): (Vec<&HostName>, Vec<_>) = lost.iter().partition(|host| {
+            view.cluster.status(host).is_some_and(|s| {
+                Some(s.cluster_id) == view.cluster.main_cluster_id() && !view.cluster.has_twin(s)
+            })
+        });
+        failed.retain(|host| listed_member(host, view).is_some());
+        failed.extend(&unfinished);
+        let mut all = Vec::new();
+        // While the failed ones count as voters, stopping one that runs may lose quorum.
+        if let Some((first, others)) = lost
+            .split_first()
+            .filter(|_| running.is_empty() || failed.is_empty())
+        {
+            let effect = format!(
+                "rebuilds {first} from the other members, and keeps its old data as a copy"
+            );
+            let also = [others, &unfinished].concat();
+            all.push(
+                Remedy::new("replace", effect)
+                    .with_hosts("member", &[first])
+                    .with_hosts("also", &also),
+            );
+        }
+        // Also if no member can be added yet, as in the middle of an upgrade.
+        if !failed.is_empty() {
+            let effect = format!(
+                "removes {}, and keeps the old data as a copy; a later run adds the hosts again",
+                names(&failed)
+            );
+            all.push(Remedy::new("scale-down", effect).with_hosts("member", &failed));
+        }
+        all
+    }
+
+    /// The members that don't serve, although nothing shows why.
+    fn unexplained(&self) -> Vec<&'a HostName> {
+        let mut hosts = [MemberState::Waits, MemberState::Unclear]
+            .map(|state| self.in_state(state))
+            .concat();
+        hosts.retain(|host| {
+            let is_only_unasked = matches!(self.view.cluster.members.get(*host), Some(MemberProbe::Silent { cause, .. }) if !cause.is_about_member());
+            self.view.facts(host).is_some() && !is_only_unasked && !self.is_blocked(host) && !self.needs(host, Need::OwnCure)
+        });
+        hosts
+    }
+
+    /// Whether enough voters still have their data and their address to elect a leader.
+    fn can_elect(&self, elsewhere: usize) -> bool {
+        use Cause::{AddressChanged, HostUnreachable, NotAMember, UnfinishedJoin};
+        let view = self.view;
+        let mut lost = self.in_state(MemberState::Lost);
+        lost.extend(self.hosts(|cause| {
+            matches!(
+                cause,
+                AddressChanged | HostUnreachable | NotAMember | UnfinishedJoin
+            )
+        }));
+        let is_voter = |host: &HostName| {
+            view.member_list().is_none() || view.entry_of(host).is_some_and(|m| !m.is_learner)
+        };
+        let left = view
+            .specs
+            .keys()
+            .filter(|host| !lost.contains(host) && is_voter(host));
+        largest_cluster(left.collect(), view) + elsewhere >= quorum(view.quorum().voters)
+    }
+
+    fn without_quorum(&self) -> Remedies {
+        let view = self.view;
+        let mut out = Remedies::default();
+        out.candidates.extend(self.certificates());
+        let elsewhere = view
+            .unqueried_voters()
+            .filter(|m| view.accepts_peers(m))
+            .count();
+        let (hosts, kept) = (
+            self.startable().into_iter().cloned().collect(),
+            Kept::Elected,
+        );
+        let outvoted = Stake { hosts, kept }.gaps(view);
+        out.not_chosen.extend(
+            outvoted
+                .first()
+                .map(|gap| ("start.etcdrb".to_owned(), gap.risk())),
+        );
+        let can_elect = self.can_elect(elsewhere) && outvoted.is_empty();
+        if view.lacks_voters() {
+            return out;
+        }
+        if can_elect && !self.has(Cause::UnusedCopy) {
+            self.revive(elsewhere, &mut out);
+            return out;
+        }
+        // Otherwise the others couldn't join the survivor.
+        if !self.has(Cause::CutOff) {
+            rebuild(view, &mut out);
+            self.add_other_sources(&mut out);
+        }
+        if let Some(start) = self.start().filter(|_| can_elect) {
+            let why =
+                "the members lack writes of that copy; run it if you have restored them on purpose";
+            out.not_chosen.push((start.runbook.clone(), why.to_owned()));
+            out.choices.push(vec![start]);
+        }
+        out
+    }
+
+    /// Once enough members run, the cluster should repair itself. If it doesn't, a person may rebuild it.
+    fn revive(&self, elsewhere: usize, out: &mut Remedies) {
+        let (view, needed) = (self.view, quorum(self.view.quorum().voters));
+        let mut killed = self.in_state(MemberState::Blocked);
+        killed.retain(|host| self.is_only_killed(host));
+        let coming = self.startable().len() + killed.len();
+        let is_enough = self.in_state(MemberState::Waits).len() + coming + elsewhere >= needed;
+        out.candidates.extend(self.start().filter(|_| is_enough));
+        if out.candidates.is_empty()
+            && !self.has(Cause::CutOff)
+            && self.unexplained().len() + coming >= needed
+        {
+            let mut anew = Remedies::default();
+            rebuild(view, &mut anew);
+            out.offer_in_doubt([anew.candidates].into_iter().chain(anew.choices));
+        }
+    }
+
+    /// A copy that looks sound may be the very reason why etcd fails.
+    fn add_other_sources(&self, out: &mut Remedies) {
+        if !self.tried.iter().any(Remedy::is_rebuild)
+            || !out.candidates.iter().any(Remedy::is_rebuild)
+        {
+            return;
+        }
+        let view = self.view;
+        let copies = view
+            .newest_data(view.specs.keys())
+            .into_iter()
+            .chain(view.backup_copies());
+        for remedy in copies
+            .filter(|copy| !copy.is_blank())
+            .filter_map(|copy| from_copy(&copy, view))
+        {
+            if out
+                .choices
+                .iter()
+                .flatten()
+                .chain(&out.candidates)
+                .all(|known| !known.is_same_run(&remedy))
+            {
+                out.choices.push(vec![remedy]);
+            }
+        }
+    }
+}
+
+impl Remedies {
+    fn offer_in_doubt(&mut self, choices: impl IntoIterator<Item = Vec<Remedy>>) {
+        if self.choices.is_empty() {
+            self.choices
+                .extend(choices.into_iter().filter(|choice| !choice.is_empty()));
+            self.doubt = (!self.choices.is_empty()).then_some(WAIT_OR_CHOOSE);
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! The state of each member, as far as it chooses a repair. A cause can only narrow that state: a
+//! member that fails for an unknown reason has one, too.
+
+use super::remedy::Remedy;
+use super::supervisors::keeps_failing;
+use super::{Cause, Finding};
+use crate::cluster::MemberProbe;
+use crate::host::HostName;
+use crate::view::View;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MemberState {
+    Serves,
+    /// It runs, and has no leader.
+    Waits,
+    /// It is down, and a start is worth trying.
+    Stopped,
+    /// It can't run with the data that it has, or it keeps failing to start.
+    Lost,
+    /// It is down until a person has done something.
+    Blocked,
+    /// It doesn't serve, but it may only be slow, or out of this machine's reach.
+    Unclear,
+}
+
+/// What a cause says about the way back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// The member can't run again with the data that it has.
+    NewData,
+    /// Any start fails until a person has acted, as the host shows now.
+    Person,
+    /// The same, by the record of an earlier start. A person may have acted since.
+    PersonEarlier,
+    /// It has a cure or a task of its own, and new data wouldn't help.
+    OwnCure,
+    /// It only describes the state.
+    Nothing,
+}
+
+impl Cause {
+    pub(super) const fn need(self) -> Need {
+        match self {
+            Self::DamagedLog
+            | Self::DamagedDatabase
+            | Self::OutdatedData
+            | Self::NoData
+            | Self::NotSetUp
+            | Self::Removed
+            | Self::OtherCluster
+            | Self::RestoredAlone
+            | Self::DataDiffers => Need::NewData,
+            Self::DiskFull
+            | Self::PortTaken
+            | Self::DangerousSetting
+            | Self::NotMounted
+            | Self::KubeletStopped => Need::Person,
+            Self::BadSetting
+            | Self::NoPermission
+            | Self::DiskFault
+            | Self::LowMemory
+            | Self::Killed
+            | Self::UnitFails
+            | Self::PodFails => Need::PersonEarlier,
+            Self::UniqueData
+            | Self::AddressChanged
+            | Self::NotAMember
+            | Self::NotInInventory
+            | Self::UnfinishedJoin
+            | Self::CutOff
+            | Self::HostUnreachable
+            | Self::CertificateExpired
+            | Self::Corrupt
+            | Self::Nospace
+            | Self::Locked
+            | Self::Paused
+            | Self::FewFiles
+            | Self::StartedByHand => Need::OwnCure,
+            Self::Stopped
+            | Self::Crashes
+            | Self::WrongOwner
+            | Self::SlowDisk
+            | Self::WaitsForQuorum
+            | Self::NoLeader
+            | Self::UnstableLeader
+            | Self::NoAnswer
+            | Self::ClockSkew
+            | Self::NearQuota
+            | Self::BehindBackup
+            | Self::CannotServe
+            | Self::Slow
+            | Self::ManyLeases
+            | Self::Restarted
+            | Self::PeerRefused
+            | Self::ManifestMoved
+            | Self::UnusedCopy
+            | Self::DataNotPersistent
+            | Self::NotRestartable => Need::Nothing,
+        }
+    }
+
+    /// Whether the member can't run again with the data that it has.
+    pub const fn needs_new_data(self) -> bool {
+        matches!(self.need(), Need::NewData)
+    }
+}
+
+pub(super) struct Situation<'a> {
+    pub view: &'a View,
+    pub findings: &'a [Finding],
+    /// The runs that have just failed, or have changed nothing.
+    pub tried: &'a [Remedy],
+}
+
+impl<'a> Situation<'a> {
+    pub fn has(&self, cause: Cause) -> bool {
+        self.findings.iter().any(|finding| finding.cause == cause)
+    }
+
+    fn causes(&self, host: &HostName) -> impl Iterator<Item = Cause> {
+        let own = self
+            .findings
+            .iter()
+            .filter(move |found| found.host.as_ref() == Some(host));
+        own.map(|found| found.cause)
+    }
+
+    pub fn needs(&self, host: &HostName, need: Need) -> bool {
+        self.causes(host).any(|cause| cause.need() == need)
+    }
+
+    /// The hosts that have a finding whose cause fits, in the order of their names.
+    pub fn hosts(&self, fits: impl Fn(Cause) -> bool) -> Vec<&'a HostName> {
+        self.view
+            .specs
+            .keys()
+            .filter(|host| self.causes(host).any(&fits))
+            .collect()
+    }
+
+    pub fn in_state(&self, state: MemberState) -> Vec<&'a HostName> {
+        self.view
+            .specs
+            .keys()
+            .filter(|host| self.state(host) == state)
+            .collect()
+    }
+
+    /// Whether a run that starts this member would fail, whatever data it gives the member.
+    pub fn is_blocked(&self, host: &HostName) -> bool {
+        self.needs(host, Need::Person)
+            || self.state(host) == MemberState::Blocked
+                && self.needs(host, Need::PersonEarlier)
+                && !self.is_only_killed(host)
+    }
+
+    /// The kubelet's probes also stop a member that only waits for quorum.
+    pub fn is_only_killed(&self, host: &HostName) -> bool {
+        !self.view.quorum().holds() && self.causes(host).any(|cause| cause == Cause::Killed)
+    }
+
+    fn state(&self, host: &HostName) -> MemberState {
+        let (view, probe) = (self.view, self.view.cluster.members.get(host));
+        if self.needs(host, Need::NewData) {
+            MemberState::Lost
+        } else if view.is_led(host) && !view.is_stalled(host) {
+            MemberState::Serves
+        } else if probe.is_some_and(MemberProbe::has_no_leader) {
+            MemberState::Waits
+        } else if probe.is_some_and(MemberProbe::is_down) {
+            self.state_if_down(host)
+        } else {
+            MemberState::Unclear
+        }
+    }
+
+    fn state_if_down(&self, host: &HostName) -> MemberState {
+        let has = |wanted| self.causes(host).any(|cause| cause == wanted);
+        let service = self
+            .view
+            .installation(host)
+            .and_then(|found| found.service());
+        let has_given_up =
+            service.is_some_and(|service| !service.is_running() && service.problem.is_none());
+        let was_started = self.tried.iter().any(|remedy| remedy.starts(host));
+        // A blocked path doesn't keep a member from starting.
+        let has_own_cure = self
+            .causes(host)
+            .any(|cause| cause.need() == Need::OwnCure && cause != Cause::CutOff);
+        if self.needs(host, Need::Person) || has_own_cure {
+            MemberState::Blocked
+        } else if !was_started && (has(Cause::Stopped) || has(Cause::WrongOwner) || has_given_up) {
+            MemberState::Stopped
+        } else if self.needs(host, Need::PersonEarlier) {
+            MemberState::Blocked
+        } else if has(Cause::Crashes) && (was_started || keeps_failing(host, self.view)) {
+            MemberState::Lost
+        } else {
+            MemberState::Unclear
+        }
+    }
+}

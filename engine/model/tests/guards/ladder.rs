@@ -1,0 +1,173 @@
+//! The members' states choose the repair, whatever etcd has printed.
+
+use runbook_model::cluster::SilentCause;
+use runbook_model::data::KeyEvidence;
+use runbook_model::diagnosis::{Cause, Remedies, diagnose, remedies};
+use runbook_model::facts::{DiskFacts, StartEnd, UnitStart};
+use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
+use runbook_model::view::View;
+
+use crate::diagnosis::candidates;
+use crate::support::*;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum State {
+    Runs,
+    Hangs,
+    Stopped,
+    /// systemd keeps starting it, and it prints this.
+    Loops(&'static str),
+    GivenUp,
+    Wiped,
+    FullDisk,
+    Unreachable,
+}
+use State::*;
+
+const UNKNOWN: State = Loops("panic: the moon is full");
+const STATES: [State; 11] = [
+    Runs,
+    Hangs,
+    Stopped,
+    UNKNOWN,
+    Loops(""),
+    Loops("panic: crc mismatch"),
+    Loops("panic: permission denied"),
+    GivenUp,
+    Wiped,
+    FullDisk,
+    Unreachable,
+];
+
+fn fail(view: &mut View, n: usize, active: &str, line: &str) {
+    stop(view, n);
+    let start = UnitStart {
+        lasted_ms: 50,
+        end: StartEnd::Failed("code=exited, status=2".to_owned()),
+    };
+    let facts = facts(view, n);
+    (facts.log.starts, facts.log.notable) = (vec![start; 2], vec![line.to_owned()]);
+    facts.services.get_mut("etcd").unwrap().active = active.to_owned();
+}
+
+fn cluster(states: [State; 3]) -> View {
+    let mut view = healthy_cluster(3);
+    let has_quorum = states.iter().filter(|state| **state == Runs).count() > 1;
+    for (n, state) in (1..).zip(states) {
+        match state {
+            Runs if has_quorum => continue,
+            Runs => silence(&mut view, n, SilentCause::NoLeader),
+            Hangs => silence(&mut view, n, SilentCause::Timeout),
+            Stopped => stop(&mut view, n),
+            Loops(line) => fail(&mut view, n, "activating", line),
+            GivenUp => fail(&mut view, n, "failed", ""),
+            Wiped => wipe(&mut view, n),
+            FullDisk => {
+                fail(&mut view, n, "activating", "");
+                facts(&mut view, n)
+                    .disks
+                    .insert(DATA.into(), DiskFacts::default());
+            }
+            Unreachable => cut_off(&mut view, n),
+        }
+        if ![Wiped, Unreachable].contains(&state) {
+            let database = StoredDatabase {
+                revision: 5,
+                ..StoredDatabase::default()
+            };
+            let stored = StoredData {
+                database: Some(Ok(database)),
+                log: Some(StoredLog::default()),
+                ..StoredData::default()
+            };
+            view.stored.insert(host(n), Ok(stored));
+        }
+    }
+    for pair in view.unproven_pairs(u64::MAX).into_keys() {
+        view.compared.insert(pair, Ok(KeyEvidence::default()));
+    }
+    view
+}
+
+fn first_run(states: [State; 3]) -> Option<String> {
+    candidates(&cluster(states)).into_iter().next()
+}
+
+fn advice(view: &View) -> Remedies {
+    remedies(view, &diagnose(view), &[])
+}
+
+#[test]
+fn a_readable_copy_always_leads_to_a_run_or_a_specific_task() {
+    let count = STATES.len();
+    for number in 0..count.pow(3) {
+        let states = [1, count, count * count].map(|unit| STATES[number / unit % count]);
+        let view = cluster(states);
+        let (found, findings) = (advice(&view), diagnose(&view));
+        let has_task = findings.iter().any(|one| {
+            one.task.is_some()
+                && ![Cause::Crashes, Cause::NoLeader, Cause::NoAnswer].contains(&one.cause)
+        });
+        assert!(
+            view.stored.is_empty()
+                || has_task
+                || !found.candidates.is_empty()
+                || !found.choices.is_empty(),
+            "{states:?}: {found:?}"
+        );
+    }
+}
+
+#[test]
+fn a_member_that_keeps_failing_is_lost_even_if_the_cause_is_unknown() {
+    for failing in [UNKNOWN, Loops("")] {
+        assert_eq!(
+            first_run([Runs, Runs, failing]).unwrap(),
+            "replace.etcdrb member=etcd3"
+        );
+        assert!(
+            first_run([failing, failing, Wiped])
+                .unwrap()
+                .starts_with("recover-majority")
+        );
+    }
+}
+
+#[test]
+fn no_run_starts_that_would_fail_on_a_full_disk() {
+    assert_eq!(first_run([Runs, Runs, FullDisk]), None);
+    assert_eq!(first_run([FullDisk, Wiped, Wiped]), None);
+    assert_eq!(
+        first_run([FullDisk, Stopped, Stopped]).unwrap(),
+        "start.etcdrb only=etcd2,etcd3"
+    );
+}
+
+#[test]
+fn a_person_decides_about_members_that_may_only_be_slow() {
+    for states in [[Runs, Runs, Hangs], [Runs, Hangs, Hangs]] {
+        let found = advice(&cluster(states));
+        assert!(
+            found.candidates.is_empty() && found.doubt.is_some() && !found.choices.is_empty(),
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
+fn a_run_that_has_just_failed_leads_to_the_next() {
+    let view = cluster([GivenUp, GivenUp, Wiped]);
+    let mut tried = Vec::new();
+    for expected in ["start.etcdrb", "recover-majority.etcdrb"] {
+        let next = remedies(&view, &diagnose(&view), &tried)
+            .candidates
+            .remove(0);
+        assert_eq!(next.runbook, expected);
+        tried.push(next);
+    }
+    let last = remedies(&view, &diagnose(&view), &tried);
+    assert!(
+        last.candidates.is_empty() && last.choices.len() == 1,
+        "the other survivor is left: {last:?}"
+    );
+}

@@ -1,0 +1,115 @@
+//! The choices of a repair as a numbered question.
+
+use runbook_model::data::DISCARD_DATA;
+
+use super::advice::{Advice, Choice, paragraph};
+use super::found;
+use crate::style::Style;
+
+#[derive(Clone, Debug)]
+pub enum Answer {
+    Run(Choice),
+    /// A copy on a host, and the value for `-e` that names it.
+    Copy {
+        path: String,
+        argument: String,
+    },
+}
+
+impl Answer {
+    /// Follows "it". The plan has the details.
+    pub fn effect(&self) -> String {
+        match self {
+            Self::Run(choice) => choice.remedy.effect.split("; ").take(1).collect(),
+            Self::Copy { path, .. } => format!("uses the copy {path}"),
+        }
+    }
+}
+
+/// `discard-data` already says what `behind-another` gives up.
+fn losses(choice: &Choice) -> impl Iterator<Item = &String> {
+    let discards = choice.overrides.iter().any(|name| name == DISCARD_DATA);
+    let all = choice.overrides.iter().zip(&choice.gives_up);
+    all.filter(move |(name, _)| !discards || *name != "behind-another")
+        .map(|(_, loss)| loss)
+}
+
+pub struct Question {
+    pub answers: Vec<Answer>,
+    /// Why the first answer is recommended, if it is.
+    recommendation: Option<&'static str>,
+    is_doubtful: bool,
+}
+
+impl Advice {
+    /// For advice whose run can't simply start. None if there is nothing to choose.
+    pub fn question(&self) -> Option<Question> {
+        let runs = self
+            .run
+            .clone()
+            .map(Choice::from)
+            .into_iter()
+            .chain(self.choices.clone());
+        let copies = found::answers(&self.found, &self.choices).filter(|_| self.has_rival);
+        let mut answers: Vec<_> = runs.map(Answer::Run).chain(copies).collect();
+        let is_best = |answer: &Answer| match answer {
+            Answer::Copy { argument, .. } => Some(argument) == self.best_copy.as_ref(),
+            Answer::Run(choice) => choice.remedy.keeps_all && !self.has_rival,
+        };
+        answers.sort_by_key(|answer| !is_best(answer));
+        let keys = |answer: &Answer| match answer {
+            Answer::Run(choice) => choice.remedy.kept_keys,
+            Answer::Copy { .. } => None,
+        };
+        let (first, others) = answers.split_first()?;
+        let recommendation = if others.is_empty() || self.is_doubtful {
+            None
+        } else if is_best(first) {
+            Some("it has every write of the other copies that were read")
+        } else {
+            let has_fewer = |other| keys(other).is_some() && keys(other) < keys(first);
+            others
+                .iter()
+                .all(has_fewer)
+                .then_some("it keeps the most keys")
+        };
+        // Who meant the other cluster needs its command, and no answer would lead there.
+        self.other_cluster_command.is_none().then_some(Question {
+            answers,
+            recommendation,
+            is_doubtful: self.is_doubtful,
+        })
+    }
+}
+
+impl Question {
+    pub fn text(&self, style: Style) -> String {
+        let heading = if self.is_doubtful {
+            "Members may only be slow, or the network may be at fault. If this lasts, choose:"
+        } else {
+            "This needs your decision:"
+        };
+        let mut lines = vec![style.bold(paragraph("", heading, style))];
+        for (at, answer) in self.answers.iter().enumerate() {
+            lines.push(paragraph(
+                &format!("  {} ", at + 1),
+                &answer.effect(),
+                style,
+            ));
+            if let Answer::Run(choice) = answer {
+                let keys = choice
+                    .remedy
+                    .kept_keys
+                    .map(|count| format!("keys in the data that stays: {count}"));
+                lines.extend(
+                    keys.iter()
+                        .chain(losses(choice))
+                        .map(|text| paragraph("    - ", text, style)),
+                );
+            }
+            let why = self.recommendation.filter(|_| at == 0);
+            lines.extend(why.map(|why| style.good(paragraph("    recommended: ", why, style))));
+        }
+        lines.join("\n") + "\n"
+    }
+}
