@@ -11,7 +11,7 @@ use crate::source::ByteRange;
 use crate::tree::{EntryPosition, TreeVisitor};
 
 /// The buckets that etcd 3.4 to 3.7 create on their first start.
-const KNOWN_BUCKETS: [&str; 10] = [
+pub(crate) const KNOWN_BUCKETS: [&str; 10] = [
     "alarm",
     "auth",
     "authRoles",

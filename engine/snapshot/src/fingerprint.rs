@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 
 /// A key's fingerprint. With ten million keys, the chance that any two have the same one is three
 /// in a million. Then a count may be one too low, or a HashKV may differ. Every run uses new seeds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub(crate) struct Fingerprint(u64);
 
 /// Random seeds, so that a crafted file can't cause collisions.

@@ -52,11 +52,7 @@ pub(crate) fn open<'a>(
         findings.add(damage, DamagePlace::default());
         return Ok(None);
     }
-    let first = read_meta_at(source, size, 0, 0)?;
-    let second = match first {
-        Ok(meta) => read_meta_at(source, size, meta.page_size, 1)?,
-        Err(_) => find_second_meta(source, size)?,
-    };
+    let [first, second] = read_metas(source, size)?;
     let streamed =
         matches!((first, second), (Ok(first), Ok(second)) if is_streamed(&first, &second));
     if let (Ok(first), Ok(second)) = (first, second)
@@ -92,6 +88,15 @@ pub(crate) fn open<'a>(
         streamed,
         pages: meta.pages.min(size_without_trailer(size) / meta.page_size),
     }))
+}
+
+pub(crate) fn read_metas(source: &dyn ReadAt, size: u64) -> io::Result<[MetaResult; 2]> {
+    let first = read_meta_at(source, size, 0, 0)?;
+    let second = match first {
+        Ok(meta) => read_meta_at(source, size, meta.page_size, 1)?,
+        Err(_) => find_second_meta(source, size)?,
+    };
+    Ok([first, second])
 }
 
 /// The size in bytes that a database declares at its start; none if it doesn't start like one.

@@ -9,6 +9,7 @@
 //! - [`pair_keys()`] pairs the live keys of two databases.
 //! - [`cut()`] writes the snapshot of an earlier revision.
 //! - [`VerifiedSnapshot::defragment`] writes it without its free pages.
+//! - [`salvage()`] writes a snapshot of what a damaged database still has.
 //! - [`WalReader`] reads the write-ahead log that belongs to a member's database.
 //! - [`ids`] computes the ids that a restored cluster will have.
 //!
@@ -54,6 +55,7 @@ mod protobuf;
 mod read_ahead;
 mod records;
 mod report;
+mod salvage;
 mod small_buckets;
 mod source;
 mod tail;
@@ -90,6 +92,7 @@ pub use layout::{MetaFault, PageKind};
 pub use leases::{Lease, Revocation};
 pub use records::KeyStatistics;
 pub use report::{Database, SnapshotReport, SnapshotVerdict, to_json};
+pub use salvage::{RevisionRange, Salvage, SalvageError, salvage};
 pub use small_buckets::{Auth, Downgrade, MAX_LISTED, RaftMeta, StoredAlarm, StoredMember, User};
 pub use source::ReadAt;
 pub use tail::{Tail, TailWrite, put_digest};

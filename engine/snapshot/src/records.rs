@@ -150,8 +150,13 @@ impl<'s> RecordScanner<'s> {
 impl KeyRecord {
     #[inline]
     fn from_key_value(key_value: &KeyValue<'_>, seed: &Seed) -> KeyRecord {
+        Self::with_key(key_value, seed.fingerprint(key_value.key))
+    }
+
+    #[inline]
+    const fn with_key(key_value: &KeyValue<'_>, key: Fingerprint) -> KeyRecord {
         KeyRecord {
-            key: seed.fingerprint(key_value.key),
+            key,
             key_bytes: key_value.key.len() as u64,
             value_bytes: key_value.value.len() as u64,
             create: key_value.create,
@@ -195,6 +200,12 @@ impl KeyRecord {
         }
         None
     }
+}
+
+pub(crate) fn is_possible_record(record: &KeyValue<'_>, key: RevisionKey) -> bool {
+    KeyRecord::with_key(record, Fingerprint::default())
+        .contradiction(key)
+        .is_none()
 }
 
 /// Statistics of bucket `key`.

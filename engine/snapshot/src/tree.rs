@@ -14,7 +14,7 @@ use crate::read_ahead::ReadAhead;
 use crate::source::ByteRange;
 
 /// Trees of more than a terabyte are five or six pages deep.
-const MAX_DEPTH: usize = 32;
+pub(crate) const MAX_DEPTH: usize = 32;
 /// bbolt keeps a bucket inline if it takes up to a quarter of a page, and pages have at most 16
 /// MiB. etcd's inline buckets have only a few bytes.
 const MAX_INLINE_SIZE: u64 = 1 << 20;

@@ -111,10 +111,15 @@ fn damage_help(damage: Option<&Damage>) -> &'static str {
         Some(Damage::Appended { .. }) => {
             "something was appended to the snapshot: copy the original file again"
         }
-        Some(
-            Damage::Empty | Damage::TooSmall { .. } | Damage::Short { .. } | Damage::Length { .. },
-        ) => "the file is incomplete: copy it again, or take another snapshot",
-        _ => "use another snapshot: this file can't be trusted",
+        Some(Damage::Empty | Damage::TooSmall { .. }) => {
+            "the file is incomplete: copy it again, or take another snapshot"
+        }
+        Some(Damage::Short { .. } | Damage::Length { .. }) => {
+            "the file is incomplete: copy it again, or take another snapshot; if it's all you have, try `runbook snapshot salvage`"
+        }
+        _ => {
+            "use another snapshot: this file can't be trusted; if it's all you have, try `runbook snapshot salvage`"
+        }
     }
 }
 

@@ -8,4 +8,5 @@ mod formats;
 mod history;
 mod mutations;
 mod real_snapshots;
+mod salvage;
 mod writer;

@@ -1,0 +1,201 @@
+//! Decides which leaves supply which revisions, and for which revisions that proves nothing.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::commit::Commit;
+use super::node;
+use super::ranges::Ranges;
+use super::scan::{Leaf, ScannedFile};
+use crate::records::Revision;
+
+/// So many of the last leaves that two files have in common show whether they have the same history.
+const COMPARED_LEAVES: usize = 64;
+
+/// The damaged file, or another copy of its history.
+pub(super) struct Supplier<'f> {
+    pub file: &'f ScannedFile<'f>,
+    pub commits: Vec<Commit<'f>>,
+    /// It is known to have the damaged file's history before this revision.
+    pub agrees_before: Revision,
+}
+
+/// Some leaves of a file, and the revisions that are taken from them.
+pub(super) struct Part<'f> {
+    pub file: &'f ScannedFile<'f>,
+    pub leaves: Vec<&'f Leaf>,
+    pub scope: Ranges,
+    pub origin: Origin,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Tree,
+    /// Pages of the damaged file that no sound tree leads to.
+    LoosePages,
+    OtherCopy,
+}
+
+pub(super) struct Selection<'f> {
+    pub parts: Vec<Part<'f>>,
+    /// What the commit's own tree lacks.
+    pub holes: Ranges,
+    pub unproven: Ranges,
+    /// Whether it has records that the commit's compaction had removed.
+    pub needs_compaction: bool,
+}
+
+impl<'f> Selection<'f> {
+    /// `suppliers` begins with the damaged file, which has the commit.
+    pub fn new(commit: &Commit<'f>, holes: Ranges, suppliers: &[Supplier<'f>]) -> Self {
+        let mut selection = Self {
+            parts: Vec::new(),
+            unproven: holes.clone(),
+            holes,
+            needs_compaction: false,
+        };
+        selection.add(
+            suppliers[0].file,
+            commit.leaves.iter().copied(),
+            selection.holes.complement(),
+            Origin::Tree,
+        );
+        let origin = |at, own| if at == 0 { own } else { Origin::OtherCopy };
+        for (at, supplier) in suppliers.iter().enumerate() {
+            for other in supplier
+                .commits
+                .iter()
+                .filter(|other| !std::ptr::eq(*other, commit))
+            {
+                let scope = selection.take_proven(commit, other, supplier.agrees_before);
+                selection.add(
+                    supplier.file,
+                    other.leaves.iter().copied(),
+                    scope,
+                    origin(at, Origin::Tree),
+                );
+            }
+        }
+        let rest = selection.unproven.clone();
+        for (at, supplier) in suppliers.iter().enumerate() {
+            selection.add(
+                supplier.file,
+                supplier.file.leaves.iter(),
+                rest.clone(),
+                origin(at, Origin::LoosePages),
+            );
+        }
+        // A record never changes, and none is removed after the compaction's revision.
+        let history = Revision::after(commit.compacted());
+        let whole = suppliers[0].file.leaves.iter().filter(|leaf| {
+            leaf.is_whole && !commit.whole.is_empty() && !rest.overlapping(&leaf.range()).is_empty()
+        });
+        selection.unproven = rest.without(
+            &whole
+                .map(|leaf| leaf.dense_from.max(history)..leaf.range().end)
+                .collect(),
+        );
+        if history == Revision::after(1) {
+            selection.unproven = selection
+                .unproven
+                .without(&(Revision::START..history).into());
+        }
+        selection
+    }
+
+    fn add(
+        &mut self,
+        file: &'f ScannedFile<'f>,
+        leaves: impl Iterator<Item = &'f Leaf>,
+        scope: Ranges,
+        origin: Origin,
+    ) {
+        let leaves = leaves
+            .filter(|leaf| !scope.overlapping(&leaf.range()).is_empty())
+            .collect();
+        self.parts.push(Part {
+            file,
+            leaves,
+            scope,
+            origin,
+        });
+    }
+
+    /// The revisions for which another commit has exactly what this one lacks.
+    fn take_proven(
+        &mut self,
+        commit: &Commit<'_>,
+        other: &Commit<'_>,
+        agrees_before: Revision,
+    ) -> Ranges {
+        // The last leaf may be an older version, so it only vouches for its own records.
+        let end = other
+            .leaves
+            .last()
+            .map_or(Revision::START, |leaf| Revision::after(leaf.last.main));
+        let sound = other
+            .sound
+            .within(&(Revision::START..end.min(agrees_before)).into());
+        let compacted = Ranges::from(
+            Revision::START..Revision::after(commit.compacted().max(other.compacted())),
+        );
+        let mut scope = self.unproven.within(&sound);
+        if !commit.is_compacted_like(other) {
+            scope = scope.without(&compacted);
+            // Its old records only fit together with its later deletions, so they are all or nothing.
+            if other.compacted() <= commit.compacted()
+                && compacted.without(&sound).is_empty()
+                && !self.unproven.within(&compacted).is_empty()
+            {
+                for part in &mut self.parts {
+                    part.scope = part.scope.without(&compacted);
+                }
+                (scope, self.needs_compaction) = (scope.union(&compacted), true);
+            }
+        }
+        self.unproven = self.unproven.without(&scope);
+        scope
+    }
+}
+
+/// The revision after the last record that both files have. None if there is no such record, or if the
+/// files differ in one.
+pub(super) fn agreement(
+    own: &ScannedFile<'_>,
+    other: &ScannedFile<'_>,
+) -> io::Result<Option<Revision>> {
+    let whole = |file: &'_ ScannedFile<'_>| {
+        let mut all: Vec<_> = (0..file.leaves.len())
+            .filter(|at| file.leaves[*at].is_whole)
+            .collect();
+        all.sort_unstable_by_key(|at| file.leaves[*at].last);
+        all
+    };
+    let theirs = whole(other);
+    let pairs = whole(own).into_iter().rev().filter_map(|at| {
+        let leaf = &own.leaves[at];
+        let near = theirs
+            .partition_point(|at| other.leaves[*at].last < leaf.last)
+            .min(theirs.len().checked_sub(1)?);
+        Some((leaf, &other.leaves[theirs[near]]))
+            .filter(|(_, near)| near.first <= leaf.last && leaf.first <= near.last)
+    });
+    let (mut last, mut ours, mut bytes) = (None, Vec::new(), Vec::new());
+    for (leaf, near) in pairs.take(COMPARED_LEAVES) {
+        own.load(leaf.position, &mut ours)?;
+        other.load(near.position, &mut bytes)?;
+        let known: BTreeMap<_, _> = node::records(&ours)
+            .sound
+            .iter()
+            .map(|entry| (entry.revision(), entry.value))
+            .collect();
+        for entry in node::records(&bytes).sound {
+            match known.get(&entry.revision()) {
+                Some(value) if *value != entry.value => return Ok(None),
+                Some(_) => last = last.max(entry.revision()),
+                None => {}
+            }
+        }
+    }
+    Ok(last.map(|revision| Revision::after(revision.main)))
+}

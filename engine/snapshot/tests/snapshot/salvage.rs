@@ -1,0 +1,118 @@
+//! What a salvage saves, and what it admits. `tests/lab/scenarios/salvage` uses real databases.
+
+use proptest::prelude::*;
+use runbook_snapshot::{Allow, ReadAt, Salvage, SalvageError, salvage, verify};
+
+use crate::writer::{PageUse, TestImage, Writer, etcd, puts};
+
+const PAGE: usize = 4096;
+
+/// It has one key less than `count`.
+fn image(count: i64, value: u8) -> TestImage {
+    Writer::new(etcd(puts(count, &[value; 100]))).build()
+}
+
+fn without_page_of(image: &TestImage, text: &str) -> Vec<u8> {
+    let (mut bytes, start) = (
+        image.bytes.clone(),
+        image.find(text.as_bytes()) / PAGE * PAGE,
+    );
+    bytes[start..start + PAGE].fill(0);
+    bytes
+}
+
+fn saved(damaged: &[u8], others: &[&[u8]]) -> Result<Salvage, SalvageError> {
+    let out = tempfile::NamedTempFile::new().unwrap();
+    let others: Vec<_> = others.iter().map(|bytes| bytes as &dyn ReadAt).collect();
+    let report = salvage(&damaged, &others, None, out.as_file())?;
+    let verified = verify(out.path(), None, Allow::default()).unwrap();
+    assert_eq!(verified.database().total_key_36, report.keys);
+    Ok(report)
+}
+
+#[test]
+fn a_lost_leaf_costs_exactly_its_revisions() {
+    let report = saved(&without_page_of(&image(500, 1), "key-000250"), &[]).unwrap();
+    let [range] = report.missing[..] else {
+        panic!("{report:?}")
+    };
+    let lost = range.first..=range.last.unwrap();
+    assert!(lost.contains(&250) && !report.is_complete());
+    assert_eq!(report.keys, 499 - lost.count() as u64);
+}
+
+#[test]
+fn a_broken_freelist_costs_nothing() {
+    let mut image = Writer {
+        freelist: true,
+        ..Writer::new(etcd(puts(500, b"x")))
+    }
+    .build();
+    let at = image.at(PageUse::Freelist, 0);
+    image.bytes[at..at + PAGE].fill(0xff);
+    let report = saved(&image.bytes, &[]).unwrap();
+    assert_eq!((report.keys, report.losses()), (499, Vec::new()));
+}
+
+#[test]
+fn only_the_same_history_fills_a_hole() {
+    let damaged = without_page_of(&image(500, 1), "key-000250");
+    let report = saved(&damaged, &[&without_page_of(&image(500, 1), "key-000100")]).unwrap();
+    assert_eq!((report.keys, report.losses()), (499, Vec::new()));
+    let report = saved(&damaged, &[&image(500, 2).bytes]).unwrap();
+    assert_eq!(
+        (report.from_other_copies, &report.unrelated_copies[..]),
+        (0, &[0][..])
+    );
+}
+
+#[test]
+fn without_meta_pages_the_end_is_unknown() {
+    let mut bytes = image(500, 1).bytes;
+    bytes[..2 * PAGE].fill(0);
+    let report = saved(&bytes, &[]).unwrap();
+    assert_eq!(
+        (report.keys, report.missing.last().unwrap().last),
+        (499, None)
+    );
+    assert!(report.losses()[1].contains("free or unlinked pages"));
+}
+
+#[test]
+fn lost_authentication_is_named() {
+    let report = saved(&without_page_of(&image(500, 1), "authEnabled"), &[]).unwrap();
+    assert!(
+        report.losses().concat().contains("AUTHENTICATION IS OFF"),
+        "{report:?}"
+    );
+}
+
+#[test]
+fn a_wrong_hash_is_never_complete() {
+    let image = image(500, 1);
+    let mut snapshot = image.snapshot();
+    assert!(saved(&snapshot, &[]).unwrap().is_complete());
+    snapshot[image.find(b"key-000250") + 50] ^= 2;
+    assert!(saved(&snapshot, &[]).unwrap().has_changed_bytes);
+}
+
+#[test]
+fn other_files_have_nothing_to_save() {
+    for bytes in [&[][..], b"text", &[0; 5 * PAGE], &[0xff; 5 * PAGE]] {
+        assert!(matches!(saved(bytes, &[]), Err(SalvageError::Nothing)));
+    }
+}
+
+proptest! {
+    /// These bytes have the pages' numbers, sizes and children.
+    #[test]
+    fn any_headers_give_a_valid_snapshot(changes in prop::collection::vec((0..12_usize, 0..96_usize, prop_oneof![0..12_u8, any::<u8>()]), 1..12)) {
+        let mut bytes = image(100, 1).bytes;
+        let size = bytes.len();
+        for (page, at, byte) in changes {
+            bytes[(page * PAGE + at) % size] = byte;
+        }
+        let result = saved(&bytes, &[]);
+        prop_assert!(matches!(result, Ok(_) | Err(SalvageError::Nothing)), "{result:?}");
+    }
+}
