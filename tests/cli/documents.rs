@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::support::Sandbox;
 
-pub const COMMANDS: [&[&str]; 47] = [
+pub const COMMANDS: [&[&str]; 48] = [
     &["exec"],
     &["plan"],
     &["plan", "diff"],
@@ -47,6 +47,7 @@ pub const COMMANDS: [&[&str]; 47] = [
     &["snapshot"],
     &["snapshot", "inspect"],
     &["snapshot", "verify"],
+    &["snapshot", "salvage"],
     &["schedule"],
     &["monitor"],
     &["capacity"],

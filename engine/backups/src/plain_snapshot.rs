@@ -85,6 +85,22 @@ impl PlainSnapshot {
         })
     }
 
+    /// Like [`Self::open`], but a compressed or encrypted file gives all that comes before its damage.
+    ///
+    /// # Errors
+    /// If not even its start can be read.
+    pub fn open_damaged(path: &Path, keys: &BackupKeys) -> Result<Self, BackupError> {
+        Self::open(path, keys).or_else(|error| {
+            let content =
+                open_stored(path, keys).and_then(|(stored, _)| Content::decode(stored, path, keys));
+            let content = content
+                .ok()
+                .filter(|content| !content.kind.is_packed())
+                .ok_or(error)?;
+            Self::copy(content.map(UntilError), path)
+        })
+    }
+
     /// Finds the snapshot among another machine's files. Afterwards, [`Self::open`] knows the path.
     ///
     /// # Errors
@@ -334,5 +350,16 @@ impl Read for Hashed {
         let count = self.0.read(buffer)?;
         self.1.update(&buffer[..count]);
         Ok(count)
+    }
+}
+
+/// Ends where the stream fails.
+struct UntilError<R>(R);
+
+impl<R: Read> Read for UntilError<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        // A decoder that fails drops what it has decoded in that call.
+        let length = buffer.len().min(4096);
+        Ok(self.0.read(&mut buffer[..length]).unwrap_or(0))
     }
 }

@@ -189,18 +189,27 @@ impl Plan {
 
     /// The backups that the run applies a log to. Without them, that log seems useless.
     pub fn replay_bases(&self) -> Vec<KnownBackup> {
-        let bases = self.actions().filter_map(|planned| match &planned.action {
-            Action::SaveSnapshot {
-                onto: Some(ReplayBase::Backup { path }),
-                ..
-            } => Some(KnownBackup {
-                id: path.clone(),
-                path: path.clone(),
-                ..KnownBackup::default()
-            }),
+        let known = |path: &String| KnownBackup {
+            id: path.clone(),
+            path: path.clone(),
+            ..KnownBackup::default()
+        };
+        self.bases()
+            .flat_map(ReplayBase::backups)
+            .map(known)
+            .collect()
+    }
+
+    /// What the run's salvage can't vouch for.
+    pub fn salvage_losses(&self) -> impl Iterator<Item = &String> {
+        self.bases().flat_map(ReplayBase::losses)
+    }
+
+    fn bases(&self) -> impl Iterator<Item = &ReplayBase> {
+        self.actions().filter_map(|planned| match &planned.action {
+            Action::SaveSnapshot { onto, .. } => onto.as_ref(),
             _ => None,
-        });
-        bases.collect()
+        })
     }
 
     /// Whether the run does nothing but save snapshots.

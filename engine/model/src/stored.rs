@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::cluster::{Alarm, Member};
-use crate::data::StoredUsers;
+use crate::data::{Salvaged, StoredUsers};
 use crate::keys::KeyName;
 
 /// runbook's own test writes have keys that start with this. They are no one's data.
@@ -48,6 +48,9 @@ pub struct StoredData {
     pub database: Option<Result<StoredDatabase, String>>,
     /// What a damaged database still shows.
     pub remains: Option<StoredDatabase>,
+    /// None unless the cluster may need what a damaged database has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub salvaged: Option<Result<Salvaged, String>>,
     pub log: Option<StoredLog>,
     /// The member list that etcd would start with. Empty if the disk doesn't show it.
     pub members: Vec<Member>,

@@ -91,6 +91,11 @@ fn visit_paths(action: &mut Action, mut visit: impl FnMut(&mut String)) {
             onto: Some(ReplayBase::Backup { path }),
             ..
         } => vec![dest, path],
+        Action::SaveSnapshot {
+            dest,
+            onto: Some(ReplayBase::Salvage { donors, .. }),
+            ..
+        } => donors.backups.iter_mut().chain([dest]).collect(),
         Action::SaveSnapshot { dest: path, .. } => vec![path],
         Action::RestoreSecrets { dir, aside, .. } => vec![dir, aside],
         Action::Download { dest, .. } => vec![dest],

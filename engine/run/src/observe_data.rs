@@ -43,6 +43,7 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
     }
 
     read_files(world, view, needs).await;
+    Box::pin(salvage(&**world, view)).await;
     read_directories(world, view.directories_to_verify(needs), view).await;
     Box::pin(try_other_voters(&**world, view)).await;
     let mut tasks = JoinSet::new();
@@ -65,6 +66,16 @@ pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, nee
     view.lease_evidence = Box::pin(compare_leases(&**world, view))
         .await
         .unwrap_or_default();
+}
+
+/// One database at a time, which limits the memory.
+async fn salvage(world: &impl Observe, view: &mut View) {
+    for (host, donors) in view.databases_to_salvage() {
+        let salvaged = world.salvage(&view.specs[&host], &donors).await;
+        if let Some(Ok(stored)) = view.stored.get_mut(&host) {
+            stored.salvaged = salvaged;
+        }
+    }
 }
 
 async fn compare_leases(
@@ -251,6 +262,7 @@ async fn try_other_voters(world: &impl Observe, view: &mut View) {
 async fn read_files<W: Observe>(world: &Arc<W>, view: &mut View, needs: &Needs) {
     // A run that keeps a member's disk compares the backups with it, even if it is blank.
     let has_data = needs.disks_of_replicas
+        || !view.databases_to_salvage().is_empty()
         || view
             .held_copies()
             .chain(view.found_copies())
@@ -344,5 +356,8 @@ fn databases(view: &mut View) -> impl Iterator<Item = (SearchPlace, &mut StoredD
 
 fn whole_database(stored: &mut Result<StoredData, String>) -> Option<&mut StoredDatabase> {
     let stored = stored.as_mut().ok().filter(|stored| !stored.is_partial)?;
+    if let Some(Ok(salvaged)) = &mut stored.salvaged {
+        return Some(&mut salvaged.database);
+    }
     stored.database.as_mut()?.as_mut().ok()
 }

@@ -9,7 +9,9 @@ use std::future::Future;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{MemberProbe, MemberQuery};
-use runbook_model::data::{CopyQuery, FileContent, FoundPath, KeyEvidence, SearchResult};
+use runbook_model::data::{
+    CopyQuery, Donors, FileContent, FoundPath, KeyEvidence, Salvaged, SearchResult,
+};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
@@ -109,6 +111,16 @@ pub trait Observe: Send + Sync + 'static {
 
     /// Where the database in a snapshot or backup ends. None if it can't be read.
     fn snapshot_data(&self, path: &str) -> impl Future<Output = Option<StoredDatabase>> + Send;
+
+    /// What can be saved of a member's damaged database. Afterwards, the result stands for the member's
+    /// disk in searches and comparisons. None in a world whose databases have no pages.
+    fn salvage(
+        &self,
+        _spec: &MemberSpec,
+        _donors: &Donors,
+    ) -> impl Future<Output = Option<Result<Salvaged, String>>> + Send {
+        async { None }
+    }
 
     /// The leases in a copy of the data. None if they can't be read. Only a world whose snapshots
     /// have leases is asked.

@@ -27,7 +27,10 @@ mod text;
 mod transport;
 
 pub use pod::{KubectlSessions, LoginOperator, StatefulSet};
-pub use real::{BrokenLock, FetchedDatabases, FoundCopies, LockTarget, RealWorld};
+pub use real::{
+    BrokenLock, FetchedDatabases, FoundCopies, LockTarget, RealWorld, SalvagedDirectory,
+    salvage_files,
+};
 pub use settings::{ConnectionLogger, WorldSettings};
 pub use transport::{
     ASKPASS_VARIABLE, BadConnection, ConnectionEvent, KnownLogins, MAX_SOCKET_DIR_BYTES,

@@ -24,6 +24,7 @@ mod repair;
 mod resume;
 mod rollback;
 mod runs;
+mod salvage;
 mod schedule;
 mod show;
 mod simulate;
@@ -142,10 +143,10 @@ pub enum Command {
     Keys(keys::KeysCommand),
     /// Run a command regularly, with systemd
     Schedule(schedule::ScheduleArgs),
-    /// Inspect and verify etcd snapshot files
+    /// Inspect, verify and salvage etcd snapshot files
     #[command(
         subcommand,
-        after_help = "Examples:\n  runbook snapshot verify backup.db\n  runbook snapshot inspect backup.db --format json"
+        after_help = "Examples:\n  runbook snapshot verify backup.db\n  runbook snapshot inspect backup.db --format json\n  runbook snapshot salvage /var/lib/etcd -o salvaged.db"
     )]
     Snapshot(snapshot::SnapshotCommand),
     /// Write Prometheus targets, alert rules and a Grafana dashboard

@@ -14,6 +14,7 @@ use runbook_snapshot::{
 use serde_json::json;
 
 use super::CommandResult;
+use super::salvage::{self, SalvageArgs};
 use crate::args::Format;
 use crate::ui::output::{print, print_json, stdout_style};
 
@@ -23,6 +24,8 @@ pub enum SnapshotCommand {
     Inspect(SnapshotArgs),
     /// Verify a snapshot; exits with 0 if it's valid, 10 if not
     Verify(SnapshotArgs),
+    /// Make a snapshot of what a damaged database or snapshot still has
+    Salvage(SalvageArgs),
 }
 
 #[derive(Args, Clone, Debug)]
@@ -58,6 +61,7 @@ pub fn run(command: &SnapshotCommand, context: &Context) -> CommandResult {
     match command {
         SnapshotCommand::Inspect(args) => run_inspect(args, context),
         SnapshotCommand::Verify(args) => run_verify(args, context),
+        SnapshotCommand::Salvage(args) => salvage::run(args, context),
     }
 }
 

@@ -254,9 +254,10 @@ impl Action {
                 let format = newest([
                     (2, from_disk_with.is_some()),
                     (3, onto.is_some() || secrets.is_some()),
+                    (5, matches!(onto, Some(ReplayBase::Salvage { .. }))),
                 ]);
                 let mut resources = local(dest, LocalUse::SavedBackup);
-                if let Some(ReplayBase::Backup { path }) = onto {
+                for path in onto.iter().flat_map(ReplayBase::backups) {
                     resources.extend(local(path, LocalUse::ReadBackup));
                 }
                 (ControlHost, format, true, resources)

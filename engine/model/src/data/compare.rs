@@ -23,6 +23,10 @@ pub enum Comparison {
 
 /// What is lost if `given_up` goes and `kept` stays.
 pub fn compare(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
+    // Nothing gives more of a damaged member. `Gap::within` says what it has lost.
+    if kept.is_salvaged() && kept.source == given_up.source {
+        return Comparison::Contains;
+    }
     let mut result = Comparison::Contains;
     for part in [compare_databases, compare_users, compare_logs] {
         match part(kept, given_up) {
@@ -31,6 +35,12 @@ pub fn compare(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Comparison {
             unproven @ Comparison::Unproven(_) => result = unproven,
             loss => return loss,
         }
+    }
+    if !kept.holes().is_empty() && !given_up.is_blank() {
+        return Comparison::Lacks(format!(
+            "any writes on the damaged pages of {}",
+            kept.source
+        ));
     }
     result
 }

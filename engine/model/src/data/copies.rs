@@ -100,8 +100,8 @@ impl View {
         Some(copy)
     }
 
-    /// The most that can be taken from a member: through its API, from its database, or by applying
-    /// its log to any database that the log continues.
+    /// The most that can be taken from a member: through its API, from its database, by applying
+    /// its log to any database that the log continues, or by salvage.
     pub fn usable_data<'a>(&'a self, host: &'a HostName) -> Option<DataCopy<'a>> {
         let stored = self
             .stored_data(host)
@@ -124,13 +124,20 @@ impl View {
                 .held_data(host)
                 .is_none_or(|held| held.pending_writes.is_empty())
         };
-        match own {
+        let sound = match own {
             Some(own) if is_continued => Some(with_log(own, log)),
             own => log
                 .filter(|log| own.is_none() && !log.writes.is_empty() || has_more())
                 .and_then(|log| self.replayed(host, log))
                 .or(own),
-        }
+        };
+        let is_further = |salvaged: &DataCopy<'_>| {
+            sound.as_ref().is_none_or(|sound| {
+                sound.index() < salvaged.index()
+                    || sound.highest_revision() < salvaged.database.revision
+            })
+        };
+        self.salvaged_copy(host).filter(is_further).or(sound)
     }
 
     /// A member's log on top of the newest other database that it continues.
@@ -168,7 +175,7 @@ impl View {
         let id = match &base {
             ReplayBase::Member { host } => Some(CopyId::Disk(host.clone())),
             ReplayBase::Backup { path } => Some(CopyId::File(path.clone())),
-            ReplayBase::Nothing => None,
+            ReplayBase::Nothing | ReplayBase::Salvage { .. } => None,
         };
         Some(DataCopy {
             id,
@@ -212,7 +219,11 @@ impl View {
         database
     }
 
-    fn member_copy<'a>(&'a self, host: &'a HostName, database: StoredDatabase) -> DataCopy<'a> {
+    pub(super) fn member_copy<'a>(
+        &'a self,
+        host: &'a HostName,
+        database: StoredDatabase,
+    ) -> DataCopy<'a> {
         let (status, stored) = (self.cluster.status(host), self.stored_data(host));
         let log = stored.and_then(|stored| stored.log.as_ref());
         let id = match status {

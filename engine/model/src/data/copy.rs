@@ -4,7 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ComparedCopies, Comparison, CopyId, KeyEvidence, PathOnHost, Restore, compare};
+use super::{
+    ComparedCopies, Comparison, CopyId, Donors, KeyEvidence, PathOnHost, Restore, compare,
+};
 use crate::facts::DataDirOrigin;
 use crate::host::HostName;
 use crate::snapshot::KnownBackup;
@@ -51,6 +53,12 @@ pub enum ReplayBase {
     Backup { path: String },
     /// An empty one: the log begins with the cluster.
     Nothing,
+    /// What can be saved of the member's damaged one.
+    Salvage {
+        donors: Donors,
+        /// The run fails if it loses anything else.
+        losses: Vec<String>,
+    },
 }
 
 impl fmt::Display for ReplayBase {
@@ -59,6 +67,20 @@ impl fmt::Display for ReplayBase {
             Self::Member { host } => write!(f, "the database of {host}"),
             Self::Backup { path } => f.write_str(path),
             Self::Nothing => f.write_str("an empty database"),
+            Self::Salvage { donors, .. } => {
+                f.write_str("its salvaged database")?;
+                let backups = donors.backups.iter().map(String::as_str);
+                let names: Vec<_> = donors
+                    .members
+                    .iter()
+                    .map(HostName::as_str)
+                    .chain(backups)
+                    .collect();
+                if names.is_empty() {
+                    return Ok(());
+                }
+                write!(f, " (filled in from {})", names.join(", "))
+            }
         }
     }
 }

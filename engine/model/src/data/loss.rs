@@ -48,6 +48,21 @@ impl Gap {
         })
     }
 
+    /// What a salvaged copy lacks of its own history.
+    pub fn within(kept: &DataCopy<'_>) -> Option<Self> {
+        (!kept.holes().is_empty()).then(|| Self {
+            host: kept.host().cloned(),
+            name: kept.source.to_string(),
+            positions: format!(
+                "the salvage of {} isn't proven complete: {}",
+                kept.source,
+                kept.holes().join("; ")
+            ),
+            comparison: Comparison::Contains,
+            needs_consent: true,
+        })
+    }
+
     fn unknown(host: &HostName, why: String) -> Self {
         Self {
             host: Some(host.clone()),
@@ -235,6 +250,7 @@ impl Stake {
                     .filter_map(|backup| Gap::between(&kept, backup)),
             );
             gaps.extend(view.gap_to_later_copy(&kept));
+            gaps.extend(Gap::within(&kept));
         }
         gaps
     }
@@ -361,7 +377,10 @@ impl Stake {
             .specs
             .keys()
             .filter(|host| self.hosts.contains(host) || is_running(*host));
-        let mut voters: Vec<_> = voters.filter_map(|host| view.usable_data(host)).collect();
+        let mut voters: Vec<_> = voters
+            .filter_map(|host| view.usable_data(host))
+            .filter(|copy| !copy.is_salvaged())
+            .collect();
         // A damaged value doesn't hold up a start: the members compare their hashes afterwards.
         for voter in &mut voters {
             voter.database.found = Found::default();

@@ -16,6 +16,7 @@ mod evidence;
 mod found;
 mod loss;
 mod reading;
+mod salvage;
 mod search;
 mod stake;
 mod users;
@@ -26,6 +27,7 @@ pub use copy::{DataCopy, ReplayBase, Source};
 pub use copy_list::{ListedCopy, UnreadCopy};
 pub use evidence::{ComparedCopies, CopyId, KeyEvidence, KeyState};
 pub use loss::{Gap, Loss, Mark};
+pub use salvage::{Donors, Salvaged};
 pub use search::{
     CopyQuery, CopySearch, FileContent, FoundKind, FoundPath, PathOnHost, SearchResult,
 };

@@ -52,6 +52,11 @@ impl View {
             .held_copies()
             .chain(self.found_copies())
             .chain(self.backup_copies())
+            .chain(
+                self.specs
+                    .keys()
+                    .filter_map(|host| self.salvaged_copy(host)),
+            )
         {
             all.extend(copy.database.writes().iter().cloned());
             let has_more = !copy.pending_writes.is_empty();

@@ -423,8 +423,14 @@ impl<'a> Member<'a> {
             Ok(stored) => stored,
             Err(why) => return Some(format!("its data couldn't be read: {why}")),
         };
-        let data = self.view.usable_data(host)?;
+        let Some(data) = self.view.usable_data(host) else {
+            let why = stored.salvaged.as_ref()?.as_ref().err()?;
+            return Some(format!("it can't be salvaged: {why}"));
+        };
         Some(match &data.base {
+            Some(_) if data.is_salvaged() => {
+                format!("salvage saves {}", self.view.salvaged(host)?.saved)
+            }
             Some(base) => format!("its write-ahead log can be applied to {base}"),
             None if stored.is_partial => format!("its database is at {}", data.position()),
             None => format!("its database is intact, at {}", data.position()),

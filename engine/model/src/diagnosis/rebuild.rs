@@ -18,6 +18,7 @@ pub(super) const DISCARD: Override = (
     DISCARD_DATA,
     "the writes that only the other copies have are lost",
 );
+const WITH_HOLES: Override = (DISCARD_DATA, "you accept data that may lack writes");
 const BEHIND_ANOTHER: Override = (
     "behind-another",
     "the writes that only the other members have are lost",
@@ -233,9 +234,15 @@ pub(super) fn from_copy(copy: &DataCopy<'_>, view: &View) -> Option<Remedy> {
     };
     let mut others = view
         .held_copies()
+        .chain(
+            view.specs
+                .keys()
+                .filter_map(|host| view.salvaged_copy(host)),
+        )
         .chain(view.contenders())
         .chain(view.backup_copies());
     let gap = others.find_map(|other| Gap::between(copy, &other).filter(|gap| gap.needs_consent));
+    let gap = Gap::within(copy).or(gap);
     remedy.keeps_all = gap.is_none();
     remedy.kept_keys = copy
         .database
@@ -256,8 +263,10 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         ),
         _ => format!("rebuilds the cluster from {host}, at {}", data.position()),
     };
-    if let Some(base) = &data.base {
-        effect += &format!("; its write-ahead log is applied to {base}");
+    match &data.base {
+        Some(base) if data.is_salvaged() => effect += &format!(", with {base}"),
+        Some(base) => effect += &format!("; its write-ahead log is applied to {base}"),
+        None => {}
     }
     if data.host().and_then(|host| view.log_damage(host)).is_some()
         || data.log.is_some_and(|log| log.damage.is_some())
@@ -274,7 +283,11 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         CORRUPT_SNAPSHOT,
         SEVERAL_CLUSTERS,
         BEHIND_ANOTHER,
-        DISCARD,
+        if data.holes().is_empty() {
+            DISCARD
+        } else {
+            WITH_HOLES
+        },
     ]);
     remedy
 }

@@ -13,6 +13,7 @@ pub(crate) mod open;
 pub(crate) mod passwords;
 #[cfg(test)]
 pub(crate) mod recorded;
+pub mod salvage;
 pub mod snapshots;
 pub mod stateful_set;
 

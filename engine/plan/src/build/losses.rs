@@ -115,6 +115,10 @@ fn has_other_consent(gap: &Gap, stake: &Stake, plan: &Plan, view: &View) -> bool
     let is_behind = |planned: &PlannedGuard| {
         matches!(planned.guard, Guard::FurthestAhead { .. }) && !planned.verdict.holds()
     };
+    // `furthest-ahead` only compares the survivor with the others.
+    if stake.keeps_holes_of(host, plan) {
+        return false;
+    }
     // Whoever restores onto an empty mount point believes that the data is gone.
     stake.is_chosen() && view.missing_mount(host).is_none() || plan.requires.iter().any(is_behind)
 }

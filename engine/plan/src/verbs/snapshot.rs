@@ -4,6 +4,7 @@ use std::path::Path;
 
 use runbook_model::action::Action;
 use runbook_model::backup_name::PendingBackup;
+use runbook_model::data::ReplayBase;
 use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
 use runbook_model::snapshot_name::{Location, SnapshotName};
@@ -42,6 +43,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     let etcd = context.facts.tool("etcd").filter(|_| from_disk);
     let onto = etcd.and(data).and_then(|data| data.base);
     let source = match (etcd, &onto) {
+        (_, Some(base @ ReplayBase::Salvage { .. })) => format!("{}, from {base},", spec.name),
         (_, Some(base)) => format!("the write-ahead log of {}, applied to {base},", spec.name),
         (Some(_), None) => format!(
             "{} of {}",

@@ -119,12 +119,14 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
             )
         }),
     };
-    let lacking = plan.losses.iter().filter(|loss| loss.lacks.is_some());
-    let lacking = host_list(&Vec::from_iter(lacking.map(|loss| &loss.host)));
+    let lacking = lacking_hosts(plan, &stake);
     let uncounted = |text: String| (Statement::new(Tone::Bad, text), None);
     let others = plan.forecast.other_copies.iter().filter_map(of_other_copy);
-    let more: Vec<_> = of_users(&plan.forecast.users)
-        .into_iter()
+    let more: Vec<_> = plan
+        .salvage_losses()
+        .cloned()
+        .map(uncounted)
+        .chain(of_users(&plan.forecast.users))
         .chain(others)
         .collect();
     let counted = match &plan.forecast.keys {
@@ -178,6 +180,20 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
         )));
     }
     parts
+}
+
+/// Without a salvaged survivor, whose losses are named.
+fn lacking_hosts(plan: &Plan, stake: &Stake) -> String {
+    let lacking = plan
+        .losses
+        .iter()
+        .filter(|loss| loss.lacks.is_some())
+        .map(|loss| &loss.host);
+    host_list(
+        &lacking
+            .filter(|host| !stake.keeps_holes_of(host, plan))
+            .collect::<Vec<_>>(),
+    )
 }
 
 /// None if `more` says all that is lost.

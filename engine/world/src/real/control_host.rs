@@ -15,7 +15,7 @@ use tokio::time::timeout_at;
 
 use super::apply::OrderExecutor;
 use super::observe::now_ms;
-use super::salvage::Salvage;
+use super::replay::Recovery;
 use super::secrets;
 use super::upload::transfer_reporter;
 use crate::etcd::{Destination, save_from_disk};
@@ -143,15 +143,15 @@ impl OrderExecutor<'_> {
             };
             let limit = Duration::from_millis(self.order.timeout_ms);
             let run = &self.order.run;
-            let salvage = Box::pin(world.salvage(Salvage {
+            let recovered = Box::pin(world.recover(Recovery {
                 spec,
                 etcd,
                 onto,
                 run,
                 limit,
             }));
-            let salvage = async { salvage.await.map_err(|error| error.to_string()) };
-            save_from_disk(spec, destination, salvage).await
+            let recovered = async { recovered.await.map_err(|error| error.to_string()) };
+            save_from_disk(spec, destination, recovered).await
         };
         match timeout_at(self.deadline, saving).await {
             Ok(Ok(saved)) => {

@@ -7,6 +7,7 @@ use runbook_backups::BackupError;
 use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
+use runbook_snapshot::SalvageError;
 use runbook_snapshot::ids::IdError;
 use tokio::task::JoinError;
 
@@ -48,6 +49,10 @@ pub enum DiskError {
     UnreadableBackup,
     #[error("its log no longer continues {0}")]
     LogHasChanged(ReplayBase),
+    #[error("{0}")]
+    Salvage(Arc<SalvageError>),
+    #[error("its salvage no longer gives what the plan showed: {0}")]
+    SalvageLosesMore(String),
     #[error("its host has no `etcdutl`")]
     NoRestoreTool,
     #[error("etcd exited while it applied the log to a copy: {0}")]
@@ -61,6 +66,12 @@ pub enum DiskError {
     Stored(Arc<BackupError>),
     #[error("{0}")]
     Local(Arc<io::Error>),
+}
+
+impl From<SalvageError> for DiskError {
+    fn from(error: SalvageError) -> Self {
+        Self::Salvage(Arc::new(error))
+    }
 }
 
 impl From<LinkError> for DiskError {

@@ -13,6 +13,7 @@ use tokio::sync::Mutex;
 use super::disk::{Examined, examine_fetched};
 use super::disk_error::DiskError;
 use super::disk_files::{Sent, Stamp, Transfer};
+use super::salvage::SalvagedDatabase;
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
 use crate::program::{self, DatabasePart};
@@ -48,9 +49,21 @@ pub(super) struct FetchedDatabase {
     /// From before the transfer, so a file that was written meanwhile is never used again.
     stamp: String,
     examined: OnceLock<Result<Examined, DiskError>>,
+    pub salvaged: Mutex<Option<SalvagedDatabase>>,
 }
 
 impl FetchedDatabase {
+    /// The file whose keys can be read: its salvage, if it has one.
+    pub async fn readable(&self) -> Arc<TemporaryFile> {
+        Arc::clone(
+            self.salvaged
+                .lock()
+                .await
+                .as_ref()
+                .map_or(&self.file, |salvaged| &salvaged.file),
+        )
+    }
+
     pub async fn examined(self: &Arc<Self>) -> Result<Examined, DiskError> {
         let own = Arc::clone(self);
         let once = move || {
@@ -168,6 +181,7 @@ impl RealWorld {
             changed_s: sent.changed_s,
             stamp: digest,
             examined: OnceLock::new(),
+            salvaged: Mutex::default(),
         });
         all.databases
             .lock()

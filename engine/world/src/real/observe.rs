@@ -6,7 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use runbook_backups::{describe_file, leases_in_file, search_file};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
-use runbook_model::data::{CopyQuery, FileContent, FoundPath, KeyEvidence, SearchResult};
+use runbook_model::data::{
+    CopyQuery, Donors, FileContent, FoundPath, KeyEvidence, Salvaged, SearchResult,
+};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::inspection::{TestAnswers, TestRequest};
@@ -96,6 +98,15 @@ impl Observe for RealWorld {
         self.with_snapshot(path, describe_file).await
     }
 
+    async fn salvage(
+        &self,
+        spec: &MemberSpec,
+        donors: &Donors,
+    ) -> Option<Result<Salvaged, String>> {
+        let found = Box::pin(self.salvage_member(spec, donors)).await;
+        Some(found.map(Salvaged::from).map_err(|error| error.to_string()))
+    }
+
     async fn leases(&self, place: &SearchPlace) -> Option<Leases> {
         let file = Box::pin(self.fetch_database(place)).await.ok()?;
         tokio::task::spawn_blocking(|| leases_in_file(file))
@@ -108,7 +119,7 @@ impl Observe for RealWorld {
             SearchPlace::Member(spec) => Box::pin(self.members.search(spec, &search.writes)).await,
             SearchPlace::Disk(spec) => {
                 let fetched = self.state.settings.fetched_databases.last(spec).await?;
-                let file = Arc::clone(&fetched.file);
+                let file = fetched.readable().await;
                 let found = tokio::task::spawn_blocking(move || search_file(&file.path(), &search));
                 found.await.ok()?
             }

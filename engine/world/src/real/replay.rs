@@ -23,7 +23,7 @@ use crate::program::{self, DatabasePart, Replay};
 
 /// What `save-snapshot ... from disk` works with.
 #[derive(Clone, Copy)]
-pub(super) struct Salvage<'a> {
+pub(super) struct Recovery<'a> {
     pub spec: &'a MemberSpec,
     /// The path of etcd on the member's host.
     pub etcd: &'a str,
@@ -33,7 +33,7 @@ pub(super) struct Salvage<'a> {
 }
 
 /// The database that a log is applied to.
-struct Base {
+pub(super) struct Base {
     database: StoredDatabase,
     /// None for an empty database.
     snapshot: Option<DiskSnapshot>,
@@ -41,11 +41,21 @@ struct Base {
     own: Option<Arc<FetchedDatabase>>,
 }
 
+impl From<(StoredDatabase, DiskSnapshot)> for Base {
+    fn from((database, snapshot): (StoredDatabase, DiskSnapshot)) -> Self {
+        Self {
+            database,
+            snapshot: Some(snapshot),
+            own: None,
+        }
+    }
+}
+
 impl RealWorld {
     /// A database with every write that can be saved from the member's log, and that log.
-    pub(super) async fn salvage(
+    pub(super) async fn recover(
         &self,
-        job: Salvage<'_>,
+        job: Recovery<'_>,
     ) -> Result<(DiskSnapshot, Arc<Wal>), DiskError> {
         let copy = job
             .spec
@@ -53,13 +63,26 @@ impl RealWorld {
             .as_ref()
             .map(|dir| job.spec.in_directory(dir));
         let spec = copy.as_ref().unwrap_or(job.spec);
-        let base = self.fetch_base(Salvage { spec, ..job }).await?;
+        let base = self.fetch_base(Recovery { spec, ..job }).await?;
+        self.apply_log(spec, base, job).await
+    }
+
+    /// The log is that of `spec`. etcd works in the data directory of the job's member.
+    pub(super) async fn apply_log(
+        &self,
+        spec: &MemberSpec,
+        base: Base,
+        job: Recovery<'_>,
+    ) -> Result<(DiskSnapshot, Arc<Wal>), DiskError> {
         let mut transfer = self.transfer();
         transfer.log = transfer.log.keeping(base.database.applied_index);
         let sent = self.fetch(spec, DatabasePart::None, Some(0), transfer);
         let wal = sent.await?.wal.unwrap_or_default();
         let continues = describe_log(&wal).continues(&base.database);
-        if let Some(base) = job.onto.filter(|_| !continues) {
+        if let Some(base) = job
+            .onto
+            .filter(|base| !continues && !matches!(base, ReplayBase::Salvage { .. }))
+        {
             return Err(DiskError::LogHasChanged(base.clone()));
         }
         let is_complete = !continues || wal.entries.requests.is_empty();
@@ -71,7 +94,7 @@ impl RealWorld {
         Ok((snapshot, wal))
     }
 
-    async fn fetch_base(&self, job: Salvage<'_>) -> Result<Base, DiskError> {
+    async fn fetch_base(&self, job: Recovery<'_>) -> Result<Base, DiskError> {
         let spec = match job.onto {
             None => job.spec,
             Some(ReplayBase::Member { host }) => self
@@ -83,12 +106,19 @@ impl RealWorld {
                 let open = move || state.snapshots.open(&path, &state.settings.backup_keys);
                 let plain = spawn_blocking(open).await??;
                 let examined = spawn_blocking(move || examine_plain((*plain).clone()));
-                let (database, snapshot) = sound(examined.await?)?;
-                return Ok(Base {
-                    database,
-                    snapshot: Some(snapshot),
-                    own: None,
-                });
+                return Ok(sound(examined.await?)?.into());
+            }
+            Some(ReplayBase::Salvage { donors, losses }) => {
+                let found = self.salvage_member(job.spec, donors).await?;
+                if let Some(other) = found
+                    .report
+                    .losses()
+                    .into_iter()
+                    .find(|loss| !losses.contains(loss))
+                {
+                    return Err(DiskError::SalvageLosesMore(other));
+                }
+                return Ok((found.database, found.snapshot).into());
             }
             Some(ReplayBase::Nothing) => {
                 return Ok(Base {
@@ -112,11 +142,11 @@ impl RealWorld {
     /// that it doesn't have, and only sends what has changed.
     async fn replay(
         &self,
-        job: Salvage<'_>,
+        job: Recovery<'_>,
         base: &Base,
         wal: &Wal,
     ) -> Result<DiskSnapshot, DiskError> {
-        let Salvage {
+        let Recovery {
             spec,
             etcd,
             run,
@@ -182,7 +212,9 @@ fn sha256_of(snapshot: &DiskSnapshot, size: u64) -> &str {
     }
 }
 
-fn sound((stored, snapshot): Examined) -> Result<(StoredDatabase, DiskSnapshot), DiskError> {
+pub(super) fn sound(
+    (stored, snapshot): Examined,
+) -> Result<(StoredDatabase, DiskSnapshot), DiskError> {
     let database = stored.database.transpose().map_err(DiskError::Damaged)?;
     database.zip(snapshot).ok_or(DiskError::NotSent("database"))
 }

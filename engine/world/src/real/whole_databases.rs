@@ -46,7 +46,7 @@ impl RealWorld {
     async fn fetch_from_disk(&self, spec: &MemberSpec) -> Result<File, DiskError> {
         let fetched = self.fetch_whole(spec).await?;
         let fetched = fetched.ok_or(DiskError::NoDatabase(spec.host.clone()))?;
-        Ok(fetched.file.reopen()?)
+        Ok(fetched.readable().await.reopen()?)
     }
 
     /// One pair at a time, which limits the memory.
