@@ -9,8 +9,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{CONTENT_TYPE, HOST};
-use http::{Method, Request};
+use http::header::{CONTENT_TYPE, HOST, RETRY_AFTER};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -19,7 +19,7 @@ use runbook_model::pod::{KubectlFault, KubectlOptions};
 use serde_json::{Value, json};
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::listener::Listener;
 use super::session::Session;
@@ -31,6 +31,9 @@ use crate::transport::{ConnectionEvent, prepare_socket_dir};
 /// Seconds for one call, which may start a cloud's login plugin. kubectl's own `--request-timeout`
 /// would keep it from using the service account of a Job.
 pub(super) const DEFAULT_LIMIT_S: u32 = 20;
+/// As in client-go.
+const MAX_RETRIES: u32 = 10;
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
 /// How long a failure stands for further attempts to read the same object.
 const ERROR_AGE: Duration = Duration::from_secs(2);
@@ -257,8 +260,26 @@ impl Kubectl {
             .header(CONTENT_TYPE, content_type)
             .body(body.unwrap_or_default())
             .map_err(|error| KubectlError::failed(format!("cannot ask for {path}: {error}")))?;
-        let proxy = Box::pin(self.proxy(host)).await?;
-        self.in_time(exchange(&proxy, request)).await?
+        let mut retries = 0..MAX_RETRIES;
+        loop {
+            let proxy = Box::pin(self.proxy(host)).await?;
+            let answer = self.in_time(exchange(&proxy, request.clone())).await??;
+            if answer.status().is_success() {
+                return Ok(answer.into_body());
+            }
+            match retries
+                .next()
+                .and(pause_before_retry(request.method(), &answer))
+            {
+                Some(pause) => sleep(pause).await,
+                None => {
+                    return Err(KubectlError::from_answer(
+                        answer.status().as_str(),
+                        answer.body(),
+                    ));
+                }
+            }
+        }
     }
 
     async fn proxy(&self, host: &HostName) -> Result<Arc<Proxy>, KubectlError> {
@@ -315,7 +336,24 @@ impl Kubectl {
     }
 }
 
-async fn exchange(proxy: &Proxy, request: Request<String>) -> Result<String, KubectlError> {
+/// A request that got 429 wasn't carried out. After another error, only a read is safe to repeat.
+fn pause_before_retry(method: &Method, answer: &Response<String>) -> Option<Duration> {
+    let asked_s = answer
+        .headers()
+        .get(RETRY_AFTER)
+        .and_then(|value| value.to_str().ok()?.parse().ok());
+    let seconds = if answer.status() == StatusCode::TOO_MANY_REQUESTS {
+        asked_s.unwrap_or(1)
+    } else {
+        asked_s.filter(|_| answer.status().is_server_error() && method == Method::GET)?
+    };
+    Some(Duration::from_secs(seconds).min(LONGEST_PAUSE))
+}
+
+async fn exchange(
+    proxy: &Proxy,
+    request: Request<String>,
+) -> Result<Response<String>, KubectlError> {
     let lost = |error: hyper::Error| KubectlError::failed(format!("`kubectl proxy`: {error}"));
     let stream = TokioIo::new(UnixStream::connect(&proxy.1).await?);
     let handshake = hyper::client::conn::http1::handshake(stream);
@@ -329,16 +367,27 @@ async fn exchange(proxy: &Proxy, request: Request<String>) -> Result<String, Kub
         .into_parts();
     let body = body.collect().await.map_err(lost)?.to_bytes();
     let body = String::from_utf8_lossy(&body).into_owned();
-    if head.status.is_success() {
-        Ok(body)
-    } else {
-        Err(KubectlError::from_answer(head.status.as_str(), &body))
-    }
+    Ok(Response::from_parts(head, body))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn repeats_only_what_is_safe() {
+        let pause_s = |method, status: u16| {
+            let answer = Response::builder()
+                .status(status)
+                .header(RETRY_AFTER, "2")
+                .body(String::new());
+            pause_before_retry(&method, &answer.unwrap()).map(|pause| pause.as_secs())
+        };
+        assert_eq!(pause_s(Method::POST, 429), Some(2));
+        assert_eq!(pause_s(Method::GET, 503), Some(2));
+        assert_eq!(pause_s(Method::POST, 503), None);
+        assert_eq!(pause_s(Method::GET, 403), None);
+    }
 
     #[test]
     fn only_kubernetes_own_answer_says_that_an_object_is_missing() {
