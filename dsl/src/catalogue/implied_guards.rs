@@ -43,7 +43,7 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
     },
     ImpliedGuardEntry {
         name: "no-stop-hook",
-        doc: "no pod that the run stops has a `preStop` hook",
+        doc: "no pod that the run stops has an unknown `preStop` hook",
         override_name: Some("stop-hook"),
     },
     ImpliedGuardEntry {

@@ -5,6 +5,7 @@ use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_model::facts::Tool;
 use runbook_model::host::{HostName, Transport};
 use runbook_model::pod::PROGRAM_DIR;
+use runbook_model::version::Version;
 use runbook_model::view::View;
 
 use crate::error::{PlanErrorKind, SpannedError};
@@ -20,9 +21,6 @@ pub(crate) fn refusal(
     prepared: &PreparedRequest<'_>,
     runbook: &CheckedRunbook,
 ) -> Option<SpannedError> {
-    if only_renews_members(runbook) {
-        return None;
-    }
     let request = &prepared.request;
     let scope = scope_before_probe(prepared, &prepared.cluster);
     let verbs = walk::all_steps(runbook).into_iter().filter_map(|step| {
@@ -49,6 +47,21 @@ pub(crate) fn refusal(
             && request.inventory.transport(host, request.connection) == Transport::Kubectl
     });
     pods.first()?;
+    let mut on_pods = walk::all_steps(runbook);
+    // Some targets are only known once the hosts were probed.
+    on_pods.retain(|step| {
+        eval_hosts(&scope, &step.on)
+            .ok()
+            .is_none_or(|hosts| hosts.iter().any(|host| pods.contains(host)))
+    });
+    if only_renews_members(
+        &on_pods
+            .iter()
+            .flat_map(|step| &step.calls)
+            .collect::<Vec<_>>(),
+    ) {
+        return None;
+    }
     verbs.chain(guards).find_map(|(hosts, word, span)| {
         let pod = eval_hosts(&scope, hosts)
             .ok()?
@@ -63,15 +76,15 @@ pub(crate) fn refusal(
     })
 }
 
-/// Whether a runbook restores, replaces or restarts members, and leaves their definitions alone.
+/// Whether the calls on pods restore, replace or restart members, and leave their definitions alone.
 /// `verbs/runtime/pod.rs` then decides on each verb.
-fn only_renews_members(runbook: &CheckedRunbook) -> bool {
+fn only_renews_members(calls: &[&Call]) -> bool {
     use Verb::{
         AddMember, Archive, Configure, Install, InstallCertificates, IssueCertificates,
         PromoteMember, RemoveMember, RemoveUpload, Restore, RestoreSecrets, SaveSnapshot, Service,
         Shell, Template, TrialRestore, Upload, User,
     };
-    let uses = |verb| walk::uses(runbook, verb);
+    let uses = |verb| calls.iter().any(|call| call.verb == verb);
     let gives_data = uses(Restore) || uses(RemoveMember) && uses(AddMember);
     let is_for_data = |verb| {
         matches!(
@@ -94,10 +107,8 @@ fn only_renews_members(runbook: &CheckedRunbook) -> bool {
                 | User
         )
     };
-    let steps = walk::all_steps(runbook);
-    let mut calls = steps.iter().flat_map(|step| &step.calls);
     uses(Service)
-        && calls.all(|call| {
+        && calls.iter().all(|call| {
             works_through_api(call)
                 || matches!(call.verb, Service | Shell)
                 || gives_data && is_for_data(call.verb)
@@ -114,14 +125,27 @@ pub(crate) fn needs_host(verb: Verb, pod: &HostName) -> PlanErrorKind {
 
 /// Adds the programs that maintenance pods will have. The run checks them before it stops a member.
 pub(crate) fn add_programs(view: &mut View) {
+    let oldest = view
+        .cluster
+        .serving()
+        .filter_map(|(_, status)| Version::parse(&status.version))
+        .min();
+    let too_old = oldest.filter(|version| {
+        *version < Version::new(3, 4, 27)
+            || (Version::new(3, 5, 0)..Version::new(3, 5, 10)).contains(version)
+    });
     let hosts = view.hosts.values_mut().flatten();
     for facts in hosts.filter(|facts| facts.pod.is_some() && facts.tools.is_empty()) {
-        facts.tools.extend(["etcd", "etcdutl"].map(|name| Tool {
-            name: name.to_owned(),
-            path: format!("{PROGRAM_DIR}/{name}"),
-            version: String::new(),
-            restore_bump: name == "etcdutl",
-            can_restore: name == "etcdutl",
+        facts.tools.extend(["etcd", "etcdutl"].map(|name| {
+            Tool {
+                name: name.to_owned(),
+                path: format!("{PROGRAM_DIR}/{name}"),
+                version: too_old
+                    .map(|version| version.to_string())
+                    .unwrap_or_default(),
+                restore_bump: name == "etcdutl" && too_old.is_none(),
+                can_restore: name == "etcdutl",
+            }
         }));
     }
 }

@@ -82,7 +82,7 @@ impl View {
                 )),
             },
             None => Verdict::Holds {
-                observed: "no pod has a `preStop` hook".to_owned(),
+                observed: "no pod has an unknown `preStop` hook".to_owned(),
             },
         }
     }

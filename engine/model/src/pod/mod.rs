@@ -101,8 +101,12 @@ pub struct PodFacts {
     /// Whether its maintenance pod runs. Only then are its clock, programs and disk known.
     #[serde(default, skip_serializing)]
     pub has_shell: bool,
+    /// Whether it has a `preStop` hook that may do anything.
     #[serde(default, skip_serializing)]
     pub has_stop_hook: bool,
+    /// Whether its hook is known to remove the member, which a run blocks.
+    #[serde(default, skip_serializing)]
+    pub has_removal_hook: bool,
     /// Known only if the probe has asked for them.
     #[serde(default, skip_serializing)]
     pub obstacles: Vec<PodObstacle>,

@@ -69,6 +69,12 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
         images.into_iter().collect::<Vec<_>>().join(" or "),
         join_names(&pods)
     ));
+    if pods
+        .iter()
+        .any(|host| view.pod(host).is_some_and(|pod| pod.has_removal_hook))
+    {
+        plan.warnings.push("the run keeps the chart's `preStop` hook from removing members, and renews `member_id` and `member_removal.log` on the claims".to_owned());
+    }
     let left = left_stopped(plan);
     plan.warnings.extend((!left.is_empty()).then(|| {
         format!(

@@ -187,7 +187,7 @@ impl<'a> Container<'a> {
 }
 
 /// A field of the downward API, such as `status.podIP` or `metadata.labels['app']`.
-fn field<'a>(object: &'a Value, path: &str) -> Option<&'a str> {
+pub(super) fn field<'a>(object: &'a Value, path: &str) -> Option<&'a str> {
     let (path, key) = path
         .split_once("['")
         .map_or((path, None), |(path, key)| (path, key.strip_suffix("']")));

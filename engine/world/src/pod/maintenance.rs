@@ -14,7 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use super::container::Container;
 use super::kubectl::{Kind, KubectlError};
-use super::maintenance_definition::{LABEL, TOOLS_CONTAINER};
+use super::maintenance_definition::{TOOLS_CONTAINER, Template};
+use super::maintenance_metadata::{LABEL, metadata};
 use super::{Pod, items, text};
 use crate::transport::Link;
 
@@ -109,8 +110,7 @@ impl Pod {
         let mut found = self.maintenance_pod(Duration::ZERO).await?;
         if !found.as_ref().is_some_and(is_usable) {
             self.delete_maintenance_pod().await?;
-            let image = spec.tools_image.as_deref().unwrap_or(TOOLS_IMAGE);
-            let definition = template.definition(image, ids);
+            let definition = self.admitted_definition(template, spec, ids).await?;
             let create =
                 (self.kubectl).write(&self.host, Method::POST, (Kind::Pod, ""), &definition);
             create.await?;
@@ -118,6 +118,47 @@ impl Pod {
         }
         let uid = found.map(|pod| text(&pod["metadata"]["uid"]).to_owned());
         Ok((uid.unwrap_or_default(), mount.to_owned()))
+    }
+
+    /// The pod asks for little, because the node may be full. If a dry run denies that, it asks for as
+    /// much as the member.
+    pub(super) async fn admitted_definition(
+        &self,
+        template: Template<'_>,
+        spec: &MemberSpec,
+        ids: Option<(u64, u64)>,
+    ) -> Result<Value, KubectlError> {
+        let mut definition =
+            template.definition(spec.tools_image.as_deref().unwrap_or(TOOLS_IMAGE), ids);
+        definition["metadata"] = self.maintenance_metadata(template).await;
+        if self.dry_run(Method::POST, "", &definition).await.is_err() {
+            template.copy_resources(&mut definition);
+            self.dry_run(Method::POST, "", &definition).await?;
+        }
+        Ok(definition)
+    }
+
+    async fn maintenance_metadata(&self, template: Template<'_>) -> Value {
+        let set = self.stateful_set(template.pod).await.unwrap_or_default();
+        let service = self
+            .get(Kind::Service, &set["spec"]["serviceName"])
+            .await
+            .unwrap_or_default();
+        metadata(template, &set, &service)
+    }
+
+    /// Passes a write of a pod through RBAC and admission.
+    pub(super) async fn dry_run(
+        &self,
+        method: Method,
+        name: &str,
+        body: &Value,
+    ) -> Result<(), KubectlError> {
+        let path = format!("{}?dryRun=All", self.kubectl.path(Kind::Pod, name));
+        match self.kubectl.call(&self.host, method, &path, body).await {
+            Err(error) if error.fault != KubectlFault::Conflict => Err(error),
+            _ => Ok(()),
+        }
     }
 
     async fn await_maintenance_pod(&self) -> Result<Arc<Value>, KubectlError> {
@@ -146,7 +187,7 @@ impl Pod {
     }
 
     /// A kubelet that has just started doesn't know its pods yet, although the API shows them as running.
-    async fn execute(&self, words: &[&str]) -> Result<Vec<u8>, KubectlError> {
+    pub(super) async fn execute(&self, words: &[&str]) -> Result<Vec<u8>, KubectlError> {
         let (name, deadline) = (self.maintenance_name(), Instant::now() + KUBELET_LIMIT);
         let container = format!("--container={TOOLS_CONTAINER}");
         loop {
@@ -163,7 +204,7 @@ impl Pod {
             if error.fault == KubectlFault::Forbidden {
                 return Err(error);
             }
-            if !is_from_kubelet(&error.to_string()) {
+            if !is_before_start(&error.to_string()) {
                 return Err(KubectlError::new(
                     KubectlFault::ToolsImage,
                     format!("the pod `{name}` can't be used: {error}"),
@@ -213,10 +254,16 @@ impl Pod {
             let Some(pod) = self.maintenance_pod(Duration::ZERO).await? else {
                 return Ok(());
             };
-            let mut labels = json!({});
-            if is_lent {
-                labels = self.read(Duration::ZERO).await?["metadata"]["labels"].clone();
-            }
+            let mut labels = match self.read(Duration::ZERO).await {
+                Ok(member) if is_lent => member["metadata"]["labels"].clone(),
+                Ok(member) => self
+                    .maintenance_metadata(Container::of(self, &member)?.template())
+                    .await["labels"]
+                    .take(),
+                // The labels are only lent while the member's pod is held.
+                Err(error) if error.fault == KubectlFault::NotFound && !is_lent => return Ok(()),
+                Err(error) => return Err(error),
+            };
             labels[LABEL] = self.name.as_str().into();
             if labels != pod["metadata"]["labels"] {
                 labels["$patch"] = "replace".into();
@@ -241,8 +288,14 @@ fn failed(detail: impl AsRef<str>) -> KubectlError {
 }
 
 /// Whether `kubectl exec` has failed before the program started.
-fn is_from_kubelet(error: &str) -> bool {
-    error.contains("unable to upgrade connection") || error.contains("error dialing backend")
+fn is_before_start(error: &str) -> bool {
+    [
+        "unable to upgrade connection",
+        "error dialing backend",
+        "(TooManyRequests)",
+    ]
+    .iter()
+    .any(|words| error.contains(words))
 }
 
 fn is_running(pod: &Value) -> bool {

@@ -5,11 +5,9 @@
 
 use serde_json::{Map, Value, json};
 
-use super::container::{command_of, mount_of};
+use super::container::{command_of, field, mount_of};
 use super::{items, text};
 
-/// Its value is the name of the member's pod.
-pub(super) const LABEL: &str = "runbook/maintenance-of";
 pub(super) const TOOLS_CONTAINER: &str = "tools";
 /// A link to a directory on the claim, for locks, journals and receipts.
 pub(crate) const STATE_ROOT: &str = "/runbook/state";
@@ -80,9 +78,8 @@ impl<'a> Template<'a> {
         }
     }
 
-    /// `ids` are the user and the group of the member's image, once an earlier pod has shown them.
+    /// Without metadata. `ids` are the user and the group of the member's image, once an earlier pod has shown them.
     pub fn definition(self, image: &str, ids: Option<(u64, u64)>) -> Value {
-        let name = text(&self.pod["metadata"]["name"]);
         let copied = COPIED_FIELDS
             .iter()
             .filter_map(|field| Some(((*field).to_owned(), self.pod["spec"].get(field)?.clone())));
@@ -90,7 +87,7 @@ impl<'a> Template<'a> {
         let (volumes, mounts) = self.volumes_and_mounts();
         let mut tools = self.tools(TOOLS_CONTAINER, image, ids, &["sleep", "infinity"]);
         tools["volumeMounts"] = mounts.into();
-        tools["env"] = json!([{"name": "RUNBOOK_ORIGINS", "value": STATE_ROOT}]);
+        tools["env"] = self.variables().into();
         spec["containers"] = json!([tools, self.idle_etcd()]);
         if self.security("seLinuxOptions")["level"].is_null() {
             let command = ["/bin/sh", "-c", CHECK_SELINUX];
@@ -102,12 +99,45 @@ impl<'a> Template<'a> {
         spec["terminationGracePeriodSeconds"] = 2.into();
         // It never gets ready, which keeps it out of the clients' Service.
         spec["readinessGates"] = json!([{"conditionType": "runbook/never"}]);
-        json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": {"name": format!("{name}-runbook"), "labels": {LABEL: name}},
-            "spec": spec,
-        })
+        json!({"apiVersion": "v1", "kind": "Pod", "spec": spec})
+    }
+
+    /// Gives each container the member's requests and limits.
+    pub fn copy_resources(self, definition: &mut Value) {
+        for kind in ["containers", "initContainers"] {
+            for container in definition["spec"]
+                .get_mut(kind)
+                .and_then(Value::as_array_mut)
+                .into_iter()
+                .flatten()
+            {
+                container["resources"] = self.container["resources"].clone();
+            }
+        }
+    }
+
+    /// The member's variables, which a `subPathExpr` may use, with the values that they have in its pod.
+    /// Secrets are left out, and so is whatever would change how the tools work.
+    fn variables(self) -> Vec<Value> {
+        let copied = items(&self.container["env"]).filter_map(|variable| {
+            let (name, from) = (text(&variable["name"]), &variable["valueFrom"]);
+            if name == "PATH"
+                || name == "TMPDIR"
+                || name.starts_with("LD_")
+                || name.starts_with("ETCDCTL_")
+            {
+                return None;
+            }
+            match from["fieldRef"]["fieldPath"].as_str() {
+                Some(path) => Some(json!({"name": name, "value": field(self.pod, path)?})),
+                None => {
+                    (from.is_null() || !from["configMapKeyRef"].is_null()).then(|| variable.clone())
+                }
+            }
+        });
+        copied
+            .chain([json!({"name": "RUNBOOK_ORIGINS", "value": STATE_ROOT})])
+            .collect()
     }
 
     fn volumes_and_mounts(self) -> (Vec<Value>, Vec<Value>) {
@@ -152,7 +182,6 @@ impl<'a> Template<'a> {
         idle
     }
 
-    /// It asks for little, because the node may be full, but may use as much as the member.
     fn container_like_member(self, name: &str, image: Value, command: &[&str]) -> Value {
         let mut container = json!({
             "name": name,
@@ -180,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn has_the_members_claim_and_node_but_not_its_labels_or_token() {
+    fn has_the_members_claim_and_node_but_not_its_secrets() {
         let pod = json!({
             "metadata": {"name": "etcd-0", "labels": {"app": "etcd"}},
             "spec": {
@@ -194,7 +223,11 @@ mod tests {
                 ],
             },
         });
-        let container = json!({"image": "etcd", "command": ["/bin/etcd"], "volumeMounts": [
+        let variables = json!([
+            {"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "root"}}},
+            {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+        ]);
+        let container = json!({"image": "etcd", "env": variables, "command": ["/bin/etcd"], "volumeMounts": [
             {"name": "data", "mountPath": "/etcd/"},
             {"name": "made", "mountPath": "/etcd/certs"},
             {"name": "token", "mountPath": TOKEN_DIR},
@@ -207,7 +240,10 @@ mod tests {
 
         let made = template.definition("debian", None);
         let spec = &made["spec"];
-        assert_eq!(made["metadata"]["labels"], json!({LABEL: "etcd-0"}));
+        assert_eq!(
+            spec["containers"][0]["env"][0],
+            json!({"name": "POD", "value": "etcd-0"})
+        );
         assert_eq!(
             (&spec["nodeName"], &spec["affinity"]),
             (&json!("a"), &Value::Null)

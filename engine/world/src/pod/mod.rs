@@ -9,8 +9,9 @@
 //! | `container`, `state`, `log` | what a pod's definition, status and log say about etcd |
 //! | `lease`, `records` | the lock and the history |
 //! | `obstacles` | whether a run can stop a pod and work on its claim |
-//! | `maintenance`, `maintenance_definition` | the pod in which it works on the claim |
+//! | `maintenance`, `maintenance_definition`, `maintenance_metadata` | the pod in which it works on the claim |
 //! | `hold` | stops and starts a member |
+//! | `notes` | an image's hook, and what its scripts remember on the claim |
 //! | `stateful_set` | the pods of a StatefulSet |
 
 mod container;
@@ -23,6 +24,8 @@ mod log;
 mod login;
 mod maintenance;
 mod maintenance_definition;
+mod maintenance_metadata;
+mod notes;
 mod obstacles;
 mod probe;
 mod records;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use http::Method;
 use runbook_model::host::MemberSpec;
-use runbook_model::pod::{KubectlFault, PodFacts, PodObstacle, PodWork, TOOLS_IMAGE};
+use runbook_model::pod::{KubectlFault, PodFacts, PodObstacle, PodWork};
 use runbook_model::version::Version;
 use serde_json::{Value, json};
 
-use super::container::Container;
+use super::container::{Container, mount_of};
 use super::hold::{has_finalizer, hold_patch, is_deleted};
 use super::kubectl::{Kind, KubectlError};
 use super::maintenance_definition::Template;
@@ -69,7 +69,7 @@ impl Pod {
             check_pod(template, facts, spec)?;
             let (node, set, claims, rights) = tokio::join!(
                 self.check_node(template.pod),
-                self.check_stateful_set(template.pod),
+                self.check_stateful_set(template.pod, spec),
                 self.check_claims(template, spec),
                 self.check_rights(template, spec)
             );
@@ -92,15 +92,19 @@ impl Pod {
         found.collect()
     }
 
-    async fn get(&self, kind: Kind, name: &Value) -> Result<Arc<Value>, KubectlError> {
+    pub(super) async fn get(&self, kind: Kind, name: &Value) -> Result<Arc<Value>, KubectlError> {
         Box::pin(self.kubectl.get(&self.host, kind, text(name), MAX_AGE)).await
     }
 
     async fn check_node(&self, pod: &Value) -> Checked {
-        check_node(&*self.get(Kind::Node, &pod["spec"]["nodeName"]).await?)
+        match self.get(Kind::Node, &pod["spec"]["nodeName"]).await {
+            // The start of the maintenance pod will show whether the kubelet works.
+            Err(error) if error.fault == KubectlFault::Forbidden => Ok(()),
+            node => check_node(&*node?),
+        }
     }
 
-    async fn stateful_set(&self, pod: &Value) -> Result<Arc<Value>, PodObstacle> {
+    pub(super) async fn stateful_set(&self, pod: &Value) -> Result<Arc<Value>, PodObstacle> {
         let mut owners = items(&pod["metadata"]["ownerReferences"]);
         let owner = owners.find(|owner| {
             owner["controller"] == true
@@ -116,7 +120,7 @@ impl Pod {
         Ok(self.get(Kind::StatefulSet, &owner["name"]).await?)
     }
 
-    async fn check_stateful_set(&self, pod: &Value) -> Checked {
+    async fn check_stateful_set(&self, pod: &Value, spec: &MemberSpec) -> Checked {
         let set = self.stateful_set(pod).await?;
         let names = super::stateful_set::pod_names(&set);
         let connections = self.kubectl.settings.connections.values();
@@ -125,11 +129,43 @@ impl Pod {
             let what = format!("its StatefulSet has the pod {name}, which the inventory lacks");
             return Err(obstacle(what, "add that pod to the inventory"));
         }
-        let reads = names
+        check_owner(&set)?;
+        self.check_rollout(pod, &set, spec).await
+    }
+
+    /// The StatefulSet creates the next pod from its newest template, which has to find the same data.
+    async fn check_rollout(&self, pod: &Value, set: &Value, spec: &MemberSpec) -> Checked {
+        let is_current = set["metadata"]["generation"] == set["status"]["observedGeneration"]
+            && pod["metadata"]["labels"]["controller-revision-hash"]
+                == set["status"]["updateRevision"];
+        if is_current || has_finalizer(pod) {
+            return Ok(());
+        }
+        let mut next = pod.clone();
+        next["spec"]["containers"] = set["spec"]["template"]["spec"]["containers"].clone();
+        let name = text(&set["metadata"]["name"]);
+        unless(
+            self.identity(pod, spec).await? == self.identity(&next, spec).await?,
+            format!(
+                "the StatefulSet {name} is in a rollout that changes the place of the data or the peer URL"
+            ),
+            format!(
+                "finish it, or take it back with `kubectl rollout undo statefulset {name}`; a pod that keeps crashing only gets the new definition when you delete it"
+            ),
+        )
+    }
+
+    async fn identity(&self, pod: &Value, spec: &MemberSpec) -> Result<Value, KubectlError> {
+        let (container, mut facts) = (Container::of(self, pod)?, PodFacts::default());
+        container.read_settings(&mut facts).await;
+        let settings = ["data-dir", "wal-dir", "initial-advertise-peer-urls"]
+            .map(|flag| facts.etcd.settings.get(flag));
+        let mounts: Vec<_> = spec
+            .data_dirs()
             .iter()
-            .map(async |name| self.get(Kind::Pod, &json!(name)).await);
-        let pods: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
-        check_stateful_set(&set, &pods)
+            .map(|dir| mount_of(pod, container.template().container, dir))
+            .collect();
+        Ok(json!([settings, mounts]))
     }
 
     async fn check_claims(&self, template: Template<'_>, spec: &MemberSpec) -> Checked {
@@ -168,39 +204,16 @@ impl Pod {
             unless(may, what, ROLE_HELP)
         });
         join_all(checks).await.into_iter().collect::<Checked>()?;
-        let image = spec.tools_image.as_deref().unwrap_or(TOOLS_IMAGE);
-        let writes = [
-            (
-                Method::POST,
-                "",
-                template.definition(image, None),
-                "a maintenance pod",
-            ),
-            (
-                Method::PATCH,
-                &self.name,
-                hold_patch(template.pod, ""),
-                "a finalizer on its pod",
-            ),
-            // With a body, the server ignores the options in the URL.
-            (
-                Method::DELETE,
-                &self.name,
-                json!({"dryRun": ["All"]}),
-                "the deletion of its pod",
-            ),
-        ];
-        let tries = writes.map(async |(method, name, body, what)| {
-            let path = format!("{}?dryRun=All", self.kubectl.path(Kind::Pod, name));
-            match self.kubectl.call(&self.host, method, &path, &body).await {
-                Err(error) if error.fault != KubectlFault::Conflict => Err(obstacle(
-                    format!("{what} isn't admitted: {error}"),
-                    "ask for an exception to that policy, or set `etcd_tools_image` to an image that it allows",
-                )),
-                _ => Ok(()),
-            }
-        });
-        join_all(tries).await.into_iter().collect()
+        // With a body, the server ignores the options in the URL.
+        let (hold, deletion) = (hold_patch(template.pod, ""), json!({"dryRun": ["All"]}));
+        let (created, held, deleted) = tokio::join!(
+            self.admitted_definition(template, spec, None),
+            self.dry_run(Method::PATCH, &self.name, &hold),
+            self.dry_run(Method::DELETE, &self.name, &deletion)
+        );
+        created.map_err(|error| denial("a maintenance pod", &error))?;
+        held.map_err(|error| denial("a finalizer on its pod", &error))?;
+        deleted.map_err(|error| denial("the deletion of its pod", &error))
     }
 
     async fn check_restore(&self, container: &Container<'_>) -> Checked {
@@ -236,6 +249,18 @@ impl Pod {
             "set `publishNotReadyAddresses: true` in that Service",
         )
     }
+}
+
+fn denial(what: &str, error: &KubectlError) -> PodObstacle {
+    let or = if error.detail.contains("image") {
+        ", or set `etcd_tools_image` to an image that it allows"
+    } else {
+        ""
+    };
+    obstacle(
+        format!("{what} isn't admitted: {error}"),
+        format!("ask for an exception to that policy{or}"),
+    )
 }
 
 fn check_pod(template: Template<'_>, facts: &PodFacts, spec: &MemberSpec) -> Checked {
@@ -295,7 +320,7 @@ fn check_node(node: &Value) -> Checked {
     )
 }
 
-fn check_stateful_set(set: &Value, pods: &[Arc<Value>]) -> Checked {
+fn check_owner(set: &Value) -> Checked {
     let name = text(&set["metadata"]["name"]);
     if let Some(owner) = items(&set["metadata"]["ownerReferences"]).next() {
         let (kind, owner) = (text(&owner["kind"]), text(&owner["name"]));
@@ -305,17 +330,7 @@ fn check_stateful_set(set: &Value, pods: &[Arc<Value>]) -> Checked {
             "use that object's operator, which could undo a run's work",
         ));
     }
-    let revision = |pod: &Value| pod["metadata"]["labels"]["controller-revision-hash"].clone();
-    unless(
-        set["metadata"]["generation"] == set["status"]["observedGeneration"]
-            && pods
-                .iter()
-                .all(|pod| has_finalizer(pod) || revision(pod) == set["status"]["updateRevision"]),
-        format!("the StatefulSet {name} is in a rollout"),
-        format!(
-            "finish it, or take it back with `kubectl rollout undo statefulset {name}`; a pod that keeps crashing only gets the new definition when you delete it"
-        ),
-    )
+    Ok(())
 }
 
 fn check_claim(claim: &Value) -> Checked {
@@ -375,14 +390,11 @@ mod tests {
     }
 
     #[test]
-    fn operators_and_rollouts_are_in_the_way() {
-        let mut set = json!({"metadata": {"generation": 2}, "status": {"observedGeneration": 2, "updateRevision": "new"}});
-        let pod =
-            |hash| Arc::new(json!({"metadata": {"labels": {"controller-revision-hash": hash}}}));
-        assert_eq!(what(check_stateful_set(&set, &[pod("new")])), "");
-        assert!(what(check_stateful_set(&set, &[pod("new"), pod("old")])).contains("rollout"));
+    fn an_operator_is_in_the_way() {
+        let mut set = json!({"metadata": {}});
+        assert_eq!(what(check_owner(&set)), "");
         set["metadata"]["ownerReferences"] = json!([{"kind": "Etcd", "name": "main"}]);
-        assert!(what(check_stateful_set(&set, &[])).contains("the Etcd main"));
+        assert!(what(check_owner(&set)).contains("the Etcd main"));
     }
 
     #[test]

@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::container::Container;
 use super::kubectl::{Kind, KubectlError};
+use super::notes::StopHook;
 use super::records::Records;
 use super::{Pod, items, state, text};
 
@@ -51,8 +52,14 @@ impl Pod {
         let container = Container::of(self, &object).map_err(|error| self.error(error))?;
         let mut pod = state::read(&object, container.name());
         container.read_settings(&mut pod).await;
-        pod.has_stop_hook = items(&object["spec"]["containers"])
-            .any(|container| !container["lifecycle"]["preStop"].is_null());
+        let data_dir = pod
+            .etcd
+            .settings
+            .get("data-dir")
+            .or(spec.map(|spec| spec.data_dir.as_str()));
+        let hook = container.stop_hook(data_dir.unwrap_or_default()).await;
+        (pod.has_stop_hook, pod.has_removal_hook) =
+            (hook == StopHook::Unknown, hook == StopHook::Blockable);
         if let Some(spec) = spec.filter(|_| request.pod_obstacles) {
             pod.obstacles = Box::pin(self.obstacles(&container, &pod, spec)).await;
         }

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use runbook_model::action::{Action, Outcome, ServiceState};
 use runbook_model::facts::HostError;
+use runbook_model::host::MemberSpec;
+use runbook_model::pod::KubectlFault;
+use runbook_model::stored::DiskQuery;
 use runbook_run::world::{Order, Progress};
 use tokio::time::Instant;
 
@@ -41,6 +44,17 @@ impl OrderExecutor<'_> {
         Ok(changed.unwrap_or_else(|error| failed(error.to_string())))
     }
 
+    /// None if the claim has no write-ahead log that says so.
+    async fn member_id_on_claim(&self, spec: &MemberSpec) -> Result<Option<u64>, HostError> {
+        let stored = Box::pin(self.world.read_disk(spec, DiskQuery::Entries(0, 1))).await;
+        let stored = stored.map_err(|error| HostError::Kubectl {
+            host: self.host.clone(),
+            fault: KubectlFault::MaintenancePod,
+            detail: format!("its claim can't be read: {error}"),
+        })?;
+        Ok(stored.log.map(|log| log.member_id).filter(|id| *id != 0))
+    }
+
     async fn reach_state(&self, pod: &Pod, key: &PartKey, at: usize) -> Result<Outcome, HostError> {
         // INVARIANT: `parts` only makes such a part of this action.
         let Action::Pod {
@@ -58,6 +72,13 @@ impl OrderExecutor<'_> {
                 .deadline
                 .min(Instant::now() + Duration::from_secs(*wait_s)),
         };
+        let (spec, is_restart) = (
+            self.world.maintained(self.host),
+            *state == ServiceState::Restarted,
+        );
+        if let Some(spec) = spec.filter(|_| is_restart || *state == ServiceState::Stopped) {
+            pod.block_hook(spec).await?;
+        }
         if *state == ServiceState::Stopped {
             let changed = pod.hold(&self.order.run, deadline).await?;
             return Ok(Outcome::Done { changed });
@@ -73,10 +94,16 @@ impl OrderExecutor<'_> {
         }
         // With these labels, the member's anti-affinity would keep it off its node.
         pod.lend_labels(false).await?;
-        let changed = pod
-            .release(*state == ServiceState::Restarted, deadline)
-            .await?;
+        let is_held = pod.is_held().await?;
+        if let Some(spec) = spec.filter(|_| is_held) {
+            pod.renew_notes(spec, self.member_id_on_claim(spec).await?)
+                .await?;
+        }
+        let changed = pod.release(is_restart, deadline).await?;
         self.follow_pod().await?;
+        if let Some(spec) = spec.filter(|_| is_restart && !is_held) {
+            pod.renew_notes(spec, None).await?;
+        }
         if *wait_s > 0 {
             pod.await_start(deadline).await?;
         }

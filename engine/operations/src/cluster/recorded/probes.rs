@@ -132,6 +132,7 @@ fn to_json(facts: &HostFacts) -> Value {
     if let Some(pod) = &facts.pod {
         json["pod"]["has_shell"] = json!(pod.has_shell);
         json["pod"]["has_stop_hook"] = json!(pod.has_stop_hook);
+        json["pod"]["has_removal_hook"] = json!(pod.has_removal_hook);
         json["pod"]["etcd"] = json!(pod.etcd);
         json["pod"]["etcdctl_certificate"] = json!(pod.etcdctl_certificate);
     }
