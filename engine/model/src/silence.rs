@@ -51,7 +51,7 @@ impl MemberSpec {
 
 impl SilentCause {
     /// Otherwise this machine lacks a route, a certificate or a login, and the member may well serve.
-    pub(crate) const fn is_about_member(self) -> bool {
+    pub const fn is_about_member(self) -> bool {
         matches!(
             self,
             Self::Down | Self::NoLeader | Self::Timeout | Self::Refused | Self::Error

@@ -29,6 +29,7 @@ mod schedule;
 mod show;
 mod simulate;
 mod snapshot;
+mod stateful_set;
 mod status;
 mod test;
 mod unlock;

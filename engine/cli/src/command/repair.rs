@@ -17,6 +17,7 @@ use runbook_report::text::escape;
 use serde_json::{Value, json};
 
 use super::CommandResult;
+use super::stateful_set::StatefulSetArgs;
 use crate::args::{ClusterArgs, Format};
 use crate::ui::input::{can_ask, read_answer, read_yes};
 use crate::ui::output::{print, print_json, stderr_style, stdout_style};
@@ -34,6 +35,8 @@ go on (3). `--yes` never accepts a loss of writes that a disk still has; an over
 pub struct RepairArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
+    #[command(flatten)]
+    pub stateful_set: StatefulSetArgs,
     /// Show the findings and what the first run would do, without changing anything; -v adds its steps
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
@@ -115,7 +118,7 @@ pub fn run(args: &RepairArgs, context: &Context) -> CommandResult {
     if args.yes {
         context.allow_host_certificate();
     }
-    let cluster = args.cluster.request();
+    let cluster = args.stateful_set.request(args.cluster.request(), context)?;
     let allowed = Allowed {
         overrides: args.overrides.clone(),
         reason: args.reason.clone(),

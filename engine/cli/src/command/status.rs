@@ -20,15 +20,19 @@ use runbook_report::text::escape;
 use runbook_text::file::replace;
 
 use super::CommandResult;
+use super::stateful_set::StatefulSetArgs;
 use crate::args::ClusterArgs;
 use crate::args::fleet::FleetArgs;
 use crate::ui::notices::describe_unfinished;
 use crate::ui::output::{print, print_json, stdout_style};
 
 #[derive(Args, Clone, Debug)]
+#[command(mut_arg("statefulset", |arg| arg.conflicts_with_all(["fleet", "fleet_groups"])))]
 pub struct StatusArgs {
     #[command(flatten)]
     pub cluster: ClusterArgs,
+    #[command(flatten)]
+    pub stateful_set: StatefulSetArgs,
     #[command(flatten)]
     pub fleet: FleetArgs,
     /// Also compare large databases, read all logs, and try the paths between members
@@ -85,7 +89,7 @@ pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
             "remove it, or name another file with --bundle".to_owned(),
         ));
     }
-    let cluster = args.cluster.request();
+    let cluster = args.stateful_set.request(args.cluster.request(), context)?;
     let examination = examine(&cluster, args.depth(), context)?;
     let code = show(&examination, args.format, context)?;
     if let Some(file) = &args.bundle {

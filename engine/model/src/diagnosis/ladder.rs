@@ -329,6 +329,7 @@ impl<'a> Situation<'a> {
             self.revive(elsewhere, &mut out);
             return out;
         }
+        out.candidates.extend(self.read_claims());
         // Otherwise the others couldn't join the survivor.
         if !self.has(Cause::CutOff) {
             rebuild(view, &mut out);
@@ -341,6 +342,19 @@ impl<'a> Situation<'a> {
             out.choices.push(vec![start]);
         }
         out
+    }
+
+    /// If no pod answers, only a run can show which claim has the newest data.
+    fn read_claims(&self) -> Option<Remedy> {
+        let view = self.view;
+        let is_unseen = view.cluster.serving().next().is_none()
+            && view.specs.keys().any(|host| view.is_read_in_run(host));
+        is_unseen.then(|| {
+            Remedy::new(
+                "pods/read-claims",
+                "stops the pods, so that their claims can be read; it changes no data",
+            )
+        })
     }
 
     /// Once enough members run, the cluster should repair itself. If it doesn't, a person may rebuild it.

@@ -34,7 +34,7 @@ const FIND_CAUSE: &str =
 pub(super) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     let member = Member { spec, view };
     if spec.is_pod {
-        return super::pod::findings(spec, view, member.state());
+        return super::pod::findings(spec, view, member.state(), member.damage());
     }
     let mut all: Vec<_> = member
         .state()

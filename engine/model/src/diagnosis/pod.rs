@@ -8,12 +8,17 @@ use super::{Cause, Finding};
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::LogFacts;
 use crate::host::MemberSpec;
-use crate::pod::{FINALIZER, PodFacts};
+use crate::pod::{ContainerExit, FINALIZER, PodFacts};
 use crate::units::age;
 use crate::view::View;
 
-/// `of_api` is the finding that etcd's own answers support.
-pub(super) fn findings(spec: &MemberSpec, view: &View, of_api: Option<Finding>) -> Vec<Finding> {
+/// `of_api` is the finding that etcd's own answers support, and `of_claim` the damage of its data.
+pub(super) fn findings(
+    spec: &MemberSpec,
+    view: &View,
+    of_api: Option<Finding>,
+    of_claim: Option<Finding>,
+) -> Vec<Finding> {
     let silence = match view.cluster.members.get(&spec.host) {
         Some(MemberProbe::Silent { cause, detail }) if *cause != SilentCause::NoLeader => {
             Some((*cause, detail))
@@ -26,6 +31,9 @@ pub(super) fn findings(spec: &MemberSpec, view: &View, of_api: Option<Finding>) 
     // If the pod couldn't be read, the member's name is only a default.
     let is_known = view.pod(&spec.host).is_some();
     all.extend(of_api.filter(|found| silence.is_none() || is_known && is_about_membership(found)));
+    if all.iter().any(|found| found.cause == Cause::Stopped) {
+        all.splice(..0, of_claim);
+    }
     let pod = view.pod(&spec.host).filter(|pod| !pod.is_stopped());
     all.extend(pod.and_then(|pod| held(pod, Cause::PodFails, "its pod has runbook's finalizer")));
     all.extend(refusal(spec, view).filter(|_| !view.is_led(&spec.host)));
@@ -45,7 +53,7 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
         SilentCause::Down if pod.is_stopped() => {
             return stopped(spec, pod, view).unwrap_or(finding);
         }
-        SilentCause::Down => down(pod, log),
+        SilentCause::Down => down(pod, log, view.now),
         SilentCause::Timeout | SilentCause::Refused | SilentCause::Error => {
             finding.with_task(format!("if this lasts, {}", describe(pod)))
         }
@@ -104,13 +112,17 @@ fn held(pod: &PodFacts, cause: Cause, summary: &str) -> Option<Finding> {
     Some(Finding::new(cause, summary).shown_by(evidence))
 }
 
-fn down(pod: &PodFacts, log: &LogFacts) -> Finding {
-    let is_crashing = |reason: &str| pod.state == "CrashLoopBackOff" || pod.state == reason;
-    let Some(exit) = pod
-        .last_exit
-        .as_ref()
-        .filter(|exit| is_crashing(&exit.reason))
-    else {
+fn down(pod: &PodFacts, log: &LogFacts, now: i64) -> Finding {
+    // An image's script may run for minutes between two failures of etcd.
+    let is_between_failures = |exit: &ContainerExit| {
+        pod.started_s.is_some()
+            && pod.restarts > 1
+            && exit.at_s.is_some_and(|at_s| now - at_s <= RECENT_S)
+    };
+    let is_crashing = |exit: &ContainerExit| {
+        pod.state == "CrashLoopBackOff" || pod.state == exit.reason || is_between_failures(exit)
+    };
+    let Some(exit) = pod.last_exit.as_ref().filter(|exit| is_crashing(exit)) else {
         let summary = format!("down: its pod's state is {}", pod.state);
         return Finding::new(Cause::PodFails, summary).with_task(describe(pod));
     };
@@ -183,7 +195,9 @@ pub(super) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
         Cause::PeerRefused => {
             "check the members' peer URLs and certificates, the headless Service, and any NetworkPolicy"
         }
-        Cause::NotAMember => "let it join as the StatefulSet's chart or operator describes",
+        Cause::NotAMember => {
+            "if no run helps, let it join as the StatefulSet's chart or operator describes"
+        }
         Cause::DataDiffers if finding.host.is_none() => {
             "compare their keys with `etcdctl get --consistency=s`, and decide whose data is right"
         }

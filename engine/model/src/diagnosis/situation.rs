@@ -161,7 +161,12 @@ impl<'a> Situation<'a> {
 
     fn state(&self, host: &HostName) -> MemberState {
         let (view, probe) = (self.view, self.view.cluster.members.get(host));
-        if self.needs(host, Need::NewData) {
+        // A StatefulSet decides which members exist, so a failing pod that was removed has to join anew.
+        let is_left_out = view.pod(host).is_some()
+            && [Cause::NotAMember, Cause::Crashes]
+                .iter()
+                .all(|wanted| self.causes(host).any(|cause| cause == *wanted));
+        if self.needs(host, Need::NewData) || is_left_out {
             MemberState::Lost
         } else if view.is_led(host) && !view.is_stalled(host) {
             MemberState::Serves

@@ -64,7 +64,14 @@ pub(super) fn same(members: &[HostName], view: &View) -> Verdict {
             if let Some(target) = targets.next() {
                 return downgrade_enabled(target);
             }
-            let behind = data_behind(statuses.iter().copied(), (*major, *minor));
+            // etcd converts nothing until a dead member has left, and a pod only leaves by its replacement.
+            let waits_for_pod = view
+                .cluster
+                .members
+                .iter()
+                .any(|(host, probe)| probe.is_down() && view.pod(host).is_some());
+            let behind =
+                data_behind(statuses.iter().copied(), (*major, *minor)).filter(|_| !waits_for_pod);
             behind.unwrap_or_else(|| {
                 holds(match statuses.len() {
                     1 => format!("1 member runs {major}.{minor}"),

@@ -49,6 +49,9 @@ pub const RUNBOOKS: &[EmbeddedFile] = embed![
     "upgrade.etcdrb",
 ];
 
+/// Steps of a repair that only pods need.
+const FOR_PODS: &[EmbeddedFile] = embed!["pods/read-claims.etcdrb"];
+
 /// Names from earlier releases, and today's. They keep working.
 const FORMER_NAMES: &[(&str, &str)] = &[("rotate-authority.etcdrb", "rotate-ca.etcdrb")];
 
@@ -141,7 +144,7 @@ pub fn find(name: &str, search: &[PathBuf]) -> Result<SourceFile, LookupError> {
 fn embedded(file: &str) -> Option<SourceFile> {
     let renamed = FORMER_NAMES.iter().find(|(former, _)| *former == file);
     let file = renamed.map_or(file, |(_, now)| now);
-    let mut all = RUNBOOKS.iter().chain(LIBRARY);
+    let mut all = RUNBOOKS.iter().chain(FOR_PODS).chain(LIBRARY);
     let shipped = all.find(|s| s.name == file)?;
     Some(SourceFile {
         name: format!("{EMBEDDED}{}", shipped.name),
@@ -203,7 +206,11 @@ pub(super) fn first_in<'a>(
 
 /// The text of a shipped runbook, library or template.
 pub fn embedded_text(name: &str) -> Option<&'static str> {
-    let mut all = RUNBOOKS.iter().chain(LIBRARY).chain(TEMPLATES);
+    let mut all = RUNBOOKS
+        .iter()
+        .chain(FOR_PODS)
+        .chain(LIBRARY)
+        .chain(TEMPLATES);
     all.find(|file| file.name == name).map(|file| file.text)
 }
 

@@ -1,8 +1,7 @@
 //! `runbook adopt`.
 
 mod containers;
-mod ini_text;
-mod stateful_set;
+pub(super) mod ini_text;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,6 +9,9 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use runbook_model::cluster::MemberProbe;
+use runbook_model::facts::HostError;
+use runbook_model::pod::KubectlFault;
 
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::view::View;
@@ -24,7 +26,7 @@ use runbook_text::file::replace;
 
 use self::containers::Containers;
 use self::ini_text::Detail;
-use self::stateful_set::{Pods, StatefulSetArgs};
+use super::stateful_set::{Pods, StatefulSetArgs};
 use super::status::StatusFormat;
 use super::{CommandResult, status};
 use crate::args::{ConnectionArgs, VariableArgs};
@@ -44,7 +46,7 @@ Then it shows the cluster's health, and which shipped runbooks would work now. C
 any host. If FILE exists, it isn't replaced: the differences are shown.")]
 pub struct AdoptArgs {
     /// Address of a member's host; the other members are found
-    #[arg(value_name = "ADDRESS")]
+    #[arg(value_name = "ADDRESS", conflicts_with = "statefulset")]
     pub addresses: Vec<String>,
     // Not InventoryArgs: RUNBOOK_INVENTORY must not change what ADDRESS means.
     /// Your inventory; only what it lacks is written
@@ -164,6 +166,20 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
 
 /// Fails if the hosts don't show enough for an inventory.
 fn check_found(view: &View, cluster: &ClusterRequest, context: &Context) -> Result<(), Failure> {
+    // An inventory of pods has none of etcd's settings, so it needs no member that runs.
+    let is_out_of_order = |(host, probe): (_, &MemberProbe)| {
+        matches!(probe, MemberProbe::Silent { cause, .. } if cause.is_about_member())
+            || matches!(
+                view.hosts.get(host),
+                Some(Err(HostError::Kubectl {
+                    fault: KubectlFault::NotFound,
+                    ..
+                }))
+            )
+    };
+    if view.has_pods() && view.cluster.members.iter().all(is_out_of_order) {
+        return Ok(());
+    }
     check_readable(view)?;
     let Some((code, why)) = obstacle(view) else {
         return Ok(());

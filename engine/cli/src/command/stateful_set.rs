@@ -1,4 +1,4 @@
-//! `runbook adopt --statefulset`.
+//! `--statefulset`, which stands for an inventory of its pods.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -10,15 +10,15 @@ use runbook_operations::cluster::stateful_set;
 use runbook_operations::context::{Context, Failure};
 use runbook_operations::inputs::request::ClusterRequest;
 
-use super::ini_text::quoted;
+use super::adopt::ini_text::quoted;
 
 const CONTEXT: &str = "ansible_kubectl_context";
 const NAMESPACE: &str = "ansible_kubectl_namespace";
 
 #[derive(Args, Clone, Debug)]
 pub struct StatefulSetArgs {
-    /// Adopt the pods of this StatefulSet, with kubectl
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["addresses", "inventory"], value_parser = object_name)]
+    /// Work on the pods of this StatefulSet, with kubectl
+    #[arg(long, value_name = "NAME", conflicts_with = "inventory", value_parser = object_name)]
     statefulset: Option<String>,
     /// Namespace of the StatefulSet
     #[arg(short, long, value_name = "NAME", requires = "statefulset", value_parser = object_name)]
@@ -47,6 +47,19 @@ pub struct StatefulSetArgs {
         hide_short_help = true
     )]
     container: Option<String>,
+}
+
+impl StatefulSetArgs {
+    /// `base` with the StatefulSet's pods, if one was named.
+    pub fn request(
+        &self,
+        base: ClusterRequest,
+        context: &Context,
+    ) -> Result<ClusterRequest, Failure> {
+        Ok(Pods::find(self, &base, context)?
+            .map(|pods| pods.request(&base))
+            .unwrap_or(base))
+    }
 }
 
 fn object_name(name: &str) -> Result<String, &'static str> {
