@@ -27,7 +27,9 @@ const SLOW_READS: usize = 3;
 /// `is_deep`, it only inspects a healthy cluster's members, and leaves out large databases.
 pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_deep: bool) {
     let led = view.specs.keys().filter(|host| view.is_led(host));
-    let inspection = PendingInspection::start(world, view, led.cloned().collect());
+    // Nothing can be tried in a pod, so every status would say the same.
+    let on_hosts = led.filter(|host| view.pod(host).is_none());
+    let inspection = PendingInspection::start(world, view, on_hosts.cloned().collect());
     second_samples(world, view, is_deep).await;
     let mut tasks = JoinSet::new();
     for (host, request) in evidence_requests(view, is_deep) {

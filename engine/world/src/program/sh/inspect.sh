@@ -128,7 +128,7 @@ test_files() {
   done
   [ -n "$data" ] || return 0
   locate_file "$data/member"
-  [ -e "$AT" ] && cd "${AT%/*}" || untestable "$data isn't on the host"
+  { [ -e "$AT" ] && cd "${AT%/*}"; } || untestable "$data isn't on the host"
   if [ -n "$log" ]; then log=; else log=/member/wal; fi
   try_files "$data" / "$log"
 }
@@ -141,9 +141,12 @@ test_start_files() {
 # Tests the unit as it is on the disk. Complaints about other units don't count.
 test_unit() {
   needs_program systemd-analyze
-  said=$(timeout 10 systemd-analyze --man=no verify -- "$UNIT" 2>&1) && return 0
+  set -- timeout 10 systemd-analyze --man=no verify -- "$UNIT"
+  # It writes to /tmp, so it gets its own. The unit may need the real one, so only a success counts.
+  unshare --mount sh -c 'mount -n -t tmpfs tmpfs /tmp && exec "$@"' verify "$@" >/dev/null 2>&1 && return 0
+  said=$("$@" 2>&1) && return 0
   why=$(printf '%s\n' "$said" | grep -F -- "$UNIT" | grep -vi 'ignoring' | head -n 1)
-  [ -n "$why" ] && [ "$WHO" = 0 ] || untestable "\`systemd-analyze verify $UNIT\` fails"
+  { [ -n "$why" ] && [ "$WHO" = 0 ]; } || untestable "\`systemd-analyze verify $UNIT\` fails"
   fails "systemd wouldn't start it: $why"
 }
 
