@@ -160,9 +160,14 @@ async fn observe_hosts(
         let (mut view, world) = observe_members(&cluster, &mut inventory, inquiry, context).await?;
         view.is_limited = is_limited;
         view.has_final_hosts = wanted == Hosts::Listed;
-        let shows_settings = |host| {
-            view.installation(host)
-                .is_some_and(|found| found.current_settings().is_some())
+        let shows_settings = |host| match view.pod(host) {
+            // No further pods are looked for. A run also compares the list with their StatefulSet.
+            Some(pod) => {
+                pod.etcd.settings.list("initial-cluster").count().max(1) == view.specs.len()
+            }
+            None => view
+                .installation(host)
+                .is_some_and(|found| found.current_settings().is_some()),
         };
         view.is_partial = is_limited || is_list && !view.specs.keys().any(shows_settings);
         let finds_hosts =
