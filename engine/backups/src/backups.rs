@@ -53,7 +53,7 @@ impl Backups {
         &mut self.keys
     }
 
-    pub(crate) const fn cluster(&self) -> &Cluster {
+    pub const fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 

@@ -62,7 +62,7 @@ impl StatefulSetArgs {
     }
 }
 
-fn object_name(name: &str) -> Result<String, &'static str> {
+pub fn object_name(name: &str) -> Result<String, &'static str> {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
     match !name.is_empty() && name.chars().all(is_allowed) {
         true => Ok(name.to_owned()),

@@ -107,6 +107,11 @@ pub struct PodFacts {
     /// Whether its hook is known to remove the member, which a run blocks.
     #[serde(default, skip_serializing)]
     pub has_removal_hook: bool,
+    /// The ConfigMaps and Secrets that its settings and certificates are read from.
+    #[serde(default, skip_serializing)]
+    pub config_maps: BTreeSet<String>,
+    #[serde(default, skip_serializing)]
+    pub secrets: BTreeSet<String>,
     /// Known only if the probe has asked for them.
     #[serde(default, skip_serializing)]
     pub obstacles: Vec<PodObstacle>,

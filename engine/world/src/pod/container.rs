@@ -89,7 +89,8 @@ impl<'a> Container<'a> {
         let command = self.command(&mut unread).await;
         let (mut settings, mut is_complete) = command.settings("the pod");
         is_complete &= items(&self.spec["envFrom"]).all(|source| source["secretRef"].is_null());
-        if let Some(path) = settings.get(CONFIG_FILE).map(str::to_owned) {
+        let config_file = settings.get(CONFIG_FILE).map(str::to_owned);
+        if let Some(path) = config_file.clone() {
             let read = self.file(&path).await.and_then(|text| {
                 let file = SettingsFile::new(&path, Format::ConfigFile, &text);
                 file.settings()
@@ -102,11 +103,41 @@ impl<'a> Container<'a> {
         facts.etcdctl_certificate = file("ETCDCTL_CERT")
             .zip(file("ETCDCTL_KEY"))
             .map(|(cert, key)| CertificateFiles { cert, key });
+        let for_clients = ["cert-file", "trusted-ca-file"].map(|flag| settings.get(flag));
+        let others = [
+            config_file.as_deref(),
+            command.variable("ETCDCTL_CERT"),
+            command.variable("ETCDCTL_KEY"),
+        ];
+        self.add_sources(for_clients.into_iter().chain(others).flatten(), facts);
         facts.etcd.settings = settings;
         facts.etcd.has_hidden_settings = !is_complete || !unread.is_empty();
         facts
             .unread
             .extend(unread.into_iter().map(|error| ("settings", error.detail)));
+    }
+
+    /// Notes the objects that have these files, or its variables.
+    pub fn add_sources<'p>(&self, paths: impl Iterator<Item = &'p str>, facts: &mut PodFacts) {
+        for (kind, name, _) in paths
+            .filter_map(|path| file_sources(self.object, self.spec, path))
+            .flatten()
+        {
+            let names = if kind == Kind::Secret {
+                &mut facts.secrets
+            } else {
+                &mut facts.config_maps
+            };
+            names.insert(name.to_owned());
+        }
+        let whole = items(&self.spec["envFrom"]).map(|source| &source["configMapRef"]);
+        let single =
+            items(&self.spec["env"]).map(|variable| &variable["valueFrom"]["configMapKeyRef"]);
+        facts.config_maps.extend(
+            whole
+                .chain(single)
+                .filter_map(|map| Some(map["name"].as_str()?.to_owned())),
+        );
     }
 
     /// Variables from Secrets are never read: they could end up in messages.

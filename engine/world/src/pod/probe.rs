@@ -52,6 +52,10 @@ impl Pod {
         let container = Container::of(self, &object).map_err(|error| self.error(error))?;
         let mut pod = state::read(&object, container.name());
         container.read_settings(&mut pod).await;
+        let named = spec
+            .into_iter()
+            .flat_map(|spec| spec.client_cert.iter().chain(&spec.client_key));
+        container.add_sources(named.map(String::as_str), &mut pod);
         let data_dir = pod
             .etcd
             .settings

@@ -1,5 +1,6 @@
 //! `runbook schedule`.
 
+mod cron_job;
 mod spread;
 mod unit_files;
 
@@ -28,6 +29,7 @@ Examples:
   runbook schedule --on-calendar hourly exec backup.etcdrb --fleet 'inventory/*'
   runbook schedule --on-calendar daily backups prune -i prod.inv
   runbook schedule --on-calendar 'Sun 03:00' rehearse restore.etcdrb -i prod.inv
+  runbook schedule --cron '0 * * * *' --image IMAGE exec backup.etcdrb -i pods.inv
   runbook schedule                       # list them, with their last results
   runbook schedule --remove backup")]
 pub struct ScheduleArgs {
@@ -37,6 +39,8 @@ pub struct ScheduleArgs {
     /// Name of the schedule [default: from the command]
     #[arg(long, value_name = "NAME", requires = "command")]
     pub name: Option<String>,
+    #[command(flatten)]
+    pub cron_job: cron_job::CronJobArgs,
     /// Remove a schedule
     #[arg(long, value_name = "NAME", conflicts_with_all = ["command", "dry_run"])]
     pub remove: Option<String>,
@@ -49,6 +53,9 @@ pub struct ScheduleArgs {
 }
 
 pub fn run(args: &ScheduleArgs, context: &Context) -> CommandResult {
+    if args.cron_job.cron.is_some() {
+        return cron_job::run(args, context);
+    }
     this_machine::require_linux(
         "`runbook schedule`",
         "it writes systemd timers, so run it on a Linux machine that is always on",

@@ -133,6 +133,8 @@ fn to_json(facts: &HostFacts) -> Value {
         json["pod"]["has_shell"] = json!(pod.has_shell);
         json["pod"]["has_stop_hook"] = json!(pod.has_stop_hook);
         json["pod"]["has_removal_hook"] = json!(pod.has_removal_hook);
+        json["pod"]["config_maps"] = json!(pod.config_maps);
+        json["pod"]["secrets"] = json!(pod.secrets);
         json["pod"]["etcd"] = json!(pod.etcd);
         json["pod"]["etcdctl_certificate"] = json!(pod.etcdctl_certificate);
     }

@@ -1,0 +1,263 @@
+//! `runbook schedule --cron`: Kubernetes' objects for regular backups of a StatefulSet.
+
+use std::collections::BTreeSet;
+
+use clap::{Args, Parser as _};
+use runbook_backups::is_url;
+use runbook_inventory::BackupSettings;
+use runbook_model::host::MemberSpec;
+use runbook_model::pod::PodFacts;
+use runbook_operations::cluster::observe::observe_cluster;
+use runbook_operations::context::{Context, Failure, exit};
+use runbook_operations::inputs::backups;
+use runbook_operations::inputs::request::ClusterRequest;
+use serde_json::{Value, json};
+
+use super::ScheduleArgs;
+use crate::command::stateful_set::object_name;
+use crate::command::{Cli, Command, CommandResult};
+use crate::ui::output::print;
+
+const CLAIM_DIR: &str = "/backups";
+const NOBODY: u32 = 65_534;
+
+#[derive(Args, Clone, Debug)]
+pub struct CronJobArgs {
+    /// Print a Kubernetes CronJob that backs up a StatefulSet at these times
+    #[arg(long, value_name = "TIME", requires_all = ["command", "image"], conflicts_with = "on_calendar", value_parser = cron_time)]
+    pub cron: Option<String>,
+    /// Image of the CronJob, with runbook and kubectl
+    #[arg(long, value_name = "IMAGE", requires = "cron")]
+    image: Option<String>,
+    /// PersistentVolumeClaim for its backups, instead of the bucket in `backup_store`
+    #[arg(long, value_name = "NAME", requires = "cron", value_parser = object_name)]
+    claim: Option<String>,
+    /// Secret with its variables, such as the bucket's keys and etcd's password
+    #[arg(long, value_name = "NAME", requires = "cron", value_parser = object_name)]
+    secret: Option<String>,
+}
+
+fn cron_time(time: &str) -> Result<String, &'static str> {
+    let is_valid = time.starts_with('@') || time.split_whitespace().count() == 5;
+    is_valid
+        .then(|| time.to_owned())
+        .ok_or("write five fields, as in '0 * * * *', or a word such as @hourly")
+}
+
+type Members<'a> = [(&'a MemberSpec, &'a PodFacts)];
+
+pub fn run(args: &ScheduleArgs, context: &Context) -> CommandResult {
+    let name = object_name(&format!(
+        "runbook-{}",
+        args.name.as_deref().unwrap_or("backup")
+    ))
+    .map_err(|why| Failure::usage(why, "choose another --name"))?;
+    let (job, cluster) = (&args.cron_job, cluster_to_back_up(&args.command)?);
+    let (backups, settings) = backups::of_cluster(&cluster, context)?;
+    let store = store(job, &settings)?;
+    let view = observe_cluster(&cluster, context)?;
+    let members = view.specs.values().map(|spec| {
+        let no_pod = || {
+            Failure::input(
+                format!("`{}` isn't a pod that can be read", spec.host),
+                "`runbook status` shows why; for hosts, use --on-calendar".to_owned(),
+            )
+        };
+        check_login(job, spec)?;
+        Ok((spec, view.pod(&spec.host).ok_or_else(no_pod)?))
+    });
+    let members = members.collect::<Result<Vec<_>, Failure>>()?;
+    let namespace = members.first().map(|(_, pod)| &pod.namespace);
+    let inventory = inventory(&backups.cluster().name, &members, &settings, &store);
+    let rbac = "rbac.authorization.k8s.io";
+    let objects = [
+        json!({"apiVersion": "v1", "kind": "ServiceAccount"}),
+        json!({"apiVersion": format!("{rbac}/v1"), "kind": "Role", "rules": rules(&members)}),
+        json!({"apiVersion": format!("{rbac}/v1"), "kind": "RoleBinding",
+            "roleRef": {"apiGroup": rbac, "kind": "Role", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": name}]}),
+        json!({"apiVersion": "v1", "kind": "ConfigMap",
+            "data": {"hosts.yml": yaml(&inventory)?}}),
+        cron_job(job, &name),
+    ];
+    for mut object in objects {
+        object["metadata"] = json!({"name": name, "namespace": namespace});
+        print(&format!("---\n{}", yaml(&object)?))?;
+    }
+    Ok(exit::OK)
+}
+
+fn yaml(value: &Value) -> Result<String, Failure> {
+    serde_saphyr::to_string(value).map_err(|error| Failure::input(error, None))
+}
+
+fn cluster_to_back_up(command: &[String]) -> Result<ClusterRequest, Failure> {
+    let words = std::iter::once("runbook").chain(command.iter().map(String::as_str));
+    if let Ok(Command::Exec(exec)) = Cli::try_parse_from(words).map(|cli| cli.command)
+        && exec.common.runbook.trim_end_matches(".etcdrb") == "backup"
+        && exec.common.request().inventory.variables.extra.is_empty()
+        && !exec.fleet.clusters.names_a_fleet()
+    {
+        return Ok(exec.common.request().cluster());
+    }
+    Err(Failure::usage(
+        "a CronJob only takes the backups of one inventory",
+        "end the command with `exec backup.etcdrb -i INV`, and put any variables into that inventory",
+    ))
+}
+
+fn store(job: &CronJobArgs, settings: &BackupSettings) -> Result<String, Failure> {
+    if settings.signing_key.is_some() || settings.signers.is_some() || settings.secrets {
+        return Err(Failure::input(
+            "signed backups and `backup_secrets` need files of this machine, which a CronJob lacks",
+            "take such backups with --on-calendar".to_owned(),
+        ));
+    }
+    let bucket = settings
+        .store
+        .as_ref()
+        .filter(|store| is_url(store))
+        .map(|url| url.display().to_string());
+    job.claim
+        .as_ref()
+        .map(|_| CLAIM_DIR.to_owned())
+        .or(bucket)
+        .ok_or_else(|| {
+            Failure::usage(
+                "the CronJob has no place for its backups",
+                "set `backup_store` to a bucket, or pass `--claim NAME`",
+            )
+        })
+}
+
+fn check_login(job: &CronJobArgs, spec: &MemberSpec) -> Result<(), Failure> {
+    if (spec.username.is_some() || spec.password_file.is_some()) && job.secret.is_none() {
+        return Err(Failure::usage(
+            "the CronJob needs etcd's password",
+            "put ETCDCTL_USER and ETCDCTL_PASSWORD into a Secret, and pass `--secret NAME`",
+        ));
+    }
+    if spec.client_cert.is_none()
+        && std::path::Path::new(&spec.control_pki_dir)
+            .join("client.crt")
+            .exists()
+    {
+        return Err(Failure::input(
+            "the CronJob can't use this machine's client certificate",
+            "set `etcd_client_cert` and `etcd_client_key` to files that the pod has from a Secret"
+                .to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+/// Each right is limited to the objects that a backup reads.
+fn rules(members: &Members<'_>) -> Vec<Value> {
+    let pods = || members.iter().map(|(_, pod)| pod);
+    let names: BTreeSet<_> = pods().map(|pod| &pod.name).collect();
+    let all = [
+        ("pods", &["get"][..], names.clone()),
+        ("pods/portforward", &["get", "create"], names),
+        (
+            "configmaps",
+            &["get"],
+            pods().flat_map(|pod| &pod.config_maps).collect(),
+        ),
+        (
+            "secrets",
+            &["get"],
+            pods().flat_map(|pod| &pod.secrets).collect(),
+        ),
+    ];
+    // A rule without names would be for all objects.
+    let needed = all.into_iter().filter(|(.., names)| !names.is_empty());
+    needed.map(|(resource, verbs, names)| {
+        json!({"apiGroups": [""], "resources": [resource], "resourceNames": names, "verbs": verbs})
+    }).collect()
+}
+
+/// Nothing in it is secret, or refers to this machine.
+fn inventory(
+    cluster: &str,
+    members: &Members<'_>,
+    settings: &BackupSettings,
+    store: &str,
+) -> Value {
+    let mut hosts = json!({});
+    let mut shared =
+        json!({"ansible_connection": "kubectl", "etcd_cluster": cluster, "backup_store": store});
+    if settings.without_conditions {
+        shared["backup_conditional_writes"] = false.into();
+    }
+    if !settings.recipients.is_empty() {
+        shared["backup_recipients"] = settings.recipients.join(",").into();
+    }
+    for (spec, pod) in members {
+        shared["ansible_kubectl_namespace"] = json!(pod.namespace);
+        let own = &mut hosts[&pod.name];
+        own["ansible_kubectl_container"] = json!(pod.container);
+        for name in ["etcd_address", "etcd_client_port", "etcd_scheme"]
+            .into_iter()
+            .filter(|name| spec.is_declared(name))
+        {
+            own[name] = spec.found_value(name).into();
+        }
+        if let (Some(cert), Some(key)) = (&spec.client_cert, &spec.client_key) {
+            own["etcd_client_cert"] = json!(cert);
+            own["etcd_client_key"] = json!(key);
+        }
+    }
+    json!({"etcd": {"hosts": hosts, "vars": shared}})
+}
+
+/// It passes Pod Security `restricted`.
+fn cron_job(job: &CronJobArgs, name: &str) -> Value {
+    let mut volumes = vec![
+        json!({"name": "inventory", "configMap": {"name": name}}),
+        json!({"name": "tmp", "emptyDir": {}}),
+    ];
+    let mut mounts = vec![
+        json!({"name": "inventory", "mountPath": "/inventory"}),
+        json!({"name": "tmp", "mountPath": "/tmp"}),
+    ];
+    if let Some(claim) = &job.claim {
+        volumes.push(json!({"name": "backups", "persistentVolumeClaim": {"claimName": claim}}));
+        mounts.push(json!({"name": "backups", "mountPath": CLAIM_DIR}));
+    }
+    let secrets: Vec<_> = job
+        .secret
+        .iter()
+        .map(|name| json!({"secretRef": {"name": name}}))
+        .collect();
+    let container = json!({
+        "name": "runbook",
+        "image": job.image,
+        "command": ["runbook", "exec", "backup.etcdrb", "-i", "/inventory/hosts.yml", "--yes"],
+        "env": [{"name": "HOME", "value": "/tmp"}, {"name": "TMPDIR", "value": "/tmp"}],
+        "envFrom": secrets,
+        "volumeMounts": mounts,
+        "securityContext": {
+            "allowPrivilegeEscalation": false,
+            "readOnlyRootFilesystem": true,
+            "capabilities": {"drop": ["ALL"]},
+        },
+    });
+    let pod = json!({
+        "serviceAccountName": name,
+        "restartPolicy": "Never",
+        "enableServiceLinks": false,
+        "securityContext": {
+            "runAsNonRoot": true,
+            "runAsUser": NOBODY,
+            "fsGroup": NOBODY,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "containers": [container],
+        "volumes": volumes,
+    });
+    json!({"apiVersion": "batch/v1", "kind": "CronJob", "spec": {
+        "schedule": job.cron,
+        "concurrencyPolicy": "Forbid",
+        "jobTemplate": {"spec": {"backoffLimit": 2, "template": {"spec": pod}}},
+    }})
+}
