@@ -6,6 +6,7 @@ use super::supervisors::keeps_failing;
 use super::{Cause, Finding};
 use crate::cluster::MemberProbe;
 use crate::host::HostName;
+use crate::inspection::{Inspection, Subject};
 use crate::view::View;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -149,9 +150,19 @@ impl<'a> Situation<'a> {
     /// Whether a run that starts this member would fail, whatever data it gives the member.
     pub fn is_blocked(&self, host: &HostName) -> bool {
         self.needs(host, Need::Person)
+            || self.refuses_settings_now(host)
             || self.state(host) == MemberState::Blocked
                 && self.needs(host, Need::PersonEarlier)
                 && !self.is_only_killed(host)
+    }
+
+    /// Whether a test shows that no one has corrected the settings since the last start.
+    fn refuses_settings_now(&self, host: &HostName) -> bool {
+        let mut defects = self.view.inspection.iter().flat_map(Inspection::defects);
+        self.causes(host).any(|cause| cause == Cause::BadSetting)
+            && defects.any(|defect| {
+                defect.host == host && matches!(defect.subject, Subject::Program | Subject::Unit)
+            })
     }
 
     /// The kubelet's probes also stop a member that only waits for quorum.
