@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use clap::{Args, Parser as _};
+use clap::Args;
 use runbook_backups::is_url;
 use runbook_inventory::BackupSettings;
 use runbook_model::host::MemberSpec;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::ScheduleArgs;
 use crate::command::stateful_set::object_name;
-use crate::command::{Cli, Command, CommandResult};
+use crate::command::{Command, CommandResult};
 use crate::ui::output::print;
 
 const CLAIM_DIR: &str = "/backups";
@@ -46,13 +46,13 @@ fn cron_time(time: &str) -> Result<String, &'static str> {
 
 type Members<'a> = [(&'a MemberSpec, &'a PodFacts)];
 
-pub fn run(args: &ScheduleArgs, context: &Context) -> CommandResult {
+pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> CommandResult {
     let name = object_name(&format!(
         "runbook-{}",
         args.name.as_deref().unwrap_or("backup")
     ))
     .map_err(|why| Failure::usage(why, "choose another --name"))?;
-    let (job, cluster) = (&args.cron_job, cluster_to_back_up(&args.command)?);
+    let (job, cluster) = (&args.cron_job, cluster_to_back_up(command)?);
     let (backups, settings) = backups::of_cluster(&cluster, context)?;
     let store = store(job, &settings)?;
     let view = observe_cluster(&cluster, context)?;
@@ -91,9 +91,8 @@ fn yaml(value: &Value) -> Result<String, Failure> {
     serde_saphyr::to_string(value).map_err(|error| Failure::input(error, None))
 }
 
-fn cluster_to_back_up(command: &[String]) -> Result<ClusterRequest, Failure> {
-    let words = std::iter::once("runbook").chain(command.iter().map(String::as_str));
-    if let Ok(Command::Exec(exec)) = Cli::try_parse_from(words).map(|cli| cli.command)
+fn cluster_to_back_up(command: &Command) -> Result<ClusterRequest, Failure> {
+    if let Command::Exec(exec) = command
         && exec.common.runbook.trim_end_matches(".etcdrb") == "backup"
         && exec.common.request().inventory.variables.extra.is_empty()
         && !exec.fleet.clusters.names_a_fleet()

@@ -54,7 +54,9 @@ pub struct ScheduleArgs {
 
 pub fn run(args: &ScheduleArgs, context: &Context) -> CommandResult {
     if args.cron_job.cron.is_some() {
-        return cron_job::run(args, context);
+        return parse(&args.command)?.map_or(Ok(exit::OK), |command| {
+            cron_job::run(args, &command, context)
+        });
     }
     this_machine::require_linux(
         "`runbook schedule`",
@@ -72,23 +74,30 @@ pub fn run(args: &ScheduleArgs, context: &Context) -> CommandResult {
     }
 }
 
-fn add(args: &ScheduleArgs, time: &str, manager: &Manager, context: &Context) -> CommandResult {
-    let words = std::iter::once("runbook").chain(args.command.iter().map(String::as_str));
-    let parsed = Cli::try_parse_from(words).map(|cli| cli.command);
-    if let Err(error) = &parsed {
-        let text = error.to_string();
-        // Of the command, after its own --help.
-        if !error.use_stderr() {
-            print(&text)?;
-            return Ok(exit::OK);
-        }
-        let first = text.lines().next().unwrap_or_default();
-        let why = first.trim_start_matches("error: ");
-        return Err(Failure::usage(
-            format!("the command can't be scheduled: {why}"),
-            "write it as after `runbook`, such as `exec backup.etcdrb -i prod.inv`",
-        ));
+/// None if it asks for its own help, which is then printed.
+fn parse(command: &[String]) -> Result<Option<super::Command>, Failure> {
+    let words = std::iter::once("runbook").chain(command.iter().map(String::as_str));
+    let error = match Cli::try_parse_from(words) {
+        Ok(cli) => return Ok(Some(cli.command)),
+        Err(error) => error,
+    };
+    let text = error.to_string();
+    if !error.use_stderr() {
+        print(&text)?;
+        return Ok(None);
     }
+    let first = text.lines().next().unwrap_or_default();
+    let why = first.trim_start_matches("error: ");
+    Err(Failure::usage(
+        format!("the command can't be scheduled: {why}"),
+        "write it as after `runbook`, such as `exec backup.etcdrb -i prod.inv`",
+    ))
+}
+
+fn add(args: &ScheduleArgs, time: &str, manager: &Manager, context: &Context) -> CommandResult {
+    let Some(parsed) = parse(&args.command)? else {
+        return Ok(exit::OK);
+    };
     check_secrets(&args.command, context)?;
     let name = args.name.clone().unwrap_or_else(|| name_of(&args.command));
     check_name(&name)?;
@@ -99,7 +108,7 @@ fn add(args: &ScheduleArgs, time: &str, manager: &Manager, context: &Context) ->
         )
     })?;
     let mut command = args.command.clone();
-    if let Ok(super::Command::Exec(exec)) = &parsed {
+    if let super::Command::Exec(exec) = &parsed {
         command.extend(spread::option(exec, time, context)?);
     }
     let (program, dir) = (std::env::current_exe()?, std::env::current_dir()?);
