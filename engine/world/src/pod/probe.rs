@@ -50,20 +50,7 @@ impl Pod {
     ) -> Result<HostFacts, HostError> {
         let object = self.object(MAX_AGE).await?;
         let container = Container::of(self, &object).map_err(|error| self.error(error))?;
-        let mut pod = state::read(&object, container.name());
-        container.read_settings(&mut pod).await;
-        let named = spec
-            .into_iter()
-            .flat_map(|spec| spec.client_cert.iter().chain(&spec.client_key));
-        container.add_sources(named.map(String::as_str), &mut pod);
-        let data_dir = pod
-            .etcd
-            .settings
-            .get("data-dir")
-            .or(spec.map(|spec| spec.data_dir.as_str()));
-        let hook = container.stop_hook(data_dir.unwrap_or_default()).await;
-        (pod.has_stop_hook, pod.has_removal_hook) =
-            (hook == StopHook::Unknown, hook == StopHook::Blockable);
+        let mut pod = read_definition(&object, &container, spec).await;
         if let Some(spec) = spec.filter(|_| request.pod_obstacles) {
             pod.obstacles = Box::pin(self.obstacles(&container, &pod, spec)).await;
         }
@@ -131,6 +118,28 @@ impl Pod {
         facts.pod = Some(Box::new(pod));
         Ok(facts)
     }
+}
+
+async fn read_definition(
+    object: &Value,
+    container: &Container<'_>,
+    spec: Option<&MemberSpec>,
+) -> PodFacts {
+    let mut pod = state::read(object, container.name());
+    container.read_settings(&mut pod).await;
+    let named = spec
+        .into_iter()
+        .flat_map(|spec| spec.client_cert.iter().chain(&spec.client_key));
+    container.add_sources(named.map(String::as_str), &mut pod);
+    let data_dir = pod
+        .etcd
+        .settings
+        .get("data-dir")
+        .or(spec.map(|spec| spec.data_dir.as_str()));
+    let hook = container.stop_hook(data_dir.unwrap_or_default()).await;
+    (pod.has_stop_hook, pod.has_removal_hook) =
+        (hook == StopHook::Unknown, hook == StopHook::Blockable);
+    pod
 }
 
 /// The kubelet keeps starting a container that has exited, so only a held pod counts as stopped.
