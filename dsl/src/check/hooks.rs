@@ -233,7 +233,10 @@ fn is_outage(item: &Item, is_single: bool) -> bool {
         Item::Outage { .. } => true,
         Item::Step(step) if is_single => {
             step.requires.iter().any(GuardUse::spares_single_member)
-                && step.calls.iter().any(stops_voter)
+                && step
+                    .calls
+                    .iter()
+                    .any(|call| stops_voter(call) || call.verb == Verb::Defragment)
         }
         _ => false,
     }

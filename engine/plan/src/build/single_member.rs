@@ -2,6 +2,8 @@
 //! operator confirms before the run begins.
 
 use runbook_dsl::checked::{GuardUse, Step, UNLESS_SINGLE};
+use runbook_model::action::Action;
+use runbook_model::change::ClusterChange;
 use runbook_model::installation::stops_service;
 use runbook_model::plan::{PlanItem, PlanStep};
 
@@ -26,11 +28,13 @@ impl PlanBuilder<'_> {
         self.in_outage = in_outage;
         let mut planned = planned?;
         planned.role.reacts_to = self.cause_of(&step, &planned)?;
-        let begins_outage = is_spared && !in_outage && self.stops_member(&planned);
+        let interruption = self
+            .interruption(&planned)
+            .filter(|_| is_spared && !in_outage);
         let planned = PlanItem::Step(Box::new(planned));
-        if begins_outage {
-            self.ask_for_outage();
-            let reason = "the only member restarts".to_owned();
+        if let Some((verb, happens)) = interruption {
+            self.ask_for_outage(verb);
+            let reason = format!("the only member {happens}");
             self.items.extend([
                 PlanItem::OutageBegins { reason },
                 planned,
@@ -42,18 +46,25 @@ impl PlanBuilder<'_> {
         Ok(())
     }
 
-    fn stops_member(&self, step: &PlanStep) -> bool {
-        step.work.iter().any(|work| {
+    /// What keeps the member from serving, as an order and as a statement.
+    fn interruption(&self, step: &PlanStep) -> Option<(&'static str, &'static str)> {
+        step.work.iter().find_map(|work| {
             let member = self.prepared.member(&work.host);
             let mut changes = work.actions.iter().filter(|planned| planned.may_change());
-            changes.any(|planned| stops_service(planned, member))
+            changes.find_map(|planned| match planned.action {
+                Action::ChangeCluster {
+                    change: ClusterChange::Defragment { .. },
+                    ..
+                } => Some(("Defragment", "is defragmented")),
+                _ => stops_service(planned, member).then_some(("Restart", "restarts")),
+            })
         })
     }
 
-    fn ask_for_outage(&mut self) {
+    fn ask_for_outage(&mut self, verb: &str) {
         let cluster = &self.prepared.cluster;
         let prompt = format!(
-            "Restart the only member of {cluster}? The cluster is down until that member is back."
+            "{verb} the only member of {cluster}? The cluster is down until that member is back."
         );
         let question = PlanItem::Confirm { prompt };
         if !self.items.contains(&question) {
