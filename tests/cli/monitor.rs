@@ -125,7 +125,7 @@ fn reports_bad_input() {
         b"etcd: {hosts: {h1: {ansible_host: 192.0.2.1, etcd_extra: {ETCD_LISTEN_METRICS_URLS: nonsense}}}}\n",
     );
     sandbox
-        .runbook(&["monitor", "-i", "bad.yml", "--out", "mon"])
+        .runbook(&["monitor", "-i", "bad.yml", "--out", "mon", "--offline"])
         .assert_stderr(10, &["nonsense", "ETCD_LISTEN_METRICS_URLS"]);
     assert!(!sandbox.path().join("mon").exists());
 }

@@ -7,6 +7,7 @@ use clap::Args;
 use runbook_inventory::{Inventory, Overrides};
 use runbook_model::host::MemberSpec;
 use runbook_monitor::{MonitoringSpec, TlsFiles, generate, generate_all, is_generated};
+use runbook_operations::cluster::installed::use_running_urls;
 use runbook_operations::context::{Context, Failure, exit, summary_of};
 use runbook_operations::fleet::clusters::Fleet;
 use runbook_operations::inputs::command_line::connection_flags;
@@ -19,8 +20,8 @@ use runbook_text::file::replace;
 use runbook_text::literal::duration;
 
 use super::CommandResult;
-use crate::args::InventoryArgs;
 use crate::args::fleet::FleetArgs;
+use crate::args::{ConnectionArgs, InventoryArgs};
 use crate::ui::outcomes::print_transcript;
 use crate::ui::output::{print, stderr_style};
 
@@ -58,6 +59,11 @@ pub struct MonitorArgs {
     /// Overwrite files that weren't written by this command
     #[arg(long)]
     pub force: bool,
+    /// Use only the inventory, without asking the hosts for their members' scheme and port
+    #[arg(long)]
+    pub offline: bool,
+    #[command(flatten)]
+    pub connection: ConnectionArgs,
 }
 
 /// The largest unit that Prometheus accepts, apart from years.
@@ -109,7 +115,7 @@ fn monitoring_spec(
     context: &Context,
 ) -> Result<MonitoringSpec, Failure> {
     let inventory = read(request, context)?;
-    Ok(MonitoringSpec {
+    let mut spec = MonitoringSpec {
         groups: groups(names, request.limit.as_deref(), &inventory, context)?,
         inventory_flags: connection_flags(
             &request.sources(context),
@@ -122,7 +128,13 @@ fn monitoring_spec(
             key: args.key.clone(),
         },
         interval_ms: parse_interval(&args.interval)?,
-    })
+    };
+    // A bad inventory is reported before any host is asked.
+    generate(&spec)?;
+    for (_, members) in spec.groups.iter_mut().filter(|_| !args.offline) {
+        use_running_urls(members, &inventory, &args.connection.options(), context);
+    }
+    Ok(spec)
 }
 
 /// Leaves out the clusters whose inventories are broken, and then also returns an exit code.
@@ -140,14 +152,12 @@ fn specs_of_fleet(
     let given = ClusterRequest::offline(args.inventory.request(), group);
     let outcomes =
         Fleet::read(&args.fleet.selection(), &given, context)?.each(|cluster, context| {
-            let spec = monitoring_spec(
+            monitoring_spec(
                 args,
                 &cluster.request.inventory,
                 std::slice::from_ref(&cluster.request.group),
                 context,
-            )?;
-            generate(&spec)?;
-            Ok(spec)
+            )
         });
     let (mut specs, mut code) = (Vec::new(), exit::OK);
     for outcome in outcomes {

@@ -4,6 +4,7 @@ mod confirmation;
 pub(crate) mod discovery;
 pub(crate) mod host_facts;
 pub mod host_snapshots;
+pub mod installed;
 mod local_engine;
 pub(crate) mod machines;
 pub(crate) mod name_on_hosts;

@@ -1,0 +1,68 @@
+//! How members are installed, for a command that also works without their hosts.
+
+use std::collections::BTreeMap;
+
+use runbook_backups::BackupKeys;
+use runbook_inventory::Inventory;
+use runbook_model::guard::member_probe;
+use runbook_model::host::MemberSpec;
+use runbook_model::view::Needs;
+use runbook_run::observe;
+
+use super::open::{Cluster, Target};
+use crate::context::Context;
+use crate::inputs::request::ConnectionOptions;
+
+/// Gives members the client URLs that their hosts show, unless the
+/// inventory sets them. Only hosts are asked, so no etcd login is needed.
+pub fn use_running_urls(
+    specs: &mut [MemberSpec],
+    inventory: &Inventory,
+    connection: &ConnectionOptions,
+    context: &Context,
+) {
+    let declared: BTreeMap<_, _> = specs
+        .iter()
+        .map(|spec| (spec.host.clone(), spec.clone()))
+        .collect();
+    let hosts: Vec<_> = declared.keys().cloned().collect();
+    let needs = Needs {
+        hosts: specs
+            .iter()
+            .map(|spec| (spec.host.clone(), member_probe(spec)))
+            .collect(),
+        ..Needs::default()
+    };
+    let target = Target {
+        inventory,
+        hosts: &hosts,
+        members: declared.clone(),
+        needs_login: false,
+        backup_keys: BackupKeys::default(),
+    };
+    let view = context
+        .block_on(async {
+            let world = Cluster::open(target, connection, context)?.world;
+            Ok(observe(&world, &needs, &declared, connection.forks).await)
+        })
+        .unwrap_or_default();
+    let installed = view.installed_members(&declared);
+    for spec in specs {
+        if view.facts(&spec.host).is_none() {
+            context.warn_once(&format!("{} can't be reached, so its scheme and port are the inventory's; `--offline` doesn't try", spec.host));
+        }
+        let Some(found) = installed.get(&spec.host) else {
+            continue;
+        };
+        (spec.scheme, spec.client_port) = (found.scheme, found.client_port);
+        // Prometheus couldn't use a member's loopback address.
+        if found
+            .address
+            .parse::<std::net::IpAddr>()
+            .is_ok_and(|address| !address.is_loopback())
+            && !spec.is_pod
+        {
+            spec.address.clone_from(&found.address);
+        }
+    }
+}
