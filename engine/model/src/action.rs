@@ -321,6 +321,9 @@ pub enum Action {
         members: Vec<CertificateRequest>,
         /// The state to get to.
         to: Rotation,
+        /// The directory on the control host with the new CA. Without it, a CA is created.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        from: Option<String>,
         /// The members' CA file, as PEM, if the directory has none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         installed: Option<String>,
@@ -679,6 +682,12 @@ pub struct CertificateRequest {
     pub dns: Vec<String>,
     /// Addresses.
     pub ips: Vec<String>,
+    /// Names and addresses that only the server certificate needs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more_server_names: Vec<String>,
+    /// Names and addresses that only the peer certificate needs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more_peer_names: Vec<String>,
     /// For clients: a server certificate.
     #[serde(default = "yes", skip_serializing_if = "is_true")]
     pub server: bool,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyUsagePurpose, date_time_ymd,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    KeyUsagePurpose, date_time_ymd,
 };
 use runbook_model::action::CertificateNames;
 
@@ -12,7 +12,7 @@ use crate::chain::{may_issue, parse};
 use crate::fault::{CertificateFault, Rfc3339};
 use crate::inspect::inspect;
 use crate::key::PrivateKey;
-use crate::signing_key::SigningKey;
+use crate::signer::Signer;
 use crate::trust::{Trust, certificates, key_of};
 
 /// Organization in the subject of every certificate issued here. It tells them apart from the
@@ -101,7 +101,7 @@ pub struct CertificateAuthority {
     pem: String,
     trust: Trust,
     not_after: i64,
-    issuer: Issuer<'static, SigningKey>,
+    signer: Signer,
 }
 
 impl CertificateAuthority {
@@ -148,7 +148,7 @@ impl CertificateAuthority {
         }
         Ok(Self {
             not_after: inspect(&pem)?.not_after,
-            issuer: Issuer::from_ca_cert_der(first, key_of(&pem, key_pem)?).map_err(refused)?,
+            signer: Signer::new(&parse(first)?, key_of(&pem, key_pem)?),
             pem,
             trust,
         })
@@ -182,15 +182,12 @@ impl CertificateAuthority {
         params.use_authority_key_identifier_extension = true;
         let not_after = (now + i64::from(days) * DAY_S).min(self.not_after);
         validity(&mut params, now - BACKDATE_S, not_after);
-        let issued: Certificate = params
-            .signed_by(key.pair(), &self.issuer)
-            .map_err(refused)?;
-        Ok(issued.pem())
+        self.signer.sign(&params, key)
     }
 }
 
 /// The certificates in a PEM text, each as written there.
-pub(crate) fn pem_blocks(pem: &str) -> Vec<String> {
+pub fn pem_blocks(pem: &str) -> Vec<String> {
     const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
     const END: &str = "-----END CERTIFICATE-----";
     let parts = pem.split(BEGIN).skip(1);
@@ -233,7 +230,9 @@ fn subject(
     if let Some(organization) = organization {
         name.push(DnType::OrganizationName, organization);
     }
-    name.push(DnType::CommonName, common_name);
+    if !common_name.is_empty() {
+        name.push(DnType::CommonName, common_name);
+    }
     params.distinguished_name = name;
     Ok(params)
 }
@@ -246,6 +245,6 @@ fn validity(params: &mut CertificateParams, not_before: i64, not_after: i64) {
     params.not_after = at(not_after);
 }
 
-fn refused(error: rcgen::Error) -> CertificateFault {
+pub(crate) fn refused(error: rcgen::Error) -> CertificateFault {
     CertificateFault::Refused(error.to_string())
 }

@@ -5,11 +5,14 @@ use std::net::IpAddr;
 use runbook_model::action::CertificateNames;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use x509_parser::prelude::{AttributeTypeAndValue, GeneralName, ParsedExtension, X509Certificate};
+use x509_parser::prelude::{
+    AttributeTypeAndValue, FromDer as _, GeneralName, ParsedExtension, X509Certificate, X509Name,
+};
 
 use crate::ca::{INHERITED, ORGANIZATION};
 use crate::chain::parse;
 use crate::fault::CertificateFault;
+use crate::names::matches_host;
 use crate::signature::is_signed_by;
 use crate::trust::certificates;
 
@@ -98,6 +101,11 @@ pub fn inspect_der(der: &[u8]) -> Result<CertificateInfo, CertificateFault> {
     })
 }
 
+/// A distinguished name in DER, written as in [`CertificateInfo::subject`].
+pub fn subject_text(der: &[u8]) -> Option<String> {
+    Some(printable(&X509Name::from_der(der).ok()?.1.to_string()))
+}
+
 fn first_text<'a>(
     mut attributes: impl Iterator<Item = &'a AttributeTypeAndValue<'a>>,
 ) -> Option<String> {
@@ -116,16 +124,16 @@ pub fn is_issued_by(pem: &str, ca_pem: &str) -> bool {
 }
 
 /// The names that a certificate should have, but doesn't. Addresses are compared as addresses, DNS
-/// names without regard to case.
-pub(crate) fn missing_names(info: &CertificateInfo, expected: &[String]) -> Vec<String> {
-    let is_missing = |name: &&String| !info.sans.iter().any(|san| is_same_name(san, name));
+/// names without regard to case, and wildcards count.
+pub fn missing_names(sans: &[String], expected: &[String]) -> Vec<String> {
+    let is_missing = |name: &&String| !sans.iter().any(|san| is_same_name(san, name));
     expected.iter().filter(is_missing).cloned().collect()
 }
 
 fn is_same_name(a: &str, b: &str) -> bool {
     match (a.parse::<IpAddr>(), b.parse::<IpAddr>()) {
         (Ok(a), Ok(b)) => a == b,
-        (Err(_), Err(_)) => a.eq_ignore_ascii_case(b),
+        (Err(_), Err(_)) => matches_host(a, b),
         _ => false,
     }
 }

@@ -19,21 +19,24 @@ pub mod layout;
 mod names;
 mod peers;
 mod signature;
+mod signer;
 mod signing_key;
 pub mod store;
 mod trust;
 
-pub use ca::{CertificateAuthority, CertificateUsage, Leaf};
+pub use ca::{CertificateAuthority, CertificateUsage, Leaf, pem_blocks};
 pub use fault::{CertificateFault, Rfc3339};
 pub use inspect::{
     CertificateInfo, file_not_after, inspect, inspect_all, inspect_der, is_issued_by,
+    missing_names, subject_text,
 };
 pub use key::PrivateKey;
 pub use peers::peer_refusal;
 pub use signature::{SIGNATURE_SCHEMES, signed_handshake};
 pub use signing_key::SigningKey;
 pub use store::{
-    CertificateAction, CertificateChange, CertificateId, PkiError, PkiSpec, certificate_ids,
-    ensure, hide_from_git, import_ca, plan, plan_rotation, reinstate, request, rotate,
+    CertificateAction, CertificateChange, CertificateId, GivenCa, PkiError, PkiSpec,
+    certificate_ids, ensure, hide_from_git, import_ca, plan, plan_rotation, reinstate, request,
+    rotate,
 };
 pub use trust::{Trust, certificates};

@@ -37,7 +37,7 @@ pub(crate) fn check_name(
 }
 
 /// A `*` stands for exactly one label, and only for the first.
-fn matches_host(pattern: &str, host: &str) -> bool {
+pub(crate) fn matches_host(pattern: &str, host: &str) -> bool {
     let host = host.strip_suffix('.').unwrap_or(host);
     match (pattern.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((label, rest))) => {

@@ -221,14 +221,26 @@ impl Action {
                 let resources = (!read_only).then_some(Resource::Unknown);
                 (Host, format, !read_only, resources.into_iter().collect())
             }
-            Action::IssueCertificates { dir, renew_s, .. } => {
+            Action::IssueCertificates {
+                dir,
+                renew_s,
+                members,
+                ..
+            } => {
                 let change =
                     renew_s.map_or(CertificateChange::Issued, |_| CertificateChange::Renewed);
-                (ControlHost, 1, true, certificates(dir, change))
+                (
+                    ControlHost,
+                    newest([(5, has_more_names(members))]),
+                    true,
+                    certificates(dir, change),
+                )
             }
-            Action::RotateCa { dir, .. } => (
+            Action::RotateCa {
+                dir, from, members, ..
+            } => (
                 ControlHost,
-                1,
+                newest([(5, from.is_some() || has_more_names(members))]),
                 true,
                 certificates(dir, CertificateChange::NewCa),
             ),
@@ -314,6 +326,12 @@ impl Action {
         let is_scratch = |resource: &Resource<'_>| resource.scratch_path(run).is_some();
         !resources.is_empty() && resources.iter().all(is_scratch)
     }
+}
+
+fn has_more_names(requests: &[super::CertificateRequest]) -> bool {
+    requests
+        .iter()
+        .any(|one| !one.more_server_names.is_empty() || !one.more_peer_names.is_empty())
 }
 
 /// The newest of the formats whose features are used, or else the first format.

@@ -55,6 +55,9 @@ pub enum PkiError {
     /// A certificate is the user's own, so a rotation can't reissue it.
     #[error("`{}` is your own: runbook can't reissue it with a new CA", path.display())]
     OwnLeaf { path: PathBuf },
+    /// The directory of a new CA lacks a file.
+    #[error("the new CA needs `{}`, which doesn't exist", path.display())]
+    IncompleteCa { path: PathBuf },
     /// There is no new CA to switch to.
     #[error("`{}` contains no new CA to switch to", path.display())]
     NoNewCa { path: PathBuf },
@@ -132,7 +135,10 @@ impl PkiError {
             }
             PkiError::NothingToReplace { .. } => "`runbook exec deploy.etcdrb` creates one",
             PkiError::OwnLeaf { .. } => {
-                "put both CA certificates, old and new, into `ca.crt` and install it; then install your certificates from the new CA; then remove the old CA from `ca.crt`: see `docs/guides/certificates.md`"
+                "remove it and its key, so that runbook issues one; or name a directory with your own CA and certificates: `-e ca=DIR`"
+            }
+            PkiError::IncompleteCa { .. } => {
+                "put ca.crt and ca.key into the new CA's directory. Without ca.key, have the requests signed that `runbook csr --out DIR` writes"
             }
             PkiError::NoNewCa { .. } => "run `rotate-ca add` first",
             PkiError::NotSwitched { .. } => {

@@ -7,6 +7,7 @@ mod backup;
 mod change;
 mod error;
 mod files;
+mod given_ca;
 mod rotate;
 mod survey;
 pub mod transfer;
@@ -27,6 +28,7 @@ pub use backup::reinstate;
 pub use change::{CertificateAction, CertificateChange, CertificateId};
 pub use error::PkiError;
 pub use files::hide_from_git;
+pub use given_ca::GivenCa;
 pub use rotate::{import_ca, plan_rotation, rotate};
 pub use survey::CLIENT;
 
@@ -50,6 +52,21 @@ pub struct PkiSpec<'a> {
 /// What [`ensure`] would change and keep, in order. Writes nothing.
 pub fn plan(spec: &PkiSpec<'_>, now: i64) -> Result<Vec<CertificateChange>, PkiError> {
     Ok(Survey::take(spec, now)?.changes())
+}
+
+/// The certificate in `ca.crt` that `ca.key` belongs to, as PEM.
+pub fn issuer(dir: &Path) -> Option<String> {
+    let Pair { cert, key } = Layout::new(dir).ca();
+    let ca = CertificateAuthority::load(&files::read(&cert).ok()??, &files::read(&key).ok()??);
+    Some(ca.ok()?.pem().to_owned())
+}
+
+/// The names and addresses that each certificate gets if it is issued for `spec`.
+pub fn issued_names(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Vec<String>)>, PkiError> {
+    let leaves = survey::leaves(spec)?.into_iter();
+    Ok(leaves
+        .map(|(id, leaf)| (id, [leaf.sans, leaf.extra_sans].concat()))
+        .collect())
 }
 
 /// The certificates that the CA issues for `spec`.

@@ -160,9 +160,10 @@ pub(super) fn leaves(spec: &PkiSpec<'_>) -> Result<Vec<(CertificateId, Leaf)>, P
         let peer = Leaf {
             usage: CertificateUsage::Peer,
             common_name: name.clone(),
-            sans: sans.clone(),
+            sans: [&sans[..], &missing_names(&sans, &member.more_peer_names)].concat(),
             ..client()
         };
+        sans.extend(missing_names(&sans, &member.more_server_names));
         let local = ["localhost", "127.0.0.1", "::1"].into_iter();
         let local = local.filter(|name| !sans.iter().any(|san| san == name));
         let server = Leaf {
@@ -391,7 +392,7 @@ pub(super) fn check_leaf(
     if !leaf.usage.is_server() {
         return Ok(());
     }
-    let missing = missing_names(&info, &leaf.sans);
+    let missing = missing_names(&info.sans, &leaf.sans);
     if !missing.is_empty() {
         return Err(CertificateFault::WrongName {
             missing,

@@ -236,6 +236,7 @@ fn update_pki(action: &Action) -> Result<bool, PkiError> {
             cluster,
             members,
             to,
+            from,
             installed,
             aside,
         } => {
@@ -250,7 +251,11 @@ fn update_pki(action: &Action) -> Result<bool, PkiError> {
             if let Some(pem) = installed {
                 import_ca(wanted.dir, pem)?;
             }
-            rotate(&wanted, *to, now)
+            match from {
+                Some(dir) => runbook_pki::GivenCa::read(Path::new(dir), &wanted, now)?
+                    .rotate(&wanted, *to, now),
+                None => rotate(&wanted, *to, now),
+            }
         }
         Action::ReinstateCertificates {
             dir,
