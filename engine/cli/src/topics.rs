@@ -66,6 +66,10 @@ const INVENTORY_VARIABLES: &[Entry] = &[
         "etcd_peer_address",
         "Address in the peer URL, if members use another network among themselves. Default: `etcd_address`.",
     ),
+    (
+        "etcd_cert_names",
+        "More names and addresses for the members' server certificates, such as a load balancer's: a list, or separated by commas.",
+    ),
     ("etcd_client_port", "Port for clients. Default: 2379."),
     (
         "etcd_peer_port",

@@ -148,6 +148,12 @@ pub struct MemberStatus {
     /// Whether the served certificate is from a CA that runbook didn't create.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_other_ca: bool,
+    /// The names in `etcd_cert_names` that the served certificate lacks.
+    #[serde(skip)]
+    pub missing_names: Vec<String>,
+    /// The subjects of the CAs that were in its `trusted-ca-file` when it started. Empty if unknown.
+    #[serde(skip)]
+    pub loaded_cas: Vec<String>,
     /// The version of the data on disk (3.6 and later), such as `3.6.0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_version: Option<String>,

@@ -154,6 +154,9 @@ pub struct HostFacts {
     pub fsync: Option<FsyncFacts>,
     /// By requested endpoint, as written: the result of connecting to it.
     pub endpoints: BTreeMap<String, Connect>,
+    /// By requested endpoint, as written.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub routes: BTreeMap<String, RouteFacts>,
     /// The API server's etcd settings on this host, if requested.
     pub api_server: Option<EtcdServers>,
     pub programs: Vec<(Program, ProgramEnd)>,
@@ -191,6 +194,17 @@ impl HostFacts {
         let next_start = self.services.get(name)?.next_start.as_ref()?;
         next_start.image.as_deref()
     }
+}
+
+/// The way from a host to an endpoint. A field is None if the host can't tell.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouteFacts {
+    /// What the endpoint's name resolves to.
+    pub address: Option<std::net::IpAddr>,
+    /// The address that the host's connections come from.
+    pub source: Option<std::net::IpAddr>,
+    /// The fastest of three connection attempts.
+    pub round_trip_ms: Option<u64>,
 }
 
 /// Result of connecting to an endpoint.

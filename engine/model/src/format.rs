@@ -203,9 +203,15 @@ pub fn plan_version(plan: &Plan) -> u32 {
 }
 
 fn version_without_actions(plan: &Plan) -> u32 {
-    if plan
-        .guards()
-        .any(|planned| matches!(planned.guard, Guard::Restartable { .. }))
+    if plan.guards().any(|planned| {
+        matches!(
+            planned.guard,
+            Guard::Restartable { .. } | Guard::LatencyFits { .. }
+        )
+    }) || plan
+        .members
+        .values()
+        .any(|member| member.runs_at.is_some() || !member.cert_names.is_empty())
     {
         return 5;
     }

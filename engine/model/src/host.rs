@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::facts::Endpoint;
 use crate::pod::KubectlOptions;
 use crate::secret::{MASK, SecretText};
 use crate::version::Version;
@@ -242,6 +243,15 @@ pub struct MemberSpec {
     /// IP addresses in the member's settings that its host no longer has.
     #[serde(skip)]
     pub former_addresses: Vec<IpAddr>,
+    /// Where the member serves clients until it has moved to `address` and `client_port`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs_at: Option<Endpoint>,
+    /// The run may move it away from `runs_at`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_move: bool,
+    /// `etcd_cert_names`: more names and addresses for its server certificate.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cert_names: Vec<String>,
     /// `etcd_scheme`: of the client URLs.
     pub scheme: Scheme,
     /// `etcd_peer_scheme`; none: that of the client URLs.
@@ -412,6 +422,19 @@ impl MemberSpec {
         }
     }
 
+    /// The member at the client URL where it runs, if the inventory has another one.
+    pub fn before_move(&self) -> Option<Self> {
+        let Endpoint { address, port } = self.runs_at.clone()?;
+        Some(Self {
+            address,
+            client_port: port,
+            peer_address: Some(self.peer_address().to_owned()),
+            runs_at: None,
+            may_move: false,
+            ..self.clone()
+        })
+    }
+
     /// The scheme of the peer URLs.
     pub fn peer_scheme(&self) -> Scheme {
         self.peer_scheme.unwrap_or(self.scheme)
@@ -532,6 +555,7 @@ impl MemberSpec {
         }
         self.more_peer_urls.clone_from(&earlier.more_peer_urls);
         self.container_port = earlier.container_port;
+        (self.runs_at, self.may_move) = (earlier.runs_at.clone(), earlier.may_move);
         self.pki_files.clone_from(&earlier.pki_files);
         self.settings_files.clone_from(&earlier.settings_files);
         self.client_cert = self.client_cert.or_else(|| earlier.client_cert.clone());

@@ -221,6 +221,9 @@ pub struct View {
     /// Whether some of those files are certificates from a backup.
     #[serde(skip)]
     pub has_restored_certificates: bool,
+    /// In a prediction: the directory of the CA that `rotate-ca add from` has added.
+    #[serde(skip)]
+    pub given_ca: Option<String>,
     /// Result of a write-and-read-back probe, if the run made one.
     pub written: Option<Result<String, String>>,
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use runbook_model::action::{Action, ServiceState};
+use runbook_model::change::ClusterChange;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlanStep, PlannedAction};
 
@@ -97,6 +98,18 @@ fn undo_with_steps(
         let restarts = failed.flat_map(|(action, ..)| &action.undo);
         let starts = restarts.filter(|a| is_restart(a)).map(as_start);
         actions.extend(starts.map(|start| (start, step.number)));
+    }
+    // The only member has to run again before it can change its own entry.
+    if plan.members.len() == 1 && plan.members.values().all(|member| !member.switches_to_tls) {
+        actions.sort_by_key(|(action, _)| {
+            matches!(
+                action,
+                Action::ChangeCluster {
+                    change: ClusterChange::UpdateMember { .. },
+                    ..
+                }
+            )
+        });
     }
     actions
 }

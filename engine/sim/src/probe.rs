@@ -99,6 +99,15 @@ impl Model {
         }
         crate::system::add_facts(host, request, &mut facts);
         host.hardware(request, &mut facts);
+        let nearby = runbook_model::facts::RouteFacts {
+            round_trip_ms: Some(1),
+            ..Default::default()
+        };
+        facts.routes = request
+            .routes
+            .iter()
+            .map(|end| (end.to_string(), nearby.clone()))
+            .collect();
         for end in &request.endpoints {
             let seen = self.connect(name, end);
             facts.endpoints.insert(end.to_string(), seen);
@@ -235,6 +244,8 @@ impl Model {
             certificate_serial: Some(String::new()),
             certificate_issued: Some(String::new()),
             has_other_ca: false,
+            loaded_cas: Vec::new(),
+            missing_names: Vec::new(),
             storage_version: self.storage_version(name),
             downgrade_to: self
                 .downgrade_target(member.cluster_id)

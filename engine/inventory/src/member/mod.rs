@@ -22,7 +22,7 @@ pub use backup_settings::BackupSettings;
 pub(crate) use near_miss::near_miss;
 
 /// Every `etcd_*` variable that is read, and those for directories on the control host.
-pub const VARIABLES: [&str; 43] = [
+pub const VARIABLES: [&str; 44] = [
     "backup_conditional_writes",
     "backup_identity",
     "backup_keep",
@@ -36,6 +36,7 @@ pub const VARIABLES: [&str; 43] = [
     "etcd_archive",
     "etcd_archive_sha256",
     "etcd_bin_dir",
+    "etcd_cert_names",
     "etcd_client_cert",
     "etcd_client_key",
     "etcd_client_port",

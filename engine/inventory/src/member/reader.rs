@@ -89,6 +89,7 @@ impl<'a> MemberReader<'a> {
             cluster,
             address,
             peer_address,
+            cert_names: self.cert_names(),
             scheme: scheme.unwrap_or_default(),
             peer_scheme,
             client_port,
@@ -121,6 +122,45 @@ impl<'a> MemberReader<'a> {
             origins: self.origins(),
             ..MemberSpec::default()
         }
+    }
+
+    /// A list, or a text with commas.
+    fn cert_names(&mut self) -> Vec<String> {
+        const NAME: &str = "etcd_cert_names";
+        let text = match self
+            .vars
+            .find(&[NAME])
+            .and_then(|(_, var)| var.value.as_array().cloned())
+        {
+            Some(items) => items
+                .iter()
+                .map(|item| item.as_str().unwrap_or("?"))
+                .collect::<Vec<_>>()
+                .join(","),
+            None => self
+                .vars
+                .text(&[NAME])
+                .map(|found| found.text)
+                .unwrap_or_default(),
+        };
+        let names: Vec<_> = text
+            .split([',', ' '])
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned)
+            .collect();
+        let is_valid = |name: &String| {
+            name.parse::<std::net::IpAddr>().is_ok()
+                || name.trim_start_matches("*.").chars().all(is_name_char)
+        };
+        if !names.iter().all(is_valid) {
+            let kind = ProblemKind::Unsafe {
+                name: NAME.into(),
+                purpose: "in a certificate",
+                reason: "list only host names and IP addresses, without schemes or ports",
+            };
+            self.report_at(&[NAME], kind);
+        }
+        names
     }
 
     /// The ports for clients and for peers.

@@ -79,6 +79,9 @@ pub struct ProbeRequest {
     /// Endpoints to try to connect to from there.
     #[serde(default)]
     pub endpoints: Vec<Endpoint>,
+    /// Endpoints to resolve, and to measure the way to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Endpoint>,
     /// Manifest of the static pod to read `--etcd-servers` from; if it is absent, the systemd unit
     /// of that name is read.
     #[serde(default)]
@@ -159,6 +162,7 @@ impl ProbeRequest {
         add(&mut self.secret_files, &other.secret_files);
         add(&mut self.programs, &other.programs);
         add(&mut self.endpoints, &other.endpoints);
+        add(&mut self.routes, &other.routes);
         if self.api_server.is_none() {
             self.api_server.clone_from(&other.api_server);
         }
@@ -186,6 +190,7 @@ impl ProbeRequest {
 
 /// Where something listens, or should.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Endpoint {
     /// A name or an address, without brackets.
     pub address: String,

@@ -225,6 +225,10 @@ fn check_served(host: &HostName, status: &MemberStatus, view: &View) -> CheckRes
         .get(host)
         .is_some_and(|s| s.scheme == Scheme::Http);
     match (&status.certificate_serial, &status.certificate_issued) {
+        _ if !status.missing_names.is_empty() => CheckResult::Failed(format!(
+            "the certificate of `{host}` lacks {}, from `etcd_cert_names`",
+            list(&status.missing_names)
+        )),
         _ if is_plain || is_left_to_other_tool(status) => CheckResult::Passed,
         (Some(served), Some(issued)) if served == issued => CheckResult::Passed,
         (Some(served), Some(issued)) => CheckResult::Failed(format!(

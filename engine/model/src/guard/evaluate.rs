@@ -117,6 +117,7 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
             watchers,
             bump,
         } => revision_bumps(members, watchers, *bump, view),
+        Guard::LatencyFits { members } => network::latency_fits(members, view),
         Guard::PeersReachable { members } => network::peers_reachable(members, view),
         Guard::EtcdServersMatch { apis, .. } => etcd_servers::matching(apis, view),
         Guard::Writable { .. } => match &view.written {

@@ -313,6 +313,8 @@ pub enum Guard {
     },
     /// Every host can reach every other host's peer port over TCP.
     PeersReachable { members: Vec<HostName> },
+    /// The round trips between the hosts are short enough for the members' timing.
+    LatencyFits { members: Vec<HostName> },
     /// Each API server's `--etcd-servers` has exactly the voters' client URLs, or only that of the
     /// member on its own host.
     EtcdServersMatch {

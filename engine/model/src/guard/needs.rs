@@ -100,6 +100,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::BelowQuota { members } => {
             and_members(of_hosts_with(members, specs, installation_probe), members)
         }
+        Guard::LatencyFits { members } => peer_routes(members, specs),
         Guard::PeersReachable { members } => peer_connections(members, specs),
         Guard::EtcdServersMatch { apis, members } => api_servers(apis, members, specs),
         Guard::QuorumLost { members } => {
@@ -159,6 +160,15 @@ fn disk_measurements(
     })
 }
 
+fn peer_routes(members: &[HostName], specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
+    of_hosts_with(members, specs, |spec| ProbeRequest {
+        routes: peers(spec, members, specs)
+            .map(|(_, endpoint)| endpoint)
+            .collect(),
+        ..running_probe(spec)
+    })
+}
+
 fn peer_connections(members: &[HostName], specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
     of_hosts_with(members, specs, |spec| ProbeRequest {
         endpoints: peers(spec, members, specs)
@@ -182,11 +192,7 @@ pub(crate) fn peers<'a>(
         let other = specs
             .get(host)
             .filter(|other| other.container_port.is_none() && !other.is_pod)?;
-        let endpoint = Endpoint {
-            address: other.peer_address().to_owned(),
-            port: other.peer_port,
-        };
-        Some((host, endpoint))
+        Some((host, other.peer_endpoint()))
     })
 }
 

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use runbook_etcd::variable_of;
+
 use super::Verdict;
-use super::check::{CheckResult, combine, holds, violated_help, why_unknown};
+use super::check::{CheckResult, combine, holds, unknown, violated_help, why_unknown};
 use super::needs::peers;
 use crate::facts::{Connect, Endpoint};
-use crate::host::HostName;
+use crate::host::{HostName, MemberSpec};
 use crate::view::View;
 
 /// Checks every host against every other host's peer port. A refused connection proves the path as
@@ -58,6 +60,66 @@ pub(super) fn peers_reachable(members: &[HostName], view: &View) -> Verdict {
         }
         other => other,
     }
+}
+
+/// etcd's tuning guide asks for a heartbeat of about one round trip, and an election timeout of at
+/// least ten.
+pub(super) fn latency_fits(members: &[HostName], view: &View) -> Verdict {
+    let specs = || members.iter().filter_map(|host| view.specs.get(host));
+    let mut trips = Vec::new();
+    for spec in specs() {
+        for (to, endpoint) in peers(spec, members, &view.specs) {
+            let route = view
+                .facts(&spec.host)
+                .and_then(|facts| facts.routes.get(&endpoint.to_string()));
+            trips.push((route.and_then(|route| route.round_trip_ms), &spec.host, to));
+        }
+    }
+    let shortest = |flag, default| {
+        specs()
+            .map(|spec| timing(spec, flag, view).unwrap_or(default))
+            .min()
+            .unwrap_or(default)
+    };
+    let (heartbeat, election) = (
+        shortest("heartbeat-interval", 100),
+        shortest("election-timeout", 1000),
+    );
+    let limit = heartbeat.min(election / 10);
+    match (trips.iter().min(), trips.iter().max()) {
+        (_, Some((Some(ms), from, to))) if *ms > limit => {
+            let advised = (ms + ms / 10).next_multiple_of(50);
+            violated_help(
+                format!(
+                    "a round trip from `{from}` to `{to}` takes {ms} ms, with `heartbeat-interval={heartbeat}` and `election-timeout={election}`"
+                ),
+                format!(
+                    "set ETCD_HEARTBEAT_INTERVAL={advised} and ETCD_ELECTION_TIMEOUT={} in `etcd_extra`; `configure.etcdrb` applies them to a running cluster",
+                    advised * 10
+                ),
+            )
+        }
+        (Some((None, from, to)), _) => unknown(format!(
+            "the round trip from `{from}` to `{to}` couldn't be measured"
+        )),
+        (Some(_), _) => holds(format!("no round trip takes more than {limit} ms")),
+        (None, _) => holds("there is no other host to measure"),
+    }
+}
+
+/// A setting in milliseconds: as the member runs with it, or else as the inventory has it.
+fn timing(spec: &MemberSpec, flag: &str, view: &View) -> Option<u64> {
+    let text = match view.member_process(&spec.host) {
+        Some(process) => process.settings.get(flag)?,
+        None => {
+            &spec
+                .extra
+                .iter()
+                .rfind(|(name, _)| *name == variable_of(flag))?
+                .1
+        }
+    };
+    text.parse().ok()
 }
 
 /// Why a host can't connect to a member's peer port, if that was tried and is so.

@@ -271,7 +271,7 @@ impl From<&EndpointUrl> for Endpoint {
 
 impl View {
     /// The URL at which the others dial a running member.
-    pub(crate) fn dialed_url(&self, host: &HostName) -> Option<EndpointUrl> {
+    pub fn dialed_url(&self, host: &HostName) -> Option<EndpointUrl> {
         let settings = self.installation(host)?.running_settings()?;
         let listed = listed_member(host, self).and_then(|member| member.peer_urls.first());
         EndpointUrl::parse(

@@ -170,7 +170,10 @@ fn settings_differences(spec: &MemberSpec, settings: &Settings) -> Vec<SettingDi
             ..spec.differs("etcd_wal_dir", &shown(expected), &shown(wal_dir), source)
         });
     }
-    found.extend(address_difference(spec, settings));
+    let old = spec.before_move().filter(|_| spec.may_move);
+    if old.is_none_or(|old| address_difference(&old, settings).is_some()) {
+        found.extend(address_difference(spec, settings));
+    }
     found
 }
 

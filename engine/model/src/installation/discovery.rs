@@ -216,7 +216,7 @@ pub fn has_member_settings(settings: &Settings) -> bool {
     })
 }
 
-fn use_variables(found: &mut MemberSpec, installation: &Installation<'_>) {
+pub(super) fn use_variables(found: &mut MemberSpec, installation: &Installation<'_>) {
     let next = |found: &MemberSpec| {
         let mut differences = differences(&installation.with_spec(found), false).into_iter();
         differences.find_map(|d| {

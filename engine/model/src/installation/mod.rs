@@ -1,6 +1,7 @@
 //! How etcd is installed on a host. [`Installation`] decides that from the facts, and everything else
 //! asks it. It is never stored, so it is as fresh as the view that it comes from.
 
+mod client_move;
 mod container;
 mod dependencies;
 pub(crate) mod differences;
@@ -20,6 +21,7 @@ use std::borrow::Cow;
 
 use runbook_etcd::{NextStart, Settings};
 
+pub use client_move::ClientMove;
 pub use dependencies::Dependency;
 pub use discovery::{INHERITED, has_member_settings};
 pub use distribution::Distribution;

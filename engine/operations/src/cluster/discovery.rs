@@ -54,6 +54,10 @@ impl Discovery {
         self.rounds += 1;
         let mut members = self.with_known_dirs(view).installed_members(&self.declared);
         for (host, member) in &mut members {
+            if let Some(located) = view.locate(member, self.moves_peers && !member.switches_to_tls)
+            {
+                *member = located;
+            }
             if member.switches_to_tls {
                 member.switch_to_tls();
             } else if self.moves_peers {
@@ -67,7 +71,11 @@ impl Discovery {
             self.has_asked = offer_certificates(view, &mut members, world, context).await;
         }
         if members == view.specs || self.rounds == MAX_ROUNDS {
-            if let Some(warning) = view.unreadable_warning() {
+            for warning in view
+                .unreadable_warning()
+                .into_iter()
+                .chain(pending_moves(view))
+            {
                 context.warn_once(&warning);
             }
             return None;
@@ -87,6 +95,19 @@ impl Discovery {
         }
         view
     }
+}
+
+fn pending_moves(view: &View) -> impl Iterator<Item = String> {
+    let serving = view
+        .specs
+        .values()
+        .filter(|spec| !spec.may_move && view.cluster.status(&spec.host).is_some());
+    serving.filter_map(|spec| {
+        Some(escape(&format!(
+            "{} serves at {}, but its `etcd_address` is {}: correct that variable, or move the member with `member-update.etcdrb`",
+            spec.host, spec.runs_at.as_ref()?.address, spec.address
+        )))
+    })
 }
 
 /// Offers the client certificates on the members' hosts if this machine has none. With one on every

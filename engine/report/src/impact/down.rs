@@ -221,6 +221,14 @@ fn refused_clients(work: &Work<'_>) -> Option<&'static str> {
         (Some(_), Some(_)) => Some("without a certificate or a user"),
         (Some(_), None) => Some("that use http"),
         (None, Some(_)) => Some("without a user"),
-        (None, None) => None,
+        (None, None) => work
+            .steps_with(|one| {
+                work.plan
+                    .members
+                    .get(&one.work.host)
+                    .is_some_and(|member| member.may_move)
+                    && work.plan.planned_member_change(one.work).is_some()
+            })
+            .map(|_| "that dial an address or port that a member leaves"),
     }
 }

@@ -48,6 +48,8 @@ pub struct MemberConnection {
     host: HostName,
     endpoint: ClientEndpoint,
     certificate: Option<CertificateInfo>,
+    /// The subjects of the CAs that the member has loaded for its clients.
+    pub(super) loaded_cas: Vec<String>,
     recorder: StreamRecorder,
     credentials: Arc<Credentials>,
     deadline: Instant,
@@ -110,6 +112,7 @@ impl MemberConnection {
             http,
             host: spec.host.clone(),
             certificate: tls::certificate_info(&certificate),
+            loaded_cas: certificate.accepted_cas.get().cloned().unwrap_or_default(),
             recorder,
             credentials: Arc::clone(credentials),
             endpoint,

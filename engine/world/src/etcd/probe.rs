@@ -8,8 +8,8 @@ use runbook_model::cluster::{
     Alarm, HashKv, Member, MemberProbe, MemberQuery, MemberStatus, SilentCause,
 };
 use runbook_model::host::MemberSpec;
-use runbook_pki::inspect;
 use runbook_pki::layout::Layout;
+use runbook_pki::{inspect, missing_names};
 use tokio::time::Instant;
 
 use super::connection::MemberConnection;
@@ -38,7 +38,15 @@ pub async fn member_probe<F: Forward>(
         0 => DEFAULT_LIMIT,
         ms => Duration::from_millis(ms),
     };
-    let read = |connection| read_member(connection, query);
+    let read = |connection: MemberConnection| async move {
+        let lacking = connection
+            .certificate()
+            .map(|served| missing_names(&served.sans, &spec.cert_names));
+        Ok(MemberStatus {
+            missing_names: lacking.unwrap_or_default(),
+            ..read_member(connection, query).await?
+        })
+    };
     match routes.reusing(spec, credentials, limit, read).await {
         Ok(mut status) => {
             status.certificate_issued = issued_serial(spec);
@@ -118,6 +126,7 @@ async fn ask_status(connection: &MemberConnection) -> Result<MemberStatus, CallE
     status.latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     status.certificate_not_after = connection.certificate().map(|c| c.not_after);
     status.certificate_serial = connection.certificate().map(|c| c.serial.clone());
+    status.loaded_cas.clone_from(&connection.loaded_cas);
     status.has_other_ca = connection.certificate().is_some_and(|c| c.has_other_ca);
     Ok(status)
 }

@@ -211,6 +211,8 @@ impl<F: Forward> Routes<F> {
         if let Some(place) = Box::pin(self.locate(spec)).await.ok()? {
             return Box::pin(self.container_stream(spec, place, route)).await;
         }
+        let old = spec.before_move();
+        let spec = old.as_ref().unwrap_or(spec);
         let (host, address, port) = (&spec.host, &spec.address, spec.client_port);
         match route {
             Route::Direct => open_tcp(spec, Instant::now() + DIRECT_LIMIT).await.ok(),
@@ -255,7 +257,25 @@ impl<F: Forward> Routes<F> {
         Box::pin(self.connect_as(Sharing::Shared, spec, credentials, limit)).await
     }
 
+    /// A member that moves is tried at its old place first: until it has left, something else may
+    /// listen at the new one.
     pub(super) async fn connect_as(
+        &self,
+        sharing: Sharing,
+        spec: &MemberSpec,
+        credentials: &Arc<Credentials>,
+        limit: Duration,
+    ) -> Result<MemberConnection, ConnectError> {
+        if let Some(old) = spec.before_move().map(Box::new) {
+            let connected = Box::pin(self.connect_at(sharing, &old, credentials, limit)).await;
+            if connected.is_ok() || !spec.may_move {
+                return connected;
+            }
+        }
+        Box::pin(self.connect_at(sharing, spec, credentials, limit)).await
+    }
+
+    async fn connect_at(
         &self,
         sharing: Sharing,
         spec: &MemberSpec,

@@ -5,12 +5,14 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use runbook_model::cluster::SilentCause;
+use runbook_pki::subject_text;
 use runbook_pki::{
     CertificateFault, CertificateInfo, SIGNATURE_SCHEMES, Trust, inspect_der, signed_handshake,
 };
+use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::CertifiedKey;
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, OtherError,
     SignatureScheme,
@@ -23,8 +25,15 @@ use super::credentials::TlsCredentials;
 use super::endpoint::ClientEndpoint;
 use super::error::ConnectError;
 
-/// The leaf certificate that the member presented; set even if it was rejected.
-pub(crate) type ServerCertificate = Arc<OnceLock<CertificateDer<'static>>>;
+/// What the member presented in a handshake, even in one that failed.
+#[derive(Debug, Default)]
+pub(crate) struct Presented {
+    leaf: OnceLock<CertificateDer<'static>>,
+    /// The subjects of the CAs whose client certificates it asks for.
+    pub accepted_cas: OnceLock<Vec<String>>,
+}
+
+pub(crate) type ServerCertificate = Arc<Presented>;
 
 /// Runs the handshake. The member's certificate must be valid for `address`, unless the credentials
 /// name another server.
@@ -69,7 +78,10 @@ fn config(
     let mut config = match &tls.identity {
         Some(identity) => {
             let key = CertifiedKey::new(identity.chain.clone(), Arc::new(identity.key.clone()));
-            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
+            builder.with_client_cert_resolver(Arc::new(RecordingIdentity {
+                key: Arc::new(key),
+                presented: Arc::clone(certificate),
+            }))
         }
         None => builder.with_no_client_auth(),
     };
@@ -77,6 +89,24 @@ fn config(
     // A resumed session wouldn't show the certificate.
     config.resumption = rustls::client::Resumption::disabled();
     Ok(config)
+}
+
+#[derive(Debug)]
+struct RecordingIdentity {
+    key: Arc<CertifiedKey>,
+    presented: ServerCertificate,
+}
+
+impl ResolvesClientCert for RecordingIdentity {
+    fn resolve(&self, cas: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        let subjects = || cas.iter().filter_map(|der| subject_text(der)).collect();
+        self.presented.accepted_cas.get_or_init(subjects);
+        Some(Arc::clone(&self.key))
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
 }
 
 /// Verifies as etcd's own clients do, and keeps the certificate.
@@ -96,6 +126,7 @@ impl ServerCertVerifier for RecordingVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         self.certificate
+            .leaf
             .get_or_init(|| end_entity.clone().into_owned());
         let chain = [std::slice::from_ref(end_entity), intermediates].concat();
         let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
@@ -148,7 +179,7 @@ fn check_signature(
 }
 
 pub(crate) fn certificate_info(certificate: &ServerCertificate) -> Option<CertificateInfo> {
-    certificate.get().and_then(|der| inspect_der(der).ok())
+    certificate.leaf.get().and_then(|der| inspect_der(der).ok())
 }
 
 /// Explains why the handshake with `endpoint` failed.
@@ -187,7 +218,7 @@ pub(crate) fn explain_handshake_error(
             ConnectError::new(SilentCause::Tls, format!("no TLS with {endpoint}: {other}"))
         }
         // It has spoken TLS, so it hung up on our certificate before the handshake was over for us.
-        None if certificate.get().is_some() => explain_rejection(None, tls, endpoint, now),
+        None if certificate.leaf.get().is_some() => explain_rejection(None, tls, endpoint, now),
         None => explain_io_error(error, endpoint),
     }
 }

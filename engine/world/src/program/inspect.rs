@@ -7,7 +7,7 @@ use runbook_model::facts::ProbeRequest;
 use runbook_model::inspection::{Answer, HostTest, MemberFiles, Test, TestAnswers, TestRequest};
 use runbook_model::systemd::unit_name;
 
-use super::probe::{PROBE, call_indexed, compile_connects};
+use super::probe::{PROBE, call_indexed, compile_endpoints};
 use super::{KnownTools, ProbeAnswers, ProgramContext, wrap_program};
 use crate::frame::Frame;
 use crate::quote::{NulByte, word, words};
@@ -43,7 +43,7 @@ pub fn member_tests(
     }
     calls += &format!(
         "fi\n{}wait\nframe end\n",
-        compile_connects(&request.endpoints)?
+        compile_endpoints("connects", &request.endpoints)?
     );
     Ok(wrap_program(&[PROBE, INSPECT], &calls))
 }

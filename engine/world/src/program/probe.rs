@@ -149,7 +149,8 @@ pub fn probe(
         calls.push_str(&context.member_variables()?);
         calls.push_str("held_lock\n");
     }
-    calls.push_str(&compile_connects(&request.endpoints)?);
+    calls.push_str(&compile_endpoints("connects", &request.endpoints)?);
+    calls.push_str(&compile_endpoints("routes", &request.routes)?);
     compile_own_programs(&mut calls, request)?;
     calls.push_str("frame end\n");
     let mut libraries = vec![
@@ -358,7 +359,7 @@ pub(super) fn unit_of(manifest: &str) -> Option<&str> {
 }
 
 /// Skips invalid addresses. Each endpoint is identified by its index in the request.
-pub(super) fn compile_connects(endpoints: &[Endpoint]) -> Result<String, NulByte> {
+pub(super) fn compile_endpoints(function: &str, endpoints: &[Endpoint]) -> Result<String, NulByte> {
     let mut all = Vec::new();
     for (at, end) in endpoints.iter().enumerate() {
         if let Ok(address) = check_name("address", &end.address) {
@@ -368,7 +369,7 @@ pub(super) fn compile_connects(endpoints: &[Endpoint]) -> Result<String, NulByte
     if all.is_empty() {
         return Ok(String::new());
     }
-    Ok(format!("connects {CONNECT_LIMIT_S} {}\n", words(all)?))
+    Ok(format!("{function} {CONNECT_LIMIT_S} {}\n", words(all)?))
 }
 
 /// Reads several files per frame. Starting a program for each file would take longer than the rest

@@ -150,6 +150,7 @@ impl<'a> ProbeAnswers<'a> {
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),
             "card" => self.read_card(frame),
+            "route" => self.read_route(frame),
             "connect" => self.read_connect(frame),
             "connects-none" => self.add_untried_endpoints("the host has no `bash` or no `timeout`"),
             "api-manifest" | "api-unreadable" | "api-unit" => self.read_api_server(frame),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 
-use runbook_model::facts::Connect;
+use runbook_model::facts::{Connect, RouteFacts};
 
 use super::ProbeAnswers;
 use crate::frame::Frame;
@@ -22,6 +22,14 @@ impl ProbeAnswers<'_> {
         self.facts.endpoints.insert(end.to_string(), result);
     }
 
+    pub(super) fn read_route(&mut self, frame: &Frame) {
+        if let Some(end) = frame.number(0).and_then(|at| self.request.routes.get(at)) {
+            self.facts
+                .routes
+                .insert(end.to_string(), parse_route(&frame.text()));
+        }
+    }
+
     pub(super) fn add_untried_endpoints(&mut self, why: &str) {
         for end in &self.request.endpoints {
             let not_tried = || Connect::NotTried {
@@ -30,6 +38,27 @@ impl ProbeAnswers<'_> {
             let entry = self.facts.endpoints.entry(end.to_string());
             entry.or_insert_with(not_tried);
         }
+    }
+}
+
+fn parse_route(text: &str) -> RouteFacts {
+    let words: Vec<_> = text.split_whitespace().collect();
+    let after = |label: &'static str| {
+        words
+            .windows(2)
+            .filter(move |pair| pair[0] == label)
+            .map(|pair| pair[1])
+    };
+    // Any other error comes from this host or from a router, so its time says nothing.
+    let has_arrived = text
+        .lines()
+        .skip(1)
+        .all(|line| line.starts_with("took ") || line.ends_with("Connection refused"));
+    let times = after("took").filter_map(|seconds| seconds.replace(['.', ','], "").parse().ok());
+    RouteFacts {
+        address: after("resolved").find_map(|word| word.parse().ok()),
+        source: after("src").find_map(|word| word.parse().ok()),
+        round_trip_ms: times.min().filter(|_| has_arrived),
     }
 }
 
@@ -71,4 +100,25 @@ pub(super) fn parse_addresses(text: &str) -> Vec<IpAddr> {
     };
     let addresses: BTreeSet<_> = text.lines().filter_map(parse).collect();
     addresses.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_answer_of_the_other_host_is_timed() {
+        let route = |error| {
+            parse_route(&format!(
+                "resolved 10.0.0.2 10.0.0.2 dev eth0 src 10.0.0.1 uid 0\ndial: connect: {error}\ntook 0.131\ntook 0.120"
+            ))
+        };
+        let expected = RouteFacts {
+            address: "10.0.0.2".parse().ok(),
+            source: "10.0.0.1".parse().ok(),
+            round_trip_ms: Some(120),
+        };
+        assert_eq!(route("Connection refused"), expected);
+        assert_eq!(route("No route to host").round_trip_ms, None);
+    }
 }

@@ -243,6 +243,26 @@ connect() {
   printf '\n%s connect %s %s\n%s' "$N" "$1" "$?" "$said"
 }
 
+# routes LIMIT INDEX ADDRESS PORT...: measures the way to all endpoints at the same time.
+routes() {
+  limit=$1
+  shift
+  while [ $# -gt 0 ]; do
+    route_to "$1" "$2" "$3" &
+    shift 3
+  done
+  wait
+}
+
+# route_to INDEX ADDRESS PORT: a closed port answers as fast as an open one.
+route_to() {
+  r_address=$(timeout "$limit" getent ahosts "$2" 2>/dev/null | sed -n '1s/ .*//p')
+  r_address=${r_address:-$2}
+  r_route=$(ip -o route get "$r_address" 2>/dev/null)
+  r_times=$(timeout "$limit" bash -c 'TIMEFORMAT="took %3R"; for try in 1 2 3; do time (: 3<"/dev/tcp/$1/$2"); done' dial "$r_address" "$3" 2>&1 </dev/null)
+  printf '\n%s route %s\nresolved %s %s\n%s' "$N" "$1" "$r_address" "$r_route" "$r_times"
+}
+
 # api_server LIMIT MANIFEST UNIT: prints how the API server is started. The control host keeps only
 # its etcd endpoints and the paths of its files.
 api_server() {
