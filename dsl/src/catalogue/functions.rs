@@ -33,6 +33,8 @@ pub enum Function {
     Blank,
     /// `unready(TARGET)`
     Unready,
+    /// `limited(TARGET)`
+    Limited,
     /// `api-servers(TARGET)`
     ApiServers,
     /// `unpatched(TARGET)`
@@ -197,6 +199,13 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         true,
         "the hosts whose member doesn't answer although it isn't stopped: it is starting, hangs, or keeps being restarted",
         "target restarting = unready(members) expect any",
+    ),
+    of_target(
+        Function::Limited,
+        "limited",
+        false,
+        "the hosts within `--limit`. Steps only work on these anyway, but guards check all hosts that they name",
+        "ensure version-runs(limited(members), version)",
     ),
     of_target(
         Function::ApiServers,

@@ -105,6 +105,8 @@ pub enum GuardName {
     RevisionBumps,
     /// `peers-reachable(members)`
     PeersReachable,
+    /// `latency-fits(members)`
+    LatencyFits,
     /// `etcd-servers-match(apis, members)`
     EtcdServersMatch,
     /// `succeeds(hosts, program)`
@@ -590,6 +592,13 @@ pub static GUARDS: &[GuardEntry] = &[
         MEMBERS,
         "every host can reach the peer port of every other host over TCP, even if etcd isn't listening yet. A firewall that sends resets looks like a closed port, and passes",
         "require peers-reachable(members)",
+    ),
+    entry(
+        GuardName::LatencyFits,
+        "latency-fits",
+        MEMBERS,
+        "a round trip between any two hosts takes at most one `heartbeat-interval`, and a tenth of `election-timeout`",
+        "warn latency-fits(members)",
     ),
     entry(
         GuardName::EtcdServersMatch,

@@ -40,6 +40,10 @@ pub enum Verb {
     InstallCertificates,
     /// `install-client-certificates`
     InstallClientCertificates,
+    /// `client-certificate NAME to PATH`
+    ClientCertificate,
+    /// `uninstall etcd`
+    Uninstall,
     /// `configure member state new|existing`
     Configure,
     /// `setting NAME to VALUE of SERVICE`

@@ -283,7 +283,7 @@ pub static VERBS: &[VerbEntry] = &[
                 "days",
                 "days",
                 INT,
-                "how many days the certificates are valid; 365 by default, but `renew` and a new CA keep a longer lifetime",
+                "how many days the certificates are valid; by default as long as the members' certificates, and at least 365",
             )),
             optional(labeled(
                 "renew",
@@ -330,11 +330,19 @@ pub static VERBS: &[VerbEntry] = &[
     VerbEntry {
         verb: Verb::RotateCa,
         name: "rotate-ca",
-        arguments: &[positional(
-            "to",
-            ArgumentType::Word(&["add", "switch", "drop"]),
-            "`add`: create a new CA and trust it along with the old one; `switch`: issue certificates from the new CA; `drop`: stop trusting the old CA",
-        )],
+        arguments: &[
+            positional(
+                "to",
+                ArgumentType::Word(&["add", "switch", "drop"]),
+                "`add`: create a new CA and trust it along with the old one; `switch`: issue certificates from the new CA; `drop`: stop trusting the old CA",
+            ),
+            optional(labeled(
+                "from",
+                "from",
+                PATH,
+                "for `add`: a directory on this machine with the new CA's `ca.crt`, and its `ca.key` or signed certificates",
+            )),
+        ],
         effects: &[VerbEffect::WritesControlHost],
         undo: Some("the previous CA is put back; not possible after `drop`"),
         doc: "replaces the CA on this machine in three stages. After each stage, run `install-certificates`; after `add` and `drop`, also restart the members",
@@ -359,6 +367,69 @@ pub static VERBS: &[VerbEntry] = &[
         undo: Some("replaced files get their previous content back"),
         doc: "during `rotate-ca`, updates what else depends on the CA on the host: the API server's CA file; after `switch`, also its client certificate, those that kubeadm or kubespray put next to the member's, and their copy of the CA's key",
         example: "install-client-certificates",
+    },
+    VerbEntry {
+        verb: Verb::ClientCertificate,
+        name: "client-certificate",
+        arguments: &[
+            positional(
+                "name",
+                ArgumentType::WordOrText,
+                "the common name, which etcd takes as the client's user; `\"\"` for none",
+            ),
+            labeled(
+                "to",
+                "dest",
+                PATH,
+                "absolute path of the certificate on the host",
+            ),
+            optional(labeled(
+                "key",
+                "key",
+                PATH,
+                "its key; by default the same path with `.key`",
+            )),
+            optional(labeled(
+                "ca",
+                "ca",
+                PATH,
+                "the cluster's CA; by default `etcd-ca.crt` in the same directory",
+            )),
+            MODE,
+            OWNER,
+            GROUP,
+            optional(labeled(
+                "days",
+                "days",
+                INT,
+                "how many days it is valid; 365 by default",
+            )),
+            optional(labeled(
+                "renew",
+                "renew",
+                DURATION,
+                "it is reissued if it expires within this time; by default 30d, or a third of a short lifetime",
+            )),
+        ],
+        effects: &[VerbEffect::ChangesHost, VerbEffect::WritesControlHost],
+        undo: Some(
+            "replaced files get their previous content back; files that didn't exist are removed",
+        ),
+        doc: "issues a client certificate for the host from the cluster's CA, and installs it with its key and the CA. It is renewed if it expires soon or the CA has changed. `mode` (0600 by default), `owner` and `group` are those of the key",
+        example: "client-certificate prometheus to \"/etc/prometheus/etcd-client.crt\" owner prometheus",
+    },
+    VerbEntry {
+        verb: Verb::Uninstall,
+        name: "uninstall",
+        arguments: &[positional(
+            "what",
+            ArgumentType::Word(&["etcd"]),
+            "what to remove",
+        )],
+        effects: &[VerbEffect::ChangesHost],
+        undo: Some("the files are put back"),
+        doc: "removes a stopped member's unit, settings and certificates if runbook wrote them, and the programs of a release archive. The data, the user and packages stay",
+        example: "uninstall etcd",
     },
     VerbEntry {
         verb: Verb::Configure,
@@ -819,7 +890,7 @@ pub static VERBS: &[VerbEntry] = &[
         arguments: &[],
         effects: &[VerbEffect::ChangesPeerUrl],
         undo: Some("the member gets its previous peer URLs back"),
-        doc: "changes the member's peer URL in the cluster to the one in the inventory",
+        doc: "changes the member's peer URL in the cluster to the one in the inventory. After it, `configure member` writes the inventory's peer and client URLs",
         example: "update-member",
     },
     VerbEntry {

@@ -39,6 +39,8 @@ pub(crate) struct EvalScope<'a> {
     pub(crate) files: &'a dyn Files,
     /// The observed or predicted state; none before hosts are probed.
     pub(crate) view: Option<&'a View>,
+    /// The hosts within `--limit`, once they are known.
+    pub(crate) limit: Option<&'a BTreeSet<HostName>>,
     /// The current host.
     pub(crate) host: Option<&'a HostName>,
     pub(crate) member: Option<&'a MemberSpec>,
@@ -66,6 +68,7 @@ impl<'a> EvalScope<'a> {
             connection: request.connection,
             files: request.files,
             view: None,
+            limit: None,
             host: None,
             member: None,
             budget: None,
@@ -418,7 +421,25 @@ fn declared_urls(scope: &EvalScope<'_>, hosts: Value) -> PlanResult<Value> {
     ))
 }
 
-fn select_hosts(scope: &EvalScope<'_>, function: &str, hosts: Vec<HostName>) -> PlanResult<Value> {
+fn select_hosts(
+    scope: &EvalScope<'_>,
+    function: &str,
+    mut hosts: Vec<HostName>,
+) -> PlanResult<Value> {
+    if let Some((limit, view)) = scope.limit.zip(scope.view) {
+        // Any member with the cluster's data can do the work of `best`.
+        let is_fit = |host: &HostName| {
+            limit.contains(host)
+                && view
+                    .cluster
+                    .status(host)
+                    .is_some_and(|status| !status.is_learner)
+                && !view.cluster.is_in_minority(host)
+        };
+        if function == "limited" || function == "best" && hosts.iter().any(is_fit) {
+            hosts.retain(|host| limit.contains(host));
+        }
+    }
     let mut chosen = Vec::new();
     if function == select::API_SERVERS {
         chosen = scope.inventory.hosts_of("apiserver").unwrap_or_default();

@@ -317,6 +317,7 @@ impl GuardArguments<'_> {
                 programs: self.programs.clone(),
             },
             GuardName::Writable => Guard::Writable { members },
+            GuardName::LatencyFits => Guard::LatencyFits { members },
             GuardName::PeersReachable => Guard::PeersReachable { members },
             GuardName::EtcdServersMatch => Guard::EtcdServersMatch {
                 apis: self.hosts("apis")?,

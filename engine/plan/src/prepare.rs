@@ -72,6 +72,9 @@ impl PreparedRequest<'_> {
         if walk::uses(&self.runbook, Verb::RestoreSecrets) {
             needs.merge(verbs::secrets::needs_after(view));
         }
+        if walk::moves_peers(&self.runbook) {
+            needs.merge(verbs::move_needs(view));
+        }
         if walk::uses(&self.runbook, Verb::Setting) {
             needs.merge(verbs::api_setting::needs_after(view));
         }
@@ -529,7 +532,7 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
         .map(|m| (m.host.clone(), m.clone()))
         .collect();
     for (host, spec) in &specs {
-        all.hosts.insert(host.clone(), member_probe(spec));
+        all.hosts.insert(host.clone(), member_needs(prepared, spec));
     }
     all.members.clone_from(&specs);
     for value in prepared.values.values() {
@@ -595,6 +598,26 @@ fn collect_needs(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<SpannedE
         request.cluster = Some(prepared.cluster.clone());
     }
     prepared.needs = all;
+}
+
+/// New certificates and URLs have to fit all members, also those that no step works on.
+fn member_needs(prepared: &PreparedRequest<'_>, spec: &MemberSpec) -> ProbeRequest {
+    let mut request = member_probe(spec);
+    let verbs = [
+        Verb::IssueCertificates,
+        Verb::InstallCertificates,
+        Verb::UpdateMember,
+    ];
+    if !spec.is_pod
+        && verbs
+            .into_iter()
+            .any(|verb| walk::uses(&prepared.runbook, verb))
+    {
+        request
+            .certificates
+            .extend(spec.certificate_files().into_iter().map(|(_, path)| path));
+    }
+    request
 }
 
 /// What `read` makes of each call of these verbs. Their errors were reported with their steps.

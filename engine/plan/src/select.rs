@@ -36,6 +36,7 @@ pub(crate) fn needs_view(name: &str) -> bool {
             | "remaining"
             | "blank"
             | "unready"
+            | "limited"
             | "unpatched"
             | API_SERVERS
     )
@@ -83,6 +84,7 @@ pub(crate) fn select(
             .into_iter()
             .filter(|h| view.installation(h).is_some_and(|found| found.is_blank()))
             .collect(),
+        "limited" => hosts,
         "unready" => hosts.into_iter().filter(|h| is_unready(h, view)).collect(),
         "listed" if view.cluster.membership().is_none() => hosts,
         "listed" => hosts

@@ -1,6 +1,6 @@
 //! `runbook csr`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use runbook_model::host::MemberSpec;
@@ -8,7 +8,7 @@ use runbook_operations::cluster::observe::observe_cluster;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::request::ClusterRequest;
 use runbook_pki::PkiSpec;
-use runbook_plan::certificate_requests;
+use runbook_plan::{certificate_requests, has_other_certificates};
 
 use super::CommandResult;
 use crate::args::{ConnectionArgs, InventoryArgs};
@@ -32,6 +32,9 @@ pub struct CsrArgs {
     /// Also request replacements for existing certificates, with the same names
     #[arg(long)]
     pub renew: bool,
+    /// Request all certificates in this directory, for `rotate-ca.etcdrb -e ca=DIR`
+    #[arg(short = 'o', long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
     #[command(flatten)]
     pub connection: ConnectionArgs,
 }
@@ -57,10 +60,15 @@ pub fn run(args: &CsrArgs, context: &Context) -> CommandResult {
     }
     // The others keep the certificates that another tool issued.
     requests.retain(|request| {
-        args.renew || request.server_names.is_none() && request.peer_names.is_none()
+        let keeps =
+            |spec: &MemberSpec| spec.name == request.name && has_other_certificates(spec, &view);
+        args.renew || args.out.is_some() || !members.iter().any(keeps)
     });
     let spec = PkiSpec {
-        dir: Path::new(&first.control_pki_dir),
+        dir: args
+            .out
+            .as_deref()
+            .unwrap_or(Path::new(&first.control_pki_dir)),
         cluster: &first.cluster,
         members: &requests,
         days: 0,

@@ -39,6 +39,7 @@ pub const RUNBOOKS: &[EmbeddedFile] = embed![
     "replace.etcdrb",
     "restore-keys.etcdrb",
     "restore.etcdrb",
+    "retire.etcdrb",
     "rolling-restart.etcdrb",
     "rotate-ca.etcdrb",
     "rotate-certs.etcdrb",

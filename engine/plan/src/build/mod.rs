@@ -12,6 +12,7 @@ mod later_programs;
 mod lockouts;
 mod losses;
 mod pacing;
+mod peer_trust;
 mod pods;
 mod rounds;
 mod single_member;
@@ -206,6 +207,7 @@ impl<'a> PlanBuilder<'a> {
         let scope = EvalScope {
             cluster: &prepared.cluster,
             view: Some(observed),
+            limit: prepared.limit.as_ref(),
             ..EvalScope::new(request, prepared.group(), &nothing)
         };
         let runbook = request.checked;
@@ -356,6 +358,7 @@ impl<'a> PlanBuilder<'a> {
         EvalScope {
             cluster: &self.prepared.cluster,
             view: Some(view),
+            limit: self.prepared.limit.as_ref(),
             large_texts: Some(&self.large_texts),
             ..EvalScope::new(&self.prepared.request, self.prepared.group(), &self.values)
         }
@@ -428,6 +431,7 @@ impl<'a> PlanBuilder<'a> {
     fn plan_body(&mut self) -> PlanResult<()> {
         let runbook = self.prepared.request.checked;
         self.plan_lines(runbook.body())?;
+        self.check_final_trust();
         // A failure can come at any point, so its steps can't count on what the others do.
         let after_run = std::mem::replace(&mut self.prediction, Prediction::new(self.observed));
         self.is_beside_work = true;

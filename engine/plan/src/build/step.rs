@@ -37,7 +37,10 @@ impl<'a> PlanBuilder<'a> {
     /// Plans a step, and applies it to the prediction.
     pub(super) fn plan_step(&mut self, step: &Step) -> PlanResult<PlanStep> {
         self.step_count += 1;
-        let mut hosts = self.hosts(step)?;
+        let mut hosts = eval_hosts(&self.scope(&self.prediction.view), &step.on)?;
+        let is_outside_limit =
+            !hosts.is_empty() && !hosts.iter().any(|host| self.prepared.is_allowed(host));
+        hosts.retain(|host| self.prepared.is_allowed(host));
         let (left_out, why) = self.leave_out_hosts(step, &mut hosts)?;
         let before = self.members_before();
         let mut planned = self.plan_step_on(step, &hosts)?;
@@ -49,7 +52,19 @@ impl<'a> PlanBuilder<'a> {
         for guard in planned.requires.iter_mut().chain(&mut planned.ensures) {
             guard.guard.skip_programs_on(&left_out);
         }
-        if !left_out.is_empty() && hosts.is_empty() {
+        if is_outside_limit {
+            planned.skipped = Some("`--limit` leaves out its hosts".to_owned());
+            if step
+                .calls
+                .iter()
+                .any(|call| call.verb == Verb::SaveSnapshot)
+            {
+                self.warn(format!(
+                    "`--limit` leaves out the step `{}`, so it saves no backup",
+                    planned.title
+                ));
+            }
+        } else if !left_out.is_empty() && hosts.is_empty() {
             planned.skipped = Some(why);
         } else if !left_out.is_empty() && planned.skipped.is_none() {
             let number = self.shown_number(planned.number);
@@ -130,6 +145,7 @@ impl<'a> PlanBuilder<'a> {
             self.record_refusals(&planned.requires);
         }
         self.plan_work_with_awaited_hosts(step, hosts, &mut planned)?;
+        self.check_started_members();
         self.prediction.elect_leaders();
         planned.quorum_after = self.prediction.view.quorum();
         planned.ensures = step
@@ -195,13 +211,6 @@ impl<'a> PlanBuilder<'a> {
         PlannedGuard { verdict, ..guard }
     }
 
-    /// The step's hosts on the predicted state, within `--limit`.
-    fn hosts(&self, step: &Step) -> PlanResult<Vec<HostName>> {
-        let mut hosts = eval_hosts(&self.scope(&self.prediction.view), &step.on)?;
-        hosts.retain(|h| self.prepared.is_allowed(h));
-        Ok(hosts)
-    }
-
     pub(super) fn plan_work(
         &mut self,
         step: &Step,
@@ -245,6 +254,9 @@ impl<'a> PlanBuilder<'a> {
             }
             if let Some(facts) = before {
                 self.record_hazards(host, facts, &actions);
+            }
+            if step.strategy == checked::Strategy::Rolling(1) {
+                self.check_started_members();
             }
             if !actions.is_empty() {
                 planned.work.push(HostWork {
@@ -393,7 +405,14 @@ impl<'a> PlanBuilder<'a> {
                 let lists = self.package_lists.entry(turn.host.clone()).or_default();
                 *lists = PackageLists::after(action).max(*lists);
             }
-            self.prediction.apply(turn.host, &action.action);
+            let prediction = &mut self.prediction;
+            prediction.trust.apply(
+                turn.host,
+                &action.action,
+                &prediction.view,
+                self.prepared.request.files,
+            );
+            prediction.apply(turn.host, &action.action);
         }
         Ok(PlannedCall {
             actions,

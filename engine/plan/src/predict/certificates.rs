@@ -1,7 +1,7 @@
 //! Predicts which certificate files a run creates on this machine, and which certificates members
 //! serve afterwards.
 
-use runbook_model::action::Rotation;
+use runbook_model::action::{Action, Rotation};
 use runbook_model::cluster::MemberProbe;
 use runbook_model::host::HostName;
 use runbook_model::snapshot::ENCRYPTION_FILE;
@@ -37,13 +37,30 @@ impl Prediction {
         }
     }
 
-    pub(super) fn rotate_ca(&mut self, dir: &str, to: Rotation) {
+    pub(super) fn rotate_ca(&mut self, action: &Action) {
+        let Action::RotateCa {
+            dir,
+            to,
+            from,
+            members,
+            ..
+        } = action
+        else {
+            return;
+        };
+        self.view.given_ca.clone_from(from);
         let layout = Layout::new(dir);
         let mut created = vec![layout.ca().cert];
         match to {
             Rotation::Add => created.push(layout.next_key()),
             Rotation::Switch => created.push(layout.ca().key),
             Rotation::Drop => {}
+        }
+        if from.is_some() && *to == Rotation::Switch {
+            let pairs = members
+                .iter()
+                .flat_map(|member| [layout.server(&member.name), layout.peer(&member.name)]);
+            created.extend(pairs.flat_map(|pair| [pair.cert, pair.key]));
         }
         let created = created.into_iter().map(|p| p.display().to_string());
         self.view.created_files.extend(created);
@@ -60,6 +77,7 @@ impl Prediction {
             status
                 .certificate_serial
                 .clone_from(&status.certificate_issued);
+            status.missing_names.clear();
             if !is_issued {
                 status.certificate_not_after = None;
             }

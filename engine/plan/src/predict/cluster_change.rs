@@ -43,11 +43,11 @@ impl Prediction {
             ClusterChange::RemoveMember { id, peer_urls, .. } => {
                 self.remove_member(id.as_deref(), peer_urls);
             }
-            ClusterChange::UpdateMember { id, peer_urls, .. } => self.update_member_lists(|list| {
-                let own = |m: &&mut Member| format!("{:x}", m.id) == *id;
-                let own = list.iter_mut().filter(own);
-                own.for_each(|m| m.peer_urls.clone_from(peer_urls));
-            }),
+            ClusterChange::UpdateMember {
+                name,
+                id,
+                peer_urls,
+            } => self.update_member(name, id, peer_urls),
             ClusterChange::MoveLeader { from } => self.move_leader(from),
             ClusterChange::Compact { .. } => {
                 self.update_all_statuses(|s| s.db_size_in_use = UNKNOWN_SIZE);
@@ -69,6 +69,22 @@ impl Prediction {
                 }
             }
             ClusterChange::CancelDowngrade => self.update_all_statuses(|s| s.downgrade_to = None),
+        }
+    }
+
+    /// From now on, `configure member` also writes the inventory's client URL.
+    fn update_member(&mut self, name: &str, id: &str, peer_urls: &[String]) {
+        self.update_member_lists(|list| {
+            let own = list.iter_mut().filter(|m| format!("{:x}", m.id) == id);
+            own.for_each(|m| m.peer_urls = peer_urls.to_vec());
+        });
+        for spec in self
+            .view
+            .specs
+            .values_mut()
+            .filter(|spec| spec.name == name && spec.may_move)
+        {
+            spec.runs_at = None;
         }
     }
 

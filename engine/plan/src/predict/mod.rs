@@ -3,6 +3,7 @@
 
 mod certificates;
 mod cluster_change;
+pub(crate) mod trust;
 
 use std::collections::BTreeMap;
 
@@ -27,6 +28,9 @@ const UNKNOWN_PID: u32 = 0;
 #[derive(Clone, Debug)]
 pub(crate) struct Prediction {
     pub(crate) view: View,
+    pub(crate) trust: trust::PredictedTrust,
+    /// The members that have started since the planner last emptied this list.
+    pub(crate) started: Vec<HostName>,
     /// The last status of each member, from before it was stopped.
     last_status: BTreeMap<HostName, MemberStatus>,
     /// Whether a member was started, stopped, added or removed since the last
@@ -51,6 +55,8 @@ impl Prediction {
         let mut view = view.clone();
         crate::pods::add_programs(&mut view);
         Self {
+            trust: trust::PredictedTrust::new(&view),
+            started: Vec::new(),
             view,
             last_status,
             members_changed: false,
@@ -72,7 +78,7 @@ impl Prediction {
             Action::RestoreSecrets {
                 source, dir, files, ..
             } => self.restore_secrets(source, dir, files),
-            Action::RotateCa { dir, to, .. } => self.rotate_ca(dir, *to),
+            Action::RotateCa { .. } => self.rotate_ca(action),
             Action::ChangeCluster { change, .. } => self.change_cluster(change),
             Action::Service { .. }
             | Action::StaticPod { .. }
@@ -252,6 +258,10 @@ impl Prediction {
             self.hand_over(host);
             // A restarted member publishes the client URL that its file has by then.
             self.publish_name(&spec);
+        }
+        if is_running && !was_running || state == ServiceState::Restarted {
+            self.trust.load(host, &self.view);
+            self.started.push(host.clone());
         }
     }
 

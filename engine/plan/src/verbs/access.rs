@@ -30,7 +30,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
 pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let call = &context.call;
     if removes(call) {
-        return file::absent(context);
+        return file::remove_file(context, &call.required_text("path")?);
     }
     let path = call.required_text("path")?;
     paths::check_absolute(&path)?;

@@ -356,7 +356,13 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     let summary = format!("list {} as {}", spec.name, wanted.join(","));
     let draft = draft(context, to(wanted), &[], planned, summary);
-    Ok(vec![ActionDraft { undo, ..draft }].into())
+    let notes = super::member::moves::check(context, spec)?
+        .into_iter()
+        .collect();
+    Ok(Work {
+        notes,
+        ..vec![ActionDraft { undo, ..draft }].into()
+    })
 }
 
 pub(super) fn move_leader(context: &VerbContext<'_>) -> PlanResult<Work> {

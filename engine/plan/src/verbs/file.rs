@@ -410,11 +410,10 @@ pub(super) fn left_to_packages(context: &VerbContext<'_>, path: &str) -> Option<
     })
 }
 
-pub(super) fn absent(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let path = context.call.required_text("path")?;
-    let found = editable(context, &path)?;
+pub(super) fn remove_file(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {
+    let found = editable(context, path)?;
     let change = if found.kind == FileKind::Absent {
-        left_to_packages(context, &path).unwrap_or_else(|| unchanged("it doesn't exist"))
+        left_to_packages(context, path).unwrap_or_else(|| unchanged("it doesn't exist"))
     } else {
         let before = found
             .target
@@ -422,16 +421,18 @@ pub(super) fn absent(context: &VerbContext<'_>) -> PlanResult<Work> {
             .unwrap_or_else(|| units::bytes(found.size));
         Change::Changes {
             summary: format!("{before} -> absent"),
-            diff: shown_files::line_diff(&path, &found, "", None),
+            diff: shown_files::line_diff(path, &found, "", None),
         }
     };
     let removal = ActionDraft {
         summary: format!("remove {path}"),
-        action: Action::RemoveFile { path: path.clone() },
+        action: Action::RemoveFile {
+            path: path.to_owned(),
+        },
         change,
-        undo: host_files::restore_previous(&path),
+        undo: host_files::restore_previous(path),
     };
-    Ok(with_reload(&path, removal).into())
+    Ok(with_reload(path, removal).into())
 }
 
 pub(super) fn remove_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {

@@ -28,6 +28,7 @@ mod service;
 mod shell;
 mod snapshot;
 mod sysctl;
+mod uninstall;
 mod version;
 
 use std::collections::BTreeMap;
@@ -51,9 +52,10 @@ use crate::request::Files;
 use crate::template::TemplateHost;
 use crate::value::Value;
 
-pub use certificates::certificate_requests;
 pub(crate) use certificates::continuity::other_ca_warning;
+pub use certificates::{certificate_requests, has_other_certificates};
 pub(crate) use member::configure::check_values;
+pub(crate) use member::moves::needs_after as move_needs;
 pub(crate) use package::PackageLists;
 
 type NeedsFn = fn(&VerbCall<'_>) -> PlanResult<ProbeRequest>;
@@ -83,8 +85,8 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::IssueCertificates => (certificates::issue_needs, certificates::issue, true),
         Verb::RestoreSecrets => (no_needs, secrets::restore, false),
         Verb::RotateCa => (
-            certificates::foreign::rotation_needs,
-            certificates::rotate,
+            certificates::rotation::needs,
+            certificates::rotation::work,
             true,
         ),
         Verb::InstallCertificates => (certificates::needs, certificates::install, true),
@@ -93,6 +95,12 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
             certificates::client::install,
             false,
         ),
+        Verb::ClientCertificate => (
+            certificates::named_client::needs,
+            certificates::named_client::work,
+            false,
+        ),
+        Verb::Uninstall => (uninstall::needs, uninstall::work, true),
         Verb::Configure => (member::configure::needs, member::configure::work, true),
         Verb::Setting => (member::setting::needs, member::setting::work, false),
         Verb::ServeTls => (member::tls::needs, member::tls::work, true),
@@ -316,6 +324,13 @@ impl Work {
         self.actions.extend(next.actions);
         self.requires.extend(next.requires);
         self.notes.extend(next.notes);
+    }
+
+    /// Leaves out the actions that are there already, such as the directory of several uploads.
+    fn append_new(&mut self, mut next: Work) {
+        next.actions
+            .retain(|new| self.actions.iter().all(|known| known.action != new.action));
+        self.append(next);
     }
 
     /// Nothing to do on this host; `why` is shown to the reviewer.

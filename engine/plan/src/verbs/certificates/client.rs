@@ -11,9 +11,9 @@ use runbook_model::host::{MemberSpec, Scheme};
 use runbook_pki::layout::Layout;
 use runbook_pki::{inspect, inspect_all, is_issued_by};
 
-use super::{DEFAULT_DAYS, Issuance, foreign, is_created};
+use super::{DEFAULT_DAYS, Issuance, is_created, on_hosts, rotation};
 use crate::error::PlanResult;
-use crate::verbs::file::{PlannedUpload, upload_file};
+use crate::verbs::file::{self, PlannedUpload, upload_file};
 use crate::verbs::member::configure::CERTIFICATES;
 use crate::verbs::{VerbCall, VerbContext, Work, refuse};
 
@@ -69,7 +69,7 @@ pub(in crate::verbs) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         return Ok(Work::default());
     };
     let layout = Layout::new(&spec.control_pki_dir);
-    let old_ca = foreign::installed(context.observed, spec, "ca.crt");
+    let old_ca = on_hosts::installed(context.observed, spec, "ca.crt");
     let clients = Clients {
         context,
         facts,
@@ -93,7 +93,11 @@ pub(in crate::verbs) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
             work.append(clients.reissue(pair)?);
         }
         if let Some(path) = call.member.and_then(ca_key) {
-            work.append(clients.upload(&layout.ca().key, &path));
+            work.append(match context.view.given_ca {
+                // The key of a company's CA doesn't belong on hosts. kubeadm takes a CA without a key as external.
+                Some(_) if clients.is_file(&path) => file::remove_file(context, &path)?,
+                Some(_) | None => clients.upload(&layout.ca().key, &path),
+            });
         }
     }
     Ok(work)
@@ -145,7 +149,7 @@ impl Clients<'_> {
         };
         match found.files.iter().find(is_shared) {
             Some((flag, path)) => {
-                foreign::refuse_shared(host, path, &format!("the API server's `--{flag}`"))
+                rotation::refuse_shared(host, path, &format!("the API server's `--{flag}`"))
             }
             None => Ok(Some(found)),
         }
@@ -184,6 +188,9 @@ impl Clients<'_> {
                 format!("it and its key, {}, must be two regular files", files.key),
             );
         }
+        if let Some(layout) = rotation::signed_elsewhere(self.context) {
+            return self.install_signed(&layout, &name, files, &old.subject);
+        }
         // `rotate-certs` doesn't renew it, so it must not expire sooner than its owner expects.
         let days_left = u32::try_from((old.not_after - call.run.now) / DAY_S).unwrap_or_default();
         let issuance = Issuance {
@@ -200,6 +207,45 @@ impl Clients<'_> {
         let mut work = Work::from(vec![issuance.with_new_ca(self.context, &summary)?]);
         work.append(self.upload(&stored.cert, &files.cert));
         work.append(self.upload(&stored.key, &files.key));
+        Ok(work)
+    }
+
+    fn install_signed(
+        &self,
+        layout: &Layout,
+        name: &str,
+        files: &CertificateFiles,
+        subject: &str,
+    ) -> PlanResult<Work> {
+        let (call, signed) = (&self.context.call, layout.host_client(name));
+        let request = CertificateRequest {
+            name: name.to_owned(),
+            client_names: Some(Default::default()),
+            ..CertificateRequest::default()
+        };
+        let dir = layout.dir().display().to_string();
+        let issuance = Issuance {
+            dir: &dir,
+            members: vec![request],
+            days: 0,
+            renew_s: None,
+        };
+        if !call.run.files.exists(&signed.cert.display().to_string()) {
+            return refuse(
+                format!(
+                    "{} on `{}` is from the old CA, and runbook can't reissue it without the new CA's key",
+                    files.cert, call.host
+                ),
+                format!(
+                    "put a client certificate for `{subject}` at {}, and its key at {}",
+                    signed.cert.display(),
+                    signed.key.display()
+                ),
+            );
+        }
+        issuance.read(self.context, |pki| runbook_pki::plan(pki, call.run.now))?;
+        let mut work = self.upload(&signed.cert, &files.cert);
+        work.append(self.upload(&signed.key, &files.key));
         Ok(work)
     }
 

@@ -6,7 +6,7 @@ use runbook_model::view::View;
 use runbook_pki::inspect_all;
 use runbook_pki::layout::Layout;
 
-use super::{foreign, is_created};
+use super::{is_created, on_hosts};
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::rehearse::restores_data;
 use crate::verbs::{VerbContext, secrets};
@@ -30,7 +30,7 @@ pub(in crate::verbs) fn trusts_none(view: &View, spec: &MemberSpec, cas: &[Strin
         .installation(&spec.host)
         .is_some_and(|found| !found.is_blank());
     is_set_up
-        && foreign::installed(view, spec, "ca.crt")
+        && on_hosts::installed(view, spec, "ca.crt")
             .is_some_and(|pem| are_disjoint(&fingerprints(pem), cas))
 }
 

@@ -4,7 +4,7 @@
 use runbook_model::host::MemberSpec;
 use runbook_pki::{CertificateInfo, inspect, inspect_all};
 
-use super::{DEFAULT_DAYS, foreign};
+use super::{DEFAULT_DAYS, on_hosts};
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::verbs::VerbContext;
 
@@ -22,17 +22,16 @@ fn days_of(info: &CertificateInfo) -> u32 {
 }
 
 impl Lifetime {
-    /// Without `days`, a renewal keeps a lifetime that is longer than the default.
-    pub fn of(context: &VerbContext<'_>, is_renewal: bool) -> PlanResult<Self> {
+    /// Without `days`, new certificates get the members' lifetime, if that is longer than the default.
+    pub fn of(context: &VerbContext<'_>) -> PlanResult<Self> {
         let installed = context.call.run.members.iter().flat_map(|spec| {
-            ["server.crt", "peer.crt"].map(|name| foreign::installed(context.observed, spec, name))
+            ["server.crt", "peer.crt"].map(|name| on_hosts::installed(context.observed, spec, name))
         });
         let installed = installed.flatten().flat_map(|pem| inspect(pem));
         let installed_days = installed.map(|info| days_of(&info)).max().unwrap_or(0);
         let days = match context.call.int("days") {
             Some(days) => u32::try_from(days).ok().filter(|days| *days > 0),
-            None if is_renewal => Some(installed_days.max(DEFAULT_DAYS)),
-            None => Some(DEFAULT_DAYS),
+            None => Some(installed_days.max(DEFAULT_DAYS)),
         };
         let days = days.ok_or_else(|| PlanErrorKind::Expression {
             why: "certificates must be valid for at least a day".to_owned(),
@@ -44,13 +43,19 @@ impl Lifetime {
     }
 
     /// For the reviewer, if the members' certificates were issued for longer than the default.
-    pub fn note(&self, spec: &MemberSpec, has_new_ca: bool) -> Option<String> {
+    pub fn note(
+        &self,
+        context: &VerbContext<'_>,
+        spec: &MemberSpec,
+        has_new_ca: bool,
+    ) -> Option<String> {
         let Self {
             days,
             installed_days,
         } = self;
-        let cas = inspect_all(&foreign::stored_ca(spec).unwrap_or_default());
+        let cas = inspect_all(&on_hosts::stored_ca(spec).unwrap_or_default());
         let end = match &cas[..] {
+            _ if context.view.given_ca.is_some() => String::new(),
             _ if has_new_ca => " in ten years".to_owned(),
             [ca] => format!(" on {}", runbook_pki::Rfc3339(ca.not_after)),
             _ => String::new(),

@@ -1,26 +1,31 @@
-//! `issue-certificates`, `rotate-ca`, `install-certificates`.
+//! `issue-certificates` and `install-certificates`.
 
 pub(super) mod client;
 pub(super) mod continuity;
-pub(super) mod foreign;
 mod lifetime;
+pub(super) mod named_client;
+mod on_hosts;
+pub(super) mod rotation;
+mod wanted;
 
 use std::path::{Path, PathBuf};
 
-use runbook_model::action::{Action, CertificateRequest, Rotation};
+use runbook_model::action::{Action, CertificateRequest};
 use runbook_model::facts::{FileKind, ProbeRequest};
-use runbook_model::guard::listed_member;
 use runbook_model::host::{MemberSpec, Scheme, peers_over_tls};
 use runbook_model::plan::Change;
-use runbook_model::view::View;
 use runbook_pki::layout::Layout;
-use runbook_pki::{CertificateAction, CertificateId, PkiError, PkiSpec, plan_rotation};
+use runbook_pki::{CertificateAction, CertificateId, PkiError, PkiSpec};
 
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::verbs::file::{PlannedUpload, upload_file};
 use crate::verbs::member::constraints;
 use crate::verbs::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, unchanged};
 use crate::{host_files, member};
+
+pub use wanted::{certificate_requests, has_other_certificates};
+
+const CLIENTS_NOTE: &str = "other clients, such as API servers, keep their certificates: renew those with the tool that issued them";
 
 /// Default validity of certificates, in days.
 pub(super) const DEFAULT_DAYS: u32 = 365;
@@ -49,50 +54,6 @@ impl CertificateUses {
     }
 }
 
-/// One request for each member that needs certificates.
-pub fn certificate_requests(members: &[MemberSpec], view: &View) -> Vec<CertificateRequest> {
-    members
-        .iter()
-        .map(|m| (m, CertificateUses::of(m, members)))
-        .filter(|(_, uses)| uses.any())
-        .map(|(m, uses)| {
-            let (ips, dns) = addresses(view, m)
-                .into_iter()
-                .partition(|a| a.parse::<std::net::IpAddr>().is_ok());
-            CertificateRequest {
-                name: m.name.clone(),
-                dns,
-                ips,
-                server: uses.server,
-                peer: uses.peer,
-                server_names: foreign::names(view, m, "server.crt"),
-                peer_names: foreign::names(view, m, "peer.crt")
-                    .or_else(|| constraints::required_peer_names(view, members, m)),
-                client_names: None,
-            }
-        })
-        .collect()
-}
-
-/// The member's address, and those at which its peers still reach it. Certificates that are
-/// installed before a member moves must be valid for all of them.
-fn addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
-    let member = listed_member(&spec.host, view);
-    let urls = member.iter().flat_map(|m| &m.peer_urls);
-    let own = spec.peer_urls();
-    let mut all = vec![spec.address.clone()];
-    for address in own
-        .iter()
-        .chain(urls)
-        .filter_map(|url| member::url_address(url))
-    {
-        if !all.contains(&address) {
-            all.push(address);
-        }
-    }
-    all
-}
-
 fn keeps_certificates() -> Work {
     Work::skipped("the members keep their certificates, which another tool issued".to_owned())
 }
@@ -106,7 +67,7 @@ pub(super) fn issue_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let spec = call.member()?;
     let files = spec.certificate_files().into_iter();
     Ok(ProbeRequest {
-        files: Vec::from_iter(foreign::possible_ca_key(spec).map(digest_only)),
+        files: Vec::from_iter(on_hosts::possible_ca_key(spec).map(digest_only)),
         certificates: files.map(|(_, path)| path).collect(),
         ..ProbeRequest::default()
     })
@@ -130,19 +91,21 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     let has_new_ca =
         is_created(context, &layout.ca().key) && !context.view.has_restored_certificates;
     let others = call.run.members.iter();
-    let others = others.filter(|member| !has_new_ca && foreign::are_used(context, member));
+    let others = others.filter(|member| !has_new_ca && wanted::are_only_on_host(context, member));
     let (replaced_on, kept_on): (Vec<_>, Vec<_>) =
-        others.partition(|member| foreign::are_due(context, member, renew_s));
+        others.partition(|member| wanted::fall_short(context, member, renew_s));
     members.retain(|request| kept_on.iter().all(|member| member.name != request.name));
     // A renewal is also for this machine's client certificate.
     if members.is_empty() && renew_s.is_none() {
         return Ok(keeps_certificates());
     }
-    if context.step_hosts.first() != Some(call.host) {
+    if context.step_hosts.first() != Some(call.host)
+        || has_new_ca && rotation::signed_elsewhere(context).is_some()
+    {
         return Ok(Work::default());
     }
-    let lifetime = lifetime::Lifetime::of(context, has_new_ca || renew_s.is_some())?;
-    let mut notes = Vec::from_iter(lifetime.note(spec, has_new_ca));
+    let lifetime = lifetime::Lifetime::of(context)?;
+    let mut notes = Vec::from_iter(lifetime.note(context, spec, has_new_ca));
     let issuance = Issuance {
         dir: &spec.control_pki_dir,
         members,
@@ -159,7 +122,7 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     if context.view.has_restored_certificates {
         return Ok(vec![issuance.after_restored_secrets(context)?].into());
     }
-    foreign::check_ca(context, &replaced_on, &kept_on)?;
+    on_hosts::check_ca(context, &replaced_on, &kept_on)?;
     continuity::check_others_trust_ca(context, spec)?;
     let planned = issuance.read(context, |pki| runbook_pki::plan(pki, call.run.now))?;
     let creates_ca = |change: &runbook_pki::CertificateChange| {
@@ -175,31 +138,19 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
         continuity::check_no_ca_in_use(context, spec)?;
         notes.extend(continuity::new_ca_note(context, spec));
     }
-    if !replaced_on.is_empty() {
-        notes.push(foreign::CLIENTS_NOTE.to_owned());
+    if !replaced_on.is_empty() && renew_s.is_some() {
+        notes.push(CLIENTS_NOTE.to_owned());
     }
-    let (kept, issued): (Vec<_>, Vec<_>) = planned
-        .into_iter()
-        .partition(|change| matches!(change.action, CertificateAction::Keep { .. }));
-    notes.extend(own_client_note(&kept).filter(|_| renew_s.is_some()));
-    let change = match issued.iter().map(ToString::to_string).collect::<Vec<_>>() {
-        all if all.is_empty() => unchanged("all certificates exist"),
-        all => changes(all.join(", ")),
-    };
-    let replaced = issued
-        .iter()
-        .filter(|c| c.action != CertificateAction::Create);
-    let replaced: Vec<_> = replaced.map(|c| c.certificate.clone()).collect();
-    let issued: Vec<_> = issued.into_iter().map(|c| c.certificate).collect();
+    notes.extend(own_client_note(&planned).filter(|_| renew_s.is_some()));
     Ok(Work {
         notes,
-        ..vec![issuance.action(context, change, &issued, &replaced)].into()
+        ..vec![issuance.as_planned(context, planned)].into()
     })
 }
 
 /// A renewal leaves the operator's own client certificate alone.
-fn own_client_note(kept: &[runbook_pki::CertificateChange]) -> Option<String> {
-    let client = kept.iter().find(|change| {
+fn own_client_note(planned: &[runbook_pki::CertificateChange]) -> Option<String> {
+    let client = planned.iter().find(|change| {
         change.certificate == CertificateId::Client
             && matches!(change.action, CertificateAction::Keep { own: true, .. })
     });
@@ -235,6 +186,24 @@ impl Issuance<'_> {
             detail: error.to_string(),
             help: error.help().to_owned(),
         })?)
+    }
+
+    fn as_planned(
+        self,
+        context: &VerbContext<'_>,
+        mut issued: Vec<runbook_pki::CertificateChange>,
+    ) -> ActionDraft {
+        issued.retain(|change| !matches!(change.action, CertificateAction::Keep { .. }));
+        let change = match issued.iter().map(ToString::to_string).collect::<Vec<_>>() {
+            all if all.is_empty() => unchanged("all certificates exist"),
+            all => changes(all.join(", ")),
+        };
+        let replaced = issued
+            .iter()
+            .filter(|c| c.action != CertificateAction::Create);
+        let replaced: Vec<_> = replaced.map(|c| c.certificate.clone()).collect();
+        let issued: Vec<_> = issued.into_iter().map(|c| c.certificate).collect();
+        self.action(context, change, &issued, &replaced)
     }
 
     /// After `rotate-ca switch`. An undo leaves no certificate of the new CA.
@@ -298,89 +267,6 @@ impl Issuance<'_> {
             },
         }
     }
-}
-
-/// `rotate-ca`: done once, on the control host, as `issue-certificates`.
-pub(super) fn rotate(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let call = &context.call;
-    let spec = call.member()?;
-    let members = certificate_requests(call.run.members, context.view);
-    if members.is_empty() {
-        return Ok(Work::skipped(
-            "there is no CA: the members use plain HTTP".to_owned(),
-        ));
-    }
-    if context.step_hosts.first() != Some(call.host) {
-        return Ok(Work::default());
-    }
-    let to = match call.required_text("to")?.as_str() {
-        "add" => Rotation::Add,
-        "switch" => Rotation::Switch,
-        _ => Rotation::Drop,
-    };
-    let dir = &spec.control_pki_dir;
-    let layout = Layout::new(dir);
-    let ca = layout.ca();
-    let (mut notes, mut installed) = (Vec::new(), None);
-    if to == Rotation::Add {
-        notes = foreign::check_rotation(context, spec)?;
-        installed = foreign::ca_to_import(context.observed, spec);
-    }
-    // The file that the previous phase of the rotation creates.
-    let previous = if to == Rotation::Switch {
-        &ca.cert
-    } else {
-        &ca.key
-    };
-    let change = if to != Rotation::Add && is_created(context, previous) {
-        changes(match to {
-            Rotation::Drop => "only the new CA is trusted",
-            _ => "the new CA issues certificates from now on",
-        })
-    } else if installed.is_some() {
-        changes(format!(
-            "a new CA next to the one that `{}` trusts",
-            spec.host
-        ))
-    } else {
-        let issuance = Issuance {
-            dir,
-            members: members.clone(),
-            days: DEFAULT_DAYS,
-            renew_s: None,
-        };
-        let planned = issuance.read(context, |pki| plan_rotation(pki, to, call.run.now))?;
-        planned.map_or_else(|| unchanged("already the case"), changes)
-    };
-    let (what, replaced) = match to {
-        Rotation::Add => (
-            "add a CA",
-            vec![ca.cert, layout.next_key(), layout.former_ca()],
-        ),
-        Rotation::Switch => ("switch to the new CA", vec![ca.key]),
-        Rotation::Drop => ("drop the old CA", Vec::new()),
-    };
-    let undo = match change {
-        Change::None { .. } => Vec::new(),
-        _ => reinstate(context, dir, &replaced),
-    };
-    let actions = vec![ActionDraft {
-        summary: format!("{what} in {dir} on this machine"),
-        change,
-        undo,
-        action: Action::RotateCa {
-            dir: dir.clone(),
-            cluster: call.run.cluster.to_owned(),
-            members,
-            to,
-            installed: installed.cloned(),
-            aside: backup_dir(dir, call.run.id),
-        },
-    }];
-    Ok(Work {
-        notes,
-        ..actions.into()
-    })
 }
 
 /// Whether an earlier step creates a file on this machine.
@@ -485,7 +371,7 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     let mut files = certificate_files(spec, uses, member::owner(spec, Some(context.facts)));
-    if foreign::are_used(context, spec) {
+    if wanted::are_only_on_host(context, spec) {
         if !is_created(context, &Layout::new(&spec.control_pki_dir).next_key()) {
             return Ok(keeps_certificates());
         }
@@ -495,8 +381,8 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
     check_stored_peer_certificate(context, spec, &files)?;
     let mut work = Work::default();
     // Certificates issued by this CA belong to this cluster, whoever installed them.
-    let is_same_ca = foreign::have_this_ca(context, spec);
-    let has_other_ca = foreign::are_installed(context.observed, spec);
+    let is_same_ca = on_hosts::have_this_ca(context, spec);
+    let has_other_ca = on_hosts::are_installed(context.observed, spec);
     for mut file in files {
         let found = context.facts.files.get(&file.dest);
         let found = found.filter(|found| found.kind == FileKind::File);
@@ -504,7 +390,7 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
         // A file that the run hasn't issued yet is compared when it is uploaded.
         let is_known = !is_created(context, Path::new(&file.source));
         if let Some(found) = found.filter(|found| !found.ours || has_other_ca) {
-            if is_ca && is_known && !found.ours && foreign::trusts_this_ca(context, spec) {
+            if is_ca && is_known && !found.ours && on_hosts::trusts_this_ca(context, spec) {
                 continue;
             }
             // Other programs may read these files, too.
@@ -517,12 +403,7 @@ pub(super) fn install(context: &VerbContext<'_>) -> PlanResult<Work> {
             _ => is_same_ca,
         });
         file.digest = stored.filter(|_| is_known);
-        let mut upload = upload_file(context, file);
-        // All uploads create the same directory.
-        upload
-            .actions
-            .retain(|new| !work.actions.iter().any(|known| known.action == new.action));
-        work.append(upload);
+        work.append_new(upload_file(context, file));
     }
     Ok(work)
 }

@@ -5,6 +5,7 @@ pub(super) mod constraints;
 mod convert;
 mod inherited;
 pub(super) mod move_data;
+pub(super) mod moves;
 mod own_file;
 pub(super) mod peers;
 pub(super) mod setting;

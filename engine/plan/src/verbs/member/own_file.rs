@@ -12,7 +12,7 @@ use runbook_model::version::Version;
 use serde_json::Value as Json;
 
 use super::configure::{QUOTA, has_no_data, member_version, new_cluster_token};
-use super::{inherited, peers};
+use super::{inherited, moves, peers};
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::rehearse::restores_data;
 use crate::template::{self, CONFIG_TEMPLATE};
@@ -38,6 +38,11 @@ pub(super) fn write(context: &VerbContext<'_>, spec: &MemberSpec, state: &str) -
     }
     let peers = peers::settings(context, spec, state)?;
     if let Some(Json::Object(fields)) = template_context.values.get_mut("member") {
+        fields.extend(
+            moves::unmoved(context)
+                .iter()
+                .flat_map(|old| member::fields(old, Some(context.facts))),
+        );
         fields.insert("peer_url".to_owned(), Json::from(peers.url.as_str()));
         fields.insert("listen_peer_urls".to_owned(), Json::from(peers.listen));
         fields.insert("peer_tls".to_owned(), Json::from(peers.tls));

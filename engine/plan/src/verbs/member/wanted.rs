@@ -8,7 +8,7 @@ use runbook_model::host::MemberSpec;
 use runbook_model::installation::{listens_at, moved_urls, next_settings};
 
 use super::configure::{QUOTA, has_no_data, member_version};
-use super::peers;
+use super::{moves, peers};
 use crate::error::PlanResult;
 use crate::member;
 use crate::verbs::{VerbContext, cluster};
@@ -24,6 +24,11 @@ pub(super) fn settings(
 ) -> PlanResult<Vec<(String, String)>> {
     let mut next = next_settings(context.facts, spec);
     let mut wanted = moved_urls(spec, &next);
+    wanted.extend(
+        moves::client_move(context, spec)
+            .into_iter()
+            .flat_map(|change| change.settings(&next)),
+    );
     for (flag, value) in &wanted {
         next.set(flag, value, "");
     }

@@ -1,0 +1,189 @@
+//! The part of `update-member` that concerns hosts: whether a member can be reached at its new URLs,
+//! and which settings follow.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use runbook_model::facts::{Connect, Endpoint, ProbeRequest};
+use runbook_model::guard::listed_member;
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::ClientMove;
+use runbook_model::view::{Needs, View};
+
+use crate::error::PlanResult;
+use crate::select::may_have_api_server;
+use crate::verbs::{VerbContext, refuse};
+
+/// Where peers reach a member, if the inventory wants it elsewhere.
+pub(in crate::verbs) fn old_peer_endpoint(spec: &MemberSpec, view: &View) -> Option<Endpoint> {
+    let listed = listed_member(&spec.host, view)
+        .filter(|listed| !listed.peer_urls.contains(&spec.peer_url()))?;
+    listed
+        .peer_endpoint()
+        .filter(|old| *old != spec.peer_endpoint())
+}
+
+/// All members' hosts try the new endpoints, also those whose members stay.
+pub(crate) fn needs_after(view: &View) -> Needs {
+    let moving = view
+        .specs
+        .values()
+        .filter(|spec| old_peer_endpoint(spec, view).is_some());
+    let of_peers: Vec<_> = moving.map(MemberSpec::peer_endpoint).collect();
+    let mut needs = Needs::default();
+    for (host, spec) in &view.specs {
+        let mut endpoints = of_peers.clone();
+        endpoints.extend(spec.may_move.then(|| spec.client_endpoint()));
+        let request = ProbeRequest {
+            routes: endpoints.clone(),
+            endpoints,
+            ..ProbeRequest::default()
+        };
+        needs.hosts.insert(host.clone(), request);
+    }
+    needs
+}
+
+/// Refuses URLs that wouldn't lead to the member. Returns a note for the reviewer.
+pub(in crate::verbs) fn check(
+    context: &VerbContext<'_>,
+    spec: &MemberSpec,
+) -> PlanResult<Option<String>> {
+    let old = spec.before_move().filter(|_| spec.may_move);
+    // An earlier step may add the address or the name.
+    if !context.follows_program && !context.facts.files.contains_key("/etc/hosts") {
+        if let Some(old) = &old {
+            check_endpoint(
+                context,
+                &old.client_endpoint(),
+                &spec.client_endpoint(),
+                std::slice::from_ref(&spec.host),
+            )?;
+        }
+        if let Some(old) = old_peer_endpoint(spec, context.view) {
+            let mut callers = context.member_hosts();
+            callers.retain(|host| *host != spec.host || context.call.run.members.len() == 1);
+            check_endpoint(context, &old, &spec.peer_endpoint(), &callers)?;
+        }
+    }
+    Ok(old.map(|old| {
+        format!(
+            "clients of `{}`, such as Prometheus, have to change from {} to {}",
+            spec.host,
+            old.client_url(),
+            spec.client_url()
+        )
+    }))
+}
+
+fn check_endpoint(
+    context: &VerbContext<'_>,
+    old: &Endpoint,
+    new: &Endpoint,
+    callers: &[HostName],
+) -> PlanResult<()> {
+    let (host, view, name) = (context.call.host, context.observed, &new.address);
+    if let Some(Some(listener)) = context
+        .facts
+        .ports
+        .get(&new.port)
+        .filter(|_| old.port != new.port)
+        && listener.command != "etcd"
+    {
+        return refuse(
+            format!(
+                "port {} on `{host}` is in use by `{}`",
+                new.port, listener.command
+            ),
+            "choose another port, or stop that program",
+        );
+    }
+    for (caller, facts) in callers
+        .iter()
+        .filter_map(|caller| Some((caller, view.facts(caller)?)))
+    {
+        let connect = facts.endpoints.get(&new.to_string());
+        let address = name
+            .parse()
+            .ok()
+            .or_else(|| facts.routes.get(&new.to_string())?.address);
+        let own = &context.facts.addresses;
+        let is_foreign = |address: &IpAddr| {
+            let is_of_other = view
+                .hosts
+                .values()
+                .flatten()
+                .any(|other| other.addresses.contains(address));
+            // A translated address leads to the host, although the host doesn't have it.
+            let may_be_translated = connect == Some(&Connect::Accepted) && !is_of_other;
+            old.address != *name
+                && !own.is_empty()
+                && !own.contains(address)
+                && !address.is_loopback()
+                && !may_be_translated
+        };
+        match (address, connect) {
+            (Some(address), _) if is_foreign(&address) => {
+                let behind = if address.to_string() == *name {
+                    String::new()
+                } else {
+                    format!(", which {name} resolves to on `{caller}`")
+                };
+                return refuse(
+                    format!("`{host}` doesn't have the address {address}{behind}"),
+                    "add that address to the host first, or correct `etcd_address` or `etcd_peer_address`",
+                );
+            }
+            (None, Some(Connect::Failed { why })) => {
+                return refuse(
+                    format!("{name} doesn't resolve on `{caller}`: {why}"),
+                    "add the name to DNS, or to /etc/hosts on all members' hosts; or correct `etcd_address` or `etcd_peer_address`",
+                );
+            }
+            (_, Some(Connect::Failed { .. } | Connect::Rejected | Connect::Silent { .. })) => {
+                return refuse(
+                    format!("`{caller}` can't reach `{host}` at {new}"),
+                    "allow that TCP traffic in firewalls and routes first",
+                );
+            }
+            (_, None | Some(Connect::Accepted | Connect::Refused | Connect::NotTried { .. })) => {}
+        }
+    }
+    Ok(())
+}
+
+/// The member at its old client URL, unless an earlier `update-member` has moved it.
+pub(super) fn unmoved(context: &VerbContext<'_>) -> Option<MemberSpec> {
+    context.view.specs.get(context.call.host)?.before_move()
+}
+
+pub(super) fn client_move(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<ClientMove> {
+    let from = spec
+        .runs_at
+        .clone()
+        .filter(|_| unmoved(context).is_none())?;
+    let to = spec.client_endpoint();
+    Some(ClientMove {
+        listen_address: own_address(context, &to.address)
+            .or_else(|| own_address(context, &from.address))
+            .unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
+        keeps_loopback: may_have_api_server(&spec.host, Some(context.observed)),
+        from,
+        to,
+    })
+}
+
+/// The host's address behind a name. On the host itself, its name may resolve to a loopback address.
+fn own_address(context: &VerbContext<'_>, name: &str) -> Option<IpAddr> {
+    let routes = context
+        .observed
+        .hosts
+        .values()
+        .flatten()
+        .flat_map(|facts| &facts.routes);
+    let mut resolved = routes
+        .filter(|(endpoint, _)| endpoint.starts_with(&format!("{name}:")))
+        .filter_map(|(_, route)| route.address);
+    name.parse().ok().or_else(|| {
+        resolved.find(|address| context.facts.addresses.contains(address) && !address.is_loopback())
+    })
+}
