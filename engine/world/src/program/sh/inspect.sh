@@ -100,7 +100,7 @@ try_files() {
     for dir in "$data" "$data/member" "$data/member/snap" ${log:+"$log"}; do
       [ -r ".$dir" ] && [ -w ".$dir" ] && [ -x ".$dir" ] || lacks "write in" "$dir"
     done
-    [ -e ".$data/member/snap/db" ] || lacks find "$data/member/snap/db"
+    [ -f ".$data/member/snap/db" ] && [ -s ".$data/member/snap/db" ] || lacks find "$data/member/snap/db"
     for file in ".$data/member/snap/db" ${log:+".$log"/*.wal}; do
       [ -r "$file" ] && [ -w "$file" ] || [ ! -e "$file" ] || lacks write "${file#.}"
     done
