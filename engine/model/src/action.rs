@@ -499,6 +499,8 @@ pub enum Action {
         /// Set if the backup includes the cluster's secrets.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         secrets: Option<SecretSources>,
+        #[serde(default, skip_serializing_if = "BackupPurpose::is_routine")]
+        purpose: BackupPurpose,
     },
     /// Copies a stopped member's data to an empty directory, compares it, and renames the old directory.
     MoveDataDir {
@@ -583,6 +585,26 @@ pub enum DownloadSource {
     File(String),
     /// A snapshot of the host's member, without any revision of the keys with this prefix.
     SnapshotWithout(#[cfg_attr(feature = "schema", schemars(with = "String"))] KeyName),
+}
+
+/// What a backup is for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum BackupPurpose {
+    /// Its runbook does nothing else to the cluster.
+    #[default]
+    Routine,
+    /// Its runbook also changes the cluster.
+    Precaution,
+    /// The undo of `restore-keys` reads it. It has the damage that the run repairs.
+    KeyUndo,
+}
+
+impl BackupPurpose {
+    pub fn is_routine(&self) -> bool {
+        *self == Self::Routine
+    }
 }
 
 /// What a restore writes into a member's data, as in `RestoreDataDir`.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 
 const RUN_PREFIX: &str = "run=";
-const KEY_RESTORE_MARK: &str = "-restore-keys";
+pub const KEY_RESTORE_MARK: &str = "-restore-keys";
 
 /// A backup in the cluster's store, as a parameter names it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,19 +24,13 @@ pub enum Wanted {
     Id(String),
 }
 
-/// The name of a runbook that restores keys, as the IDs of its runs have it. A manifest names its
-/// run, so this marks safety backups, whatever the runbook is called.
+/// The name of a runbook that restores keys, as the IDs of its runs have it. By this, the `prune`
+/// of an earlier release knows the backup that an undo needs.
 pub fn key_restore_name(runbook: &str) -> String {
     match format!("-{runbook}").ends_with(KEY_RESTORE_MARK) {
         true => runbook.to_owned(),
         false => format!("{runbook}{KEY_RESTORE_MARK}"),
     }
-}
-
-/// Whether the run with this ID restores keys.
-pub fn is_key_restore(run: &str) -> bool {
-    run.rsplit_once('-')
-        .is_some_and(|(start, _random)| start.ends_with(KEY_RESTORE_MARK))
 }
 
 /// Whether a directory's name is that of a backup.

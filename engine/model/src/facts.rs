@@ -157,6 +157,9 @@ pub struct HostFacts {
     /// By requested endpoint, as written.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, RouteFacts>,
+    /// How long each etcd has been running, by process id.
+    #[serde(skip)]
+    pub process_ages_ms: BTreeMap<u32, i64>,
     /// The API server's etcd settings on this host, if requested.
     pub api_server: Option<EtcdServers>,
     pub programs: Vec<(Program, ProgramEnd)>,

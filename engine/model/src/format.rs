@@ -38,6 +38,8 @@ impl Format {
     pub const MANIFEST: Self = Self::of_file(2);
     /// The timeline in a manifest. A restore doesn't need it, so earlier releases ignore it.
     pub const TIMELINE: Self = Self::of_file(1);
+    /// The notes in a manifest, which earlier releases ignore as well.
+    pub const BACKUP_NOTES: Self = Self::of_file(1);
     /// Locks, receipts and the other files that runs leave on a host.
     pub const HOST_RECORDS: Self = Self {
         subject: "their format",

@@ -120,6 +120,8 @@ pub struct KnownBackup {
     pub is_latest: bool,
     /// It is only listed because a timeline ends with it. A restore of a later snapshot ignores it.
     pub ends_timeline: bool,
+    /// No restore explains why that timeline ends.
+    pub is_in_doubt: bool,
     /// Its content, if that was read.
     pub database: Option<StoredDatabase>,
 }

@@ -224,6 +224,10 @@ pub struct View {
     /// In a prediction: the directory of the CA that `rotate-ca add from` has added.
     #[serde(skip)]
     pub given_ca: Option<String>,
+    /// The last backup before the restored timeline, if nothing shows that its keys were deleted on
+    /// purpose. It stops no run.
+    #[serde(skip)]
+    pub backup_in_doubt: Option<KnownBackup>,
     /// Result of a write-and-read-back probe, if the run made one.
     pub written: Option<Result<String, String>>,
 }

@@ -20,6 +20,7 @@
 //! - `plan_file`, `facts` and `drift`: saved plans, what they depend on, and what changed since.
 
 mod archives;
+mod backup_purpose;
 mod budget;
 mod build;
 mod data_needs;
@@ -63,6 +64,7 @@ mod verbs;
 mod version_path;
 mod walk;
 
+pub use backup_purpose::saves_routine_backup;
 pub use build::{evaluate_guards, plan};
 pub use drift::{
     Drift, DriftLocation, detect_drift, detect_drift_across_versions, diff_connections, diff_facts,

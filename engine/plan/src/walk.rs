@@ -266,7 +266,7 @@ fn may_be_manifest(call: &Call, argument: &str) -> bool {
     }
 }
 
-fn works_on_member(call: &Call) -> bool {
+pub(crate) fn works_on_member(call: &Call) -> bool {
     let name = call.arguments.get("name").map(|node| &node.value);
     verbs::definition(call.verb).works_on_member
         || (call.verb == Verb::Setting && configured_service(call) == "etcd")

@@ -19,8 +19,16 @@ use crate::world::{DatabasePair, Observe, SearchPlace};
 pub(crate) async fn read_copies<W: Observe>(world: &Arc<W>, view: &mut View, needs: &Needs) {
     view.backups.clone_from(&needs.backups);
     let source_s = view.snapshots.values().find_map(|facts| facts.taken_s);
-    view.backups
-        .retain(|backup| !backup.ends_timeline || backup.taken_s >= source_s);
+    let earlier: Vec<_> = view
+        .backups
+        .extract_if(.., |backup| {
+            backup.ends_timeline && backup.taken_s < source_s
+        })
+        .collect();
+    view.backup_in_doubt = earlier
+        .into_iter()
+        .next()
+        .filter(|backup| backup.is_in_doubt);
     for (path, _) in view
         .snapshots
         .iter()

@@ -261,12 +261,16 @@ impl Action {
                 from_disk_with,
                 onto,
                 secrets,
+                purpose,
                 ..
             } => {
                 let format = newest([
                     (2, from_disk_with.is_some()),
                     (3, onto.is_some() || secrets.is_some()),
-                    (5, matches!(onto, Some(ReplayBase::Salvage { .. }))),
+                    (
+                        5,
+                        !purpose.is_routine() || matches!(onto, Some(ReplayBase::Salvage { .. })),
+                    ),
                 ]);
                 let mut resources = local(dest, LocalUse::SavedBackup);
                 for path in onto.iter().flat_map(ReplayBase::backups) {

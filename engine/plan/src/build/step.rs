@@ -473,6 +473,7 @@ impl<'a> PlanBuilder<'a> {
                 locals: &template::locals(&scope, call)?,
             },
             facts,
+            line: call,
             view: &self.prediction.view,
             observed: self.observed,
             at_start: self.start_view(),

@@ -122,6 +122,10 @@ fn with_digest(mut action: Action) -> Action {
     {
         *content = FileContent::Text(digest);
     }
+    // They don't say what a backup is for, either.
+    if let Action::SaveSnapshot { purpose, .. } = &mut action {
+        *purpose = Default::default();
+    }
     action
 }
 

@@ -34,7 +34,7 @@ mod version;
 use std::collections::BTreeMap;
 
 use runbook_dsl::catalogue::Verb;
-use runbook_dsl::checked::CheckedRunbook;
+use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_model::action::Action;
 use runbook_model::facts::{FileQuery, HostFacts, ProbeRequest};
 use runbook_model::guard::Guard;
@@ -179,6 +179,8 @@ pub(crate) struct VerbCall<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct VerbContext<'a> {
     pub(crate) call: VerbCall<'a>,
+    /// The verb's line in the runbook.
+    pub(crate) line: &'a Call,
     /// The predicted state of the host.
     pub(crate) facts: &'a HostFacts,
     /// The predicted state of everything.

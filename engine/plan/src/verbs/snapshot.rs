@@ -11,6 +11,7 @@ use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_model::units;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, secrets};
+use crate::backup_purpose::purpose_of;
 use crate::error::{PlanErrorKind, PlanResult};
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
@@ -78,6 +79,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             from_disk_with: etcd.map(|tool| tool.path.clone()),
             onto,
             secrets,
+            purpose: purpose_of(context.line, call.run.checked),
         },
         undo: Vec::new(),
     }]);
