@@ -11,19 +11,19 @@ use ssh_key::PrivateKey;
 
 use crate::backup::{Backup, CLAIM, MANIFEST, SIGNATURE, name_of};
 use crate::chain::{Chain, ManifestLink};
+use crate::cluster::Cluster;
 use crate::encryption::{encrypt, recipients};
 use crate::error::BackupError;
 use crate::hashing_writer::HashingWriter;
+use crate::history::record;
 use crate::keys::BackupKeys;
 use crate::listing::Purpose;
 use crate::manifest::Manifest;
-use crate::owner::Cluster;
 use crate::packing::pack;
 use crate::prune::Pruned;
 use crate::run_backup::RunBackup;
 use crate::signature::{sign, signing_key};
 use crate::store::Store;
-use crate::timeline::TimelineRecord;
 
 /// Seconds after a backup's own, if others already have its name.
 const NAMES_TO_TRY: u32 = 60;
@@ -93,8 +93,8 @@ impl Backups {
         })
     }
 
-    /// Stores a verified snapshot. The manifest's `stored`, `sorts_at`, `previous` and `timeline`
-    /// are filled in.
+    /// Stores a verified snapshot. The manifest's `stored`, `sorts_at`, `previous`, `timeline` and
+    /// `notes` are filled in.
     ///
     /// # Errors
     /// If it can't be written. Then nothing is listed.
@@ -109,21 +109,18 @@ impl Backups {
         self.check_protection(&listing)?;
         manifest.previous = listing.chain.ends();
         let newest = listing.backups.first().map(|b| b.manifest.position());
-        let before = listing.before(&manifest);
-        let newest = newest.max(before.map(Manifest::position));
+        let mut before = listing.predecessor(&manifest);
+        before
+            .iter_mut()
+            .for_each(|before| before.lost.retain(|id| names.all().contains(id)));
+        let newest = newest.max(before.as_ref().map(|before| before.manifest.position()));
         let ahead = newest.filter(|newest| *newest >= manifest.position());
         manifest.sorts_at = ahead.map(|newest| newest.saturating_add(1));
-        // A later backup that can't be read now may have continued that timeline in another way.
-        let before =
-            before.filter(|before| listing.unusable.iter().all(|other| other.id < before.id()));
         let copy = snapshot
             .try_clone()
             .map_err(|error| BackupError::file("write", self.store.place(), error))?;
-        let (new, before, is_encrypted) =
-            (manifest.clone(), before.cloned(), !recipients.is_empty());
-        let deciding = std::thread::spawn(move || {
-            TimelineRecord::decide(copy, &new, before.as_ref(), is_encrypted)
-        });
+        let (new, is_encrypted) = (manifest.clone(), !recipients.is_empty());
+        let deciding = std::thread::spawn(move || record::decide(copy, &new, before, is_encrypted));
         let file = name_of(is_encrypted);
         // An earlier backup with this name may have another file, if only one of them is encrypted.
         while names.all().contains(&manifest.id()) && manifest.taken_at().is_some() {
@@ -157,9 +154,10 @@ impl Backups {
                 Err(error) => return Err(error),
             }
         };
-        manifest.timeline = deciding
+        (manifest.timeline, manifest.notes) = deciding
             .join()
-            .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            .unzip();
         stored.recipients.clone_from(&self.keys.recipients);
         manifest.stored = Some(stored.clone());
         if let Some(marker) = names.new_marker(&manifest) {

@@ -6,6 +6,7 @@ use runbook_model::backup_name::{Wanted, is_id};
 use crate::backup::{Backup, Unusable};
 use crate::backups::Backups;
 use crate::error::BackupError;
+use crate::history::Relation;
 use crate::listing::{Listing, Purpose, WIDENING};
 use crate::manifest::Manifest;
 use crate::names::fits;
@@ -29,6 +30,13 @@ impl Chosen {
     /// Why it shouldn't be restored unless the operator names it.
     pub fn suspicion(&self) -> Option<String> {
         let (earlier, own) = (self.fell_from.as_ref()?, &self.backup.manifest);
+        if own.revision >= earlier.revision {
+            return Some(format!(
+                "`{}` has another history than the earlier `{}`: the cluster has lost its data in between",
+                self.backup.id,
+                earlier.id()
+            ));
+        }
         Some(format!(
             "`{}` is at revision {}, but the earlier `{}` is at {}: the cluster may have lost its data in between",
             self.backup.id,
@@ -98,7 +106,14 @@ impl Backups {
                     let mut others = listing.others.iter();
                     let newer = others.find(|other| fits(&other.id) && other.id > backup.id);
                     let newer_of_other = newer.map(|other| other.manifest.clone());
-                    let fell_from = listing.may_have_fallen_from(&backup.manifest);
+                    let history = &listing.history;
+                    let mut former = listing
+                        .others
+                        .iter()
+                        .filter(|b| history.relation(b) == Relation::MaybeEarlier);
+                    let fell_from = listing
+                        .fell_from(&backup.manifest)
+                        .or_else(|| former.find(|b| history.has_lost(&backup.manifest, b)));
                     return Ok(Chosen {
                         fell_from: fell_from.map(|earlier| earlier.manifest.clone()),
                         backup: backup.clone(),

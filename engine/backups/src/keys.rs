@@ -31,6 +31,8 @@ pub struct BackupKeys {
     pub unlocked: Arc<UnlockedKeys>,
     /// The inventory accepts a server without conditional writes.
     pub without_conditions: bool,
+    /// `backup_keep`, which new backups record.
+    pub keep: Option<String>,
     pub unread: Unread,
     pub memory: Memory,
 }

@@ -10,8 +10,8 @@ use crate::backup::{Backup, Doubt, Unusable};
 use crate::backups::Backups;
 use crate::chain::Chain;
 use crate::error::BackupError;
+use crate::history::{History, Relation};
 use crate::names::{LEAST_WIDTH, Names};
-use crate::owner::Ownership;
 use crate::signature::Signers;
 use crate::store::Store;
 
@@ -30,15 +30,13 @@ pub struct Listing {
     /// Backups of other clusters with the same name. They are only chosen or removed by name.
     pub others: Vec<Backup>,
     pub(crate) chain: Chain,
-    pub(crate) ownership: Ownership,
-    /// Whether some backups may belong to other clusters.
-    has_strangers: bool,
+    pub(crate) history: History,
 }
 
 impl Listing {
     /// Whether `prune` thins it.
     pub fn is_of_these_machines(&self, backup: &Backup) -> bool {
-        self.ownership.of_machines.contains(&backup.id)
+        self.history.relation(backup) <= Relation::JustReplaced
     }
 
     /// # Errors
@@ -46,7 +44,7 @@ impl Listing {
     pub fn check_decided(&self, store: &Store) -> Result<(), BackupError> {
         let describe =
             |(id, hosts): &(String, Vec<String>)| format!("`{id}` on {}", hosts.join(", "));
-        let choices: Vec<_> = self.ownership.choices.iter().map(describe).collect();
+        let choices: Vec<_> = self.history.choices.iter().map(describe).collect();
         if choices.is_empty() {
             return Ok(());
         }
@@ -117,7 +115,7 @@ impl Backups {
             && self
                 .names()
                 .and_then(|names| self.recent(&names, Purpose::Adding))
-                .is_ok_and(|listing| !listing.ownership.is_certain)
+                .is_ok_and(|listing| !listing.history.is_certain)
     }
 
     pub(crate) fn names(&self) -> Result<Names, BackupError> {
@@ -151,16 +149,27 @@ impl Backups {
             ids.extend(fitting.iter().flat_map(|id| names.higher_before(id)));
             ids.extend(fitting);
         }
-        let is_all = ids.len() == names.all().len();
-        match self.list_these(names, ids, matches!(purpose, Purpose::Choosing(_))) {
+        let (is_all, is_choosing) = (
+            ids.len() == names.all().len(),
+            matches!(purpose, Purpose::Choosing(_)),
+        );
+        let listing = match self.list_these(names, ids.clone(), is_choosing) {
             // Whose they are follows from one backup to the next, so none can be left out.
-            Err(BackupError::OtherCluster { .. })
-            | Ok(Listing {
-                has_strangers: true,
-                ..
-            }) if !is_all => self.list(),
-            listing => listing,
+            Err(BackupError::OtherCluster { .. }) if !is_all => return self.list(),
+            Ok(listing) if listing.history.has_strangers && !is_all => return self.list(),
+            listing => listing?,
+        };
+        let lost = listing
+            .backups
+            .iter()
+            .flat_map(|backup| listing.history.losses(&backup.id));
+        let mut unread: BTreeSet<_> = lost.filter(|id| !ids.contains(id.as_str())).collect();
+        unread.retain(|id| is_choosing && names.all().contains(id));
+        if unread.is_empty() {
+            return Ok(listing);
         }
+        ids.extend(unread.into_iter().map(String::as_str));
+        self.list_these(names, ids, is_choosing)
     }
 
     fn list_these(
@@ -181,30 +190,28 @@ impl Backups {
         }
         listing
             .backups
-            .sort_by_key(|b| Reverse(b.manifest.position()));
-        let ownership = cluster.ownership(
+            .sort_by_cached_key(|b| Reverse(b.manifest.position()));
+        let history = History::new(
             &listing.backups,
+            cluster,
             &keys.memory.machines().unwrap_or_default(),
         );
-        let is_near = |backup: &Backup| cluster.may_own(&backup.manifest);
-        listing.has_strangers = ownership.has_several_lines
-            || !ownership.is_certain && !listing.backups.iter().any(is_near);
         listing.others = listing
             .backups
-            .extract_if(.., |b| !ownership.restorable.contains(&b.id))
+            .extract_if(.., |b| history.relation(b) > Relation::Inherited)
             .collect();
         cluster.check_store(
             store,
-            if ownership.choices.is_empty() {
+            if history.choices.is_empty() {
                 &listing.backups
             } else {
                 &listing.others
             },
         )?;
-        listing.ownership = ownership;
+        listing.history = history;
         if signers.is_some() {
             let planted = cluster.take_unrelated(&mut listing.backups);
-            listing.has_strangers |= !planted.is_empty();
+            listing.history.has_strangers |= !planted.is_empty();
             listing.unusable.extend(planted);
         }
         if signers.is_some() || keys.signing_key.is_some() {

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use jiff::{SignedDuration, Timestamp};
-use runbook_model::backup_name::is_key_restore;
+use runbook_model::action::BackupPurpose;
 use runbook_model::format::{Format, Newer};
 use runbook_text::limited;
 use serde::{Deserialize, Serialize};
@@ -12,11 +12,12 @@ use serde::{Deserialize, Serialize};
 use crate::backup::{Backup, name_of};
 use crate::chain::ManifestLink;
 use crate::checkout::is_same_inventory;
+use crate::history::legacy;
+use crate::history::record::{BackupNotes, TimelineRecord};
 use crate::keys::BackupKeys;
 use crate::run_backup::RunBackup;
 use crate::secrets::SealedSecrets;
 use crate::store::is_url;
-use crate::timeline::TimelineRecord;
 
 /// Where a snapshot came from and what it contains, as JSON: `manifest.json` in a store, `FILE.json`
 /// next to any other file.
@@ -89,6 +90,9 @@ pub struct Manifest {
     /// None outside of a store, and in backups of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<TimelineRecord>,
+    /// None outside of a store, and before 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notes: Option<BackupNotes>,
 }
 
 /// A compressed file, as it must be to be used.
@@ -133,6 +137,7 @@ impl Manifest {
     pub(crate) fn check_format(text: &[u8]) -> Result<(), Newer> {
         let json: serde_json::Value = serde_json::from_slice(text).unwrap_or_default();
         Format::TIMELINE.check(json["timeline"]["format"].as_u64().unwrap_or(1))?;
+        Format::BACKUP_NOTES.check(json["notes"]["format"].as_u64().unwrap_or(1))?;
         Format::MANIFEST.check(json["format"].as_u64().unwrap_or(1))
     }
 
@@ -171,7 +176,10 @@ impl Manifest {
 
     /// Whether a run saved it before it restored keys. That run's undo reads it.
     pub fn is_safety_backup(&self) -> bool {
-        is_key_restore(&self.run)
+        self.notes.as_ref().map_or_else(
+            || legacy::is_of_key_restore(self),
+            |notes| notes.purpose == BackupPurpose::KeyUndo,
+        )
     }
 
     /// Says whose backup it is, as in "it is ...".

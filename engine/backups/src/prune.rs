@@ -1,6 +1,6 @@
 //! Decides which backups `prune` removes.
 //!
-//! 1. It only thins the backups of this cluster's machines.
+//! 1. It only thins the backups of this cluster's machines, and of those that they have replaced.
 //! 2. The last backup of each timeline stays for the longest period of the rules.
 //! 3. A second `prune` removes nothing more.
 
@@ -14,9 +14,11 @@ use runbook_model::units::day;
 use crate::backup::{Backup, Doubt};
 use crate::backups::Backups;
 use crate::error::BackupError;
+use crate::history::Relation;
+use crate::history::lines::Line;
+use crate::history::timeline::Timeline;
 use crate::keep_rules::KeepRules;
 use crate::listing::Listing;
-use crate::timeline::Timeline;
 
 /// What [`Backups::prune`] does.
 #[derive(Clone, Debug, Default)]
@@ -62,7 +64,7 @@ impl Backups {
             .iter()
             .filter(|b| listing.is_of_these_machines(b))
             .collect();
-        let times = rules.select(&own);
+        let times = kept_times(&own, &listing, rules);
         let unwanted = own.iter().filter(|b| {
             b.manifest
                 .taken_at()
@@ -76,7 +78,10 @@ impl Backups {
         if !going.is_empty() && !rules.discards_data {
             spared = self.ends_of_timelines(&own, &going, rules)?;
             // `status` advises restoring this one, however old it is.
-            if let Some(highest) = listing.fell_from(&own[0].manifest) {
+            if let Some(highest) = listing
+                .fell_from(&own[0].manifest)
+                .filter(|b| b.manifest.revision > own[0].manifest.revision)
+            {
                 spared.insert(
                     highest.id.clone(),
                     "the latest backup has a lower revision, and no restore explains that"
@@ -172,7 +177,7 @@ impl Backups {
         for (next, ended) in timelines.iter().zip(&timelines[1..]) {
             // Backups are the clock, so nothing expires while none are taken.
             let until = next
-                .started()
+                .started
                 .max(ended.last().manifest.position())
                 .saturating_add(rules.longest_s());
             if until < own[0].manifest.position() {
@@ -192,7 +197,8 @@ impl Backups {
                     break;
                 }
             }
-            if next.first().manifest.timeline.is_none() {
+            if next.first().manifest.timeline.is_none() && ended.last().manifest.timeline.is_none()
+            {
                 let why = || {
                     format!(
                         "only this backup shows that a timeline ends with {}",
@@ -211,4 +217,23 @@ impl Backups {
             verified => verified.map(|()| true),
         }
     }
+}
+
+/// Machines that may still be in use keep what their own `prune` would.
+fn kept_times(own: &[&Backup], listing: &Listing, rules: &KeepRules) -> BTreeSet<Timestamp> {
+    let mut times = rules.select(own);
+    let former = own
+        .iter()
+        .copied()
+        .filter(|b| listing.history.relation(b) == Relation::JustReplaced);
+    for line in Line::all(former) {
+        let last = line.last();
+        let theirs = last
+            .notes
+            .as_ref()
+            .and_then(|notes| notes.keep.as_ref()?.parse::<KeepRules>().ok());
+        let until_then = &own[own.partition_point(|b| b.manifest.position() > last.position())..];
+        times.extend(theirs.as_ref().unwrap_or(rules).select(until_then));
+    }
+    times
 }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use jiff::Timestamp;
 use proptest::prelude::*;
 use runbook_backups::{
-    BackupError, BackupKeys, Backups, Cluster, Manifest, Store, TimelineRecord, Wanted,
+    BackupError, BackupKeys, BackupNotes, Backups, Cluster, Manifest, Store, TimelineRecord, Wanted,
 };
 use runbook_model::facts::sha256;
 
@@ -78,6 +78,10 @@ impl Data {
 #[derive(Clone, Debug, Default)]
 struct Site {
     machines: Vec<String>,
+    /// How often all hosts were installed again.
+    installs: u32,
+    /// The hours at which all members restarted.
+    restarts: Vec<i64>,
     data: Data,
     /// Changes with every loss and restore.
     history: i64,
@@ -108,6 +112,13 @@ enum Event {
     /// Keeps the cluster id.
     RestoreByHand(usize),
     ReplaceMember,
+    RestartAll,
+    /// The newest keys are deleted, and others take their place.
+    WorkQueue,
+    /// To the state of the backup before the last one. The Raft log goes on.
+    ResetToImage,
+    /// At the same addresses, and restored from the last backup.
+    Reinstall,
     DamageLastBackup,
     Prune,
 }
@@ -121,6 +132,9 @@ struct Stores {
     serial: i64,
     /// Backups get no timeline, as in earlier releases.
     is_earlier_release: bool,
+    /// Backups get no notes, as in 0.3.
+    lacks_notes: bool,
+    rules: (&'static str, i64),
 }
 
 const RULES: &str = "all 2h, daily 2d";
@@ -143,6 +157,8 @@ impl Stores {
             hour: 0,
             serial: 0,
             is_earlier_release: false,
+            lacks_notes: false,
+            rules: (RULES, LONGEST_HOURS),
         }
     }
 
@@ -170,7 +186,38 @@ impl Stores {
     fn apply(&mut self, owner: usize, event: Event) {
         self.serial += 1;
         let (site, serial) = (&mut self.sites[owner], self.serial);
+        if matches!(
+            event,
+            StartEmpty
+                | Restore(_)
+                | Event::RestoreByHand(_)
+                | Event::RestartAll
+                | Event::ResetToImage
+        ) {
+            site.restarts.push(self.hour);
+        }
+        let mut own = self
+            .saved
+            .iter()
+            .enumerate()
+            .filter(|(_, saved)| saved.owner == owner);
         match event {
+            Event::RestartAll => {}
+            Event::WorkQueue => {
+                let jobs = [None, Some(serial)]
+                    .into_iter()
+                    .flat_map(|value| (100..110).map(move |job| (job, value)));
+                jobs.for_each(|(job, value)| site.data.write(job, value));
+            }
+            Event::ResetToImage => {
+                (site.data, site.history) = (own.nth_back(1).unwrap().1.site.data.clone(), serial);
+                (0..50).for_each(|_| site.data.write(b'z', Some(serial)));
+            }
+            Event::Reinstall => {
+                site.installs += 1;
+                let last = own.next_back().unwrap().0;
+                self.apply(owner, Restore(last));
+            }
             Event::Put(key) => site.data.write(key, Some(serial)),
             Event::Delete(key) => site.data.write(key, None),
             Event::Compact => site.data.compact(),
@@ -215,7 +262,20 @@ impl Stores {
             cluster: "prod".into(),
             cluster_id: site.cluster_id.to_string(),
             hosts: site.machines.clone(),
-            machines: site.machines.clone(),
+            machines: site
+                .machines
+                .iter()
+                .map(|name| name.clone() + &"'".repeat(site.installs as usize))
+                .collect(),
+            notes: (!self.lacks_notes).then(|| BackupNotes {
+                keep: Some(self.rules.0.to_owned()),
+                unbroken_since: Some(
+                    self.now().as_second()
+                        - (self.hour - site.restarts.last().unwrap_or(&0)) * 3_600
+                        + 1,
+                ),
+                ..BackupNotes::default()
+            }),
             inventory: Some("/ops/prod.inv".into()),
             taken_at: self.now().to_string(),
             revision: site.data.revision,
@@ -228,8 +288,9 @@ impl Stores {
             ..Manifest::default()
         };
         let mut added = self.open(owner).add(&mut file, manifest).unwrap();
-        if self.is_earlier_release {
-            added.manifest.timeline = None;
+        if self.is_earlier_release || self.lacks_notes {
+            added.manifest.timeline.take_if(|_| self.is_earlier_release);
+            added.manifest.notes = None;
             fs::write(
                 added.path.with_file_name("manifest.json"),
                 serde_json::to_vec(&added.manifest).unwrap(),
@@ -254,15 +315,17 @@ impl Stores {
     }
 
     fn prune(&self, owner: usize) {
-        let prune = || match self
-            .open(owner)
-            .prune(&RULES.parse().unwrap(), self.now(), false)
-        {
-            Ok(_) | Err(BackupError::AllUnusable { .. } | BackupError::SeveralClusters { .. }) => {
-                self.left()
-            }
-            Err(error) => panic!("{error}"),
-        };
+        let prune =
+            || match self
+                .open(owner)
+                .prune(&self.rules.0.parse().unwrap(), self.now(), false)
+            {
+                Ok(_)
+                | Err(BackupError::AllUnusable { .. } | BackupError::SeveralClusters { .. }) => {
+                    self.left()
+                }
+                Err(error) => panic!("{error}"),
+            };
         let (before, after) = (self.left(), prune());
         let own = || {
             after
@@ -281,7 +344,7 @@ impl Stores {
                     && later.site.history == gone.site.history
                     && !later.is_damaged
             });
-            let has_expired = own().any(|later| later.hour > gone.hour + LONGEST_HOURS);
+            let has_expired = own().any(|later| later.hour > gone.hour + self.rules.1);
             assert!(
                 gone.is_damaged || is_continued || has_expired,
                 "{} was the last of its history",
@@ -424,4 +487,112 @@ fn latest_is_suspect_after_an_empty_deploy_on_other_machines() {
         .choose(&Wanted::Latest, stores.now())
         .unwrap();
     assert_eq!(chosen.fell_from.unwrap().id(), stores.saved[0].id);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 1, max_shrink_iters: 0, failure_persistence: None, ..ProptestConfig::default() })]
+
+    /// [`Stores::prune`] checks that the last backup before a loss stays.
+    #[runbook_test::needs(time)]
+    #[test]
+    fn a_year_of_hourly_backups_stays_bounded(days in prop::collection::vec(0..60, 365)) {
+        use Event::{Reinstall, ResetToImage, RestartAll, WorkQueue};
+        let mut stores = Stores { rules: ("all 1h, daily 2d, monthly 2m", 60 * 24), ..Stores::new() };
+        let mut reinstalled = None;
+        for draw in days {
+            for hour in 0..24 {
+                (stores.lacks_notes, stores.is_earlier_release) = (draw == 0 && hour < 5, draw == 1 && hour < 5);
+                stores.run(0, &[Put(b'z'), WorkQueue, Compact, Backup(1)]);
+                if hour % 6 == 5 {
+                    stores.prune(0);
+stores.saved.retain(|saved| saved.file.exists());
+                }
+            }
+            let left = stores.left().into_iter().filter(|at| stores.saved[*at].owner == 0).count();
+            let restarts = stores.sites[0].restarts.iter().filter(|hour| **hour > stores.hour - 62 * 24).count();
+            let may_be_drill = reinstalled.is_some_and(|hour| stores.hour - hour < 9 * 24);
+            prop_assert!(may_be_drill || left <= 4 + restarts, "{left} backups after {restarts} restarts");
+            match draw {
+                2..=5 => stores.apply(0, [RestartAll, StartEmpty, ResetToImage, ReplaceMember][draw as usize - 2]),
+                6 => stores.run(1, &[Restore(stores.saved.len() - 1), Backup(1), Prune]),
+                7 => {
+                    stores.apply(0, Reinstall);
+                    reinstalled = Some(stores.hour);
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+#[test]
+fn a_queue_is_thinned_while_a_member_keeps_running() {
+    for (lacks_notes, last, left) in [
+        (false, Compact, &[3][..]),
+        (true, Compact, &[3]),
+        (false, Event::RestartAll, &[2, 3]),
+    ] {
+        let mut stores = Stores {
+            lacks_notes,
+            ..Stores::new()
+        };
+        stores.run(0, &[Event::WorkQueue, Compact, Backup(1)].repeat(3));
+        stores.lacks_notes = false;
+        stores.run(0, &[last, Event::WorkQueue, Compact, Backup(3), Prune]);
+        assert_eq!(stores.left(), left);
+    }
+}
+
+#[test]
+fn evidence_of_a_loss_makes_latest_ask_until_a_restore_but_doubt_only_keeps_a_backup() {
+    let suspect = |stores: &Stores| {
+        stores
+            .open(0)
+            .choose(&Wanted::Latest, stores.now())
+            .unwrap()
+            .fell_from
+            .map(|m| m.id())
+    };
+    for (lacks_notes, after, is_shown) in [
+        (false, Put(b'z'), true),
+        (true, Put(b'z'), true),
+        (false, Compact, false),
+    ] {
+        let mut stores = Stores {
+            lacks_notes,
+            ..Stores::new()
+        };
+        stores.run(
+            0,
+            &[
+                Backup(1),
+                Put(1),
+                Put(b'z'),
+                Backup(1),
+                Event::ResetToImage,
+                after,
+                Backup(1),
+            ],
+        );
+        stores.lacks_notes = false;
+        stores.run(0, &[Compact, Backup(3), Prune]);
+        assert_eq!(stores.left(), [1, 3]);
+        assert_eq!(
+            suspect(&stores),
+            is_shown.then(|| stores.saved[1].id.clone())
+        );
+        stores.run(0, &[Restore(3), Backup(1)]);
+        assert_eq!(suspect(&stores), None);
+    }
+}
+
+#[test]
+fn a_drill_at_the_same_addresses_keeps_what_production_would() {
+    let mut stores = Stores::new();
+    stores.run(0, &[Backup(1), Backup(1), Backup(24), Event::Reinstall]);
+    stores.rules = ("all 1h", 1);
+    stores.run(0, &[Backup(24), Backup(24), Prune]);
+    assert_eq!(stores.left(), [1, 2, 4]);
+    stores.run(0, &[Backup(24), Prune].repeat(7));
+    assert_eq!(stores.left(), [11]);
 }

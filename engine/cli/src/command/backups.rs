@@ -218,7 +218,7 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
         && let Some(earlier) = listing.fell_from(&latest.manifest)
     {
         print(&format!(
-            "{} is suspect: its revision is below that of {}\n",
+            "{} is suspect: it lacks writes of {}\n",
             latest.id, earlier.id
         ))?;
     }

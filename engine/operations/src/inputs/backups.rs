@@ -146,6 +146,7 @@ pub fn keys(settings: &BackupSettings, context: &Context) -> BackupKeys {
         signers: settings.signers.clone(),
         passphrase_file: settings.passphrase_file.clone(),
         ask_passphrase: context.passphrases(),
+        keep: settings.keep.clone(),
         without_conditions: settings.without_conditions,
         unread: Unread {
             recipients: settings.unknown.recipients.clone(),

@@ -7,7 +7,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use runbook_backups::is_same_inventory;
+use runbook_backups::{BackupNotes, is_same_inventory};
 use runbook_inventory::{
     FileError, Inventory, InventoryFiles, InventorySpec, PathKind, ScriptOutput, StdFiles, load_in,
 };
@@ -75,6 +75,14 @@ pub fn own_name(inventory: &Inventory, context: &Context) -> Option<OwnName> {
     let has_place = places.pki.join(name).exists() || places.backups.join(name).exists();
     if is_free && has_place || own.uses(&places, name) {
         return Some(named(true, false));
+    }
+    let recorded = own
+        .last_in_own_store(inventory)
+        .and_then(|owner| owner.notes);
+    if let Some(notes) =
+        recorded.filter(|notes| [name, MEMBER_GROUP].contains(&notes.name.as_str()))
+    {
+        return Some(named(notes.name == name, is_free));
     }
     let paths = neighbors(source).into_iter();
     let paths = paths.filter(|path| !inventory.sources().contains(path));
@@ -149,6 +157,7 @@ struct Owner {
     cluster: String,
     hosts: Vec<String>,
     inventory: Option<String>,
+    notes: Option<BackupNotes>,
 }
 
 impl Cluster {
@@ -202,12 +211,7 @@ impl Cluster {
         let hosts = inventory.hosts_of(MEMBER_GROUP).unwrap_or_default();
         let verdict =
             |found: String| (found == name || found == MEMBER_GROUP).then_some(found == name);
-        let in_backups = || {
-            Some(
-                self.last_backup(inventory.backup_settings(&hosts).ok()?.store.as_ref()?)?
-                    .cluster,
-            )
-        };
+        let in_backups = || Some(self.last_in_own_store(inventory)?.cluster);
         let is_set = |variable| {
             hosts
                 .iter()
@@ -245,6 +249,13 @@ impl Cluster {
                 (self.source.starts_with(&source) || source.starts_with(&self.source))
                     .then_some(name)
             })
+    }
+
+    fn last_in_own_store(&self, inventory: &Inventory) -> Option<Owner> {
+        let hosts = inventory.hosts_of(MEMBER_GROUP).unwrap_or_default();
+        // Reading the settings may open a vault.
+        inventory.var(hosts.first()?, "backup_store")?;
+        self.last_backup(inventory.backup_settings(&hosts).ok()?.store.as_ref()?)
     }
 
     fn last_backup(&self, store: &Path) -> Option<Owner> {

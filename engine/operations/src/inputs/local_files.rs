@@ -73,6 +73,18 @@ impl LocalFiles {
         known.contains_key(&Wanted::New).then(|| store.place())
     }
 
+    /// Whether the store has the run's new backup.
+    pub fn has_saved_backup(&self) -> bool {
+        let known = self
+            .found_backups
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let pending = known.get(&Wanted::New).and_then(|found| {
+            runbook_backups::RunBackup::parse(found.as_ref().ok()?.path.as_ref())
+        });
+        pending.is_some_and(|backup| backup.find_recent(&self.backup_keys()).is_ok())
+    }
+
     fn recent_backups(&self) -> Result<Listing, String> {
         let listing = self.backups.as_ref().map(Backups::list_recent).transpose();
         Ok(listing

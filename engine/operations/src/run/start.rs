@@ -57,10 +57,12 @@ pub(crate) fn run_checked(
         start_plan(planned, options, context)
     });
     // Other runbooks that save a backup can fail for reasons that have nothing to do with it.
-    if inputs.checked.name() == "backup"
+    if runbook_plan::saves_routine_backup(&inputs.checked)
         && let Some(store) = inputs.files.store_of_new_backup()
     {
-        record_attempt(store, matches!(result, Ok(RunEnd::Done { .. })), context);
+        let is_saved = matches!(result, Ok(RunEnd::Done { .. }))
+            || result.is_ok() && inputs.files.has_saved_backup();
+        record_attempt(store, is_saved, context);
     }
     result
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use runbook_model::action::BackupPurpose;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
@@ -37,10 +38,18 @@ impl OrderExecutor<'_> {
                 from_disk_with,
                 onto,
                 secrets,
+                purpose,
             } => {
                 let etcd = from_disk_with.as_deref();
-                Box::pin(self.save_snapshot(member, dest, etcd, onto.as_ref(), secrets.as_ref()))
-                    .await
+                Box::pin(self.save_snapshot(
+                    member,
+                    dest,
+                    etcd,
+                    onto.as_ref(),
+                    secrets.as_ref(),
+                    *purpose,
+                ))
+                .await
             }
             Action::RestoreSecrets {
                 source,
@@ -110,12 +119,14 @@ impl OrderExecutor<'_> {
         from_disk_with: Option<&str>,
         onto: Option<&ReplayBase>,
         secrets: Option<&SecretSources>,
+        purpose: BackupPurpose,
     ) -> Outcome {
         let world = self.world;
         let Some(spec) = world.specs.get(member) else {
             return failed(format!("`{member}` has no etcd member"));
         };
         let mut source = world.source_cluster(spec);
+        source.purpose = purpose;
         if let Some(sources) = secrets {
             let warn = |text| drop(self.progress.send(Progress::Warning(text)));
             match Box::pin(world.seal_secrets(spec, sources, dest, warn)).await {

@@ -58,6 +58,10 @@ impl RealWorld {
             return;
         };
         let (copies, began) = (stake.counted_copies(view), Instant::now());
+        let in_doubt = view.backup_in_doubt.as_ref().map(|backup| DataCopy {
+            id: Some(CopyId::File(backup.path.clone())),
+            ..DataCopy::of_backup(backup)
+        });
         let count = |copy| {
             Count {
                 world: self,
@@ -70,8 +74,12 @@ impl RealWorld {
             }
             .run()
         };
-        let counts = join_all(copies.iter().map(count)).await;
+        let mut counts = join_all(copies.iter().chain(&in_doubt).map(count)).await;
         let forecast = &mut plan.forecast;
+        let earlier = in_doubt.iter().zip(counts.split_off(copies.len()));
+        forecast
+            .other_copies
+            .extend(earlier.filter_map(|(copy, keys)| only_in(copy, keys)));
         forecast.users = lost_users(&kept, &copies);
         for (copy, keys) in copies.iter().zip(counts) {
             if copy.host().is_some() && forecast.keys.is_none() {
@@ -108,6 +116,26 @@ impl RealWorld {
             forecast.other_copies.push(CountedCopy { name, keys });
         }
     }
+}
+
+/// Of an earlier backup, only the keys that the restored one lacks say anything.
+fn only_in(earlier: &DataCopy<'_>, keys: KeyCount) -> Option<CountedCopy> {
+    let keys = match keys {
+        KeyCount::Counted(KeyLoss { new: 0, .. }) => return None,
+        KeyCount::Counted(KeyLoss { new, prefixes, .. }) => KeyCount::Counted(KeyLoss {
+            new,
+            prefixes,
+            ..KeyLoss::default()
+        }),
+        unknown @ KeyCount::Unknown { .. } => unknown,
+    };
+    Some(CountedCopy {
+        name: format!(
+            "{} of an earlier timeline, whose keys may have been deleted on purpose",
+            earlier.source
+        ),
+        keys,
+    })
 }
 
 fn lost_users(kept: &DataCopy<'_>, copies: &[DataCopy<'_>]) -> UserLoss {

@@ -22,6 +22,7 @@ struct SeenMember {
     machine: String,
     has_v2_keys: bool,
     receipt: Option<DataDirOrigin>,
+    running_since: Option<i64>,
 }
 
 impl SeenMembers {
@@ -30,10 +31,28 @@ impl SeenMembers {
         let seen = all.entry(spec.host.clone()).or_default();
         seen.machine = machine_fingerprint(facts, spec);
         seen.has_v2_keys = facts.has_v2_keys.unwrap_or(seen.has_v2_keys);
+        if facts.services.contains_key(&spec.unit) {
+            seen.running_since = running_since(spec, facts);
+        }
         if let Some(dir) = facts.data_dirs.get(&spec.data_dir) {
             seen.receipt.clone_from(&dir.origin);
         }
     }
+}
+
+/// Rounds up. A host says how old the process is, so its clock doesn't matter. For a pod, there is
+/// only the time by its node's clock, which may be a little behind.
+fn running_since(spec: &MemberSpec, facts: &HostFacts) -> Option<i64> {
+    if let Some(pod) = &facts.pod {
+        return Some(pod.started_s? + 60);
+    }
+    let own = facts
+        .etcd_processes
+        .iter()
+        .find(|etcd| etcd.data_dir.as_ref() == Some(&spec.data_dir))?;
+    Some(
+        (jiff::Timestamp::now().as_millisecond() - facts.process_ages_ms.get(&own.pid)?) / 1000 + 1,
+    )
 }
 
 impl RealWorld {
@@ -60,6 +79,11 @@ impl RealWorld {
             if let Some(seen) = seen.get(&member.host) {
                 source.machines.push(seen.machine.clone());
                 source.has_v2_keys |= seen.has_v2_keys;
+                source.running_since = source
+                    .running_since
+                    .into_iter()
+                    .chain(seen.running_since)
+                    .min();
                 source.receipts.extend(seen.receipt.clone());
             }
         }

@@ -23,6 +23,8 @@ use support::{ClusterOptions, TestCluster, versions};
 static NO_KEYS: std::sync::LazyLock<BackupKeys> = std::sync::LazyLock::new(BackupKeys::default);
 
 static NO_SOURCE: SourceCluster = SourceCluster {
+    running_since: None,
+    purpose: runbook_model::action::BackupPurpose::Routine,
     name: None,
     hosts: Vec::new(),
     inventory: None,

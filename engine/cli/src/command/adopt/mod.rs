@@ -129,25 +129,15 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
             own.join(", ")
         );
     } else {
-        match std::fs::read(out) {
-            Ok(existing) => {
-                let existing = String::from_utf8_lossy(&existing);
-                let basic = text_with(Detail::Basic);
-                return compare(
-                    &existing,
-                    if existing == basic { &basic } else { &text },
-                    out,
-                );
-            }
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            Err(error) => {
-                let message = format!("cannot read `{}`: {error}", out.display());
-                return Err(Failure::input(message, None));
-            }
+        if let Some(existing) = read_existing(out)? {
+            let basic = text_with(Detail::Basic);
+            return compare(
+                &existing,
+                if existing == basic { &basic } else { &text },
+                out,
+            );
         }
-        replace(out, text.as_bytes(), 0o644).map_err(|error| {
-            Failure::input(format!("cannot write `{}`: {error}", out.display()), None)
-        })?;
+        write(out, &text)?;
         inventory.push(out.display().to_string());
         eprintln!("{}: written\n", out.display());
     }
@@ -156,12 +146,48 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
     if containers.is_some() {
         cluster.inventory.variables.take(&["etcd_container"]);
     }
-    let code = show_status(&cluster, context)?;
+    let examined = examine(&cluster, Depth::Quick, context)?;
+    // Without this line, the name depends on which files are next to the inventory.
+    if let Some(member) = examined
+        .view
+        .specs
+        .values()
+        .next()
+        .filter(|_| own.is_empty() && !text.contains(CLUSTER))
+    {
+        write(out, &format!("{text}{CLUSTER}{}\n", member.cluster))?;
+    }
+    let code = status::show(&examined, StatusFormat::Table, context)?;
     // In an outage, the last line is the advice.
     if code == exit::OK {
         show_runbooks(&cluster, &view, context)?;
     }
     Ok(code)
+}
+
+const CLUSTER: &str = "etcd_cluster=";
+
+/// An inventory without the cluster's name, which the hosts don't decide.
+fn read_existing(path: &Path) -> Result<Option<String>, Failure> {
+    match std::fs::read(path) {
+        Ok(bytes) => Ok(Some(
+            String::from_utf8_lossy(&bytes)
+                .split_inclusive('\n')
+                .filter(|line| !line.starts_with(CLUSTER))
+                .collect(),
+        )),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(Failure::input(
+            format!("cannot read `{}`: {error}", path.display()),
+            None,
+        )),
+    }
+}
+
+fn write(path: &Path, text: &str) -> Result<(), Failure> {
+    replace(path, text.as_bytes(), 0o644).map_err(|error| {
+        Failure::input(format!("cannot write `{}`: {error}", path.display()), None)
+    })
 }
 
 /// Fails if the hosts don't show enough for an inventory.

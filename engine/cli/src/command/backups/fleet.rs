@@ -119,7 +119,7 @@ fn summary(stored: &StoredBackups) -> ClusterRow {
             .and_then(|latest| listing.fell_from(latest))
             .is_some() =>
         {
-            "the newest is suspect: its revision is below that of an earlier one".to_owned()
+            "the newest is suspect: it lacks writes of an earlier one".to_owned()
         }
         0 => String::new(),
         count => format!("{count} can't be restored"),

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use etcd_client::Client;
 use runbook_backups::{BackupKeys, Manifest, PlainSnapshot, SealedSecrets};
+use runbook_model::action::BackupPurpose;
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::{VerifiedSnapshot, Wal};
@@ -45,6 +46,9 @@ pub struct SourceCluster {
     pub secrets: Option<SealedSecrets>,
     /// The receipts that restores have left on its hosts.
     pub receipts: Vec<DataDirOrigin>,
+    /// When the oldest member's process started, in seconds since the epoch by this machine's clock.
+    pub running_since: Option<i64>,
+    pub purpose: BackupPurpose,
 }
 
 impl SourceCluster {

@@ -1,7 +1,8 @@
 //! Puts a verified snapshot into its file or its store, with its manifest.
 
 use runbook_backups::{
-    Backup, BackupError, Backups, Cluster, Manifest, PlainSnapshot, RunBackup, TimelineRecord,
+    Backup, BackupError, BackupNotes, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
+    TimelineRecord,
 };
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
@@ -40,6 +41,13 @@ pub(super) async fn store(
                 .find(|receipt| is_own(receipt))
                 .map(|receipt| receipt.snapshot_sha256.clone()),
             ..TimelineRecord::default()
+        }),
+        notes: backups.as_ref().map(|_| BackupNotes {
+            purpose: source.purpose,
+            name: spec.cluster.clone(),
+            keep: destination.keys.keep.clone(),
+            unbroken_since: source.running_since,
+            ..BackupNotes::default()
         }),
         was_restored: source.receipts.iter().any(is_own),
         member: spec.name.clone(),

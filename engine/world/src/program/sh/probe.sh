@@ -650,7 +650,9 @@ etcds() {
     etcd_pids="$etcd_pids ${dir#/proc/}" etcd_words=$etcd_words$NL$words$NL$variables
     hidden=0
     [ -r "$dir/environ" ] || hidden=1
-    frame etcd "${dir#/proc/}" "$hidden" "$rootless"
+    start_of "${dir#/proc/}" 2>/dev/null
+    IFS='. ' read -r seconds hundredths _ 2>/dev/null </proc/uptime || seconds=0 hundredths=
+    frame etcd "${dir#/proc/}" "$hidden" "$rootless" "$seconds$hundredths" "${START:--}"
     printf '%s\n' "$cwd" "$group" "$variables" = "$words"
     if [ -n "$apart" ]; then
       frame etcd-network

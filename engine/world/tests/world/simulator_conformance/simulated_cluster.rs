@@ -224,6 +224,7 @@ impl SimulatedCluster {
 
     fn save(&mut self, i: usize) -> OperationResult {
         let action = Action::SaveSnapshot {
+            purpose: Default::default(),
             from_disk_with: None,
             onto: None,
             secrets: None,

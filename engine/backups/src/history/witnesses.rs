@@ -34,6 +34,19 @@ struct Witness {
     value: String,
 }
 
+/// What a snapshot's keys say about an earlier snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Continuity {
+    /// It has the earlier one's last write, or its newest key.
+    Shown,
+    /// Both are gone, and a compaction hides why.
+    Unproven,
+    /// It isn't further along in the same Raft log, but no key disagrees.
+    Broken,
+    /// It lacks a write that it would have, or has another in its place.
+    Contradicted,
+}
+
 #[derive(Clone, Copy)]
 struct Record {
     revision: i64,
@@ -41,12 +54,12 @@ struct Record {
 }
 
 impl Witnesses {
-    /// Returns a snapshot's own witnesses, and whether it is shown to continue `earlier`.
+    /// Returns a snapshot's own witnesses, and whether it continues `earlier`.
     pub(crate) fn read(
         history: &KeyHistory,
         earlier: Option<&Self>,
         is_encrypted: bool,
-    ) -> Result<(Self, bool), ReadError> {
+    ) -> Result<(Self, Continuity), ReadError> {
         let (mut newest, mut check) = (Newest::default(), earlier.map(Check::new));
         history.for_each(
             history.revision(),
@@ -80,8 +93,19 @@ impl Witnesses {
             complete_after: newest.forgotten.max(history.oldest_revision()),
             keys: keys.collect::<Result<_, ReadError>>()?,
         };
-        let continues = check.map_or(Ok(false), |check| check.passes(&own, history))?;
+        let continues = check.map_or(Ok(Continuity::Unproven), |check| {
+            check.result(&own, history)
+        })?;
         Ok((own, continues))
+    }
+
+    /// Whether these witnesses alone contradict earlier ones: they would have to name the key.
+    pub(super) fn lack_key_of(&self, earlier: &Self) -> bool {
+        earlier.keys.iter().any(|(key, witness)| {
+            self.complete_after < witness.modified
+                && witness.modified <= self.revision
+                && self.keys.iter().all(|(own, _)| own != key)
+        })
     }
 
     pub(crate) fn has_keys(&self) -> bool {
@@ -173,17 +197,15 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Nothing may contradict the earlier snapshot, and at least one of its keys must still be there.
-    fn passes(&self, later: &Witnesses, history: &KeyHistory) -> Result<bool, ReadError> {
+    /// An old key proves little: a disk that was reset to an image has it, too.
+    fn result(&self, later: &Witnesses, history: &KeyHistory) -> Result<Continuity, ReadError> {
         let (earlier, compacted) = (self.earlier, history.oldest_revision());
-        // Each revision takes a Raft entry. A restore starts the log again, and a bump skips revisions.
-        let revisions = u64::try_from(later.revision.saturating_sub(earlier.revision)).ok();
-        if self.has_other_write
-            || revisions.is_none()
-            || later.index.checked_sub(earlier.index) < revisions
-        {
-            return Ok(false);
+        if later.revision < earlier.revision {
+            return Ok(Continuity::Broken);
         }
+        let newest =
+            |of: fn(&Witness) -> i64| earlier.keys.iter().map(|(_, witness)| of(witness)).max();
+        let (last_write, last_creation) = (newest(|w| w.modified), newest(|w| w.created));
         let mut is_shown = earlier.keys.is_empty();
         for (key, witness) in &earlier.keys {
             let found = self.found.get(key);
@@ -205,10 +227,19 @@ impl<'a> Check<'a> {
                 continue;
             };
             if !agrees {
-                return Ok(false);
+                return Ok(Continuity::Contradicted);
             }
-            is_shown = true;
+            is_shown |= Some(witness.created) == last_creation
+                || found.map(|record| record.revision) == last_write;
         }
-        Ok(is_shown)
+        // Each revision takes a Raft entry. A restore starts the log again, and a bump skips revisions.
+        let has_same_log = later.index.checked_sub(earlier.index)
+            >= Some(later.revision.abs_diff(earlier.revision));
+        Ok(match (self.has_other_write, has_same_log, is_shown) {
+            (true, ..) => Continuity::Contradicted,
+            (_, false, _) => Continuity::Broken,
+            (.., true) => Continuity::Shown,
+            (.., false) => Continuity::Unproven,
+        })
     }
 }

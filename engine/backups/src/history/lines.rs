@@ -1,0 +1,121 @@
+//! Groups backups by their machines.
+
+use std::cmp::Reverse;
+
+use super::legacy;
+use crate::backup::Backup;
+use crate::manifest::Manifest;
+
+pub(crate) fn shares(some: &[String], others: &[String]) -> bool {
+    some.iter().any(|one| others.contains(one))
+}
+
+/// The backups of one set of machines, whose members were replaced one by one.
+#[derive(Default)]
+pub(crate) struct Line<'a> {
+    /// The newest first. Never empty.
+    pub backups: Vec<&'a Backup>,
+    /// The last members. A machine that has left may serve another cluster by now.
+    pub machines: Vec<String>,
+}
+
+impl<'a> Line<'a> {
+    /// The line with the newest backup comes first.
+    pub(crate) fn all(backups: impl Iterator<Item = &'a Backup>) -> Vec<Self> {
+        let mut backups: Vec<_> = backups.collect();
+        backups.sort_by_cached_key(|backup| backup.manifest.position());
+        let (old, named): (Vec<_>, Vec<_>) = backups
+            .into_iter()
+            .partition(|b| b.manifest.machines.is_empty());
+        let mut lines: Vec<Self> = Vec::new();
+        for backup in named {
+            let new = &backup.manifest;
+            let of_timeline = |line: &Self| {
+                new.timeline.is_some()
+                    && line.backups.last().and_then(|b| b.manifest.timeline_id())
+                        == new.timeline_id()
+            };
+            let found = lines.iter().rposition(of_timeline).or_else(|| {
+                lines
+                    .iter()
+                    .rposition(|line| shares(&line.machines, &new.machines))
+            });
+            let mut line = found.map(|at| lines.remove(at)).unwrap_or_default();
+            // A host that didn't answer is still a member.
+            line.machines.retain(|machine| {
+                new.machines.len() < new.hosts.len() && !new.machines.contains(machine)
+            });
+            line.machines.extend(new.machines.iter().cloned());
+            line.backups.push(backup);
+            lines.push(line);
+        }
+        legacy::add_by_address(&mut lines, old);
+        for line in &mut lines {
+            line.backups
+                .sort_by_cached_key(|b| Reverse((b.manifest.position(), &b.id)));
+        }
+        lines.sort_by_key(|line| Reverse(line.last().position()));
+        lines
+    }
+
+    pub fn last(&self) -> &'a Manifest {
+        &self.backups[0].manifest
+    }
+
+    pub fn has(&self, fits: impl Fn(&Manifest) -> bool) -> bool {
+        self.backups.iter().any(|backup| fits(&backup.manifest))
+    }
+
+    /// The manifests that name no former member.
+    pub fn current(&self) -> impl Iterator<Item = &Manifest> {
+        let all = self.backups.iter().map(|backup| &backup.manifest);
+        all.filter(|m| {
+            m.machines
+                .iter()
+                .all(|machine| self.machines.contains(machine))
+        })
+    }
+
+    /// `all` starts with the newest.
+    pub fn with_predecessors<'l>(&'l self, all: &'l [Self]) -> Vec<&'l Self> {
+        let mut family = vec![self];
+        for line in all {
+            if family.iter().any(|later| later.follows(line)) {
+                family.push(line);
+            }
+        }
+        family
+    }
+
+    /// Whether these machines took the place of the earlier ones: they were restored from their backup,
+    /// or reinstalled at their addresses. If the earlier ones went on, it was only a drill.
+    pub fn follows(&self, earlier: &Line<'_>) -> bool {
+        earlier.last().position() < self.first().position()
+            && (self.is_restored_from(earlier) || self.is_in_place_of(earlier))
+    }
+
+    pub fn first(&self) -> &'a Manifest {
+        &self.backups[self.backups.len() - 1].manifest
+    }
+
+    /// Unlike the time of its first backup, this outlasts a `prune`.
+    pub fn began(&self) -> i64 {
+        let first = self.first();
+        first
+            .timeline
+            .as_ref()
+            .map_or(first.position(), |record| record.started)
+    }
+
+    fn is_restored_from(&self, earlier: &Line<'_>) -> bool {
+        match &self.first().timeline {
+            Some(record) => earlier.has(|m| Some(&m.sha256) == record.restored_from.as_ref()),
+            None => legacy::may_be_restored_from(self.first(), earlier.last()),
+        }
+    }
+
+    pub fn is_in_place_of(&self, earlier: &Line<'_>) -> bool {
+        let (first, last) = (self.first(), earlier.last());
+        shares(&first.hosts, &last.hosts) && last.is_of_inventory(first.inventory.as_deref())
+    }
+}
