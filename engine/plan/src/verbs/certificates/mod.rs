@@ -23,6 +23,7 @@ use crate::verbs::member::constraints;
 use crate::verbs::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, unchanged};
 use crate::{host_files, member};
 
+pub(crate) use wanted::source_needs;
 pub use wanted::{certificate_requests, has_other_certificates};
 
 const CLIENTS_NOTE: &str = "other clients, such as API servers, keep their certificates: renew those with the tool that issued them";
@@ -144,7 +145,7 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     notes.extend(own_client_note(&planned).filter(|_| renew_s.is_some()));
     Ok(Work {
         notes,
-        ..vec![issuance.as_planned(context, planned)].into()
+        ..vec![issuance.into_draft(context, planned)].into()
     })
 }
 
@@ -188,7 +189,7 @@ impl Issuance<'_> {
         })?)
     }
 
-    fn as_planned(
+    fn into_draft(
         self,
         context: &VerbContext<'_>,
         mut issued: Vec<runbook_pki::CertificateChange>,

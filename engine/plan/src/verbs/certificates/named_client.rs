@@ -76,7 +76,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         issuance.action(context, changes("a certificate of the new CA"), &id, &id)
     } else {
         let planned = issuance.read(context, |pki| runbook_pki::plan(pki, call.run.now))?;
-        issuance.as_planned(context, planned)
+        issuance.into_draft(context, planned)
     }]);
     let is_new = !matches!(
         work.actions[0].change,

@@ -8,6 +8,7 @@ use runbook_model::facts::FileKind;
 use runbook_model::guard::{certificates, listed_member};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::{SettingsOwner, next_settings};
+use runbook_model::view::Needs;
 use runbook_model::view::View;
 use runbook_pki::layout::Layout;
 use runbook_pki::{inspect, missing_names};
@@ -81,15 +82,16 @@ fn addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
     all
 }
 
-/// The addresses from which the member will dial the peers that move. etcd refuses a peer whose
-/// certificate lacks the address that it connects from.
+/// The addresses from which the member will dial its peers, where that is new. etcd refuses a peer
+/// whose certificate lacks the address that it connects from.
 fn source_addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
-    let moving = view.specs.values().filter(|other| {
+    let peers = view.specs.values().filter(|other| {
         other.host != spec.host
-            && moves::old_peer_endpoint(other, view)
-                .is_some_and(|old| old.address != other.peer_address())
+            && (may_dial_from_elsewhere(view, spec)
+                || moves::old_peer_endpoint(other, view)
+                    .is_some_and(|old| old.address != other.peer_address()))
     });
-    let sources = moving.filter_map(|other| {
+    let sources = peers.filter_map(|other| {
         view.facts(&spec.host)?
             .routes
             .get(&other.peer_endpoint().to_string())?
@@ -102,6 +104,38 @@ fn source_addresses(view: &View, spec: &MemberSpec) -> Vec<String> {
     all.sort();
     all.dedup();
     all
+}
+
+/// Whether a member gets its first certificate for peers, on a host with several addresses.
+fn may_dial_from_elsewhere(view: &View, spec: &MemberSpec) -> bool {
+    let (Ok(own), Some(facts)) = (
+        spec.peer_address().parse::<IpAddr>(),
+        view.facts(&spec.host),
+    ) else {
+        return false;
+    };
+    let is_other = |address: &IpAddr| {
+        *address != own && !address.is_loopback() && address.is_ipv4() == own.is_ipv4()
+    };
+    !own.is_loopback()
+        && facts.addresses.contains(&own)
+        && facts.addresses.iter().any(is_other)
+        && installed_names(view, spec, "peer.crt").is_none()
+}
+
+/// What [`source_addresses`] has to know for first certificates.
+pub(crate) fn source_needs(view: &View) -> Needs {
+    let mut needs = Needs::default();
+    for spec in view
+        .specs
+        .values()
+        .filter(|spec| may_dial_from_elsewhere(view, spec))
+    {
+        let peers = view.specs.values().filter(|other| other.host != spec.host);
+        needs.hosts.entry(spec.host.clone()).or_default().routes =
+            peers.map(MemberSpec::peer_endpoint).collect();
+    }
+    needs
 }
 
 /// A member that has moved may still connect from its old address, as long as its host has that.
