@@ -1,15 +1,20 @@
 //! Rejects `shell` programs that do the work of a verb, because no guard protects them.
 
+use runbook_text::shell::invocations;
+
 use super::checker::Checker;
 use super::shell::Variable;
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::{Expr, TextPart};
-use crate::span::{Node, Span};
+use crate::span::Node;
 
 /// The words of forbidden commands, in order, and the verbs that replace them.
 static BYPASSES: &[(&[&str], &str)] = &[
-    (&["--force-new-cluster"], "`recover-majority.etcdrb`"),
+    (
+        &["etcd", "--force-new-cluster"],
+        "`recover-majority.etcdrb`",
+    ),
     (&["etcdctl", "member", "add"], "`add-member as learner`"),
     (&["etcdctl", "member", "promote"], "`promote-member`"),
     (&["etcdctl", "member", "remove"], "`remove-member`"),
@@ -31,85 +36,94 @@ static BYPASSES: &[(&[&str], &str)] = &[
     (&["systemctl", "reboot"], "`reboot`"),
     (&["shutdown", "-r"], "`reboot`"),
     (&["rm", "/var/lib/etcd"], "`archive data-dir`"),
-    (&["rm", "{member.data_dir}"], "`archive data-dir`"),
+    (&["rm", DATA_DIR], "`archive data-dir`"),
 ];
+
+/// Stands for the data directory of any member.
+const DATA_DIR: &str = "member.data_dir";
+
+/// Programs whose later arguments are a command.
+const RUNNERS: [&str; 6] = ["crictl", "docker", "kubectl", "nerdctl", "podman", "ssh"];
 
 impl Checker<'_> {
     pub(super) fn check_bypass(&mut self, script: &Node<Expr>, variables: &[Variable]) {
-        let mut text = program_text(script, |span| self.source_text(span));
-        for (name, value) in variables {
-            let value = format!("{{{}}}", self.source_text(value.span));
-            text = text
-                .replace(&format!("${name}"), &value)
-                .replace(&format!("${{{name}}}"), &value);
-        }
-        // A backslash at the end of a line continues the command.
-        let text = with_member_as_owner(&text.replace("\\\n", " "));
-        for command in text.split(['\n', ';', '|', '&']) {
-            let words: Vec<&str> = command
-                .split(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '(' | ')'))
-                .filter(|word| !word.is_empty())
-                .collect();
-            let Some((found, instead)) = BYPASSES
-                .iter()
-                .find(|(wanted, _)| contains_in_order(&words, wanted))
-            else {
-                continue;
-            };
-            self.report(
-                Diagnostic::new(
-                    Code::ShellBypasses,
-                    format!("`{}` in a program bypasses every guard", found.join(" ")),
-                    script.span,
-                )
-                .label("can't be checked or undone")
-                .help(format!("use {instead} instead")),
-            );
+        let Expr::Text(parts) = &script.value else {
             return;
+        };
+        let text: String = parts
+            .iter()
+            .map(|part| match part {
+                TextPart::Literal(text) => text,
+                TextPart::Expr(value) => stand_in(value),
+            })
+            .collect();
+        let variables: Vec<_> = variables
+            .iter()
+            .map(|(name, value)| (name.clone(), stand_in(value).to_owned()))
+            .collect();
+        if let Some((found, instead)) = find_bypass(&text, &variables) {
+            let message = format!("`{}` in a program bypasses every guard", found.join(" "));
+            self.report(
+                Diagnostic::new(Code::ShellBypasses, message, script.span)
+                    .label("can't be checked or undone")
+                    .help(format!("use {instead} instead")),
+            );
         }
     }
 }
 
-/// Turns `{m.data_dir}` into `{member.data_dir}`: only hosts have this field.
-fn with_member_as_owner(text: &str) -> String {
-    let parts = text
-        .split_inclusive('{')
-        .map(|part| match part.split_once(".data_dir}") {
-            Some((owner, rest)) if !owner.contains([' ', '}']) => {
-                format!("member.data_dir}}{rest}")
-            }
-            _ => part.to_owned(),
-        });
-    parts.collect()
+fn stand_in(value: &Node<Expr>) -> &'static str {
+    match &value.value {
+        Expr::Field(_, field) if field.value == "data_dir" => DATA_DIR,
+        _ => "_",
+    }
 }
 
-/// The program's text, with expressions as written.
-fn program_text(script: &Node<Expr>, source_text: impl Fn(Span) -> String) -> String {
-    let Expr::Text(parts) = &script.value else {
-        return String::new();
-    };
-    parts
-        .iter()
-        .map(|part| match part {
-            TextPart::Literal(text) => text.clone(),
-            TextPart::Expr(expr) => format!("{{{}}}", source_text(expr.span)),
+fn find_bypass(
+    program: &str,
+    variables: &[(String, String)],
+) -> Option<(&'static [&'static str], &'static str)> {
+    invocations(program, variables).iter().find_map(|command| {
+        let (name, mut all) = (command.first()?.as_str(), BYPASSES.iter().copied());
+        all.find(|(wanted, _)| {
+            (wanted[0] == name || RUNNERS.contains(&name)) && contains_in_order(command, wanted)
         })
-        .collect()
+    })
 }
 
 /// Whether a command has all wanted words in this order. A program also matches with its path, and
 /// a path also matches anything below it.
-fn contains_in_order(command: &[&str], wanted: &[&str]) -> bool {
+fn contains_in_order(command: &[String], wanted: &[&str]) -> bool {
     let mut words = command.iter();
     wanted.iter().all(|wanted| {
+        let is_path = wanted.starts_with('/') || *wanted == DATA_DIR;
         words.any(|word| {
-            let rest = word.strip_prefix(wanted);
-            *word == *wanted
-                || word.ends_with(&format!("/{wanted}"))
-                || (wanted.starts_with(['/', '{'])
-                    && rest.is_some_and(|r| r.starts_with(['/', '*'])))
-                || (wanted.starts_with("--") && rest.is_some_and(|r| r.starts_with('=')))
-                || rest == Some(".service")
+            word.ends_with(&format!("/{wanted}"))
+                || word.strip_prefix(wanted).is_some_and(|rest| {
+                    matches!(rest, "" | ".service")
+                        || is_path && rest.starts_with(['/', '*'])
+                        || wanted.starts_with("--") && rest.starts_with('=')
+                })
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::find_bypass;
+
+    #[test]
+    fn refuses_commands_but_not_texts() {
+        for (program, is_refused) in [
+            ("sudo /bin/etcdctl --endpoints=a defrag", true),
+            ("docker exec etcd etcdctl defrag", true),
+            ("sh -c 'systemctl stop etcd.service'", true),
+            ("du /a # after etcdctl defrag", false),
+            ("echo run etcdctl defrag", false),
+            ("grep -e --force-new-cluster /etc/default/etcd", false),
+            ("cat >job <<END\netcdctl defrag\nEND", false),
+        ] {
+            assert_eq!(find_bypass(program, &[]).is_some(), is_refused, "{program}");
+        }
+    }
 }

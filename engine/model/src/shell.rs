@@ -1,11 +1,3 @@
 //! Quoting for commands that people paste into a shell.
 
-/// Quotes a word for a shell.
-pub fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./,:@%+=".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
-    }
-}
+pub use runbook_text::shell::quote;

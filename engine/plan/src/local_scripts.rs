@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use runbook_dsl::shell::invocations;
 use runbook_model::action::Action;
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::{LOCAL_SCRIPT, Properties, Resources};
+use runbook_text::shell::invocations;
 
 use crate::request::Files;
 

@@ -5,6 +5,7 @@
 //! - [`mod@file`] replaces files atomically.
 //! - [`limited`] reads files up to a limit.
 //! - [`activity`] says how far long work is.
+//! - [`shell`] reads and quotes the text of programs.
 //! - [`suggest`] finds the name that was probably meant.
 //! - [`table`] aligns columns.
 //! - [`template`] limits the size of Jinja expressions.
@@ -14,6 +15,7 @@ pub mod file;
 pub mod invisible;
 pub mod limited;
 pub mod literal;
+pub mod shell;
 pub mod suggest;
 pub mod table;
 pub mod template;

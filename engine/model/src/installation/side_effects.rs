@@ -40,7 +40,7 @@ impl Installation<'_> {
 
     /// The word in a program that shows that it may stop the member: a unit, a file, or a reboot. A
     /// program without such a word may still do so.
-    pub fn named_by<'a>(&self, program: &'a Action) -> Option<&'a str> {
+    pub fn named_by(&self, program: &Action) -> Option<String> {
         program.program_words().find(|word| {
             let name = word.rsplit('/').next().unwrap_or(word);
             REBOOTS.contains(&name) || self.depends_on_unit(word) || self.has_file(word)
@@ -138,25 +138,18 @@ impl Installation<'_> {
 impl Action {
     /// Whether a program has a word for ending any process.
     pub fn mentions_stop(&self) -> bool {
-        let mut names = self
-            .program_words()
-            .filter_map(|word| word.rsplit('/').next());
-        names.any(|name| {
+        self.program_words().any(|word| {
+            let name = word.rsplit('/').next().unwrap_or(&word);
             STOPS.contains(&name) || REBOOTS.contains(&name) || ["pkill", "killall"].contains(&name)
         })
     }
 
-    /// The words and paths in a program and in its values, without lines of comments.
-    pub fn program_words(&self) -> impl Iterator<Item = &str> {
-        let (script, env) = match self {
-            Action::Shell { script, env, .. } => (script.as_str(), env.as_slice()),
-            _ => ("", [].as_slice()),
-        };
-        let code = script
-            .lines()
-            .filter(|line| !line.trim_start().starts_with('#'));
-        code.chain(env.iter().map(|(_, value)| value.as_str()))
-            .flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && !"/._-@".contains(c)))
-            .filter(|word| !word.is_empty())
+    /// What a program and its values mention outside of comments.
+    pub fn program_words(&self) -> impl Iterator<Item = String> + use<> {
+        match self {
+            Action::Shell { script, env, .. } => runbook_text::shell::mentions(script, env),
+            _ => Vec::new(),
+        }
+        .into_iter()
     }
 }

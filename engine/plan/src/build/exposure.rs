@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{Call, Step};
-use runbook_dsl::shell::invocations;
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::forecast::Reach;
 use runbook_model::host::HostName;
 use runbook_model::installation::{Dependency, Installation};
 use runbook_model::plan::{HostWork, PlanStep, PlannedAction};
 use runbook_model::quorum::Quorum;
+use runbook_text::shell::invocations;
 
 use super::PlanBuilder;
 use crate::error::to_place;
@@ -129,7 +129,7 @@ impl PlanBuilder<'_> {
             }
             let commands = invocations(script, env);
             let stop = installation.stopped_by(&commands);
-            let named = installation.named_by(&planned.action).map(str::to_owned);
+            let named = installation.named_by(&planned.action);
             let named = named.or_else(|| stop.clone());
             // A member that an earlier step has left stopped can't be expected to serve.
             let is_restart = stop.is_some() && planned.action.mentions_stop();
@@ -198,7 +198,7 @@ pub(super) fn seems_to_start(work: &HostWork) -> bool {
             )
             || action
                 .program_words()
-                .any(|word| ["start", "restart"].contains(&word))
+                .any(|word| ["start", "restart"].contains(&word.as_str()))
     })
 }
 

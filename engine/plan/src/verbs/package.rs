@@ -37,7 +37,7 @@ impl PackageLists {
             program
                 .action
                 .program_words()
-                .any(|word| words.contains(&word.rsplit('/').next().unwrap_or(word)))
+                .any(|word| words.contains(&word.rsplit('/').next().unwrap_or(&word)))
         };
         let refreshes = has(&["apt", "apt-get", "dnf", "yum", "zypper"])
             && has(&["update", "makecache", "check-update", "refresh", "ref"]);
