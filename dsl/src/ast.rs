@@ -41,8 +41,8 @@ pub enum TestLine {
     Given(Vec<Node<Expr>>),
     /// `given param NAME = VALUE`.
     Parameter(Node<String>, Node<Expr>),
-    /// `given var NAME = VALUE`.
-    Variable(Node<String>, Node<Expr>),
+    /// `given var NAME = VALUE on HOSTS`.
+    Variable(Node<String>, Node<Expr>, Option<Node<Expr>>),
     /// `when WORDS`.
     When(Vec<Node<Expr>>),
     /// `expect WORDS`.
@@ -295,6 +295,8 @@ pub enum StepLine {
     Call(Call),
     /// `for NAME in LIST`.
     For(Node<String>, Node<Expr>, Block<StepLine>),
+    /// `let NAME = VALUE`, only in a loop.
+    Let(Node<String>, Node<Expr>),
 }
 
 impl Block<StepLine> {

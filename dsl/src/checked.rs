@@ -167,6 +167,15 @@ pub struct Target {
     pub may_be_empty: bool,
 }
 
+/// Ends the name of a variable of a call, if its template reads a target.
+pub const ALL_HOSTS: &str = "[]";
+
+/// The argument that marks a `shell` call which stands for `print`.
+pub const MESSAGE: &str = "message";
+
+/// How the program of such a call begins.
+pub const PRINT_COMMAND: &str = "printf '%s\\n' ";
+
 /// `let NAME = EXPR`.
 #[derive(Clone, Debug)]
 pub struct Let {

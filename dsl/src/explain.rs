@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::ansible::{self, HABITS};
+use crate::catalogue::by_use;
 use crate::catalogue::{
     Argument, ArgumentType, FUNCTIONS, Function, FunctionEntry, GUARDS, GuardEntry, IMPLIED_GUARDS,
     ImpliedGuardEntry, KEYWORDS, KeywordEntry, Place, TYPES, TypeEntry, VERBS, Verb, VerbEffect,
@@ -96,25 +97,43 @@ fn explain_builtin(path: &str) -> Option<String> {
 /// All words, by topic.
 pub fn overview() -> String {
     let keywords = |place: Place| word_list(place.keywords().map(|e| e.name));
+    let [verbs, other_verbs] = word_lists(VERBS, |e| e.name);
+    let [guards, other_guards] = word_lists(GUARDS, |e| e.name);
+    let [functions, other_functions] = word_lists(FUNCTIONS, |e| e.name);
     let topics = [
         ("In a file", keywords(Place::File)),
         ("In a runbook", keywords(Place::Runbook)),
         ("Options of a step", keywords(Place::StepOption)),
         ("In a step", keywords(Place::Step)),
-        ("Verbs", word_list(VERBS.iter().map(|e| e.name))),
+        ("Verbs", verbs),
         ("After a verb", keywords(Place::AfterVerb)),
-        ("Guards", word_list(GUARDS.iter().map(|e| e.name))),
+        ("Guards", guards),
         ("After a guard", keywords(Place::AfterGuard)),
         ("After a failure", keywords(Place::OnFailure)),
         ("In a test", keywords(Place::Test)),
         ("In values", keywords(Place::Value)),
         ("Built-in names", word_list(BUILTIN_NAMES)),
-        ("Functions", word_list(FUNCTIONS.iter().map(|e| e.name))),
+        ("Functions", functions),
         ("Types", word_list(TYPES.iter().map(|e| e.name))),
+        ("Verbs for shipped runbooks", other_verbs),
+        ("Guards for shipped runbooks", other_guards),
+        ("Functions for shipped runbooks", other_functions),
         ("Longer lists", word_list(LISTS)),
     ];
     let topics = topics.map(|(title, words)| format!("{title}:\n{words}"));
     topics.concat() + "\n`runbook explain WORD` explains any of them.\n"
+}
+
+fn word_lists<T>(entries: &[T], name: fn(&T) -> &str) -> [String; 2] {
+    by_use(entries, name).map(|(_, group)| word_list(group.into_iter().map(name)))
+}
+
+fn tables<T>(entries: &[T], name: fn(&T) -> &str, row: fn(&T) -> [String; 2]) -> String {
+    by_use(entries, name)
+        .map(|(_, group)| {
+            runbook_text::table::text(&group.into_iter().map(row).collect::<Vec<_>>())
+        })
+        .join("\nFor shipped runbooks:\n")
 }
 
 /// Indented lines of at most 80 columns.
@@ -154,15 +173,21 @@ pub fn did_you_mean(word: &str) -> Option<&'static str> {
 
 fn list_names(word: &str) -> Option<String> {
     let rows: Vec<(String, &str)> = match word {
-        "verbs" => VERBS.iter().map(|e| (e.name.to_owned(), e.doc)).collect(),
-        "guards" => GUARDS
-            .iter()
-            .map(|e| (signature(e.name, e.arguments), e.doc))
-            .collect(),
-        "functions" => FUNCTIONS
-            .iter()
-            .map(|e| (signature(e.name, e.arguments), e.doc))
-            .collect(),
+        "verbs" => return Some(tables(VERBS, |e| e.name, |e| [e.name.into(), e.doc.into()])),
+        "guards" => {
+            return Some(tables(
+                GUARDS,
+                |e| e.name,
+                |e| [signature(e.name, e.arguments), e.doc.into()],
+            ));
+        }
+        "functions" => {
+            return Some(tables(
+                FUNCTIONS,
+                |e| e.name,
+                |e| [signature(e.name, e.arguments), e.doc.into()],
+            ));
+        }
         "types" => TYPES.iter().map(|e| (e.name.to_owned(), e.doc)).collect(),
         "codes" => CODES.iter().map(|e| (e.name.to_owned(), "")).collect(),
         "ansible" => {
@@ -351,29 +376,40 @@ pub fn catalogue_markdown() -> String {
             escape_cell(entry.example)
         );
     }
-    out.push_str("\n## Functions\n\n| function | returns | meaning |\n|---|---|---|\n");
-    for entry in FUNCTIONS {
-        let empty = if entry.may_be_empty {
-            ", can be empty"
-        } else {
-            ""
-        };
+    let groups = by_use(VERBS, |e| e.name)
+        .into_iter()
+        .zip(by_use(GUARDS, |e| e.name))
+        .zip(by_use(FUNCTIONS, |e| e.name));
+    for (((title, verbs), (_, guards)), (_, functions)) in groups {
+        let _ = writeln!(out, "\n## Verbs{title}");
+        for entry in verbs {
+            write_verb_markdown(&mut out, entry);
+        }
         let _ = writeln!(
             out,
-            "| `{}` | {}{empty} | {} |",
-            signature(entry.name, entry.arguments),
-            (entry.result)(),
-            escape_cell(entry.doc)
+            "\n## Guards{title}\n\n| guard | holds when |\n|---|---|"
         );
-    }
-    out.push_str("\n## Guards\n\n| guard | holds when |\n|---|---|\n");
-    for entry in GUARDS {
+        for entry in guards {
+            let usage = signature(entry.name, entry.arguments);
+            let _ = writeln!(out, "| `{usage}` | {} |", escape_cell(entry.doc));
+        }
         let _ = writeln!(
             out,
-            "| `{}` | {} |",
-            signature(entry.name, entry.arguments),
-            escape_cell(entry.doc)
+            "\n## Functions{title}\n\n| function | returns | meaning |\n|---|---|---|"
         );
+        for entry in functions {
+            let empty = if entry.may_be_empty {
+                ", can be empty"
+            } else {
+                ""
+            };
+            let (usage, result) = (signature(entry.name, entry.arguments), (entry.result)());
+            let _ = writeln!(
+                out,
+                "| `{usage}` | {result}{empty} | {} |",
+                escape_cell(entry.doc)
+            );
+        }
     }
     out.push_str(
         "\n## Guards that plans add\n\n| guard | holds when | override |\n|---|---|---|\n",
@@ -383,10 +419,6 @@ pub fn catalogue_markdown() -> String {
             .override_name
             .map_or("none".to_owned(), |name| format!("`{name}`"));
         let _ = writeln!(out, "| `{}` | {} | {name} |", entry.name, entry.doc);
-    }
-    out.push_str("\n## Verbs\n");
-    for entry in VERBS {
-        write_verb_markdown(&mut out, entry);
     }
     out.push_str("\n## Diagnostics\n\n| code | meaning and fix |\n|---|---|\n");
     for entry in CODES {

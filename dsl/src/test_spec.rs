@@ -43,8 +43,8 @@ pub struct TestSetup {
     pub revision: Option<u64>,
     /// Parameters of the run.
     pub parameters: BTreeMap<String, Node<Expr>>,
-    /// Inventory variables of all hosts.
-    pub variables: BTreeMap<String, Node<Expr>>,
+    /// Inventory variables by host and name. Without a host, they are for all.
+    pub variables: BTreeMap<(Option<String>, String), Node<Expr>>,
     /// Guards that the operator overrides.
     pub overrides: BTreeSet<String>,
     pub host_files: Vec<HostFile>,

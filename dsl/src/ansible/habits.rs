@@ -217,9 +217,9 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["debug"],
-        advice: "the plan shows each line with its values, and `-v` shows the results of a run",
-        place: Place::Runbook,
-        example: "",
+        advice: "print a text with values in braces",
+        place: Place::Step,
+        example: "print \"{host.name} runs {host.os}\"",
     },
     Habit {
         words: &["apt", "dnf", "yum", "zypper", "package"],
@@ -235,7 +235,7 @@ pub static HABITS: &[Habit] = &[
     },
     Habit {
         words: &["copy"],
-        advice: "upload a file from this machine",
+        advice: "`upload` sends a file from this machine, and `copy` takes one from the host itself",
         place: Place::Step,
         example: "upload \"motd\" to \"/etc/motd\" mode 0644",
     },
@@ -243,7 +243,7 @@ pub static HABITS: &[Habit] = &[
         words: &["file"],
         advice: "each state has a verb of its own",
         place: Place::Step,
-        example: "directory \"/srv/app\" mode 0750 owner etcd\nlink \"/srv/current\" to \"/srv/app\"\nfile \"/srv/app.key\" mode 0600\nfile \"/srv/old.conf\" absent",
+        example: "directory \"/srv/app\" mode 0750 owner etcd\nlink \"/srv/current\" to \"/srv/app\"\nfile \"/srv/app.key\" mode 0600\nfile \"/srv/old.conf\" absent\ndirectory \"/srv/old\" absent\ndirectory \"/srv/www\" recursive owner etcd",
     },
     Habit {
         words: &["lineinfile", "blockinfile", "replace"],

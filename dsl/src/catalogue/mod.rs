@@ -2,6 +2,7 @@
 //! `explain`, shell completion and editor support all read them from here.
 
 mod arguments;
+mod everyday;
 mod functions;
 mod guards;
 mod host_facts;
@@ -11,6 +12,7 @@ mod types;
 mod verb;
 mod verbs;
 
+pub use everyday::by_use;
 pub use functions::{FUNCTIONS, Function, FunctionEntry};
 pub use guards::{GUARDS, GuardEntry, GuardName};
 pub use host_facts::HostFact;

@@ -14,6 +14,8 @@ pub enum Verb {
     Template,
     /// `upload FILE to PATH mode M owner U`
     Upload,
+    /// `copy PATH to PATH mode M owner U`
+    Copy,
     /// `download PATH to FILE`
     Download,
     /// `link PATH to TARGET`
@@ -100,6 +102,8 @@ pub enum Verb {
     EnableDowngrade,
     /// `cancel-downgrade`
     CancelDowngrade,
+    /// `print TEXT`. The checker turns it into [`Self::Shell`].
+    Print,
     /// `shell TEXT creates PATH | check TEXT | changes nothing`
     Shell,
 }

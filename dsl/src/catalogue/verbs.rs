@@ -67,13 +67,20 @@ pub static VERBS: &[VerbEntry] = &[
         name: "directory",
         arguments: &[
             positional("path", PATH, "absolute path on the host"),
+            optional(positional(
+                "state",
+                ArgumentType::Word(&["absent", "recursive"]),
+                "`absent` removes it with everything in it, unless that includes etcd's data or a mount. `recursive` gives everything in it the mode, owner or group that you name; whoever may read a directory may also enter it. Neither follows links",
+            )),
             MODE,
             OWNER,
             GROUP,
         ],
         effects: &[VerbEffect::ChangesHost],
-        undo: Some("a directory that the run created is removed if it's empty"),
-        doc: "creates a directory, or corrects its mode, owner and group",
+        undo: Some(
+            "a directory that the run created is removed if it's empty; a removed one is put back, and so are modes and owners",
+        ),
+        doc: "creates or removes a directory, or corrects its mode, owner and group",
         example: "directory \"/etc/etcd\" mode 0755 owner etcd",
     },
     VerbEntry {
@@ -113,8 +120,23 @@ pub static VERBS: &[VerbEntry] = &[
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back, or is removed if it didn't exist"),
-        doc: "copies a file from this machine to the host and verifies its SHA-256",
+        doc: "copies a file from this machine to the host and verifies its SHA-256. The plan shows the diff of a text file that everyone may read, both here and there",
         example: "upload snapshot to \"/var/tmp/runbook-{run.id}/snapshot.db\" mode 0600",
+    },
+    VerbEntry {
+        verb: Verb::Copy,
+        name: "copy",
+        arguments: &[
+            positional("path", PATH, "absolute path of a file on the host"),
+            labeled("to", "dest", PATH, "absolute path of the copy"),
+            MODE,
+            OWNER,
+            GROUP,
+        ],
+        effects: &[VerbEffect::ChangesHost],
+        undo: Some("the copy gets its previous content back, or is removed if it didn't exist"),
+        doc: "copies a file within the host. Without `mode`, the copy gets that of the original",
+        example: "copy \"/etc/hosts\" to \"/etc/hosts.orig\"",
     },
     VerbEntry {
         verb: Verb::Download,
@@ -977,6 +999,19 @@ pub static VERBS: &[VerbEntry] = &[
         undo: Some("nothing to undo"),
         doc: "ends a downgrade, if one is enabled. After the last member got its older version, etcd does this itself within 15 seconds",
         example: "cancel-downgrade",
+    },
+    VerbEntry {
+        verb: Verb::Print,
+        name: "print",
+        arguments: &[positional(
+            "text",
+            TEXT,
+            "it can have any value that a program can, but no secret",
+        )],
+        effects: &[VerbEffect::Reads],
+        undo: Some("nothing to undo"),
+        doc: "shows a text during the run, once for each host. It can stand wherever `shell` can",
+        example: "print \"{host.name} has {host.cores} cores\"",
     },
     VerbEntry {
         verb: Verb::Shell,

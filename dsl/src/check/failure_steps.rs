@@ -38,7 +38,9 @@ impl Checker<'_> {
 
 fn misplaced(line: &Node<StepLine>) -> Option<Diagnostic> {
     let (message, help) = match &line.value {
-        StepLine::Call(call) if Verb::parse(&call.verb.value)? == Verb::Shell => {
+        StepLine::Call(call)
+            if matches!(Verb::parse(&call.verb.value)?, Verb::Shell | Verb::Print) =>
+        {
             call.undo.as_ref()?;
             (
                 "a step in `on failure` is never undone",

@@ -153,6 +153,7 @@ pub(super) fn is_side_work(call: &Call) -> bool {
         verb => matches!(
             verb,
             Verb::Shell
+                | Verb::Copy
                 | Verb::Directory
                 | Verb::Download
                 | Verb::File

@@ -33,11 +33,14 @@ impl Checker<'_> {
         evaluation: Evaluation,
     ) -> Option<()> {
         let help = match evaluation {
-            Evaluation::PerGuardHost if matches!(name, "host.name" | "host.address") => {
+            Evaluation::PerGuardHost
+                if matches!(name, "host.name" | "host.address")
+                    || name.starts_with("member.") && !name.starts_with("member.db_size") =>
+            {
                 return Some(());
             }
             Evaluation::PerGuardHost => {
-                "a guard's program can use only `host.name` and `host.address`: let it find out the rest itself"
+                "a guard's program can use `host.name`, `host.address` and the member's settings: let it find out the rest itself"
             }
             Evaluation::Once => {
                 "use it in the arguments of a step's verbs, in a template, or in `when chosen(...)`"

@@ -1,6 +1,7 @@
 //! Loops: checks `for` lines, and replaces them by the lines in them.
 
 use super::checker::Checker;
+use super::loop_lets::LoopLine;
 use super::scope::SymbolKind;
 use super::substitution::{Bindings, Substitution};
 use super::typing::{Evaluation, is_hosts, with_article};
@@ -32,8 +33,8 @@ impl Checker<'_> {
         in_outage: bool,
     ) {
         let mut items = Vec::new();
-        let head = self.check_loop_with(parts, span, |checker, line| {
-            checker.check_body_item(line, &mut items, in_outage);
+        let head = self.check_loop_with(parts, span, &mut items, |checker, line, items| {
+            checker.check_body_item(line, items, in_outage);
         });
         let Some(head) = head else { return };
         if leader_last && !head.is_over_hosts {
@@ -59,32 +60,39 @@ impl Checker<'_> {
         span: Span,
     ) -> Vec<Call> {
         let mut calls = Vec::new();
-        let head = self.check_loop_with(parts, span, |checker, line| match &line.value {
-            ast::StepLine::Call(call) => calls.extend(checker.check_verb_call(call, line.span)),
-            ast::StepLine::For(name, list, block) => {
-                calls.extend(checker.check_step_loop((name, list, block), line.span));
-            }
-            ast::StepLine::Require(_) | ast::StepLine::Ensure(_) => checker.report(
-                Diagnostic::new(
-                    Code::Misplaced,
-                    "a loop in a step can only repeat verbs",
-                    line.span,
-                )
-                .label("a guard")
-                .help("move the guard out of the loop, or put the loop around the step"),
-            ),
-        });
+        let head = self.check_loop_with(
+            parts,
+            span,
+            &mut calls,
+            |checker, line, calls| match &line.value {
+                ast::StepLine::Let(..) => {}
+                ast::StepLine::Call(call) => calls.extend(checker.check_verb_call(call, line.span)),
+                ast::StepLine::For(name, list, block) => {
+                    calls.extend(checker.check_step_loop((name, list, block), line.span));
+                }
+                ast::StepLine::Require(_) | ast::StepLine::Ensure(_) => checker.report(
+                    Diagnostic::new(
+                        Code::Misplaced,
+                        "a loop in a step can only repeat verbs",
+                        line.span,
+                    )
+                    .label("a guard")
+                    .help("move the guard out of the loop, or put the loop around the step"),
+                ),
+            },
+        );
         for call in &mut calls {
             call.repeated.splice(0..0, head.clone());
         }
         calls
     }
 
-    fn check_loop_with<T>(
+    fn check_loop_with<T: LoopLine>(
         &mut self,
         (name, list, block): LoopParts<'_, T>,
         span: Span,
-        mut check_line: impl FnMut(&mut Self, &Node<T>),
+        out: &mut Vec<T::Checked>,
+        check_line: impl FnMut(&mut Self, &Node<T>, &mut Vec<T::Checked>),
     ) -> Option<Loop> {
         let head = Span {
             end: list.span.end,
@@ -120,9 +128,7 @@ impl Checker<'_> {
             bindings.insert(name.value.clone(), renamed);
         }
         self.loop_names.push(unique.clone());
-        for line in &block.lines {
-            check_line(self, line);
-        }
+        *out = self.check_loop_lines(&block.lines, check_line);
         self.scope.end_outputs_after(span.start);
         self.loop_names.pop();
         let is_used = self.scope.end(&name.value);

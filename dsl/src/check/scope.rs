@@ -45,7 +45,7 @@ pub(super) enum SymbolKind {
     Let,
     /// A procedure's parameter that isn't a target.
     ProcedureParameter,
-    /// The value of a `for` line's list.
+    /// The value of a `for` line's list, or a `let` in its block.
     Loop,
     /// What a program has printed: `gives NAME`.
     Output,

@@ -46,6 +46,8 @@ impl Checker<'_> {
                 ast::StepLine::Call(call) => {
                     out.calls.extend(self.check_verb_call(call, line.span))
                 }
+                // The grammar has it only in loops.
+                ast::StepLine::Let(..) => {}
                 ast::StepLine::For(name, list, block) => {
                     out.calls
                         .extend(self.check_step_loop((name, list, block), line.span));

@@ -8,6 +8,7 @@ use super::shell::Variable;
 use super::template_calls::unknown_calls;
 use super::typing::{Evaluation, builtin_fields, member_fields};
 use crate::catalogue::Type;
+use crate::checked::ALL_HOSTS;
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::Expr;
@@ -94,6 +95,9 @@ impl Checker<'_> {
             .filter(|name| builtin_fields(name).is_empty())?;
         let symbol = self.scope.peek(name)?;
         let value = Node::new(Expr::Name(name.to_owned()), span);
+        if symbol.kind == SymbolKind::Target {
+            return Some((format!("{name}{ALL_HOSTS}"), value));
+        }
         if has_member_fields(symbol) {
             let field = parts.next()?;
             let value = Expr::Field(Box::new(value), Node::new(field.to_owned(), span));
@@ -186,7 +190,9 @@ impl Checker<'_> {
                 |ty: &Type| *ty == Type::Secret || *ty == Type::Optional(Box::new(Type::Secret));
             let fields = format!("write one of its fields: {}", member_fields().join(", "));
             let help = match kind {
-                SymbolKind::Target => Some("templates can't read targets"),
+                SymbolKind::Target if !field.is_empty() => Some(
+                    "a target is a list of hosts: write `{% for h in TARGET %}{{ h.address }}{% endfor %}`",
+                ),
                 SymbolKind::Output => {
                     Some("templates are rendered before the run, so they can't read an output")
                 }
@@ -197,6 +203,7 @@ impl Checker<'_> {
                 SymbolKind::Param
                 | SymbolKind::Let
                 | SymbolKind::Loop
+                | SymbolKind::Target
                 | SymbolKind::ProcedureParameter => None,
             };
             if let Some(help) = help {
@@ -234,7 +241,7 @@ impl Checker<'_> {
                 "templates used in a procedure can read its parameters, `run.id`, `cluster`, `host.*` and `member.*`"
                     .to_owned()
             }
-            None => "templates can read parameters, lets, `run.id`, `cluster`, `host.*` and `member.*`"
+            None => "templates can read parameters, targets, lets, `run.id`, `cluster`, `host.*` and `member.*`"
                 .to_owned(),
         };
         let place = find_word(text, source, path);

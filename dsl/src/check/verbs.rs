@@ -17,6 +17,9 @@ use crate::span::{Node, Span};
 impl Checker<'_> {
     /// Reports an error and returns `None` if the verb is unknown.
     pub(super) fn check_verb_call(&mut self, call: &ast::Call, span: Span) -> Option<Call> {
+        if let (Some(Verb::Print), [text]) = (Verb::parse(&call.verb.value), &call.arguments[..]) {
+            return self.check_print(call, text, span);
+        }
         let resolved = self.resolve_outputs(call);
         let call = resolved.as_ref().unwrap_or(call);
         let in_undo = std::mem::replace(&mut self.in_undo, true);
@@ -200,6 +203,15 @@ impl Checker<'_> {
                 count(&["state"]) + count(&["mode", "owner", "group"]).min(1),
                 "either `absent`, or a mode or an owner",
                 "write `file PATH absent`, or `file PATH mode 0600 owner NAME`",
+            ),
+            Verb::Directory if seen.contains(&"state") => (
+                usize::from(
+                    call.arguments
+                        .iter()
+                        .any(|word| word.value == Expr::Name("absent".to_owned())),
+                ) + count(&["mode", "owner", "group"]).min(1),
+                "either `absent`, or a mode or an owner",
+                "write `directory PATH absent`, or `directory PATH recursive owner NAME`",
             ),
             _ => return,
         };

@@ -76,6 +76,10 @@ impl FormatLine for StepLine {
             StepLine::Require(require) => write_require(printer, require),
             StepLine::Ensure(ensure) => write_ensure(printer, ensure),
             StepLine::Call(call) => call.write(printer),
+            StepLine::Let(name, value) => {
+                let line = format!("let {} = {}", name.value, printer.expr(value));
+                printer.out.push_str(&line);
+            }
             StepLine::For(name, list, block) => write_loop(printer, name, list, false, block),
         }
     }

@@ -20,8 +20,12 @@ impl FormatLine for TestLine {
             TestLine::Parameter(name, value) => {
                 format!("given param {} = {}", name.value, printer.expr(value))
             }
-            TestLine::Variable(name, value) => {
-                format!("given var {} = {}", name.value, printer.expr(value))
+            TestLine::Variable(name, value, hosts) => {
+                let on = hosts
+                    .as_ref()
+                    .map(|hosts| format!(" on {}", printer.expr(hosts)))
+                    .unwrap_or_default();
+                format!("given var {} = {}{on}", name.value, printer.expr(value))
             }
             TestLine::When(words) => format!("when {}", joined(printer, words)),
             TestLine::Expect(words) => format!("expect {}", joined(printer, words)),

@@ -488,6 +488,14 @@ impl ParseLine for StepLine {
             Rule::require => builder.require(pair).map(StepLine::Require),
             Rule::ensure => builder.ensure(pair).map(StepLine::Ensure),
             Rule::call => builder.call(pair).map(StepLine::Call),
+            Rule::let_item => {
+                let mut parts = pair.into_inner();
+                let name = builder.name(&parts.find(|part| part.as_rule() == Rule::name)?);
+                Some(StepLine::Let(
+                    name,
+                    builder.expr(parts.find(|part| part.as_rule() == Rule::expr)?),
+                ))
+            }
             Rule::for_verbs => {
                 let mut parts = pair.into_inner();
                 let (name, list) = builder.loop_head(parts.next()?)?;

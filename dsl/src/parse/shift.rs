@@ -62,6 +62,7 @@ shift!(Require {
     Require { warn_only: _, guard, otherwise, override_names } => [guard, otherwise, override_names],
 });
 shift!(StepLine {
+    Self::Let(name, value) => [name, value],
     Self::Require(line) => [line],
     Self::Ensure(line) => [line],
     Self::Call(line) => [line],

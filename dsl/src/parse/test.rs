@@ -43,17 +43,18 @@ impl ParseLine for TestLine {
                 Some(TestLine::ExpectGuard(builder.guard(guard)))
             }
             Rule::given_value => {
-                let (mut is_variable, mut name, mut value) = (false, None, None);
+                let (mut is_variable, mut name, mut value, mut hosts) = (false, None, None, None);
                 for part in pair.into_inner() {
                     match part.as_rule() {
                         Rule::kw_var => is_variable = true,
                         Rule::name => name = Some(builder.name(&part)),
+                        Rule::expr if value.is_some() => hosts = Some(builder.expr(part)),
                         Rule::expr => value = Some(builder.expr(part)),
                         _ => {}
                     }
                 }
                 Some(if is_variable {
-                    TestLine::Variable(name?, value?)
+                    TestLine::Variable(name?, value?, hosts)
                 } else {
                     TestLine::Parameter(name?, value?)
                 })

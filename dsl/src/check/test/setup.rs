@@ -61,6 +61,7 @@ impl Checker<'_> {
         };
         let mut conditions = Vec::new();
         let mut on_hosts = Vec::new();
+        let mut variables = Vec::new();
         for line in lines {
             match &line.value {
                 TestLine::Given(terms) if is_file_or_program(terms) => on_hosts.push(terms),
@@ -74,8 +75,8 @@ impl Checker<'_> {
                 TestLine::Parameter(name, value) => {
                     self.add_parameter(name, value, &mut checked);
                 }
-                TestLine::Variable(name, value) => {
-                    self.add_variable(name, value, &mut checked.setup)
+                TestLine::Variable(name, value, hosts) => {
+                    variables.push((name, value, hosts.as_ref()))
                 }
                 _ => {}
             }
@@ -83,6 +84,9 @@ impl Checker<'_> {
         // A host can be mentioned above the line that sets the number of hosts.
         for (subject, terms) in conditions {
             self.check_condition(subject, terms, &mut checked);
+        }
+        for (name, value, hosts) in variables {
+            self.add_variable(name, value, hosts, &mut checked.setup);
         }
         for terms in on_hosts {
             self.add_file_or_program(terms, &mut checked.setup);
@@ -289,7 +293,13 @@ impl Checker<'_> {
         self.report_repeated(name, first.as_ref());
     }
 
-    fn add_variable(&mut self, name: &Node<String>, value: &Node<Expr>, setup: &mut TestSetup) {
+    fn add_variable(
+        &mut self,
+        name: &Node<String>,
+        value: &Node<Expr>,
+        hosts: Option<&Node<Expr>>,
+        setup: &mut TestSetup,
+    ) {
         let valid = matches!(value.value, Expr::Bool(_) | Expr::Int(_) | Expr::Mode(_))
             || plain(value).is_some();
         if !valid {
@@ -303,8 +313,21 @@ impl Checker<'_> {
                 .help("write it as in the inventory: `given var etcd_client_port = 12379`"),
             );
         }
-        let first = setup.variables.insert(name.value.clone(), value.clone());
-        self.report_repeated(name, first.as_ref());
+        let hosts = match hosts {
+            Some(hosts) => self
+                .resolve_hosts(hosts, setup)
+                .into_iter()
+                .flatten()
+                .map(Some)
+                .collect(),
+            None => vec![None],
+        };
+        for host in hosts {
+            let first = setup
+                .variables
+                .insert((host, name.value.clone()), value.clone());
+            self.report_repeated(name, first.as_ref());
+        }
     }
 
     fn report_repeated(&mut self, name: &Node<String>, first: Option<&Node<Expr>>) {

@@ -32,7 +32,7 @@ pub(super) fn inventory(runbook: &CheckedRunbook, given: &TestSetup) -> Result<I
 }
 
 fn check_variables(runbook: &CheckedRunbook, given: &TestSetup) -> Result<(), Failure> {
-    for (name, value) in &given.variables {
+    for ((_, name), value) in &given.variables {
         if name.starts_with("etcd_") && !VARIABLES.contains(&name.as_str()) {
             let failure = failure_at(
                 runbook,
@@ -52,11 +52,19 @@ fn inventory_json(given: &TestSetup) -> Json {
     let mut vars = Map::new();
     vars.insert("etcd_cluster".to_owned(), Json::from("simulated"));
     vars.insert("pki_dir".to_owned(), Json::from("/simulated/pki"));
-    for (name, value) in &given.variables {
-        vars.insert(name.clone(), literal_json(value));
-    }
+    let variables_of = |host: Option<String>| -> Map<String, Json> {
+        let own = given
+            .variables
+            .iter()
+            .filter(|((owner, _), _)| *owner == host);
+        own.map(|((_, name), value)| (name.clone(), literal_json(value)))
+            .collect()
+    };
+    vars.extend(variables_of(None));
     let hosts = |group: &str, count: usize| {
-        let names = (1..=count).map(|n| (format!("{group}{n}"), Json::Null));
+        let names = (1..=count)
+            .map(|n| format!("{group}{n}"))
+            .map(|host| (host.clone(), variables_of(Some(host)).into()));
         json!({ "hosts": names.collect::<Map<String, Json>>() })
     };
     let mut groups = Map::new();
