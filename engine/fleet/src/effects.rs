@@ -17,6 +17,7 @@ use runbook_model::plan::{
     Change, OnUnreachable, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard,
 };
 use runbook_model::secret::MASK;
+use runbook_model::tree::is_within;
 use runbook_model::view::View;
 
 use crate::cluster_effects::ClusterEffects;
@@ -205,7 +206,13 @@ impl HostEffects {
                     .extend(access.map(|access| (path.to_owned(), access.clone())));
                 return;
             }
-            FileState::Absent => FileEffect::Removed,
+            FileState::Copied => FileEffect::Present(None),
+            FileState::Absent => {
+                self.files.retain(|known, _| !is_within(known, path));
+                self.directories.retain(|known, _| !is_within(known, path));
+                self.accesses.retain(|known, _| !is_within(known, path));
+                FileEffect::Removed
+            }
             // The operator may remove a copy, and only an undo puts a file back.
             FileState::SafetyCopy | FileState::AsBefore => return,
         };

@@ -30,6 +30,7 @@ use crate::program_values::LateValues;
 use crate::secret::SecretFile;
 use crate::snapshot::SecretSources;
 use crate::snapshot_name::SnapshotName;
+use crate::tree::TreeChange;
 
 /// Owner and permission bits.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -192,6 +193,21 @@ pub enum Action {
         change: AccessChange,
         /// What the path has afterwards. None if it doesn't exist before the run.
         result: Option<Access>,
+    },
+    /// Changes a directory and everything in it.
+    Tree {
+        /// Absolute path.
+        path: String,
+        change: TreeChange,
+    },
+    /// Writes a file with the content of another one on the same host.
+    CopyOver {
+        /// Absolute path.
+        source: String,
+        /// Absolute path.
+        dest: String,
+        /// Without a mode, it gets that of the source.
+        access: AccessChange,
     },
     /// A setting of the running kernel has this value.
     Sysctl { name: String, value: String },

@@ -16,12 +16,14 @@ use crate::facts::{
 use crate::line::with_line;
 use crate::package::PackageChange;
 use crate::systemd::service_name;
+use crate::tree::{TreeChange, is_within};
 
 /// The process id of what isn't started yet.
 const UNKNOWN_PID: u32 = 0;
 
 /// Updates the facts about a host as if the action had succeeded there. Facts that were never
 /// requested stay unknown.
+#[expect(clippy::too_many_lines, reason = "one arm for each action")]
 pub fn apply(host: &mut HostFacts, action: &Action) {
     match action {
         Action::User { name, .. } => host.users.extend([(name.clone(), true)]),
@@ -48,6 +50,12 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
             write_file(host, dest, access, file);
         }
         Action::SetAccess { path, change, .. } => set_access(host, path, change),
+        Action::Tree { path, change } => change_tree(host, path, change),
+        Action::CopyOver {
+            source,
+            dest,
+            access,
+        } => copy_over(host, source, dest, access),
         Action::CopyFile { path, copy } => copy_file(host, path, copy),
         Action::Line {
             path,
@@ -131,6 +139,46 @@ fn set_access(host: &mut HostFacts, path: &str, change: &AccessChange) {
     if let (Some(data), Some(owner)) = (host.data_dirs.get_mut(path), &change.owner) {
         data.owner.clone_from(owner);
     }
+}
+
+fn change_tree(host: &mut HostFacts, top: &str, change: &TreeChange) {
+    host.trees.retain(|path, _| !is_within(path, top));
+    let known = host.files.keys().chain(host.dirs.keys());
+    for path in known
+        .filter(|path| is_within(path, top))
+        .cloned()
+        .collect::<Vec<_>>()
+    {
+        let is_file = host
+            .files
+            .get(&path)
+            .is_some_and(|file| file.kind == FileKind::File);
+        match change {
+            TreeChange::Remove => {
+                remove_file(host, &path);
+                host.dirs.insert(path, DirFacts::default());
+            }
+            TreeChange::SetAccess(access) if is_file => set_access(host, &path, access),
+            TreeChange::SetAccess(access) => set_access(host, &path, &access.for_directories()),
+            TreeChange::PutBack => {}
+        }
+    }
+}
+
+fn copy_over(host: &mut HostFacts, source: &str, dest: &str, change: &AccessChange) {
+    let original = host.files.get(source).cloned().unwrap_or_default();
+    let access = change.applied_to(&Access {
+        mode: original.mode,
+        owner: None,
+        group: None,
+    });
+    let copy = FileFacts {
+        kind: FileKind::File,
+        target: None,
+        ours: true,
+        ..original
+    };
+    write_file(host, dest, &access, copy);
 }
 
 fn create_directory(host: &mut HostFacts, path: &str, access: &Access) {

@@ -119,6 +119,9 @@ pub enum Event {
         /// The name after `gives`, if the value is secret.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         withheld: Option<String>,
+        /// It comes from `print`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_message: bool,
     },
     /// Where a host has kept the old content of a data directory.
     DataKept {

@@ -21,6 +21,7 @@ use crate::data::SearchResult;
 use crate::history::RunSummary;
 use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
+use crate::tree::TreeFacts;
 
 pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS};
 pub use dependents::{Account, Dependents};
@@ -157,6 +158,9 @@ pub struct HostFacts {
     /// By requested endpoint, as written.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub routes: BTreeMap<String, RouteFacts>,
+    /// Only for directories that exist and could be read.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub trees: BTreeMap<String, TreeFacts>,
     /// How long each etcd has been running, by process id.
     #[serde(skip)]
     pub process_ages_ms: BTreeMap<u32, i64>,

@@ -74,6 +74,7 @@ pub mod step_role;
 pub mod stored;
 pub mod systemd;
 pub mod thresholds;
+pub mod tree;
 pub mod units;
 pub mod view;
 pub mod vitals;

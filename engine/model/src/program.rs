@@ -2,8 +2,10 @@
 
 use std::fmt;
 
+use runbook_text::shell::with_literal;
 use serde::{Deserialize, Serialize};
 
+use crate::program_values::InputVariable;
 use crate::shell::quote;
 
 /// Seconds after which a program is stopped.
@@ -32,11 +34,32 @@ pub struct Program {
 
 impl fmt::Display for Program {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (name, value) in &self.env {
+        for (name, value) in self.env.iter().filter(|(name, _)| !is_generated(name)) {
             write!(f, "{name}={}; ", quote(value))?;
         }
-        f.write_str(self.script.trim())
+        f.write_str(&as_written(self.script.trim(), &self.env, &[]))
     }
+}
+
+/// Whether a variable carries a value that the runbook has in braces.
+pub fn is_generated(variable: &str) -> bool {
+    variable.starts_with("RUNBOOK_")
+}
+
+/// A program with its values where the runbook has them in braces. Those that are only known during
+/// the run keep their names.
+pub fn as_written(script: &str, env: &[(String, String)], inputs: &[InputVariable]) -> String {
+    let late = inputs
+        .iter()
+        .map(|input| (input.variable.clone(), format!("{{{}}}", input.name)));
+    let all = env
+        .iter()
+        .cloned()
+        .chain(late)
+        .filter(|(name, _)| is_generated(name));
+    all.fold(script.to_owned(), |text, (name, value)| {
+        with_literal(&text, &name, &value)
+    })
 }
 
 /// How a program ended on a host.

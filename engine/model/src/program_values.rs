@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::{Action, Outcome};
 use crate::host::HostName;
 use crate::plan::Plan;
+use crate::program::is_generated;
 use crate::secret::{MASK, SecretText, SecretUse};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +22,9 @@ pub struct LateValues {
     /// It only runs if an earlier action of its step has changed something on the host.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub if_changed: bool,
+    /// What it prints is meant for the operator.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_message: bool,
     /// Not part of the plan: an earlier attempt of the step has changed something, or may have.
     #[serde(skip)]
     pub follows_change: bool,
@@ -61,6 +65,9 @@ impl LateValues {
             )
         });
         let inputs = self.inputs.iter().map(|i| {
+            if is_generated(&i.variable) {
+                return format!("# known during the run: {}, from {}\n", i.name, i.host);
+            }
             format!(
                 "{}=...   # known during the run: {}, from {}\n",
                 i.variable, i.name, i.host

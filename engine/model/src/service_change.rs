@@ -36,6 +36,8 @@ macro_rules! service_fields {
             | Action::Line { .. }
             | Action::RemoveFile { .. }
             | Action::SetAccess { .. }
+            | Action::Tree { .. }
+            | Action::CopyOver { .. }
             | Action::Sysctl { .. }
             | Action::Package { .. }
             | Action::Reboot { .. }

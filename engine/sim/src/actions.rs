@@ -126,6 +126,7 @@ async fn call_cluster(
 }
 
 /// Carries out an action that takes no time.
+#[expect(clippy::too_many_lines, reason = "one arm for each action")]
 fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> ActionResult {
     let host = model.hosts.get_mut(name).ok_or("no such host")?;
     match action {
@@ -150,6 +151,12 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             access,
         )),
         Action::SetAccess { path, change, .. } => set_access(host, path, change),
+        Action::Tree { path, change } => crate::trees::change(host, order, path, change),
+        Action::CopyOver {
+            source,
+            dest,
+            access,
+        } => copy_over(host, order, source, dest, access),
         Action::RemoveFile { path } => {
             back_up(host, order, path);
             Ok(host.files.remove(path).is_some())
@@ -237,7 +244,7 @@ fn write_file(
 }
 
 /// Simulated files have no group of their own, and directories no mode.
-fn set_access(host: &mut SimHost, path: &str, change: &AccessChange) -> ActionResult {
+pub(crate) fn set_access(host: &mut SimHost, path: &str, change: &AccessChange) -> ActionResult {
     let (owner, mode) = match (
         host.files.get_mut(path),
         host.data.get_mut(path),
@@ -256,6 +263,20 @@ fn set_access(host: &mut SimHost, path: &str, change: &AccessChange) -> ActionRe
         .as_ref()
         .is_some_and(|new| std::mem::replace(owner, new.clone()) != *new);
     Ok(has_new_mode || has_new_owner)
+}
+
+fn copy_over(
+    host: &mut SimHost,
+    order: &Order,
+    source: &str,
+    dest: &str,
+    access: &AccessChange,
+) -> ActionResult {
+    let before = host.files.get(dest).cloned();
+    back_up(host, order, dest);
+    copy_file(host, source, dest)?;
+    set_access(host, dest, access)?;
+    Ok(host.files.get(dest) != before.as_ref())
 }
 
 fn copy_file(host: &mut SimHost, path: &str, copy: &str) -> ActionResult {

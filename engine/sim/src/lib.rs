@@ -43,6 +43,7 @@ mod starting_states;
 mod store;
 mod system;
 mod transfer;
+mod trees;
 mod versions;
 mod world;
 

@@ -158,6 +158,8 @@ pub struct SimHost {
     pub sysctls: BTreeMap<String, String>,
     /// The versions that packages had before a step: by run, step and the name in the runbook.
     pub(crate) former_packages: BTreeMap<(String, usize, String), FormerVersions>,
+    /// What a step has found in a directory: by run, step and path.
+    pub(crate) kept_trees: BTreeMap<(String, usize, String), crate::trees::Tree>,
     /// Reboots that happened: by run, step, whether it was an undo, and action.
     pub(crate) reboots: BTreeSet<(String, usize, bool, usize)>,
     pub tools: Vec<Tool>,
@@ -195,6 +197,7 @@ impl Default for SimHost {
             packages: system::base_packages(),
             sysctls: BTreeMap::new(),
             former_packages: BTreeMap::new(),
+            kept_trees: BTreeMap::new(),
             reboots: BTreeSet::new(),
             tools: Vec::new(),
             services: BTreeMap::new(),

@@ -15,11 +15,27 @@ use crate::model::{DataDir, File, Model, RunningEtcd, Service, SimHost};
 /// The kubelet's directory.
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
 
+/// All simulated hosts are close to each other.
+fn add_routes(request: &ProbeRequest, facts: &mut HostFacts) {
+    for end in &request.routes {
+        facts
+            .routes
+            .entry(end.to_string())
+            .or_default()
+            .round_trip_ms = Some(1);
+    }
+}
+
 fn add_files(host: &SimHost, request: &ProbeRequest, facts: &mut HostFacts) {
     for query in &request.files {
         facts
             .files
             .insert(query.path.clone(), host.file_facts(&query.path));
+    }
+    for path in &request.trees {
+        facts
+            .trees
+            .insert(path.clone(), crate::trees::facts(host, path));
     }
     for path in &request.unread_files {
         let dir = host.dir_facts(path);
@@ -99,15 +115,7 @@ impl Model {
         }
         crate::system::add_facts(host, request, &mut facts);
         host.hardware(request, &mut facts);
-        let nearby = runbook_model::facts::RouteFacts {
-            round_trip_ms: Some(1),
-            ..Default::default()
-        };
-        facts.routes = request
-            .routes
-            .iter()
-            .map(|end| (end.to_string(), nearby.clone()))
-            .collect();
+        add_routes(request, &mut facts);
         for end in &request.endpoints {
             let seen = self.connect(name, end);
             facts.endpoints.insert(end.to_string(), seen);

@@ -13,6 +13,7 @@ use crate::change::ClusterChange;
 use crate::data::ReplayBase;
 use crate::package::PackageChange;
 use crate::secret::SecretUse;
+use crate::tree::TreeChange;
 
 /// It has no default, so that each action states every field.
 #[derive(Clone, Debug, PartialEq)]
@@ -88,6 +89,12 @@ impl Action {
                 true,
                 file(path, FileState::NewAccess(result.as_ref())),
             ),
+            Action::Tree { path, change } => match change {
+                TreeChange::Remove => (Host, 5, true, file(path, FileState::Absent)),
+                TreeChange::SetAccess(_) => (Host, 5, true, file(path, FileState::NewAccess(None))),
+                TreeChange::PutBack => (Host, 5, false, file(path, FileState::AsBefore)),
+            },
+            Action::CopyOver { dest, .. } => (Host, 5, true, file(dest, FileState::Copied)),
             Action::CopyFile { copy, .. } => (Host, 1, true, file(copy, FileState::SafetyCopy)),
             Action::PutBack { path } => (Host, 1, false, file(path, FileState::AsBefore)),
             Action::Upload {
@@ -215,6 +222,7 @@ impl Action {
             } => {
                 let format = newest([
                     (3, !late.is_empty()),
+                    (5, late.is_message),
                     (4, late.gives_secret || late.if_changed),
                     (4, late.secrets.iter().any(|one| one.secret.is_item())),
                 ]);

@@ -72,6 +72,8 @@ pub enum FileState<'a> {
         sha256: Option<&'a str>,
         access: &'a Access,
     },
+    /// The content of another file on the host.
+    Copied,
     /// The same file or directory, with this owner and mode if the plan knows them.
     NewAccess(Option<&'a Access>),
     Absent,

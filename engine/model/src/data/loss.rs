@@ -31,7 +31,7 @@ impl Gap {
     pub fn between(kept: &DataCopy<'_>, given_up: &DataCopy<'_>) -> Option<Self> {
         let comparison = compare(kept, given_up);
         let remaining = match kept.source {
-            Source::Nothing => "and no other copy stays".to_owned(),
+            Source::Nothing => "and no member keeps its data".to_owned(),
             same if same == given_up.source => format!("but usable only at {}", kept.position()),
             other => format!("{other} at {}", kept.dated_position()),
         };

@@ -14,6 +14,9 @@ pub struct ProbeRequest {
     /// Paths that are reported like `files`, but not read: they may be large, and may keep changing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unread_files: Vec<String>,
+    /// Directories to walk through.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trees: Vec<String>,
     /// Directories to look into: existence, owner, entries, bytes used.
     pub dirs: Vec<String>,
     /// Paths to report free disk space for (of the nearest existing parent).
@@ -162,6 +165,7 @@ impl ProbeRequest {
         add(&mut self.secret_files, &other.secret_files);
         add(&mut self.programs, &other.programs);
         add(&mut self.endpoints, &other.endpoints);
+        add(&mut self.trees, &other.trees);
         add(&mut self.routes, &other.routes);
         if self.api_server.is_none() {
             self.api_server.clone_from(&other.api_server);

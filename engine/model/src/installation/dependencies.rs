@@ -13,6 +13,7 @@ use crate::endpoint_url::EndpointUrl;
 use crate::facts::{Account, EtcdProcess, FileKind, HostFacts, Launcher};
 use crate::forecast::Reach;
 use crate::package::PackageChange;
+use crate::tree::is_within;
 
 /// Go reads these to resolve a name.
 const RESOLVER_FILES: [&str; 3] = ["/etc/hosts", "/etc/resolv.conf", "/etc/nsswitch.conf"];
@@ -181,7 +182,9 @@ impl Installation<'_> {
         let (reach, name) = if let Resource::Service { name, state, .. } = resource {
             (self.reach_of_service(name, state)?, name)
         } else if let Resource::File { path, state } = resource
-            && self.manifest() == Some(path)
+            && self.manifest().is_some_and(|file| {
+                file == path || state == FileState::Absent && is_within(file, path)
+            })
         {
             let is_gone = state == FileState::Absent;
             (
@@ -266,10 +269,11 @@ impl Installation<'_> {
         );
         let (was, is_dir) = (access(before, path), is_directory(after, path));
         let Some(now @ (owner, _, mode)) = access(after, path) else {
-            let is_needed = all.contains(&(path.to_owned(), Need::Credential));
+            let (needed, _) = all
+                .iter()
+                .find(|(needed, need)| *need == Need::Credential && is_within(needed, path))?;
             let is_gone = after.files.get(path)?.kind == FileKind::Absent;
-            return (is_needed && is_gone)
-                .then(|| format!("etcd reads {path} for each new connection"));
+            return is_gone.then(|| format!("etcd reads {needed} for each new connection"));
         };
         let (needed, _) = all.iter().find(|needed| {
             let rights = rights_at(self.facts, path, is_dir, needed);

@@ -1,5 +1,6 @@
 //! Compiles single actions to bodies of shell functions.
 
+use runbook_model::action::AccessChange;
 use runbook_model::action::{
     Access, Action, FileContent, ProcessSpec, RestoredMember, ServiceState,
 };
@@ -9,6 +10,7 @@ use runbook_model::pod::PodJoin;
 use runbook_model::program::OUTPUT_LIMIT;
 use runbook_model::program_values::{LateValues, SecretVariable};
 use runbook_model::systemd::unit_name;
+use runbook_model::tree::TreeChange;
 use sha2::{Digest, Sha256};
 
 use super::container::{self, CONTAINER, ENGINE, tool_word};
@@ -25,6 +27,7 @@ const PACKAGE: &str = concat!(
     include_str!("sh/deb.sh"),
     include_str!("sh/rpm.sh")
 );
+const TREE: &str = concat!(include_str!("sh/tree_facts.sh"), include_str!("sh/tree.sh"));
 const LINE: &str = include_str!("sh/line.sh");
 const SERVICE: &str = include_str!("sh/service.sh");
 const DATA_DIR: &str = include_str!("sh/data_dir.sh");
@@ -37,6 +40,7 @@ const MEASURE: &str = include_str!("sh/measure.sh");
 const SHELL: &str = include_str!("sh/shell.sh");
 
 /// Compiles an action to the body of a shell function. Returns the shell libraries it needs, too.
+#[expect(clippy::too_many_lines, reason = "one arm for each action")]
 pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), BadValue> {
     Ok(match action {
         Action::User { .. }
@@ -78,6 +82,8 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             vec![FILES, DATA_DIR, MOVE_DATA],
             compile_data_dir_action(action)?,
         ),
+        Action::Tree { path, change } => (vec![FILES, TREE], compile_tree(path, change)?),
+        Action::CopyOver { .. } => (vec![FILES, TREE], compile_file_action(action)?),
         Action::Line { .. } => (vec![FILES, LINE], compile_file_action(action)?),
         Action::Package { name, change } => {
             (vec![FILES, SYSTEM, PACKAGE], compile_package(name, change)?)
@@ -237,25 +243,19 @@ pub(super) fn compile_file_action(action: &Action) -> Result<String, BadValue> {
                 None => call("remove_lines", [path, pattern]),
             }
         }
-        Action::SetAccess { path, change, .. } => {
-            let name = |who: &Option<String>| {
-                who.as_deref()
-                    .map_or(Ok(""), |who| check_name("owner", who))
-                    .map(str::to_owned)
-            };
-            let mode = change
-                .mode
-                .map(|mode| format!("{mode:o}"))
-                .unwrap_or_default();
-            call(
-                "set_access",
-                [
-                    normalize_path(path)?,
-                    mode,
-                    name(&change.owner)?,
-                    name(&change.group)?,
-                ],
-            )
+        Action::SetAccess { path, change, .. } => call(
+            "set_access",
+            [normalize_path(path)?]
+                .into_iter()
+                .chain(change_words(change)?),
+        ),
+        Action::CopyOver {
+            source,
+            dest,
+            access,
+        } => {
+            let paths = [normalize_path(source)?, normalize_path(dest)?];
+            call("copy_over", paths.into_iter().chain(change_words(access)?))
         }
         Action::RemoveFile { path: file } => call("remove_file", [normalize_path(file)?]),
         Action::RemoveUpload { path: file } => call("remove_upload", [normalize_path(file)?]),
@@ -266,6 +266,34 @@ pub(super) fn compile_file_action(action: &Action) -> Result<String, BadValue> {
         Action::PutBack { path: file } => call("put_back", [normalize_path(file)?]),
         // INVARIANT: `compile` calls this with these only.
         _ => unreachable!("not a file"),
+    }
+}
+
+/// The mode, the owner and the group. An empty word means no change.
+fn change_words(change: &AccessChange) -> Result<[String; 3], BadValue> {
+    let name = |who: &Option<String>| {
+        who.as_deref()
+            .map_or(Ok(""), |who| check_name("owner", who))
+            .map(str::to_owned)
+    };
+    let mode = change.mode.map(|mode| format!("{mode:o}"));
+    Ok([
+        mode.unwrap_or_default(),
+        name(&change.owner)?,
+        name(&change.group)?,
+    ])
+}
+
+fn compile_tree(path: &str, change: &TreeChange) -> Result<String, BadValue> {
+    let path = normalize_path(path)?;
+    match change {
+        TreeChange::Remove => call("remove_tree", [path]),
+        TreeChange::PutBack => call("put_tree_back", [path]),
+        TreeChange::SetAccess(access) => {
+            let [mode, owner, group] = change_words(access)?;
+            let [dir_mode, ..] = change_words(&access.for_directories())?;
+            call("set_tree_access", [path, mode, dir_mode, owner, group])
+        }
     }
 }
 

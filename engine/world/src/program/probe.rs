@@ -22,6 +22,7 @@ pub(super) const PROBE: &str = concat!(
     include_str!("sh/probe.sh"),
     include_str!("sh/dependencies.sh"),
     include_str!("sh/logs.sh"),
+    include_str!("sh/tree_facts.sh"),
     include_str!("sh/mounts.sh"),
     include_str!("sh/moved.sh"),
     include_str!("sh/search.sh"),
@@ -195,6 +196,9 @@ fn compile_files(calls: &mut String, request: &ProbeRequest) -> Result<(), NulBy
     call(calls, "targets", &links)?;
     call(calls, "hashes", &files)?;
     compile_contents(calls, request)?;
+    for (at, path) in request.trees.iter().enumerate() {
+        calls.push_str(&format!("tree_facts {at} {}\n", word(path)?));
+    }
     if !request.files.is_empty() {
         calls.push_str("written\n");
         call(calls, "unlisted", &files)?;

@@ -78,6 +78,8 @@ fn is_preparation(action: &Action) -> bool {
         | Action::Line { .. }
         | Action::RemoveFile { .. }
         | Action::SetAccess { .. }
+        | Action::Tree { .. }
+        | Action::CopyOver { .. }
         | Action::Sysctl { .. }
         | Action::Package { .. }
         | Action::Upload { .. }

@@ -71,7 +71,7 @@ fn permanent_changes(start: &Start, result: &ScheduleRun) -> HostItems {
         for work in &step.work {
             let host = state.host(&work.host);
             for (index, action) in work.actions.iter().enumerate() {
-                if action.undo.is_empty()
+                if (action.undo.is_empty() || result.state.holds_new_password(&action.action))
                     && action.change != Change::Reads
                     && host.forward.impact(index) != Impact::None
                 {
@@ -93,10 +93,11 @@ fn changed_item(action: &Action) -> Option<&str> {
         | Action::Line { path, .. }
         | Action::RemoveFile { path }
         | Action::SetAccess { path, .. }
+        | Action::Tree { path, .. }
         | Action::RemoveUpload { path }
         | Action::RemoveCreated { path, .. }
         | Action::PutBack { path } => Some(path),
-        Action::Upload { dest, .. } => Some(dest),
+        Action::Upload { dest, .. } | Action::CopyOver { dest, .. } => Some(dest),
         Action::Sysctl { name, .. } => Some(name),
         Action::CopyFile { copy, .. } => Some(copy),
         Action::Service { unit, .. }

@@ -17,6 +17,7 @@ mod programs;
 mod redaction;
 mod services;
 mod static_pods;
+mod tree;
 
 pub use logs::is_leaderless;
 
@@ -112,6 +113,13 @@ impl<'a> ProbeAnswers<'a> {
         }
     }
 
+    fn read_tree(&mut self, frame: &Frame) {
+        let path = frame.number(0).and_then(|at| self.request.trees.get(at));
+        self.facts
+            .trees
+            .extend(path.cloned().zip(tree::parse(&frame.text())));
+    }
+
     /// Processes a frame. `known_tools` are tools from an earlier probe.
     pub fn read(&mut self, frame: &Frame, known_tools: &KnownTools) {
         self.note_variables(frame);
@@ -150,6 +158,7 @@ impl<'a> ProbeAnswers<'a> {
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),
             "card" => self.read_card(frame),
+            "tree" => self.read_tree(frame),
             "route" => self.read_route(frame),
             "connect" => self.read_connect(frame),
             "connects-none" => self.add_untried_endpoints("the host has no `bash` or no `timeout`"),

@@ -1,0 +1,109 @@
+# shellcheck shell=sh disable=SC2154
+# Changes a directory with everything in it, and copies files within the host. What an undo needs
+# lies next to the step's other copies.
+
+# Sets TREE to the place of a removed directory, and HIDDEN to its name while it comes or goes.
+tree_kept_as() {
+  kept_as "$1"
+  TREE=${MADE%.made}.tree-$(printf %s "$1" | sha256sum | cut -c1-32)
+  HIDDEN=${1%/*}/.runbook-$RUN.${1##*/}
+  [ -d "${TREE%/*}" ] || must mkdir -m 700 -- "${TREE%/*}"
+}
+
+# copy_tree FROM TO: uses hard links where the file system allows it.
+copy_tree() {
+  must rm -rf -- "$2"
+  if ! cp -al -- "$1" "$2" 2>/dev/null && ! { rm -rf -- "$2" && cp -a -- "$1" "$2"; }; then
+    rm -rf -- "$2"
+    fail "\`$1\` cannot be copied to \`${2%/*}\` (is the disk full?)"
+  fi
+  must sync -f -- "$2"
+}
+
+remove_tree() {
+  tree_kept_as "$1"
+  must rm -rf -- "$HIDDEN"
+  [ -e "$1" ] || [ -L "$1" ] || return 0
+  if [ ! -d "$1" ] || [ -L "$1" ]; then fail "\`$1\` is not a directory"; fi
+  ! has_etcd_data "$1" || fail "\`$1\` has etcd's data"
+  ! has_mount "$1" || fail "a file system is mounted at or within \`$1\`"
+  case $(readlink -f -- "$D")/ in "$(readlink -f -- "$1")"/*) fail "\`$1\` has the records of this run" ;; esac
+  if [ ! -e "$TREE" ]; then
+    copy_tree "$1" "$TREE.part"
+    must mv -T -- "$TREE.part" "$TREE"
+    must sync -- "${TREE%/*}"
+  fi
+  must mv -T -- "$1" "$HIDDEN"
+  changed
+  must rm -rf -- "$HIDDEN"
+  settle_later "${1%/*}/"
+}
+
+# set_tree_access DIR FILE_MODE DIR_MODE OWNER GROUP: an empty value means no change.
+set_tree_access() {
+  tree_kept_as "$1"
+  if [ ! -d "$1" ] || [ -L "$1" ]; then fail "\`$1\` is not a directory"; fi
+  t_dir=$1 t_files=$2 t_dirs=$3 t_owner=$4 t_group=$5
+  set -- -false
+  [ -z "$t_owner" ] || set -- "$@" -o ! -user "$t_owner"
+  [ -z "$t_group" ] || set -- "$@" -o ! -group "$t_group"
+  [ -z "$t_files" ] || set -- "$@" -o ! -type d ! -perm "$t_files" -o -type d ! -perm "$t_dirs"
+  set -- "$t_dir" -xdev -ignore_readdir_race ! -type l \( "$@" \)
+  find "$@" -printf '%U:%G\0%m\0%p\0' >"$TREE.new" || fail "\`$t_dir\` cannot be read, or the owner or group doesn't exist"
+  [ -s "$TREE.new" ] || return 0
+  # The undo goes through the list in order, so what was noted first comes last.
+  [ ! -e "$TREE.access" ] || cat -- "$TREE.access" >>"$TREE.new" || fail "\`$TREE.new\` cannot be written"
+  must sync -- "$TREE.new"
+  must mv -fT -- "$TREE.new" "$TREE.access"
+  changed
+  [ -z "$t_owner$t_group" ] || must find "$@" -exec chown -h -- "$t_owner${t_group:+:$t_group}" {} +
+  # With five digits, chmod also clears the special bits of a directory.
+  [ -z "$t_files" ] || must find "$@" \( -type d -exec chmod -- "0000$t_dirs" {} + -o -exec chmod -- "$t_files" {} + \)
+}
+
+put_tree_back() {
+  tree_kept_as "$1"
+  has_receipts || fail "this host no longer has \`$1\` from before run $RUN"
+  if [ -d "$TREE" ]; then
+    if [ ! -e "$1" ] || rmdir -- "$1" 2>/dev/null; then
+      copy_tree "$TREE" "$HIDDEN"
+      must mv -T -- "$HIDDEN" "$1"
+      must sync -- "${1%/*}/"
+      changed
+    elif ! diff -rq --no-dereference -- "$TREE" "$1" >/dev/null; then
+      fail "\`$1\` exists again: move it away, so that \`$TREE\` can take its place"
+    fi
+    must mv -T -- "$TREE" "$TREE.part"
+  fi
+  must rm -rf -- "$TREE.part"
+  [ -e "$TREE.access" ] || return 0
+  # shellcheck disable=SC2016 # The inner shell expands them.
+  xargs -0 -x -n 90 sh -ec 'while [ $# -gt 0 ]; do
+    if [ -e "$3" ] && [ ! -L "$3" ]; then chown -h -- "$1" "$3"; chmod -- "0000$2" "$3"; fi
+    shift 3
+  done' sh <"$TREE.access" || fail "the modes and owners in \`$1\` cannot be put back"
+  must rm -f -- "$TREE.access"
+  changed
+}
+
+# copy_over SOURCE DEST MODE OWNER GROUP
+copy_over() {
+  [ -f "$1" ] || fail "\`$1\` is not a file"
+  [ ! -d "$2" ] || fail "\`$2\` is a directory"
+  c_mode=${3:-$(stat -L -c %a -- "$1")} c_new=${2%/*}/.runbook-$RUN.${2##*/}
+  c_sum=$(sha256sum <"$1") || fail "\`$1\` cannot be read"
+  if [ -f "$2" ] && [ ! -L "$2" ] && [ "$(sha256sum <"$2")" = "$c_sum" ]; then
+    access "$2" "$c_mode" "$4" "$5" keep
+    return
+  fi
+  keep "$2"
+  must rm -f -- "$c_new"
+  (umask 077 && set -C && cat -- "$1" >"$c_new") || { rm -f -- "$c_new"; fail "\`$2\` cannot be written (is the disk full?)"; }
+  access "$c_new" "$c_mode" "$4" "$5"
+  label_like "$2" "$c_new"
+  must sync -- "$c_new"
+  wrote "${c_sum%% *}" "$2"
+  must mv -fT -- "$c_new" "$2"
+  settle_later "${2%/*}/"
+  changed
+}
