@@ -217,19 +217,7 @@ fn field_of_host(scope: &EvalScope<'_>, host: &HostName, name: &str) -> PlanResu
     if !is_of_member(name) {
         return host_field(&scope, name);
     }
-    let member = match scope.view.and_then(|view| view.specs.get(host)) {
-        Some(member) => Some(member.clone()),
-        // Until the hosts are probed, only the inventory describes members.
-        None => {
-            let found = hosts::members(
-                scope.inventory,
-                scope.member_group,
-                std::slice::from_ref(host),
-                scope.connection,
-            );
-            found.map_err(|mut problems| problems.remove(0))?.pop()
-        }
-    };
+    let member = member_on(&scope, host)?;
     member_field(
         &EvalScope {
             member: member.as_ref(),
@@ -237,6 +225,20 @@ fn field_of_host(scope: &EvalScope<'_>, host: &HostName, name: &str) -> PlanResu
         },
         name,
     )
+}
+
+/// Until the hosts are probed, only the inventory describes members.
+pub(crate) fn member_on(scope: &EvalScope<'_>, host: &HostName) -> PlanResult<Option<MemberSpec>> {
+    if let Some(member) = scope.view.and_then(|view| view.specs.get(host)) {
+        return Ok(Some(member.clone()));
+    }
+    let found = hosts::members(
+        scope.inventory,
+        scope.member_group,
+        std::slice::from_ref(host),
+        scope.connection,
+    );
+    Ok(found.map_err(|mut problems| problems.remove(0))?.pop())
 }
 
 fn member_field(scope: &EvalScope<'_>, name: &str) -> PlanResult<Value> {

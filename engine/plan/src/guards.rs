@@ -16,6 +16,7 @@ use runbook_model::sizing::SizeClass;
 use runbook_model::view::View;
 
 use crate::error::{PlanErrorKind, PlanResult, to_place};
+use crate::eval::member_on;
 use crate::eval::{EvalScope, eval, to_hosts};
 use crate::limits::limit_ms;
 use crate::program::program;
@@ -110,8 +111,11 @@ impl GuardArguments<'_> {
     /// Evaluates the program for each host. Returns its text for the plan.
     fn set_programs(&mut self, request: &Request<'_>, node: &Node<Expr>) -> PlanResult<String> {
         for host in self.hosts("hosts")? {
+            // A program that needs the member reports that there is none.
+            let member = member_on(self.scope, &host).ok().flatten();
             let scope = EvalScope {
                 host: Some(&host),
+                member: member.as_ref(),
                 ..*self.scope
             };
             let program = program(&scope, node)?;

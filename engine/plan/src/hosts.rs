@@ -105,25 +105,27 @@ pub(crate) fn members(
     hosts: &[HostName],
     connection: &Overrides,
 ) -> Result<Vec<MemberSpec>, Vec<SpannedError>> {
-    let convert = |errors: Errors| -> Vec<SpannedError> {
-        errors
-            .into_problems()
-            .into_iter()
-            .map(|problem| PlanErrorKind::Inventory(Box::new(problem)).into())
-            .collect()
-    };
-    let mut specs = inventory.members_of(group, connection).map_err(convert)?;
+    let mut specs = inventory
+        .members_of(group, connection)
+        .map_err(to_problems)?;
     specs.retain(|spec| hosts.contains(&spec.host));
     for host in hosts {
         if !specs.iter().any(|spec| spec.host == *host) {
             specs.push(
                 inventory
                     .member_spec(host, group, connection)
-                    .map_err(convert)?,
+                    .map_err(to_problems)?,
             );
         }
     }
     Ok(specs)
+}
+
+pub(crate) fn to_problems(errors: Errors) -> Vec<SpannedError> {
+    let problems = errors.into_problems().into_iter();
+    problems
+        .map(|problem| PlanErrorKind::Inventory(Box::new(problem)).into())
+        .collect()
 }
 
 /// The address of a host: `host.address`.

@@ -59,6 +59,7 @@ mod shown_files;
 mod stored_secrets;
 mod targets;
 mod template;
+mod template_hosts;
 mod value;
 mod verbs;
 mod version_path;

@@ -39,6 +39,8 @@ pub struct PreparedRequest<'a> {
     pub(crate) members: Vec<MemberSpec>,
     /// The same, with the rest of their cluster. Quorum depends on all of them.
     all_members: Vec<MemberSpec>,
+    /// How etcd's programs get onto hosts that have no member.
+    installations: Vec<MemberSpec>,
     pub(crate) cluster: String,
     /// Locks of other clusters that the run takes, by host.
     pub(crate) locks: BTreeMap<HostName, BTreeSet<String>>,
@@ -74,6 +76,9 @@ impl PreparedRequest<'_> {
         }
         if walk::moves_peers(&self.runbook) {
             needs.merge(verbs::move_needs(view));
+        }
+        if walk::uses(&self.runbook, Verb::IssueCertificates) {
+            needs.merge(verbs::source_needs(view));
         }
         if walk::uses(&self.runbook, Verb::Setting) {
             needs.merge(verbs::api_setting::needs_after(view));
@@ -178,6 +183,20 @@ impl PreparedRequest<'_> {
         self.members.iter().find(|m| m.host == *host)
     }
 
+    /// The member that a call works on. `install etcd` needs none, only the same variables.
+    pub(crate) fn member_for(
+        &self,
+        call: &runbook_dsl::checked::Call,
+        host: &HostName,
+    ) -> Option<&MemberSpec> {
+        let mut others = self
+            .installations
+            .iter()
+            .filter(|_| call.verb == Verb::Install);
+        self.member(host)
+            .or_else(|| others.find(|other| other.host == *host))
+    }
+
     /// Values as a host sees them.
     pub(crate) fn values_on(
         &self,
@@ -262,6 +281,7 @@ fn resolve<'a>(
         values,
         members: Vec::new(),
         all_members: Vec::new(),
+        installations: Vec::new(),
         cluster: String::new(),
         locks: BTreeMap::new(),
         limit: None,
@@ -391,12 +411,37 @@ fn resolve_members(prepared: &mut PreparedRequest<'_>, problems: &mut Vec<Spanne
             Err(problem) => problems.push(problem),
         }
     }
+    let group = member_group(&request);
+    // Only the inventory says whether these hosts have members.
+    let hosts_of = |nodes: Vec<_>| -> BTreeSet<HostName> {
+        nodes
+            .into_iter()
+            .flat_map(|node| eval_hosts(&scope, node).unwrap_or_default())
+            .collect()
+    };
+    let installing = hosts_of(walk::install_targets(&prepared.runbook));
+    let in_templates = hosts_of(walk::template_targets(&prepared.runbook));
+    let in_group = request.inventory.hosts_of(group).unwrap_or_default();
+    chosen.extend(
+        installing
+            .union(&in_templates)
+            .filter(|host| in_group.contains(host))
+            .cloned(),
+    );
+    for host in installing.difference(&chosen) {
+        match request
+            .inventory
+            .member_spec(host, group, request.connection)
+        {
+            Ok(spec) => prepared.installations.push(spec),
+            Err(errors) => problems.extend(hosts::to_problems(errors)),
+        }
+    }
     let chosen = in_inventory_order(&request, &chosen);
     if chosen.is_empty() {
         request.checked.name().clone_into(&mut prepared.cluster);
         return;
     }
-    let group = member_group(&request);
     let members = match hosts::members(request.inventory, group, &chosen, request.connection) {
         Ok(members) => members,
         Err(more) => {
@@ -746,7 +791,7 @@ fn step_needs(
             let on_host = verbs::VerbCall {
                 run: prepared.run_context(),
                 host,
-                member: prepared.member(host),
+                member: prepared.member_for(call, host),
                 arguments: &arguments,
                 locals: &template::locals(&scope, call)?,
             };

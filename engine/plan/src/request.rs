@@ -41,6 +41,11 @@ pub trait Files {
     /// The text of a file; none if it can't be read.
     fn text(&self, path: &str) -> Option<String>;
 
+    /// The text of a file that all users may read, if it has at most `limit` bytes.
+    fn public_text(&self, _path: &str, _limit: u64) -> Option<String> {
+        None
+    }
+
     /// The text of a file that a plan can't do without, or why there is none.
     fn required_text(&self, path: &str) -> Result<String, String> {
         self.digest(path)?;

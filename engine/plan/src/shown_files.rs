@@ -12,6 +12,32 @@ pub(crate) fn replacement_diff(path: &str, found: &FileFacts, new: &str) -> Stri
     masked_diff(path, (text(found), &removable_text(found)), (new, new))
 }
 
+/// Whether a file is text without a key.
+pub(crate) fn is_plain_text(text: &str) -> bool {
+    !text.contains('\0')
+        && !["PRIVATE KEY", "SECRET-KEY", "client-key-data"]
+            .iter()
+            .any(|mark| text.contains(mark))
+}
+
+/// The diff of a file that is replaced by a public one from this machine. Nobody has declared the
+/// secrets in that one, so it is shown like a public file on a host.
+pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<String> {
+    let is_shown = found.kind == FileKind::Absent
+        || is_world_readable(found) && found.content.as_deref().is_some_and(is_plain_text);
+    let [old, new] = [text(found).to_owned(), new].map(|text| FileFacts {
+        mode: 0o644,
+        content: Some(text),
+        ..FileFacts::default()
+    });
+    let diff = masked_diff(
+        path,
+        (text(&old), &removable_text(&old)),
+        (text(&new), &removable_text(&new)),
+    );
+    (is_shown && !diff.is_empty()).then_some(diff)
+}
+
 /// The diff of an edit, whose result has the file's secrets, too. `flag` is a flag of the API server
 /// to which the runbook gives a value.
 pub(crate) fn patch_diff(path: &str, old: &str, new: &str, flag: Option<&str>) -> String {

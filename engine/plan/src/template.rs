@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior};
 use runbook_dsl::catalogue::{HostFact, Type, Verb};
+use runbook_dsl::checked::ALL_HOSTS;
 use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_etcd::environment_file;
 use runbook_model::action::FileContent;
@@ -18,8 +18,10 @@ use runbook_text::template::ENV_FILTER;
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
+use crate::eval::eval_hosts;
 use crate::eval::{EvalScope, eval};
 use crate::secret::Secret;
+use crate::template_hosts;
 use crate::value::Value;
 use crate::{host_values, hosts, member};
 
@@ -79,7 +81,9 @@ impl Context {
             .filter(|(name, _)| !on.locals.contains_key(*name))
             .chain(on.locals)
         {
-            if let Value::Secret(secret) = value {
+            if let (Some(target), Value::Hosts(hosts)) = (name.strip_suffix(ALL_HOSTS), value) {
+                values.insert(target.to_owned(), template_hosts::describe(on, hosts)?);
+            } else if let Value::Secret(secret) = value {
                 if used.contains(name) {
                     secrets.insert(name.clone(), secret.clone());
                 }
@@ -156,7 +160,7 @@ pub(crate) fn sets_variable(name: &str) -> bool {
 }
 
 /// The names that a template reads. The checker has reported its syntax errors.
-fn used_names(text: &str) -> BTreeSet<String> {
+pub(crate) fn used_names(text: &str) -> BTreeSet<String> {
     let env = Environment::new();
     let template = env.template_from_str(text);
     template
@@ -169,7 +173,11 @@ fn used_names(text: &str) -> BTreeSet<String> {
 pub(crate) fn locals(scope: &EvalScope<'_>, call: &Call) -> PlanResult<BTreeMap<String, Value>> {
     let mut locals = BTreeMap::new();
     for (name, node) in call.variables.iter().filter(|_| call.verb != Verb::Shell) {
-        let value = eval(scope, node)?;
+        let value = if name.ends_with(ALL_HOSTS) {
+            Value::Hosts(eval_hosts(scope, node)?)
+        } else {
+            eval(scope, node)?
+        };
         let Some((owner, field)) = name.split_once('.') else {
             locals.insert(name.clone(), value);
             continue;
@@ -278,7 +286,7 @@ fn render_text(
     runbook_inventory::add_ansible_to(&mut env);
     env.add_filter(ENV_FILTER, |value: String| environment_file::quote(&value));
     env.template_from_named_str(name, text)?
-        .render(minijinja::Value::from(Serde(values)))
+        .render(template_hosts::with_hosts(values))
 }
 
 fn failure(name: &str, host: &str, detail: String) -> SpannedError {

@@ -1,6 +1,7 @@
 //! Finds steps, guards and members in a runbook, including its outages and inlined procedure calls.
 
 use runbook_dsl::catalogue::{Function, GuardName, Verb};
+use runbook_dsl::checked::ALL_HOSTS;
 use runbook_dsl::checked::{BlockKind, Call, CheckedRunbook, GuardUse, Item, Step};
 use runbook_dsl::expr::{Expr, TextPart};
 use runbook_dsl::span::Node;
@@ -72,13 +73,25 @@ pub(crate) fn member_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
         .filter_map(|g| g.arguments.get("members"))
         .collect();
     for step in all_steps(runbook) {
-        let uses_member =
-            |call: &Call| works_on_member(call) || template_mentions_member(runbook, call);
+        let uses_member = |call: &Call| {
+            call.verb != Verb::Install && works_on_member(call)
+                || template_text(runbook, call)
+                    .is_some_and(|text| template::used_names(text).contains("member"))
+        };
         let uses_field = step.host_values.iter().any(|v| v.starts_with("member."));
         if step.leader_last || uses_field || step.calls.iter().any(uses_member) {
             out.push(&step.on);
         }
         out.extend(step.calls.iter().filter_map(|c| c.arguments.get("of")));
+    }
+    for guard in guards(runbook) {
+        let is_of_member = |node: &Node<Expr>| matches!(&node.value, Expr::Field(of, _) if of.value == Expr::Name("member".to_owned()));
+        if parts_of(guard.arguments.values().collect())
+            .into_iter()
+            .any(is_of_member)
+        {
+            out.extend(guard.arguments.get("hosts"));
+        }
     }
     out.extend(arguments_of(runbook, Function::ClientUrls));
     out.extend(
@@ -97,6 +110,27 @@ pub(crate) fn member_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
     out
 }
 
+/// The hosts that get etcd's programs. A gateway or a client needs them, too.
+pub(crate) fn install_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
+    let steps = all_steps(runbook).into_iter();
+    let installing = steps.filter(|step| step.calls.iter().any(|call| call.verb == Verb::Install));
+    installing.map(|step| &step.on).collect()
+}
+
+/// The targets that templates read, if these may ask for a field that only members have.
+pub(crate) fn template_targets(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
+    let has_field = |text: &str| {
+        text.split(|c: char| !c.is_alphanumeric() && c != '_')
+            .any(is_of_member)
+    };
+    let calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
+    let calls = calls.filter(|call| template_text(runbook, call).is_some_and(has_field));
+    let targets = calls
+        .flat_map(|call| &call.variables)
+        .filter(|(name, _)| name.ends_with(ALL_HOSTS));
+    targets.map(|(_, hosts)| hosts).collect()
+}
+
 /// The first argument of each call of a function.
 pub(crate) fn arguments_of(runbook: &CheckedRunbook, function: Function) -> Vec<&Node<Expr>> {
     let calls = parts(runbook)
@@ -110,7 +144,11 @@ pub(crate) fn arguments_of(runbook: &CheckedRunbook, function: Function) -> Vec<
 
 /// The [`expressions`], and all expressions in them.
 fn parts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {
-    let (mut open, mut found) = (expressions(runbook), Vec::new());
+    parts_of(expressions(runbook))
+}
+
+fn parts_of(mut open: Vec<&Node<Expr>>) -> Vec<&Node<Expr>> {
+    let mut found = Vec::new();
     while let Some(node) = open.pop() {
         found.push(node);
         match &node.value {
@@ -248,7 +286,8 @@ pub(crate) fn may_disturb_member(call: &Call) -> bool {
             .iter()
             .any(|word| call.arguments.contains_key(word)),
         Verb::Service => !works_on_member(call),
-        Verb::Template | Verb::Upload => may_be_manifest(call, "dest"),
+        Verb::Template | Verb::Upload | Verb::Copy => may_be_manifest(call, "dest"),
+        Verb::Directory => call.arguments.contains_key("state"),
         Verb::Link | Verb::File | Verb::Line => may_be_manifest(call, "path"),
         _ => false,
     }
@@ -273,20 +312,16 @@ pub(crate) fn works_on_member(call: &Call) -> bool {
         || (call.verb == Verb::Service && name.is_some_and(is_member_unit))
 }
 
-/// Whether a call's template uses `member`.
-fn template_mentions_member(runbook: &CheckedRunbook, call: &Call) -> bool {
-    call.arguments.get("template").is_some_and(|node| {
-        let name = match &node.value {
-            Expr::Name(name) => Some(name.as_str()),
-            Expr::Text(parts) => match parts.as_slice() {
-                [TextPart::Literal(text)] => Some(text.as_str()),
-                _ => None,
-            },
-            _ => None,
-        };
-        name.and_then(|name| template::find(runbook, name).ok())
-            .is_some_and(|text| text.contains("member."))
-    })
+fn template_text<'a>(runbook: &'a CheckedRunbook, call: &Call) -> Option<&'a str> {
+    let name = match &call.arguments.get("template")?.value {
+        Expr::Name(name) => name,
+        Expr::Text(parts) => match parts.as_slice() {
+            [TextPart::Literal(text)] => text,
+            _ => return None,
+        },
+        _ => return None,
+    };
+    template::find(runbook, name).ok()
 }
 
 /// Whether a unit's name means the member's own unit: `etcd`, `"etcd.service"` or

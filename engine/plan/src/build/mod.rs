@@ -184,6 +184,8 @@ struct PlanBuilder<'a> {
     is_opaque: bool,
     /// Whether that program is a `shell` of the runbook, and not part of another verb.
     has_own_program: bool,
+    /// The paths that programs on this machine have created or mentioned so far.
+    named_here: Vec<String>,
     /// Unreachable hosts that steps work on.
     unreachable: BTreeSet<HostName>,
     /// Unreachable hosts that a step has waited for by now.
@@ -244,6 +246,7 @@ impl<'a> PlanBuilder<'a> {
             hazards: Vec::new(),
             is_opaque: false,
             has_own_program: false,
+            named_here: Vec::new(),
             unreachable: BTreeSet::new(),
             awaited: BTreeSet::new(),
             required_hosts: BTreeSet::new(),

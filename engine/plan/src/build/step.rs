@@ -397,6 +397,15 @@ impl<'a> PlanBuilder<'a> {
         if let Some(undo) = own_undo {
             replace_undo(&mut actions, undo);
         }
+        for planned in actions
+            .iter()
+            .filter(|one| turn.host.is_here() && one.may_change())
+        {
+            if let Action::Shell { creates, .. } = &planned.action {
+                self.named_here
+                    .extend(planned.action.program_words().chain(creates.clone()));
+            }
+        }
         for action in actions.iter().filter(|_| !turn.host.is_here()) {
             let is_shell = matches!(action.action, Action::Shell { .. });
             self.is_opaque |= is_shell && !changes_nothing(&action.change);
@@ -450,7 +459,7 @@ impl<'a> PlanBuilder<'a> {
         let member = self
             .prediction
             .moved_member(host)
-            .or(self.prepared.member(host));
+            .or(self.prepared.member_for(call, host));
         let scope = EvalScope {
             values: &values,
             host: Some(host),
@@ -482,6 +491,7 @@ impl<'a> PlanBuilder<'a> {
             changed: turn.changed,
             surely_changed: turn.surely_changed,
             follows_program: self.has_own_program,
+            named_here: &self.named_here,
             restarts: restarts_after(step, call),
             timeout_ms: self.timeout_ms(step),
             script: script.as_ref(),

@@ -25,12 +25,16 @@ pub(crate) fn refusal(
         }
     };
     let all = request.checked.parameters().iter();
-    let mut earlier = all.take_while(|other| other.name.value != parameter.name.value);
-    let first = earlier.find(|other| {
-        other.variable == parameter.variable
-            && is_set(other)
-            && !may_mean_same(&other.ty, &parameter.ty)
-    });
+    let earlier = all.take_while(|other| other.name.value != parameter.name.value);
+    // The author of the outer runbook has chosen the name, and may mean any text by it.
+    let is_own_text = |one: &Parameter| one.name.span.source == 0 && *one.ty.item() == Type::Text;
+    let first = earlier
+        .filter(|other| !is_own_text(other) && !is_own_text(parameter))
+        .find(|other| {
+            other.variable == parameter.variable
+                && is_set(other)
+                && !may_mean_same(&other.ty, &parameter.ty)
+        });
     let first = first.filter(|_| is_set(parameter))?;
     let describe = |parameter: &Parameter| {
         let (ty, doc) = (&parameter.ty, &parameter.doc);

@@ -128,6 +128,8 @@ impl Prediction {
             | Action::Line { .. }
             | Action::RemoveFile { .. }
             | Action::SetAccess { .. }
+            | Action::Tree { .. }
+            | Action::CopyOver { .. }
             | Action::Sysctl { .. }
             | Action::Package { .. }
             | Action::CopyFile { .. }

@@ -17,6 +17,11 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     if removes(call) {
         return file::path_needs(call);
     }
+    path_needs(call)
+}
+
+/// The mode and owner of the call's path, and the names for [`wanted`].
+pub(super) fn path_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     let path = call.text("path")?;
     path.as_deref().map(paths::check_absolute).transpose()?;
     Ok(ProbeRequest {
@@ -34,20 +39,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let path = call.required_text("path")?;
     paths::check_absolute(&path)?;
-    let has_mode = call
-        .arguments
-        .get("mode")
-        .is_some_and(|mode| *mode != Value::Unset);
-    let wanted = AccessChange {
-        mode: has_mode.then(|| call.mode(0)).transpose()?,
-        owner: call.known_text("owner")?,
-        group: call.known_text("group")?,
-    };
-    // A program or a package may create files, users and groups.
-    let may_appear = context.follows_program || context.has_new_packages();
-    if !may_appear {
-        check_names(context, &wanted)?;
-    }
+    let (wanted, may_appear) = (wanted(context)?, context.may_have_new_files());
     let place = format!("{} on `{}`", quoted(&path), call.host);
     let found = current(context.facts, &path);
     let before = match (found.kind, &found.target) {
@@ -85,8 +77,26 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     Ok(vec![draft].into())
 }
 
+/// The mode, owner and group that a call names.
+pub(super) fn wanted(context: &VerbContext<'_>) -> PlanResult<AccessChange> {
+    let call = &context.call;
+    let has_mode = call
+        .arguments
+        .get("mode")
+        .is_some_and(|mode| *mode != Value::Unset);
+    let wanted = AccessChange {
+        mode: has_mode.then(|| call.mode(0)).transpose()?,
+        owner: call.known_text("owner")?,
+        group: call.known_text("group")?,
+    };
+    if !context.may_have_new_files() {
+        check_names(context, &wanted)?;
+    }
+    Ok(wanted)
+}
+
 /// A directory that the run creates is only among the directories.
-fn current(facts: &HostFacts, path: &str) -> FileFacts {
+pub(super) fn current(facts: &HostFacts, path: &str) -> FileFacts {
     let file = facts.files.get(path).cloned().unwrap_or_default();
     match facts
         .dirs
@@ -170,20 +180,21 @@ fn draft(path: &str, wanted: &AccessChange, before: Option<&Access>) -> ActionDr
             )
         }
     };
+    ActionDraft {
+        summary: format!("give {path} {}", describe(wanted)),
+        action: action(wanted, result),
+        change,
+        undo: undo.into_iter().collect(),
+    }
+}
+
+pub(super) fn describe(wanted: &AccessChange) -> String {
     let parts = [
         wanted.mode.map(|mode| format!("mode {mode:04o}")),
         wanted.owner.as_ref().map(|owner| format!("owner {owner}")),
         wanted.group.as_ref().map(|group| format!("group {group}")),
     ];
-    ActionDraft {
-        summary: format!(
-            "give {path} {}",
-            parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
-        ),
-        action: action(wanted, result),
-        change,
-        undo: undo.into_iter().collect(),
-    }
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

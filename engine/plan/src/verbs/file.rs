@@ -1,4 +1,4 @@
-//! `directory`, `template`, `upload`, `link`, `file`, `remove-upload`.
+//! `template`, `upload`, `link`, `file`, `remove-upload`.
 
 use std::path::Path;
 
@@ -31,20 +31,6 @@ pub(super) fn access(call: &VerbCall<'_>, mode: u32) -> PlanResult<Access> {
         owner: call.text("owner")?,
         group: call.text("group")?,
     })
-}
-
-pub(super) fn directory_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
-    Ok(ProbeRequest {
-        dirs: call.text("path")?.into_iter().collect(),
-        ..ProbeRequest::default()
-    })
-}
-
-pub(super) fn directory(context: &VerbContext<'_>) -> PlanResult<Work> {
-    let path = context.call.required_text("path")?;
-    paths::check_absolute(&path)?;
-    let access = access(&context.call, 0o755)?;
-    Ok(vec![host_files::create_directory(context.facts, &path, access)].into())
 }
 
 pub(super) fn template_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
@@ -122,8 +108,12 @@ pub(super) fn keep_copy(context: &VerbContext<'_>, path: &str) -> ActionDraft {
 }
 
 /// Replacing a file that runbook didn't write requires the operator's permission. A copy is kept.
-fn replace_foreign_file(context: &VerbContext<'_>, dest: &str, content: Option<&str>) -> Work {
-    let found = context.facts.files.get(dest);
+fn replace_foreign_file(
+    context: &VerbContext<'_>,
+    dest: &str,
+    found: Option<&FileFacts>,
+    content: Option<&str>,
+) -> Work {
     let Some(file) = host_files::replaced_file(context.call.host, dest, found, content) else {
         return Work::default();
     };
@@ -167,18 +157,25 @@ pub(super) fn write_file(
         // The plan shows where a link leads now.
         is_same || (found.kind, written.kind) == (FileKind::Link, FileKind::Link)
     });
-    let mut work = match loses_nothing {
-        true => Work::default(),
-        false => replace_foreign_file(context, dest, written.content.as_deref()),
-    };
-    work.actions.extend(host_files::create_missing_directory(
-        context.facts,
-        paths::parent(dest),
-        host_files::root_access(0o755),
-    ));
+    let replaced = context.facts.files.get(dest).filter(|_| !loses_nothing);
+    let mut work = replace_foreign_file(context, dest, replaced, written.content.as_deref());
     let file = host_files::write_file(context.facts, dest, content, access);
-    work.actions.extend(with_reload(dest, file));
+    work.actions
+        .extend(put_in_place(context, dest, 0o755, file));
     Ok(work)
+}
+
+/// All that goes with a file's new content, wherever that comes from. `dir_mode` is for a missing
+/// directory.
+pub(super) fn put_in_place(
+    context: &VerbContext<'_>,
+    dest: &str,
+    dir_mode: u32,
+    file: ActionDraft,
+) -> Vec<ActionDraft> {
+    let access = host_files::root_access(dir_mode);
+    let dir = host_files::create_missing_directory(context.facts, paths::parent(dest), access);
+    dir.into_iter().chain(with_reload(dest, file)).collect()
 }
 
 /// The change of a file. If it is a unit, systemd then reads its units again, also after an undo.
@@ -208,9 +205,24 @@ pub(super) fn upload_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
         dirs: vec![paths::parent(&dest).to_owned()],
         disks: vec![disk_path(call, paths::parent(&dest))],
-        files: vec![digest_only(dest)],
+        files: vec![if public_text(call).is_some() {
+            with_content(dest)
+        } else {
+            digest_only(dest)
+        }],
         ..ProbeRequest::default()
     })
+}
+
+/// The text that a call uploads, if everyone may read it, both here and on the host.
+fn public_text(call: &VerbCall<'_>) -> Option<String> {
+    let is_public = call.mode(0o644).ok()? & 0o004 != 0;
+    let source = call.text("source").ok()?.filter(|_| is_public)?;
+    let text = call
+        .run
+        .files
+        .public_text(&source, host_files::CONTENT_LIMIT)?;
+    shown_files::is_plain_text(&text).then_some(text)
 }
 
 /// A file on this machine that is sent to a host.
@@ -266,7 +278,16 @@ fn source_digest(context: &VerbContext<'_>, path: &str) -> PlanResult<Option<Fil
     if context.view.created_files.contains(path) {
         return Ok(None);
     }
-    let digest = context.call.run.files.digest(path);
+    let files = context.call.run.files;
+    if context
+        .named_here
+        .iter()
+        .any(|named| may_lead_to(named, path))
+        && !files.exists(path)
+    {
+        return Ok(None);
+    }
+    let digest = files.digest(path);
     let digest = digest.map_err(|detail| PlanErrorKind::LocalFile {
         path: path.to_owned(),
         detail,
@@ -274,10 +295,26 @@ fn source_digest(context: &VerbContext<'_>, path: &str) -> PlanResult<Option<Fil
     Ok(Some(digest))
 }
 
+/// Whether a word of a program names a file or its directory. The program may change its own
+/// directory first.
+fn may_lead_to(word: &str, file: &str) -> bool {
+    let name = Path::new(word).file_name();
+    name.is_some()
+        && Path::new(file)
+            .ancestors()
+            .take(2)
+            .any(|path| path.file_name() == name)
+}
+
 /// Sends a file to the host, and creates its directory if necessary.
 pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Work {
     let found = context.facts.files.get(&file.dest);
-    let change = upload_change(found, &file);
+    let mut change = digest_change(found, &file.source, file.digest.as_ref(), &file.access);
+    if let (Change::Changes { diff, .. }, Some(found), Some(text)) =
+        (&mut change, found, public_text(&context.call))
+    {
+        *diff = shown_files::upload_diff(&file.dest, found, text);
+    }
     let (sha256, size) = match file.digest {
         Some(digest) => (Some(digest.sha256), Some(digest.size)),
         None => (None, None),
@@ -290,15 +327,14 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
         0o755
     };
     let same = sha256.is_some() && found.is_some_and(|f| f.sha256 == sha256);
-    let mut work = match same || file.may_replace {
-        true => Work::default(),
-        false => replace_foreign_file(context, &file.dest, None),
-    };
-    work.actions.extend(host_files::create_missing_directory(
-        context.facts,
-        dir,
-        host_files::root_access(dir_mode),
-    ));
+    // Unlike a template, an upload isn't refused for the lines that it replaces.
+    let replaced = found
+        .filter(|_| !same && !file.may_replace)
+        .map(|found| FileFacts {
+            content: None,
+            ..found.clone()
+        });
+    let mut work = replace_foreign_file(context, &file.dest, replaced.as_ref(), None);
     // The upload directory may be on another file system than the data.
     if let (Some(bytes), false) = (size.filter(|size| *size >= CHECK_SPACE_FROM), same) {
         work.requires.push(Guard::DiskFree {
@@ -307,13 +343,13 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
             path: Some(disk_path(&context.call, dir)),
         });
     }
-    work.actions.push(ActionDraft {
+    let upload = ActionDraft {
         summary: format!("upload {} to {}", file.source, file.dest),
         undo: host_files::restore_previous(&file.dest),
         change,
         action: Action::Upload {
             source: file.source.into(),
-            dest: file.dest,
+            dest: file.dest.clone(),
             sha256,
             size,
             access: file.access,
@@ -322,24 +358,29 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
             lease_evidence: None,
             defragment: false,
         },
-    });
+    };
+    work.actions
+        .extend(put_in_place(context, &file.dest, dir_mode, upload));
     work
 }
 
-fn upload_change(found: Option<&FileFacts>, file: &PlannedUpload) -> Change {
+/// The change of a file that gets the content of `source`.
+pub(super) fn digest_change(
+    found: Option<&FileFacts>,
+    source: &str,
+    digest: Option<&FileDigest>,
+    access: &Access,
+) -> Change {
     let Some(found) = found else {
         return Change::Unknown {
             why: "the file wasn't checked".to_owned(),
         };
     };
-    let Some(digest) = &file.digest else {
+    let Some(digest) = digest else {
         return match found.kind {
             FileKind::Absent => changes("absent -> present"),
             _ => Change::Unknown {
-                why: format!(
-                    "the content of `{}` is only known during the run",
-                    file.source
-                ),
+                why: format!("the content of `{source}` is only known during the run"),
             },
         };
     };
@@ -347,8 +388,7 @@ fn upload_change(found: Option<&FileFacts>, file: &PlannedUpload) -> Change {
     match found.kind {
         FileKind::Absent => changes(format!("absent -> {size}")),
         _ if found.sha256.as_ref() == Some(&digest.sha256) => {
-            let parts =
-                host_files::access_change(found.mode, &found.owner, &found.group, &file.access);
+            let parts = host_files::access_change(found.mode, &found.owner, &found.group, access);
             if parts.is_empty() {
                 unchanged("the same content")
             } else {
@@ -372,14 +412,32 @@ pub(super) fn link(context: &VerbContext<'_>) -> PlanResult<Work> {
     write_file(context, &path, content, host_files::root_access(0o777))
 }
 
+/// Those of the host's member, and of every etcd that runs there.
+pub(super) fn data_dirs(context: &VerbContext<'_>) -> Vec<String> {
+    let running = context
+        .facts
+        .etcd_processes
+        .iter()
+        .filter_map(|etcd| etcd.data_dir.clone());
+    running
+        .chain(
+            context
+                .call
+                .member
+                .iter()
+                .flat_map(|member| member.data_dirs()),
+        )
+        .collect()
+}
+
 /// The file that `line` or `file` works on, unless that would stop a member or damage its data.
 pub(super) fn editable(context: &VerbContext<'_>, path: &str) -> PlanResult<FileFacts> {
     paths::check_absolute(path)?;
     let place = format!("{} on `{}`", quoted(path), context.call.host);
-    let processes = context.facts.etcd_processes.iter();
-    let mut data_dirs: Vec<_> = processes.filter_map(|p| p.data_dir.clone()).collect();
-    data_dirs.extend(context.call.member.iter().flat_map(|m| m.data_dirs()));
-    if data_dirs.iter().any(|dir| Path::new(path).starts_with(dir)) {
+    if data_dirs(context)
+        .iter()
+        .any(|dir| Path::new(path).starts_with(dir))
+    {
         return refuse(format!("{place} is etcd's data"), "use `archive data-dir`");
     }
     let installation = context.call.member.map(|spec| context.installation(spec));
@@ -393,7 +451,7 @@ pub(super) fn editable(context: &VerbContext<'_>, path: &str) -> PlanResult<File
     if matches!(found.kind, FileKind::Dir | FileKind::Other) {
         return refuse(
             format!("{place} isn't a regular file"),
-            "name a single file",
+            "name a single file; `directory PATH absent` removes a directory",
         );
     }
     Ok(found)

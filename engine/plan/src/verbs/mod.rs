@@ -8,7 +8,9 @@ pub(crate) mod auth;
 mod bump;
 mod certificates;
 mod cluster;
+mod copy;
 mod data;
+mod directory;
 mod download;
 mod file;
 mod install;
@@ -53,6 +55,7 @@ use crate::template::TemplateHost;
 use crate::value::Value;
 
 pub(crate) use certificates::continuity::other_ca_warning;
+pub(crate) use certificates::source_needs;
 pub use certificates::{certificate_requests, has_other_certificates};
 pub(crate) use member::configure::check_values;
 pub(crate) use member::moves::needs_after as move_needs;
@@ -72,7 +75,8 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
     let (needs, work, works_on_member): (NeedsFn, WorkFn, bool) = match verb {
         Verb::Install => (install::needs, install::work, true),
         Verb::User => (install::user_needs, install::user, false),
-        Verb::Directory => (file::directory_needs, file::directory, false),
+        Verb::Directory => (directory::needs, directory::work, false),
+        Verb::Copy => (copy::needs, copy::work, false),
         Verb::Template => (file::template_needs, file::template, false),
         Verb::Upload => (file::upload_needs, leases::upload, false),
         Verb::Link => (file::path_needs, file::link, false),
@@ -130,7 +134,7 @@ pub(crate) fn definition(verb: Verb) -> VerbDefinition {
         Verb::CheckData => (version::check_needs, version::check, true),
         Verb::EnableDowngrade => (no_needs, version::enable_downgrade, true),
         Verb::CancelDowngrade => (no_needs, version::cancel_downgrade, true),
-        Verb::Shell => (shell::needs, shell::work, false),
+        Verb::Shell | Verb::Print => (shell::needs, shell::work, false),
     };
     VerbDefinition {
         needs,
@@ -199,6 +203,8 @@ pub(crate) struct VerbContext<'a> {
     pub(crate) surely_changed: bool,
     /// Whether an earlier program of the runbook may have changed anything.
     pub(crate) follows_program: bool,
+    /// The paths that earlier programs on this machine create or mention.
+    pub(crate) named_here: &'a [String],
     /// Whether a later verb of the step restarts the member, or the service that this verb names.
     pub(crate) restarts: bool,
     /// The time limit of the step.
@@ -209,6 +215,11 @@ pub(crate) struct VerbContext<'a> {
 }
 
 impl VerbContext<'_> {
+    /// An earlier program or package may create files, users and groups.
+    fn may_have_new_files(&self) -> bool {
+        self.follows_program || self.has_new_packages()
+    }
+
     fn template_host(&self) -> TemplateHost<'_> {
         TemplateHost {
             name: self.call.host,

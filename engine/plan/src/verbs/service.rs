@@ -74,7 +74,22 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         }
         draft.summary += ", without waiting until it has ended";
     }
-    Ok(vec![draft].into())
+    let mut work = Work::from(vec![draft]);
+    let is_missing =
+        context.facts.services.get(&unit.name).is_some_and(|found| {
+            !found.exists && !found.is_running() && found.static_pod.is_none()
+        });
+    if state == ServiceState::Stopped
+        && unit.member.is_none()
+        && is_missing
+        && !context.may_have_new_files()
+    {
+        work.notes.push(format!(
+            "there is no service `{}` to stop: check its name",
+            unit.name
+        ));
+    }
+    Ok(work)
 }
 
 /// The state that the service must reach, with `if changed` resolved.

@@ -1,33 +1,14 @@
 //! `shell`: runs a program from the runbook. Values are passed only as environment variables.
 
-use runbook_dsl::shell::Quoting;
+use runbook_dsl::checked::{MESSAGE, PRINT_COMMAND};
 use runbook_model::action::Action;
 use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::plan::Change;
+use runbook_model::program::as_written;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, unchanged};
 use crate::error::{PlanResult, quoted};
 use crate::paths;
-
-/// A line of a program as a person would type it. Only for summaries.
-fn with_values(line: &str, env: &[(String, String)]) -> String {
-    let mut line = line.to_owned();
-    // Any other value would look like code.
-    let is_word = |value: &str| {
-        value
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "._-/:@=,+".contains(c))
-    };
-    for (name, value) in env
-        .iter()
-        .filter(|(name, value)| name.starts_with("RUNBOOK_") && !value.is_empty() && is_word(value))
-    {
-        for quote in [Quoting::Single, Quoting::Bare, Quoting::Double] {
-            line = line.replace(&quote.reference(name), value);
-        }
-    }
-    line
-}
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
@@ -45,7 +26,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     script.late.if_changed = is_conditional && !context.surely_changed;
     let creates = call.text("creates")?;
-    if let Some(path) = &creates {
+    if let Some(path) = creates.as_ref().filter(|_| !call.host.is_here()) {
         paths::check_absolute(path)?;
     }
     let read_only = call.arguments.contains_key("changes");
@@ -82,10 +63,21 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         },
         _ => Change::Opaque,
     };
-    let first_line = script.text.lines().find(|l| !l.trim().is_empty());
-    let first_line = with_values(first_line.unwrap_or_default().trim(), &script.env);
+    script.late.is_message = call.arguments.contains_key(MESSAGE);
+    let shown = as_written(&script.text, &script.env, &script.late.inputs);
+    let first_line = shown
+        .lines()
+        .map(str::trim)
+        .find(|line| !line.is_empty())
+        .unwrap_or_default();
+    let message = first_line
+        .strip_prefix(PRINT_COMMAND)
+        .filter(|_| script.late.is_message);
     Ok(vec![ActionDraft {
-        summary: format!("run {}", quoted(&first_line)),
+        summary: match message {
+            Some(text) => format!("print {}", quoted(text.trim_matches('\''))),
+            None => format!("run {}", quoted(first_line)),
+        },
         action: Action::Shell {
             script: script.text,
             env: script.env,

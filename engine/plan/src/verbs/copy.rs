@@ -1,0 +1,65 @@
+//! `copy`.
+
+use runbook_model::action::Action;
+use runbook_model::facts::{FileKind, ProbeRequest};
+
+use super::{ActionDraft, VerbCall, VerbContext, Work, access, digest_only, file, refuse};
+use crate::error::{PlanResult, quoted};
+use crate::request::FileDigest;
+use crate::{host_files, paths};
+
+pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    let source = call.text("path")?;
+    if let Some(source) = source.as_ref().filter(|path| !path.starts_with('/')) {
+        return refuse(
+            format!("{} isn't an absolute path on the host", quoted(source)),
+            FROM_HERE,
+        );
+    }
+    let mut request = access::path_needs(call)?;
+    request.files.extend(source.map(digest_only));
+    request.merge(&file::upload_needs(call)?);
+    Ok(request)
+}
+
+const FROM_HERE: &str =
+    "`copy` takes a single file on the host; for one on this machine, use `upload`";
+
+pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
+    let call = &context.call;
+    let (source, dest) = (call.required_text("path")?, call.required_text("dest")?);
+    paths::check_absolute(&source)?;
+    let (found, original) = (
+        file::editable(context, &dest)?,
+        access::current(context.facts, &source),
+    );
+    let may_appear = original.kind == FileKind::Absent && context.may_have_new_files();
+    if !may_appear && !matches!(original.kind, FileKind::File | FileKind::Link) {
+        return refuse(
+            format!("`{}` has no file {}", call.host, quoted(&source)),
+            FROM_HERE,
+        );
+    }
+    let wanted = access::wanted(context)?;
+    let is_known =
+        original.kind == FileKind::File && !original.secret && !context.may_have_new_files();
+    let digest = original
+        .sha256
+        .filter(|_| is_known)
+        .map(|sha256| FileDigest {
+            size: original.size,
+            sha256,
+        });
+    let result = wanted.applied_to(&host_files::root_access(original.mode));
+    let copy = ActionDraft {
+        summary: format!("copy {source} to {dest}"),
+        change: file::digest_change(Some(&found), &source, digest.as_ref(), &result),
+        undo: host_files::restore_previous(&dest),
+        action: Action::CopyOver {
+            source,
+            dest: dest.clone(),
+            access: wanted,
+        },
+    };
+    Ok(file::put_in_place(context, &dest, 0o755, copy).into())
+}
