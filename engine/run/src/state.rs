@@ -486,7 +486,8 @@ impl RunState {
                 let changed =
                     |index| state.is_some_and(|s| s.forward.impact(index) != Impact::None);
                 for (index, action) in work.actions.iter().enumerate() {
-                    let stays = action.undo.is_empty() && !action.action.needs_no_undo();
+                    let stays = action.undo.is_empty() && !action.action.needs_no_undo()
+                        || self.holds_new_password(&action.action);
                     if action.change == Change::Reads || !stays || !changed(index) {
                         continue;
                     }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use runbook_model::action::{Action, ServiceState};
+use runbook_model::action::{Action, FileContent, Resource, ServiceState};
+use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlanStep, PlannedAction};
@@ -143,6 +144,36 @@ fn as_start(restart: &Action) -> Action {
     action
 }
 
+impl RunState {
+    /// Whether an action writes a file with a password that the run has given to a user of etcd.
+    /// etcd can't get the old password back, so the file has to keep the new one, too.
+    pub fn holds_new_password(&self, action: &Action) -> bool {
+        let Action::WriteFile {
+            content: FileContent::Secret(file),
+            ..
+        } = action
+        else {
+            return false;
+        };
+        let sets_it = |resource: Resource<'_>| {
+            matches!(resource, Resource::Auth(AuthChange::SetPassword { password, .. })
+                if file.secrets.values().any(|secret| secret.parameter == password.secret.parameter))
+        };
+        self.plan.iter().flat_map(|plan| plan.steps()).any(|step| {
+            step.work.iter().any(|work| {
+                let progress = self
+                    .steps
+                    .get(&step.number)
+                    .and_then(|state| state.hosts.get(&work.host));
+                work.actions.iter().enumerate().any(|(index, planned)| {
+                    planned.action.resources().any(sets_it)
+                        && progress.is_some_and(|host| host.forward.impact(index) != Impact::None)
+                })
+            })
+        })
+    }
+}
+
 /// A host's actions of a step that changed something or may have after this attempt, in order,
 /// each with its index.
 fn effective_actions<'p>(
@@ -159,6 +190,8 @@ fn effective_actions<'p>(
     let actions = work.actions.iter().enumerate();
     actions
         .map(|(index, action)| (action, progress.forward.impact_after(attempt, index), index))
-        .filter(|(_, impact, _)| *impact != Impact::None)
+        .filter(|(planned, impact, _)| {
+            *impact != Impact::None && !state.holds_new_password(&planned.action)
+        })
         .collect()
 }

@@ -185,6 +185,23 @@ pub fn unstored_flags(variables: &VariableOptions, connection: &ConnectionOption
     flags
 }
 
+/// The flags of the commands that continue a run. `reach` are those that reach its hosts. A journal
+/// keeps no secret, so the files that may have had one are named again.
+pub fn continuation_flags(
+    reach: String,
+    variables: &VariableOptions,
+    plan: &Plan,
+    context: &Context,
+) -> String {
+    let has_secrets = plan.parameters.iter().any(|one| is_secret(&one.name, plan))
+        || !secret_variables::flags(context).is_empty();
+    let files = variables
+        .extra
+        .iter()
+        .filter(|given| has_secrets && given.starts_with('@'));
+    files.fold(reach, |flags, file| format!("{flags} -e {}", quoted(file)))
+}
+
 /// The command that makes the plan again.
 pub fn plan_again(asked: &PlanRequest, file: &str, context: &Context) -> String {
     let runbook = asked

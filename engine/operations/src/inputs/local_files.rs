@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -184,6 +185,12 @@ impl Files for LocalFiles {
 
     fn text(&self, path: &str) -> Option<String> {
         limited::read_text(Path::new(path), limited::SMALL_FILE).ok()
+    }
+
+    fn public_text(&self, path: &str, limit: u64) -> Option<String> {
+        let found = std::fs::metadata(path).ok()?;
+        let is_public = found.is_file() && found.mode() & 0o004 != 0;
+        (is_public && found.len() <= limit).then(|| self.text(path))?
     }
 
     fn matching(&self, pattern: &str) -> Vec<String> {

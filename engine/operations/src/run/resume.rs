@@ -13,6 +13,7 @@ use super::supervise::{Questions, Supervision, Work};
 use super::takeover::{OpenRun, open_run};
 use crate::context::{Context, Failure, RunStart, exit};
 use crate::inputs::backups::unlock_keys;
+use crate::inputs::command_line::continuation_flags;
 use crate::inputs::command_line::{connection_flags, is_secret};
 use crate::inputs::request::RunRequest;
 use crate::inputs::stored_runs;
@@ -98,16 +99,17 @@ fn carry_on(
         ),
         Continuation::Rollback | Continuation::Cleanup => (Work::Rollback(&records), false),
     };
-    let given = &request.hosts;
+    let (given, plan) = (&request.hosts, plan_of(&records)?);
+    let reach = connection_flags(&given.inventory, &given.variables, &given.connection);
     let supervision = Supervision {
         world: hosts.world,
         journal,
         start: RunStart {
             earlier: &records,
-            flags: connection_flags(&given.inventory, &given.variables, &given.connection),
+            flags: continuation_flags(reach, &given.variables, &plan, context),
             is_cleanup: matches!(continuation, Continuation::Cleanup),
         },
-        cluster: plan_of(&records)?.cluster,
+        cluster: plan.cluster,
         forks: given.connection.forks,
         questions: Questions {
             before_irreversible: !request.yes,

@@ -14,6 +14,7 @@ use super::start_at;
 use super::supervise::{Questions, Supervision, Work};
 use crate::context::{Context, Failure, Notice, RunStart, exit};
 use crate::health::backup_status::record_attempt;
+use crate::inputs::command_line::continuation_flags;
 use crate::inputs::command_line::unstored_flags;
 use crate::inputs::request::RunbookRequest;
 use crate::inputs::stored_runs::runs_dir;
@@ -169,6 +170,7 @@ pub(super) fn execute_plan(
         request,
         ..
     } = planned;
+    let variables = &request.inventory.variables;
     let connections = Box::new(connection_record(&request, &access, context));
     let supervision = Supervision {
         world: access.cluster.world,
@@ -178,7 +180,12 @@ pub(super) fn execute_plan(
         start: RunStart {
             earlier: &[],
             // The journal records the rest of how to reach the same hosts.
-            flags: unstored_flags(&request.inventory.variables, &request.connection),
+            flags: continuation_flags(
+                unstored_flags(variables, &request.connection),
+                variables,
+                &plan,
+                context,
+            ),
             is_cleanup: false,
         },
         cluster: plan.cluster.clone(),

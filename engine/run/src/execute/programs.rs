@@ -56,6 +56,7 @@ impl<W: World> Executor<W> {
                     output,
                     gave,
                     withheld,
+                    is_message: late.is_message,
                 });
             }
             if report.is_unmet {
