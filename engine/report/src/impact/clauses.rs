@@ -138,6 +138,7 @@ fn file_phrase(
         FileState::Directory(_)
         | FileState::Written { .. }
         | FileState::Line { .. }
+        | FileState::Copied
         | FileState::Uploaded { .. } => "changes files",
         FileState::NewAccess(_) => "changes modes or owners",
         FileState::Absent => "removes files",

@@ -1,9 +1,12 @@
 //! Whether a plan takes the cluster down, and for how long.
 
+use std::collections::BTreeSet;
+
 use runbook_model::action::{Resource, ServiceState};
 use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
 use runbook_model::forecast::Reach;
+use runbook_model::plan::HostWork;
 use runbook_model::plan::{Plan, Strategy};
 use runbook_model::quorum::Quorum;
 use runbook_model::step_quorum::StepQuorum;
@@ -125,6 +128,20 @@ pub(super) fn without_outage(work: &Work<'_>, lowest: Option<Quorum>) -> Measure
         None => with_side_effects(work, while_quorum_holds(work, lowest)),
     };
     let (mut statement, outage_ms) = known;
+    if let Some(steps) = without_api_server(work) {
+        let text = format!(
+            "Kubernetes' API in {steps}, unless it also runs on hosts outside this run; etcd: {}",
+            statement.text
+        );
+        statement = Statement::new(
+            if statement.tone == Tone::Bad {
+                Tone::Bad
+            } else {
+                Tone::Warn
+            },
+            text,
+        );
+    }
     if let Some(clients) = refused_clients(work) {
         statement = statement.with_doubt(&format!("but clients {clients} are refused"));
     }
@@ -204,6 +221,42 @@ fn while_quorum_holds(work: &Work<'_>, lowest: Option<Quorum>) -> Measured {
         _ => NOT_AT_ALL.to_owned(),
     };
     (Statement::new(Tone::Good, text), Some(0))
+}
+
+/// The steps that stop, at the same time, all API servers that the plan knows of.
+fn without_api_server(work: &Work<'_>) -> Option<String> {
+    let states = |host: &HostWork| -> Vec<ServiceState> {
+        let services = host
+            .actions
+            .iter()
+            .filter_map(|planned| planned.action.service_state());
+        services
+            .filter(|(name, _)| *name == "kube-apiserver")
+            .map(|(_, state)| state)
+            .collect()
+    };
+    let all = work.plan.all_steps().flat_map(|step| &step.work);
+    let hosts: BTreeSet<_> = all
+        .filter(|host| !states(host).is_empty())
+        .map(|host| &host.host)
+        .collect();
+    work.steps_with(|one| {
+        let is_stopped = |host: &&HostWork| {
+            states(host)
+                .iter()
+                .any(|state| *state != ServiceState::Running)
+        };
+        let stays_stopped = states(one.work).last() == Some(&ServiceState::Stopped);
+        let at_once = match one.step.strategy {
+            Strategy::Rolling { batch } if !stays_stopped => batch,
+            Strategy::RollingQuorumSafe if !stays_stopped => 1,
+            Strategy::Parallel | Strategy::Rolling { .. } | Strategy::RollingQuorumSafe => {
+                usize::MAX
+            }
+        };
+        is_stopped(&one.work)
+            && one.step.work.iter().filter(is_stopped).count().min(at_once) == hosts.len()
+    })
 }
 
 /// The clients that lose the cluster although it keeps quorum.

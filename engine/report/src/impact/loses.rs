@@ -101,6 +101,14 @@ fn of_written_keys(writes: &[&KeyRestore]) -> Vec<Part> {
     parts
 }
 
+fn all_keys(work: &Work<'_>) -> String {
+    let keys = format!("all keys of {}", work.plan.cluster);
+    match work.steps_touching(|resource| resource.is_backup()) {
+        Some(steps) => format!("{keys}, except for the backup from {steps}"),
+        None => keys,
+    }
+}
+
 /// What goes with data directories, or with the members that are outvoted after a start.
 fn member_data(work: &Work<'_>) -> Vec<Part> {
     let plan = work.plan;
@@ -135,7 +143,7 @@ fn member_data(work: &Work<'_>) -> Vec<Part> {
     };
     let mut parts = match stake.kept {
         _ if gives_up.is_none() => return Vec::new(),
-        Kept::Nothing => vec![uncounted(format!("all keys of {}", plan.cluster))],
+        Kept::Nothing => vec![uncounted(all_keys(work))],
         Kept::Snapshot { .. } => of_restore(plan, !lacking.is_empty(), &more)
             .into_iter()
             .collect(),

@@ -1,6 +1,6 @@
 //! A plan as text for a terminal.
 
-use runbook_model::action::{Action, CertificateChange, LocalUse, Resource};
+use runbook_model::action::Action;
 use runbook_model::change::ClusterChange;
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
@@ -164,42 +164,18 @@ fn header(plan: &Plan, style: Style, detail: Detail) -> String {
 }
 
 /// For runs that don't show their plan: which snapshots they use, the warnings, and the four lines
-/// if there is a snapshot. Backups, renewals of certificates or of the CA, and runs that bring
-/// a cluster up have warnings, too. Otherwise empty.
+/// if there is a snapshot.
 pub fn preamble(plan: &Plan, view: &View, style: Style) -> String {
     let valid = view
         .snapshots
         .iter()
         .filter(|(_, facts)| facts.refused.is_empty());
     let lines = valid.map(|(path, _)| format!("  using {}\n", escape(path)));
-    let mut actions = plan
-        .steps()
-        .flat_map(|step| &step.work)
-        .flat_map(|work| &work.actions);
-    let warns = actions.any(|planned| {
-        planned.action.resources().any(|resource| {
-            let renews = matches!(
-                resource,
-                Resource::LocalFile {
-                    usage: LocalUse::Certificates(
-                        CertificateChange::Renewed | CertificateChange::NewCa
-                    ),
-                    ..
-                }
-            );
-            renews || resource.is_backup()
-        })
-    });
-    let revives = !plan.quorum_before.holds() && plan.steps().any(|step| step.quorum_after.holds());
-    match lines.collect::<String>() {
-        lines if lines.is_empty() && !warns && !revives => lines,
-        lines if plan.forecast.backup.is_none() || plan.is_rehearsal() => {
-            lines + &warnings(plan, style, Detail::VERBOSE)
-        }
-        lines => {
-            lines + &warnings(plan, style, Detail::VERBOSE) + &Impact::of_plan(plan).text(style)
-        }
+    let text = lines.collect::<String>() + &warnings(plan, style, Detail::VERBOSE);
+    if plan.forecast.backup.is_none() || plan.is_rehearsal() {
+        return text;
     }
+    text + &Impact::of_plan(plan).text(style)
 }
 
 /// Only the warnings and the four lines.

@@ -2,31 +2,25 @@
 
 use runbook_model::action::Action;
 use runbook_model::plan::{Plan, PlanStep, PlannedAction};
+use runbook_model::program::{as_written, is_generated};
 
 /// The planner shortens no summary to fewer characters than this.
 const WHOLE_SUMMARY: usize = 88;
 
 /// The program of a `shell`, with its variables first.
 pub(super) fn shell_program(action: &Action) -> Option<String> {
-    Some(preamble(action, |_| true)? + script(action)?)
+    Some(preamble(action)? + &script(action)?)
 }
 
 /// The text for a program's line, and what has to follow it. A short program fits into its summary,
-/// together with its simple values.
+/// together with its values.
 pub(super) fn beside_summary(planned: &PlannedAction) -> (String, Option<String>) {
     let (action, summary) = (&planned.action, &planned.summary);
     let is_one_line = script(action).is_some_and(|script| script.lines().count() == 1);
     if !is_one_line || summary.chars().count() > WHOLE_SUMMARY {
         return ("run a program".to_owned(), shell_program(action));
     }
-    let is_filled_in = |name: &str| {
-        let in_check =
-            matches!(action, Action::Shell { check: Some(check), .. } if check.contains(name));
-        script(action).is_some_and(|script| script.contains(name))
-            && !summary.contains(name)
-            && !in_check
-    };
-    let rest = preamble(action, |name| !is_filled_in(name)).filter(|text| !text.is_empty());
+    let rest = preamble(action).filter(|text| !text.is_empty());
     (summary.clone(), rest.map(|text| text.trim_end().to_owned()))
 }
 
@@ -42,10 +36,11 @@ pub(crate) fn without_known_script(
     };
     let has_script = |earlier: &&PlanStep| {
         let mut actions = earlier.work.iter().flat_map(|work| &work.actions);
-        earlier.skipped.is_none() && actions.any(|planned| script(&planned.action) == Some(own))
+        earlier.skipped.is_none()
+            && actions.any(|planned| script(&planned.action).as_ref() == Some(&own))
     };
     let mut earlier = plan.all_steps().take_while(|one| one.number < step.number);
-    match text.strip_suffix(own).zip(earlier.find(has_script)) {
+    match text.strip_suffix(&own).zip(earlier.find(has_script)) {
         Some((start, first)) => {
             let number = plan.shown_number(first.number);
             format!("{start}# the same script as in step {number}")
@@ -54,15 +49,21 @@ pub(crate) fn without_known_script(
     }
 }
 
-fn script(action: &Action) -> Option<&str> {
+fn script(action: &Action) -> Option<String> {
     match action {
-        Action::Shell { script, .. } => Some(script.trim_matches('\n').trim_end()),
+        Action::Shell {
+            script, env, late, ..
+        } => Some(as_written(
+            script.trim_matches('\n').trim_end(),
+            env,
+            &late.inputs,
+        )),
         _ => None,
     }
 }
 
 /// The lines above a script: its values, and its check.
-fn preamble(action: &Action, shows_variable: impl Fn(&str) -> bool) -> Option<String> {
+fn preamble(action: &Action) -> Option<String> {
     let Action::Shell {
         env, check, late, ..
     } = action
@@ -70,12 +71,16 @@ fn preamble(action: &Action, shows_variable: impl Fn(&str) -> bool) -> Option<St
         return None;
     };
     let mut text = late.describe();
-    for (name, value) in env.iter().filter(|(name, _)| shows_variable(name)) {
+    for (name, value) in env.iter().filter(|(name, _)| !is_generated(name)) {
         text += &format!("{name}='{}'\n", value.replace('\'', "'\\''"));
     }
     if let Some(check) = check {
         text += "# skipped if this succeeds:\n";
-        text.extend(check.trim_end().lines().map(|line| format!("#   {line}\n")));
+        text.extend(
+            as_written(check.trim_end(), env, &late.inputs)
+                .lines()
+                .map(|line| format!("#   {line}\n")),
+        );
     }
     Some(text)
 }

@@ -81,6 +81,7 @@ fn verdict(plan: &Plan) -> ReviewVerdict {
         Readiness::Ready => match counts.concerns() {
             Some((Tone::Bad, text)) => (Tone::Bad, "risky", format!("{summary}, {text}")),
             Some((tone, text)) => (tone, "ready", format!("{summary}, {text}")),
+            None if counts.outage => (Tone::Warn, "ready", summary),
             None => (Tone::Good, "ready", summary),
         },
         Readiness::Refused => (Tone::Bad, "refused", summary),

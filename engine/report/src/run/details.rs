@@ -6,6 +6,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::event::Event;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Change, HostWork, PlannedAction};
+use runbook_model::program::as_written;
 use runbook_model::units::duration;
 
 use super::tracker::Tracker;
@@ -60,7 +61,14 @@ impl Details {
 
     /// The lines for an event. `tracker` has already processed it.
     pub fn lines(&mut self, at_ms: i64, event: &Event, tracker: &Tracker) -> Vec<String> {
-        if self.verbosity < Verbosity::Results {
+        let is_message = matches!(
+            event,
+            Event::ProgramPrinted {
+                is_message: true,
+                ..
+            }
+        );
+        if self.verbosity < Verbosity::Results && !is_message {
             return Vec::new();
         }
         let lines = match event {
@@ -236,7 +244,10 @@ fn planned_work<'t>(step: usize, host: &HostName, tracker: &'t Tracker) -> Optio
 /// A shell command's text, or the plan's summary of any other action.
 fn command_text(action: &PlannedAction) -> String {
     match &action.action {
-        Action::Shell { script, .. } => {
+        Action::Shell {
+            script, env, late, ..
+        } => {
+            let script = as_written(script, env, &late.inputs);
             let mut lines = script.lines().map(str::trim).filter(|l| !l.is_empty());
             let first = one_line(lines.next().unwrap_or_default(), MAX_WIDTH);
             let more = if lines.next().is_some() { " …" } else { "" };

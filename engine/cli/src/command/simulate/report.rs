@@ -59,7 +59,19 @@ impl SimulationReport<'_> {
             1 => format!("{}\n", style.bad("1 schedule broke a rule.")),
             n => format!("{}\n", style.bad(format!("{n} schedules broke a rule."))),
         };
+        if self.finished() == 0 && self.args.schedule.is_none() {
+            let text = "No schedule finished the run, so its last steps may not have been tried.";
+            out += &format!("{}\n", style.warn(text));
+        }
         out
+    }
+
+    fn finished(&self) -> usize {
+        self.campaign
+            .starts
+            .iter()
+            .filter_map(|start| start.ends.get("done"))
+            .sum()
     }
 
     fn schedules(&self) -> String {
@@ -139,6 +151,7 @@ impl SimulationReport<'_> {
             "taken_up": report.resumes,
             "writes": report.writes,
             "broken": report.failed,
+            "finished": self.finished(),
             "findings": report.counterexamples.iter().map(|f| self.finding_json(f)).collect::<Vec<_>>(),
         })
     }
