@@ -23,50 +23,33 @@ pub(crate) fn refusal(
 ) -> Option<SpannedError> {
     let request = &prepared.request;
     let scope = scope_before_probe(prepared, &prepared.cluster);
-    let verbs = walk::all_steps(runbook).into_iter().filter_map(|step| {
-        let mut calls = step
-            .calls
-            .iter()
-            .flat_map(|call| [call].into_iter().chain(call.undo.iter().flatten()));
-        let call = calls.find(|call| !works_through_api(call))?;
-        Some((&step.on, call.verb.as_str(), call.span))
-    });
-    let guards = walk::guards(runbook)
-        .into_iter()
-        .filter(|guard| !asks_only_api(guard.name));
-    let guards = guards.filter_map(|guard| {
-        let hosts = guard
-            .arguments
-            .get("members")
-            .or(guard.arguments.get("hosts"))?;
-        Some((hosts, guard.name.as_str(), guard.span))
-    });
-    let mut pods = request.inventory.hosts().to_vec();
-    pods.retain(|host| {
+    let mut pods = request.inventory.hosts().iter().filter(|host| {
         prepared.is_allowed(host)
             && request.inventory.transport(host, request.connection) == Transport::Kubectl
     });
-    pods.first()?;
-    let mut on_pods = walk::all_steps(runbook);
-    // Some targets are only known once the hosts were probed.
-    on_pods.retain(|step| {
-        eval_hosts(&scope, &step.on)
-            .ok()
-            .is_none_or(|hosts| hosts.iter().any(|host| pods.contains(host)))
-    });
-    if only_renews_members(
-        &on_pods
-            .iter()
-            .flat_map(|step| &step.calls)
-            .collect::<Vec<_>>(),
-    ) {
-        return None;
-    }
-    verbs.chain(guards).find_map(|(hosts, word, span)| {
-        let pod = eval_hosts(&scope, hosts)
-            .ok()?
+    pods.find_map(|pod| {
+        let includes_pod = |hosts| eval_hosts(&scope, hosts).is_ok_and(|hosts| hosts.contains(pod));
+        let steps = walk::all_steps(runbook)
             .into_iter()
-            .find(|host| pods.contains(host))?;
+            .filter(|step| includes_pod(&step.on));
+        let calls: Vec<_> = steps.flat_map(|step| &step.calls).collect();
+        let mut with_undo = calls
+            .iter()
+            .flat_map(|call| [*call].into_iter().chain(call.undo.iter().flatten()));
+        let verb = with_undo.find(|call| !works_on_pod(call, runbook));
+        // Guards can only read a claim in a run that holds its pod.
+        let guard = walk::guards(runbook).into_iter().find(|guard| {
+            let hosts = guard
+                .arguments
+                .get("members")
+                .or(guard.arguments.get("hosts"));
+            !asks_only_api(guard.name)
+                && !walk::uses(runbook, Verb::Service)
+                && hosts.is_some_and(includes_pod)
+        });
+        let (word, span) = verb
+            .map(|call| (call.verb.as_str(), call.span))
+            .or(guard.map(|guard| (guard.name.as_str(), guard.span)))?;
         let kind = PlanErrorKind::NeedsHost {
             word,
             pod: pod.to_string(),
@@ -76,43 +59,26 @@ pub(crate) fn refusal(
     })
 }
 
-/// Whether the calls on pods restore, replace or restart members, and leave their definitions alone.
-/// `verbs/runtime/pod.rs` then decides on each verb.
-fn only_renews_members(calls: &[&Call]) -> bool {
+/// A pod's definition stays as it is, so the verbs that set a member up only work where the runbook
+/// gives members new data. `verbs/runtime/pod.rs` says what each of them does then.
+fn works_on_pod(call: &Call, runbook: &CheckedRunbook) -> bool {
     use Verb::{
         AddMember, Archive, Configure, Install, InstallCertificates, IssueCertificates,
         PromoteMember, RemoveMember, RemoveUpload, Restore, RestoreSecrets, SaveSnapshot, Service,
         Shell, Template, TrialRestore, Upload, User,
     };
-    let uses = |verb| calls.iter().any(|call| call.verb == verb);
-    let gives_data = uses(Restore) || uses(RemoveMember) && uses(AddMember);
-    let is_for_data = |verb| {
-        matches!(
-            verb,
-            AddMember
-                | Archive
-                | Configure
-                | Install
-                | InstallCertificates
-                | IssueCertificates
-                | PromoteMember
-                | RemoveMember
-                | RemoveUpload
-                | Restore
-                | RestoreSecrets
-                | SaveSnapshot
-                | Template
-                | TrialRestore
-                | Upload
-                | User
-        )
-    };
-    uses(Service)
-        && calls.iter().all(|call| {
-            works_through_api(call)
-                || matches!(call.verb, Service | Shell)
-                || gives_data && is_for_data(call.verb)
-        })
+    let uses = |verb| walk::uses(runbook, verb);
+    match call.verb {
+        _ if works_through_api(call) => true,
+        // A program is refused once its step turns out to have a pod to work on.
+        Service | Shell => uses(Service),
+        AddMember | Archive | Configure | Install | InstallCertificates | IssueCertificates
+        | PromoteMember | RemoveMember | RemoveUpload | Restore | RestoreSecrets | SaveSnapshot
+        | Template | TrialRestore | Upload | User => {
+            uses(Service) && (uses(Restore) || uses(RemoveMember) && uses(AddMember))
+        }
+        _ => false,
+    }
 }
 
 pub(crate) fn needs_host(verb: Verb, pod: &HostName) -> PlanErrorKind {
