@@ -3,6 +3,8 @@
 use std::fmt::Write as _;
 
 use crate::ansible::{self, HABITS};
+use crate::catalogue::OVERRIDES;
+use crate::catalogue::OverrideEntry;
 use crate::catalogue::by_use;
 use crate::catalogue::{
     Argument, ArgumentType, FUNCTIONS, Function, FunctionEntry, GUARDS, GuardEntry, IMPLIED_GUARDS,
@@ -12,7 +14,15 @@ use crate::catalogue::{
 use crate::check::{BUILTIN_NAMES, SNAPSHOT_FIELDS, builtin_fields, signature, usage};
 use crate::codes::{CODES, CodeEntry, Severity};
 
-const LISTS: [&str; 6] = ["verbs", "guards", "functions", "types", "codes", "ansible"];
+const LISTS: [&str; 7] = [
+    "verbs",
+    "guards",
+    "overrides",
+    "functions",
+    "types",
+    "codes",
+    "ansible",
+];
 
 /// Explains any word of the language, a diagnostic code, or a word of Ansible.
 /// `verbs`, `guards`, `functions`, `types` and `codes` list them. None if the word is unknown.
@@ -20,6 +30,7 @@ pub fn explain(word: &str) -> Option<String> {
     // The first release had `authority` in the codes that have `ca` now.
     let word = &*word.trim().trim_matches('`').replace("authority_", "ca_");
     let mut out: Vec<String> = Vec::new();
+    out.extend(OverrideEntry::named(word).map(explain_override));
     out.extend(Verb::parse(word).map(Verb::entry).map(explain_verb));
     out.extend(GUARDS.iter().filter(|e| e.name == word).map(explain_guard));
     out.extend(
@@ -166,6 +177,7 @@ pub fn did_you_mean(word: &str) -> Option<&'static str> {
         .chain(FUNCTIONS.iter().map(|e| e.name))
         .chain(TYPES.iter().map(|e| e.name))
         .chain(KEYWORDS.iter().map(|e| e.name))
+        .chain(OVERRIDES.iter().map(|e| e.name))
         .chain(codes)
         .chain(LISTS);
     crate::suggest::nearest(word, known)
@@ -188,6 +200,10 @@ fn list_names(word: &str) -> Option<String> {
                 |e| [signature(e.name, e.arguments), e.doc.into()],
             ));
         }
+        "overrides" => OVERRIDES
+            .iter()
+            .map(|e| (e.name.to_owned(), e.advice))
+            .collect(),
         "types" => TYPES.iter().map(|e| (e.name.to_owned(), e.doc)).collect(),
         "codes" => CODES.iter().map(|e| (e.name.to_owned(), "")).collect(),
         "ansible" => {
@@ -200,6 +216,10 @@ fn list_names(word: &str) -> Option<String> {
     };
     let rows = rows.into_iter().map(|(name, doc)| [name, doc.to_owned()]);
     Some(runbook_text::table::text(&rows.collect::<Vec<_>>()))
+}
+
+fn explain_override(OverrideEntry { name, advice, .. }: &OverrideEntry) -> String {
+    format!("override `{name}`\n\n  --override {name} --reason TEXT\n\n{advice}\n")
 }
 
 fn explain_verb(entry: &VerbEntry) -> String {
@@ -419,6 +439,10 @@ pub fn catalogue_markdown() -> String {
             .override_name
             .map_or("none".to_owned(), |name| format!("`{name}`"));
         let _ = writeln!(out, "| `{}` | {} | {name} |", entry.name, entry.doc);
+    }
+    out.push_str("\n## Overrides\n\n| override | its use and its risk |\n|---|---|\n");
+    for entry in OVERRIDES {
+        let _ = writeln!(out, "| `{}` | {} |", entry.name, entry.advice);
     }
     out.push_str("\n## Diagnostics\n\n| code | meaning and fix |\n|---|---|\n");
     for entry in CODES {

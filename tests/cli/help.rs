@@ -12,7 +12,7 @@ fn overview_starts_with_examples() {
         assert_eq!(output.code, 0);
         let lines: Vec<_> = output.stdout.lines().collect();
         assert_eq!(lines[0], "Every day:");
-        for (line, begins) in lines[1..4].iter().zip(["status", "exec", "exec"]) {
+        for (line, begins) in lines[1..4].iter().zip(["status", "backup", "exec"]) {
             assert!(line.starts_with(&format!("  runbook {begins} ")), "{line}");
         }
         let wide = lines.iter().find(|line| line.chars().count() > width);
@@ -250,4 +250,27 @@ fn ignores_a_closed_pipe() {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
+}
+
+#[test]
+fn backup_and_restore_stand_for_their_runbooks() {
+    let sandbox = Sandbox::new();
+    for name in ["backup", "restore"] {
+        let long = sandbox.runbook(&["exec", &format!("{name}.etcdrb"), "--help"]);
+        assert_eq!(sandbox.runbook(&[name, "--help"]).stdout, long.stdout);
+    }
+    assert_eq!(sandbox.runbook(&["rehearse", "--help"]).stderr, "");
+}
+
+#[test]
+fn every_override_of_a_command_is_explained() {
+    let sandbox = Sandbox::new();
+    for command in ["repair", "resume"] {
+        let error = sandbox.runbook(&[command, "--override", "x"]).stderr;
+        let (_, rest) = error.split_once("possible values: ").unwrap();
+        for name in rest.split_once(']').unwrap().0.split(", ") {
+            let text = sandbox.runbook(&["explain", name]).stdout;
+            assert!(text.starts_with("override "), "{name}: {text}");
+        }
+    }
 }

@@ -94,6 +94,10 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
     {
         words.remove(2);
     }
+    if let Some(name @ ("backup" | "restore")) = words.get(1).and_then(|word| word.to_str()) {
+        let file = format!("{name}.etcdrb");
+        words.splice(1..2, ["exec".into(), file.into()]);
+    }
     // Preparing the options of all commands would add a third to the start.
     let is_named =
         |command: &clap::Command| words.get(1).is_some_and(|word| word == command.get_name());

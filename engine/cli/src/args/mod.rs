@@ -293,19 +293,12 @@ impl RunHostsArgs {
 /// What an operator may attest or accept in order to continue a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum RunOverride {
-    /// Don't wait until the run's process has been silent for 30 seconds
     TakeOver,
-    /// The hosts that don't answer are dead
     AttestedDead,
-    /// Resume or undo the run although it was unlocked, or a later run has changed the cluster
     Overtaken,
-    /// Resume or undo the run although that gives up data
     DiscardData,
-    /// Resume a restore although the cluster has quorum again
     RestoreOverLive,
-    /// Skip the steps of all hooks
     WithoutHooks,
-    /// Roll back without repeating the setup steps around the work, such as a drain
     WithoutSetup,
 }
 
@@ -320,7 +313,7 @@ pub struct RunArgs {
     /// Don't ask before taking a run over, or before irreversible steps
     #[arg(short, long)]
     pub yes: bool,
-    /// Go on despite the refusal that names this override; requires --reason
+    /// Go on despite the refusal that names this override (see `runbook explain overrides`); requires --reason
     #[arg(
         long = "override",
         value_enum,

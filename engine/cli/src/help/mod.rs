@@ -2,7 +2,6 @@
 //!
 //! `-h` leaves out the options with `hide_short_help`. No option is hidden from `--help`.
 
-mod overrides;
 mod overview;
 mod runbook;
 
@@ -106,7 +105,11 @@ fn named_runbook(words: &[OsString]) -> Option<String> {
         .arg(help.action(ArgAction::Count));
     let matches = lenient.try_get_matches_from(words).ok()?;
     let (_, matches) = matches.subcommand()?;
-    matches.try_get_one::<String>("runbook").ok()?.cloned()
+    matches
+        .try_get_one::<String>("runbook")
+        .ok()?
+        .filter(|name| !name.is_empty())
+        .cloned()
 }
 
 /// A heading, and names with their descriptions. Empty if there are no names.

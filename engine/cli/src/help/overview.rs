@@ -28,6 +28,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
 const START: &str = "\
 Every day:
   runbook status -i prod.inv                       show the cluster's health
+  runbook backup -i prod.inv                       back it up
   runbook exec restore.etcdrb -i prod.inv -C       show the plan
   runbook exec restore.etcdrb -i prod.inv          run it
 

@@ -1,5 +1,6 @@
 //! The help of one runbook: its parameters and overrides.
 
+use runbook_dsl::catalogue::OverrideEntry;
 use runbook_dsl::catalogue::{IMPLIED_GUARDS, Type};
 use runbook_dsl::checked::{CheckedFile, CheckedRunbook, GuardUse, Parameter};
 use runbook_operations::context::Environment;
@@ -9,8 +10,12 @@ use runbook_operations::inputs::runbooks::check_source;
 use runbook_plan::{guards_of, is_plan_file, override_names};
 use runbook_report::text::{escape, wrap};
 
-use super::overrides::advice;
 use super::{WIDTH, section};
+
+fn advice(name: &str, guard: &str) -> Option<&'static str> {
+    let entry = OverrideEntry::named(name)?;
+    entry.is_about(guard).then_some(entry.advice)
+}
 
 /// None if the name isn't that of a valid runbook.
 pub fn describe(command: &str, name: &str, environment: &Environment) -> Option<String> {
