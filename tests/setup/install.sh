@@ -11,9 +11,11 @@
 #   tests/setup/install.sh azure   npm, which installs the emulator of Azure Storage
 #   tests/setup/install.sh lab     the tools that boot hosts for tests/lab, and ssh; needs apt
 #   tests/setup/install.sh pages   the browser for tests/pages
+#   tests/setup/install.sh manual  mdBook, its diagrams, and a checker of links; prints the directory with these commands
+#   tests/setup/install.sh image   Buildah and mmdebstrap, for tests/image; needs apt
 #   tests/setup/install.sh ansible ansible-core, in its own venv; prints the directory with its commands
 #   tests/setup/install.sh bench   lab, and the other tools of the benchmarks (Ansible in its own venv)
-#   tests/setup/install.sh release build, and the tools of tests/release: Rust's musl targets, Zig, cargo-deb, cargo-generate-rpm
+#   tests/setup/install.sh release build, and the tools of tests/release: Rust's musl targets, Zig, and cargo's packagers
 #   tests/setup/install.sh all     all of these
 #
 # Accepts several names. Installs only what is missing, so a second run takes about a second, and needs neither
@@ -32,6 +34,9 @@ readonly RELEASE_TOOLS=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-release
 # The bytes of a release depend on these versions. Zig compiles the C code of dependencies for both architectures.
 readonly RELEASE_WHEELS=(ziglang==0.14.1 cargo-zigbuild==0.24.1)
 readonly RELEASE_CRATES=(cargo-deb@3.8.0 cargo-generate-rpm@0.21.1)
+readonly LICENSE_CRATE=cargo-about@0.9.3
+readonly MANUAL_TOOLS=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-manual
+readonly MANUAL_CRATES=(mdbook@0.5.2 mdbook-mermaid@0.17.0 lychee@0.23.0)
 
 usage() {
   sed -n '2,/^set -/{/^set -/d;s/^# \{0,1\}//;p}' "$0"
@@ -254,14 +259,29 @@ install_python_tools() {
   echo "${PYTHON_WHEELS[*]}" >"$PYTHON_TOOLS/versions"
 }
 
+# install_crates DIR CRATE...: they run for seconds, so optimizing them would cost more time than it saves.
+install_crates() { CARGO_PROFILE_DEV_DEBUG=false cargo install --quiet --locked --debug --root "$@" >&2; }
+
+install_manual_tools() {
+  grep -qsxF "${MANUAL_CRATES[*]}" "$MANUAL_TOOLS/versions" && return
+  say "installing ${MANUAL_CRATES[*]} into $MANUAL_TOOLS"
+  rm -rf "$MANUAL_TOOLS"
+  if has_program micromamba; then
+    micromamba create --yes --quiet --prefix "$MANUAL_TOOLS" --override-channels --channel conda-forge "${MANUAL_CRATES[@]/@/=}" >&2
+  else
+    install_crates "$MANUAL_TOOLS" "${MANUAL_CRATES[@]}"
+  fi
+  echo "${MANUAL_CRATES[*]}" >"$MANUAL_TOOLS/versions"
+}
+
 install_release_tools() {
-  local versions="${RELEASE_WHEELS[*]} ${RELEASE_CRATES[*]}"
+  local versions="${RELEASE_WHEELS[*]} ${RELEASE_CRATES[*]} $LICENSE_CRATE"
   grep -qsxF "$versions" "$RELEASE_TOOLS/versions" && return
   say "installing $versions into $RELEASE_TOOLS"
   python3 -m venv "$RELEASE_TOOLS" >&2
   "$RELEASE_TOOLS/bin/pip" install --quiet --disable-pip-version-check "${RELEASE_WHEELS[@]}" >&2
-  # They run for seconds, so optimizing them would cost more time than it saves.
-  CARGO_PROFILE_DEV_DEBUG=false cargo install --quiet --locked --debug --root "$RELEASE_TOOLS" "${RELEASE_CRATES[@]}" >&2
+  install_crates "$RELEASE_TOOLS" "${RELEASE_CRATES[@]}"
+  install_crates "$RELEASE_TOOLS" --features cli "$LICENSE_CRATE"
   echo "$versions" >"$RELEASE_TOOLS/versions"
 }
 
@@ -272,7 +292,7 @@ tools_of() {
   build) echo cargo cc protoc ;;
   demo) echo find flock gzip setsid tar ;;
   etcd) echo etcd etcdctl ;;
-  python) ;;
+  python | manual | image) ;;
   quick)
     tools_of build
     tools_of demo
@@ -306,6 +326,11 @@ complete_part() {
     install_with_apt systemd-container mmdebstrap debian-archive-keyring e2fsprogs iproute2 nftables util-linux procps curl jq \
       openssh-client openssh-server vde-wirefilter vdeplug
     ;;
+  manual)
+    install_manual_tools
+    echo "$MANUAL_TOOLS/bin"
+    ;;
+  image) install_with_apt buildah mmdebstrap debian-archive-keyring ;;
   ansible)
     install_ansible
     echo "$BENCH_VENV/bin"
@@ -326,7 +351,7 @@ main() {
   case " $* " in
   "  ") usage >&2 && exit 64 ;;
   " -h " | " --help " | " help ") usage && exit ;;
-  *" all "*) set -- test azure pages bench release ;;
+  *" all "*) set -- test azure pages manual image bench release ;;
   esac
   for part in "$@"; do
     tools+=" $(tools_of "$part")" || {

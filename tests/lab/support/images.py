@@ -40,12 +40,11 @@ def etcd_image(name: str, bin_dir: str) -> bytes:
     return image(name, files, {"Cmd": ["/usr/local/bin/etcd"], "Env": ["PATH=/usr/local/bin"]})
 
 
-def tools_image(name: str, **more: str) -> bytes:
-    """Like Debian's slim image: this machine's shell and basic tools. `more` has the paths of other programs."""
+def tools_image(name: str) -> bytes:
+    """Like Debian's slim image: this machine's shell and basic tools."""
     listed = subprocess.run(["dpkg", "-L", "coreutils", "findutils", "grep", "sed", "gzip"], capture_output=True, text=True, check=True).stdout
     tools = re.findall(r"^(?:/usr)?/bin/(.+)", listed, re.MULTILINE)
     programs = {f"bin/{tool}": str(shutil.which(tool, path="/usr/bin")) for tool in (*tools, "sh", "flock", "setsid", "getent")}
-    programs |= {f"bin/{tool}": path for tool, path in more.items()}
     linked = subprocess.run(["ldd", *programs.values()], capture_output=True, text=True, check=False).stdout
     libraries = {path[1:]: path for path in (*re.findall(r"\s(/\S+) \(", linked), *re.findall(r".*libstdbuf.so", listed))}
     files = {path: Path(source).read_bytes() for path, source in (programs | libraries).items()}
