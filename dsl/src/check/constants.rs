@@ -1,6 +1,7 @@
 //! Checks what must be constant: types, defaults, counts, durations.
 
 use super::checker::Checker;
+use super::scope::SymbolKind;
 use super::typing::with_article;
 use crate::ast::TypeRef;
 use crate::catalogue::{TYPES, Type};
@@ -217,7 +218,11 @@ impl Checker<'_> {
             if let Some(Expr::Name(parameter)) = argument {
                 return Some(Limit::Parameter(parameter.clone()));
             }
-            let symbol = self.scope.peek(name);
+            // The plan doesn't know a let in a loop by its name.
+            let symbol = self
+                .scope
+                .peek(name)
+                .filter(|s| argument.is_none() || s.kind != SymbolKind::Loop);
             if !self.scope.in_procedure && symbol.is_some_and(|s| s.ty == Some(Type::Duration)) {
                 self.scope.get(name);
                 return Some(Limit::Parameter(name.clone()));

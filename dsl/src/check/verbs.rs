@@ -156,7 +156,8 @@ impl Checker<'_> {
         }
         while let Some(value) = values.next() {
             let label = self.find_label(entry, value);
-            if let Some(argument) = next
+            if let Some(argument) =
+                next.filter(|argument| !is_misspelled_label(entry, argument, value))
                 && (label.is_none() || self.is_value(argument, value))
             {
                 next = positional.next();
@@ -430,6 +431,18 @@ impl Checker<'_> {
             .help("add `creates PATH`, `check \"PROGRAM\"` or `changes nothing`"),
         );
     }
+}
+
+/// Whether a word in the place of an optional keyword is closer to one of the verb's labels.
+fn is_misspelled_label(entry: &VerbEntry, argument: &Argument, value: &Node<Expr>) -> bool {
+    let (ArgumentType::Word(words), Expr::Name(word)) = (argument.ty, &value.value) else {
+        return false;
+    };
+    let labels = entry.arguments.iter().filter_map(|other| other.label);
+    argument.optional
+        && !words.contains(&word.as_str())
+        && crate::suggest::nearest(word, labels.chain(words.iter().copied()))
+            .is_some_and(|near| !words.contains(&near))
 }
 
 /// The name of a kernel setting or a unit as text. Without quotation marks, it is parsed like `host.name`.

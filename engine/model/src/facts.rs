@@ -162,7 +162,7 @@ pub struct HostFacts {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub trees: BTreeMap<String, TreeFacts>,
     /// How long each etcd has been running, by process id.
-    #[serde(skip)]
+    #[serde(default, skip_serializing)]
     pub process_ages_ms: BTreeMap<u32, i64>,
     /// The API server's etcd settings on this host, if requested.
     pub api_server: Option<EtcdServers>,

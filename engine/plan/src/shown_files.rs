@@ -21,7 +21,7 @@ pub(crate) fn is_plain_text(text: &str) -> bool {
 }
 
 /// The diff of a file that is replaced by a public one from this machine. Nobody has declared the
-/// secrets in that one, so it is shown like a public file on a host.
+/// secrets in that one, so the values of its variables are masked.
 pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<String> {
     let is_shown = found.kind == FileKind::Absent
         || is_world_readable(found) && found.content.as_deref().is_some_and(is_plain_text);
@@ -33,9 +33,33 @@ pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<
     let diff = masked_diff(
         path,
         (text(&old), &removable_text(&old)),
-        (text(&new), &removable_text(&new)),
+        (text(&new), &uploaded_text(&new)),
     );
     (is_shown && !diff.is_empty()).then_some(diff)
+}
+
+/// A unit's other directives are what its reviewer has to see.
+fn uploaded_text(file: &FileFacts) -> String {
+    let is_directive = |line: &str| {
+        let name = line.split_once('=').map_or("", |(name, _)| name);
+        name.starts_with(|c: char| c.is_ascii_uppercase())
+            && name.ends_with(|c: char| c.is_ascii_alphabetic())
+            && name.contains(|c: char| c.is_ascii_lowercase())
+            && !["Environment", "SetCredential"].contains(&name)
+    };
+    let (is_unit, masked) = (text(file).contains("[Service]"), removable_text(file));
+    let lines = text(file)
+        .split_inclusive('\n')
+        .zip(masked.split_inclusive('\n'));
+    lines
+        .map(|(real, masked)| {
+            if is_unit && is_directive(real) {
+                real
+            } else {
+                masked
+            }
+        })
+        .collect()
 }
 
 /// The diff of an edit, whose result has the file's secrets, too. `flag` is a flag of the API server

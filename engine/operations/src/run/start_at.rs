@@ -16,7 +16,12 @@ use crate::context::{Context, Failure, exit};
 /// that was written before that release counts without them.
 const INSERTED_STEPS: &[&[(&str, &str)]] = &[
     // 0.4.0
-    &[("recover-majority", "Stop the survivor to read its disk")],
+    &[
+        ("recover-majority", "Stop the survivor to read its disk"),
+        ("member-update", "Bring back members whose address is gone"),
+        ("member-update", "Wait for them"),
+        ("upgrade", "Wait for the data to be converted"),
+    ],
     // 620a72b5
     &[
         ("recover-majority", "Check the hosts that are left out"),

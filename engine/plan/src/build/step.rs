@@ -505,6 +505,10 @@ impl<'a> PlanBuilder<'a> {
             work.requires
                 .extend(verbs::programs::require(&context, &work));
         }
+        if call.verb == Verb::Install && self.prepared.member(host).is_none() {
+            verbs::programs::settle_without_member(&context, &mut work)
+                .map_err(|p| p.at(call.span))?;
+        }
         Ok(work)
     }
 }

@@ -41,6 +41,7 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         );
     }
     let wanted = access::wanted(context)?;
+    let is_same = original.sha256.is_some() && original.sha256 == found.sha256;
     let is_known =
         original.kind == FileKind::File && !original.secret && !context.may_have_new_files();
     let digest = original
@@ -61,5 +62,9 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
             access: wanted,
         },
     };
-    Ok(file::put_in_place(context, &dest, 0o755, copy).into())
+    let replaced = Some(&found).filter(|_| !is_same);
+    let mut work = file::replace_foreign_file(context, &dest, replaced, None);
+    work.actions
+        .extend(file::put_in_place(context, &dest, 0o755, copy));
+    Ok(work)
 }

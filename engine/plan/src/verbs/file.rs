@@ -108,7 +108,7 @@ pub(super) fn keep_copy(context: &VerbContext<'_>, path: &str) -> ActionDraft {
 }
 
 /// Replacing a file that runbook didn't write requires the operator's permission. A copy is kept.
-fn replace_foreign_file(
+pub(super) fn replace_foreign_file(
     context: &VerbContext<'_>,
     dest: &str,
     found: Option<&FileFacts>,
@@ -309,9 +309,10 @@ fn may_lead_to(word: &str, file: &str) -> bool {
 /// Sends a file to the host, and creates its directory if necessary.
 pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Work {
     let found = context.facts.files.get(&file.dest);
+    let text = public_text(&context.call);
     let mut change = digest_change(found, &file.source, file.digest.as_ref(), &file.access);
     if let (Change::Changes { diff, .. }, Some(found), Some(text)) =
-        (&mut change, found, public_text(&context.call))
+        (&mut change, found, text.clone())
     {
         *diff = shown_files::upload_diff(&file.dest, found, text);
     }
@@ -327,14 +328,8 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
         0o755
     };
     let same = sha256.is_some() && found.is_some_and(|f| f.sha256 == sha256);
-    // Unlike a template, an upload isn't refused for the lines that it replaces.
-    let replaced = found
-        .filter(|_| !same && !file.may_replace)
-        .map(|found| FileFacts {
-            content: None,
-            ..found.clone()
-        });
-    let mut work = replace_foreign_file(context, &file.dest, replaced.as_ref(), None);
+    let replaced = found.filter(|_| !same && !file.may_replace);
+    let mut work = replace_foreign_file(context, &file.dest, replaced, text.as_deref());
     // The upload directory may be on another file system than the data.
     if let (Some(bytes), false) = (size.filter(|size| *size >= CHECK_SPACE_FROM), same) {
         work.requires.push(Guard::DiskFree {

@@ -9,7 +9,9 @@ use runbook_model::guard::Guard;
 use runbook_model::host::MemberSpec;
 use runbook_model::plan::Change;
 
+use super::refuse;
 use super::{VerbContext, Work};
+use crate::error::PlanResult;
 use crate::member;
 
 /// Guards that refuse the run if a member's host lacks a program that this work runs.
@@ -21,6 +23,23 @@ pub(crate) fn require(context: &VerbContext<'_>, work: &Work) -> Vec<Guard> {
     let drafts = work.actions.iter();
     let drafts = drafts.filter(|draft| !matches!(draft.change, Change::None { .. }));
     missing(drafts.map(|draft| &draft.action), spec, context.facts)
+}
+
+/// Guards only ask members about their programs. On another host, the plan decides.
+pub(crate) fn settle_without_member(context: &VerbContext<'_>, work: &mut Work) -> PlanResult<()> {
+    for guard in std::mem::take(&mut work.requires) {
+        let Guard::ToolsPresent { tools, .. } = &guard else {
+            work.requires.push(guard);
+            continue;
+        };
+        if let Some(tool) = tools.iter().find(|tool| !context.facts.has_program(tool)) {
+            return refuse(
+                format!("`{}` lacks `{tool}`", context.call.host),
+                "install it there; for etcd, set `etcd_install` or `etcd_bin_dir` for this host, too",
+            );
+        }
+    }
+    Ok(())
 }
 
 /// A guard for each program that these actions run and that the host lacks. A file that the run has

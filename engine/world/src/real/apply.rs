@@ -30,7 +30,9 @@ impl World for RealWorld {
         progress: UnboundedSender<Progress>,
     ) -> Result<Vec<Outcome>, HostError> {
         self.fill_in_copies(&mut order.actions).await;
-        if let Err((at, error)) = program::check(&order.actions) {
+        if !host.is_here()
+            && let Err((at, error)) = program::check(&order.actions)
+        {
             let mut outcomes = vec![Outcome::NotStarted; order.actions.len()];
             outcomes[at] = Outcome::Failed {
                 status: None,
