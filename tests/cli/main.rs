@@ -19,6 +19,7 @@ mod editors;
 #[path = "../support/environment.rs"]
 mod environment;
 mod etcd_verbs;
+mod everyday_work;
 mod evidence;
 mod failure_steps;
 mod first_hour;

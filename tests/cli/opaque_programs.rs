@@ -60,7 +60,7 @@ fn plans_show_the_whole_program() {
         let output = exec(&fixture, &["--dry-run", "--format", format]);
         assert_eq!(output.code, 0, "{}", output.stderr);
         // Without quotes, which HTML escapes.
-        for line in ["# on every host", "RUNBOOK_1=", "note"] {
+        for line in ["# on every host", "echo h1 ", "note"] {
             assert!(
                 output.stdout.contains(line),
                 "{format}: no `{line}`: {}",

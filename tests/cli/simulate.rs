@@ -117,7 +117,7 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
     ),
     (
         "maintain.etcdrb",
-        ("    require quorum-safe(members)\n", ""),
+        ("    require quorum-safe(members, unless-single)\n", ""),
         "pauses_voters",
     ),
     (
@@ -147,12 +147,12 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
     ),
     (
         "set-quota.etcdrb",
-        ("    require quorum-safe(members)\n", ""),
+        ("    require quorum-safe(members, unless-single)\n", ""),
         "stops_voters",
     ),
     (
         "convert.etcdrb",
-        ("    require quorum-safe(members)\n", ""),
+        ("    require quorum-safe(members, unless-single)\n", ""),
         "stops_voters",
     ),
     (
@@ -190,6 +190,14 @@ const UNSAFE: &[(&str, (&str, &str), &str)] = &[
         "rotate-ca.etcdrb",
         ("  irreversible confirm \"Drop", "  confirm \"Drop"),
         "ca_reversible",
+    ),
+    (
+        "retire.etcdrb",
+        (
+            "save-snapshot to to",
+            "save-snapshot to to\nservice etcd stopped",
+        ),
+        "stops_voters",
     ),
     (
         "start.etcdrb",
@@ -346,6 +354,7 @@ simulate_shipped! {
     replace: "replace.etcdrb",
     restore_keys: "restore-keys.etcdrb" needs full_run,
     restore: "restore.etcdrb",
+    retire: "retire.etcdrb" needs full_run,
     rolling_restart: "rolling-restart.etcdrb" needs full_run,
     rotate_ca: "rotate-ca.etcdrb" needs full_run,
     rotate_certs: "rotate-certs.etcdrb" needs full_run,

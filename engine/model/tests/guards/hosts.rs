@@ -132,6 +132,26 @@ fn set_connections(view: &mut View, all: &Connect, from_1_to_3: Option<Connect>)
 }
 
 #[test]
+fn latency_fits() {
+    for (ms, kind, text) in [
+        (Some(100), "holds", "100 ms"),
+        (Some(101), "violated", "takes 101 ms"),
+        (None, "unknown", "couldn't be measured"),
+    ] {
+        let view = three(|view| {
+            for (from, to) in (1..=3).flat_map(|from| (1..=3).map(move |to| (from, to))) {
+                let route = facts(view, from)
+                    .routes
+                    .entry(format!("198.18.0.1{to}:2380"))
+                    .or_default();
+                route.round_trip_ms = if (from, to) == (1, 3) { ms } else { Some(1) };
+            }
+        });
+        expect(&Guard::LatencyFits { members: all(3) }, &view, kind, text);
+    }
+}
+
+#[test]
 fn peers_reachable() {
     let guard = Guard::PeersReachable { members: all(3) };
     let with = |connect| three(|v| set_connections(v, &Connect::Refused, connect));

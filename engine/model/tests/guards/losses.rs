@@ -211,7 +211,7 @@ fn gaps_say_what_is_lost() {
     assert!(risks(Kept::Others).is_empty());
     assert_eq!(
         risks(Kept::Nothing)[0],
-        "`etcd1` is at revision 4, and no other copy stays: 3 revisions are lost"
+        "`etcd1` is at revision 4, and no member keeps its data: 3 revisions are lost"
     );
     assert_eq!(
         risks(Kept::Snapshot { path: None }),

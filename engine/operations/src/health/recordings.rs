@@ -1,6 +1,8 @@
 //! Diagnoses recorded clusters, and plans every shipped runbook on them. The recordings and the
 //! expected reports are in `recordings/`. `tests/lab/record` records them again.
 
+mod disguises;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -62,7 +64,7 @@ fn check(layout: &'static str, state: &str) {
         return record(layout, state, dir.into());
     }
     let saved = saved_dir(layout);
-    let report = replay(layout, state, |_| {});
+    let report = replay(layout, state, |_| {}, Operator::report);
     insta::with_settings!({
         snapshot_path => saved,
         prepend_module_to_snapshot => false,
@@ -75,9 +77,14 @@ fn check(layout: &'static str, state: &str) {
 #[test]
 #[should_panic(expected = "run `tests/lab/record debian`")]
 fn a_new_question_names_the_command_that_records_it() {
-    replay("debian", "healthy", |inventory| {
-        *inventory += "etcd_data_dir=/srv/elsewhere\n";
-    });
+    replay(
+        "debian",
+        "healthy",
+        |inventory| {
+            *inventory += "etcd_data_dir=/srv/elsewhere\n";
+        },
+        Operator::report,
+    );
 }
 
 fn saved_dir(layout: &str) -> PathBuf {
@@ -95,7 +102,12 @@ fn record(layout: &'static str, state: &str, dir: PathBuf) {
     fs::write(operator.dir.join(format!("{state}.txt")), report).unwrap();
 }
 
-fn replay(layout: &'static str, state: &str, edit_inventory: impl Fn(&mut String)) -> String {
+fn replay<T>(
+    layout: &'static str,
+    state: &str,
+    edit_inventory: impl Fn(&mut String),
+    work: fn(&Operator) -> T,
+) -> T {
     let (saved, temporary) = (saved_dir(layout), tempfile::tempdir().unwrap());
     let dir = temporary.path().canonicalize().unwrap();
     unpack(&saved.join("operator"), &dir, Path::new(""));
@@ -104,7 +116,7 @@ fn replay(layout: &'static str, state: &str, edit_inventory: impl Fn(&mut String
     fs::write(dir.join("lab.inv"), inventory).unwrap();
     let json = fs::read_to_string(saved.join(format!("{state}.json"))).unwrap();
     let answers = serde_json::from_str(&json.replace(DIR, dir.to_str().unwrap())).unwrap();
-    Operator::new(layout, false, answers, dir).report()
+    work(&Operator::new(layout, false, answers, dir))
 }
 
 /// Copies the inventory, the backup and the certificates, and adds each certificate's key.
@@ -192,6 +204,15 @@ impl Operator {
             .then(|| format!("etcd_install=archive etcd_archive={file} etcd_archive_sha256={sum}"))
     }
 
+    fn plan(&self, runbook: String, argument: Option<&str>) -> Result<Plan, Failure> {
+        let mut request = self.cluster().with_runbook(runbook);
+        let extra = &mut request.inventory.variables.extra;
+        extra.extend(argument.map(str::to_owned));
+        let version = argument.and_then(|text| text.strip_prefix("version="));
+        extra.extend(version.and_then(|version| self.offer_archive(version)));
+        Ok(plan_dry_run(&request, &self.context())?.plan)
+    }
+
     fn report(&self) -> String {
         let context = self.context();
         let examination = examine(&self.cluster(), Depth::Quick, &context).unwrap();
@@ -204,17 +225,9 @@ impl Operator {
         for runbook in RUNBOOKS {
             let name = runbook.name.trim_end_matches(".etcdrb");
             let argument = argument_for(name, &examination.view);
-            let mut request = self
-                .cluster()
-                .with_runbook(format!("{EMBEDDED}{}", runbook.name));
-            let extra = &mut request.inventory.variables.extra;
-            extra.extend(argument.clone());
-            let version = argument
-                .as_ref()
-                .and_then(|text| text.strip_prefix("version="));
-            extra.extend(version.and_then(|version| self.offer_archive(version)));
-            let lines = match plan_dry_run(&request, &self.context()) {
-                Ok(planned) => plan_lines(&planned.plan),
+            let lines = match self.plan(format!("{EMBEDDED}{}", runbook.name), argument.as_deref())
+            {
+                Ok(plan) => plan_lines(&plan),
                 Err(failure) => failure_lines(&failure),
             };
             let flag = argument.map_or_else(String::new, |text| format!(" -e {text}"));

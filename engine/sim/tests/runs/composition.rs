@@ -63,6 +63,7 @@ const SHIPPED: &[Shipped] = &[
     shipped("replace", Start::OneDown, &[("member", r#""etcd3""#)]),
     shipped("restore", Start::TwoDown, &[SNAPSHOT]),
     shipped("restore-keys", Start::Healthy, &[SNAPSHOT, ("prefix", r#""registry/""#), ("changed", "overwrite")]),
+    shipped("retire", Start::Healthy, &[]),
     shipped("rolling-restart", Start::Healthy, &[]),
     shipped("rotate-ca", Start::Healthy, &[]),
     shipped("rotate-certs", Start::Healthy, &[("force", "true")]),

@@ -126,9 +126,10 @@ fn is_named(key: &str, questions: &BTreeSet<String>) -> bool {
     words.any(|word| word == key)
 }
 
-/// Includes the facts that `status --format json` leaves out of a pod.
+/// Includes the facts that `status --format json` leaves out.
 fn to_json(facts: &HostFacts) -> Value {
     let mut json = json!(facts);
+    json["process_ages_ms"] = json!(facts.process_ages_ms);
     if let Some(pod) = &facts.pod {
         json["pod"]["has_shell"] = json!(pod.has_shell);
         json["pod"]["has_stop_hook"] = json!(pod.has_stop_hook);
