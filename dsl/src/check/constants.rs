@@ -235,7 +235,7 @@ impl Checker<'_> {
     pub(super) fn check_duration(&mut self, value: &Node<Expr>) -> Option<u64> {
         let mut constant = value.clone();
         if let Expr::Name(name) = &value.value
-            && self.scope.in_procedure
+            && (self.scope.in_procedure || self.scope.argument(name).is_some())
             && self
                 .scope
                 .get(name)
