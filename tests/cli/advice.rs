@@ -15,7 +15,8 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 35] = [
+const FOREIGN_OPTIONS: [&str; 36] = [
+    "--purge",
     "--decrypt",
     "--cascade",
     "--abort-on-container-exit",

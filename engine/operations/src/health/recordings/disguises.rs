@@ -39,7 +39,7 @@ fn differences(operator: &Operator) -> String {
     let view = examine(&operator.cluster(), Depth::Quick, &operator.context())
         .unwrap()
         .view;
-    let (file, mut found) = (operator.dir.join("site.etcdrb"), String::new());
+    let (file, mut found) = (operator.dir.join("own.etcdrb"), String::new());
     for runbook in RUNBOOKS {
         let (name, shipped) = (
             runbook.name.trim_end_matches(".etcdrb"),
@@ -48,14 +48,14 @@ fn differences(operator: &Operator) -> String {
         let argument = argument_for(name, &view);
         let expected = outcome(operator.plan(shipped.clone(), argument.as_deref()));
         let around = |more| {
-            format!("runbook site {{\nabout \"x\"\nedition 1\nrun \"{shipped}\"\n{more}\n}}\n")
+            format!("runbook own {{\nabout \"x\"\nedition 1\nrun \"{shipped}\"\n{more}\n}}\n")
         };
         for (disguise, text) in [
             (
                 "renamed",
                 runbook
                     .text
-                    .replace(&format!("runbook {name} {{"), "runbook site {"),
+                    .replace(&format!("runbook {name} {{"), "runbook own {"),
             ),
             ("wrapped", around("")),
             ("with a step", around(HARMLESS)),
