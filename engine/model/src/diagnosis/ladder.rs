@@ -34,18 +34,19 @@ pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies
         return Remedies::default();
     }
     let mut out = by_state(&situation);
-    let is_blocked = view.specs.keys().any(|host| situation.is_blocked(host));
+    if view.specs.keys().any(|host| situation.is_blocked(host)) {
+        out.put_off_rebuilds();
+    }
     for all in out.choices.iter_mut().chain([&mut out.candidates]) {
         *all = all
             .drain(..)
             .flat_map(|remedy| remedy.or_without_missing(view))
             .collect();
-        all.retain(|remedy| {
-            !(is_blocked && remedy.is_rebuild()
-                || tried.iter().any(|earlier| earlier.is_same_run(remedy)))
-        });
+        all.retain(|remedy| !tried.iter().any(|earlier| earlier.is_same_run(remedy)));
     }
     out.choices.retain(|choice| !choice.is_empty());
+    out.with_discard
+        .take_if(|remedy| tried.iter().any(|earlier| earlier.is_same_run(remedy)));
     out
 }
 
@@ -117,7 +118,17 @@ impl<'a> Situation<'a> {
         let mut hosts = self.in_state(MemberState::Stopped);
         hosts
             .retain(|host| self.view.member_list().is_none() || self.view.entry_of(host).is_some());
-        hosts
+        // A member that fails again would fail the start of the others, too.
+        let mut sound = self.hosts(|cause| matches!(cause, Cause::Stopped | Cause::WrongOwner));
+        sound.retain(|host| hosts.contains(host));
+        let running = [MemberState::Serves, MemberState::Waits].map(|s| self.in_state(s).len());
+        let is_enough =
+            sound.len() + running.iter().sum::<usize>() >= quorum(self.view.quorum().voters);
+        if is_enough && !sound.is_empty() {
+            sound
+        } else {
+            hosts
+        }
     }
 
     fn start(&self) -> Option<Remedy> {
@@ -405,6 +416,22 @@ impl<'a> Situation<'a> {
 }
 
 impl Remedies {
+    /// A rebuild starts every member. Without it, a question would only have the answers that give
+    /// up its data.
+    fn put_off_rebuilds(&mut self) {
+        let mut all = self.candidates.iter().chain(self.choices.iter().flatten());
+        let Some(rebuild) = all.find(|remedy| remedy.is_rebuild()) else {
+            return;
+        };
+        let why = "a member couldn't start until a person has done its task";
+        self.not_chosen
+            .push((rebuild.runbook.clone(), why.to_owned()));
+        self.candidates.retain(|remedy| !remedy.is_rebuild());
+        if self.choices.iter().flatten().any(Remedy::is_rebuild) {
+            (self.choices, self.task, self.with_discard) = (Vec::new(), None, None);
+        }
+    }
+
     fn offer_in_doubt(&mut self, choices: impl IntoIterator<Item = Vec<Remedy>>) {
         if self.choices.is_empty() {
             self.choices

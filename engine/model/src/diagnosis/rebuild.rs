@@ -48,7 +48,9 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
     if out.task.is_some() {
         return;
     }
-    let members = view.newest_data(view.specs.keys());
+    let mut members = view.newest_data(view.specs.keys());
+    // Who names a snapshot has chosen it over a database with holes.
+    members.retain(|copy| !view.has_named_backup || copy.holes().is_empty());
     let sources = histories(
         members
             .iter()
@@ -79,6 +81,7 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
                 .map(|copy| Vec::from_iter(from_copy(copy, view)));
             out.choices.extend(each);
             out.task = Some(DECIDE.to_owned());
+            out.with_discard = despite_holes(several).and_then(|copy| from_copy(copy, view));
             return;
         }
     }
@@ -110,6 +113,24 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
         ),
     };
     out.not_chosen.push((format!("{runbook}.etcdrb"), why));
+}
+
+/// The source to take if only the holes of salvaged databases keep it from containing the others. A
+/// salvage has been filled in from the earlier copies of its history.
+fn despite_holes<'s, 'a>(sources: &'s [DataCopy<'a>]) -> Option<&'s DataCopy<'a>> {
+    let (sound, salvaged): (Vec<_>, Vec<_>) =
+        sources.iter().partition(|copy| copy.holes().is_empty());
+    let best = salvaged
+        .into_iter()
+        .max_by_key(|copy| (copy.database.revision, copy.database.keys))?;
+    let is_earlier = |copy: &DataCopy<'_>| {
+        best.is_related(copy) && copy.database.revision <= best.database.revision
+    };
+    match sound[..] {
+        [only] if !is_earlier(only) => Some(only),
+        [] | [_] => Some(best).filter(|_| sources.iter().all(is_earlier)),
+        _ => None,
+    }
 }
 
 /// Whether the search has found something that none of these sources is known to contain.

@@ -38,6 +38,8 @@ pub struct Remedies {
     pub candidates: Vec<Remedy>,
     /// If no candidate can run, a person chooses which data stays. Each choice has its own candidates.
     pub choices: Vec<Vec<Remedy>>,
+    /// The choice that `--override discard-data` makes without a person.
+    pub with_discard: Option<Remedy>,
     /// Set if waiting may be better than any of the choices: what to do.
     pub doubt: Option<&'static str>,
     /// Runbooks that an operator might think of, and why they aren't candidates.

@@ -171,3 +171,26 @@ fn a_run_that_has_just_failed_leads_to_the_next() {
         "the other survivor is left: {last:?}"
     );
 }
+
+#[test]
+fn a_member_that_has_failed_is_only_started_with_others_if_quorum_needs_it() {
+    for (states, hosts) in [
+        ([Stopped, Stopped, GivenUp], "etcd1,etcd2"),
+        ([Runs, Stopped, GivenUp], "etcd2"),
+        ([Stopped, GivenUp, Wiped], "etcd1,etcd2"),
+    ] {
+        assert_eq!(
+            first_run(states),
+            Some(format!("start.etcdrb only={hosts}"))
+        );
+    }
+}
+
+#[test]
+fn a_rebuild_that_waits_for_a_person_is_named() {
+    let found = advice(&cluster([FullDisk, Wiped, Wiped]));
+    let is_named = |(runbook, why): &(String, String)| {
+        runbook == "recover-majority.etcdrb" && why.contains("a person")
+    };
+    assert!(found.not_chosen.iter().any(is_named), "{found:?}");
+}

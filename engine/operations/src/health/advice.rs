@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use runbook_model::data::DISCARD_DATA;
 use runbook_model::diagnosis::{Override, Remedies, Remedy, remedies};
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, NotChosen};
@@ -67,7 +68,10 @@ pub fn plan_remedy(
         }
         None
     };
-    let (run, chosen) = first_of(found.candidates).unzip();
+    let may_discard = allowed.overrides.iter().any(|name| name == DISCARD_DATA);
+    let mut candidates = found.candidates;
+    candidates.extend(found.with_discard.filter(|_| may_discard));
+    let (run, chosen) = first_of(candidates).unzip();
     let has_choices = !found.choices.is_empty();
     for candidates in found.choices.into_iter().filter(|_| run.is_none()) {
         let choice = first_of(candidates).map(|(run, _)| Choice::from(run));

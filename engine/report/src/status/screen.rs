@@ -43,6 +43,17 @@ fn headline(view: &View, findings: &[Finding], style: Style) -> String {
 }
 
 fn summary(finding: &Finding, view: &View) -> String {
+    let stored = finding
+        .host
+        .as_ref()
+        .and_then(|host| view.stored_data(host));
+    match stored.and_then(|stored| stored.salvaged.as_ref()) {
+        Some(Ok(salvaged)) => {
+            return format!("{}; salvage saves {}", finding.summary, salvaged.saved);
+        }
+        Some(Err(why)) => return format!("{}; it can't be salvaged: {why}", finding.summary),
+        None => {}
+    }
     let host = finding
         .host
         .as_ref()
