@@ -197,7 +197,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         Function::Unready,
         "unready",
         true,
-        "the hosts whose member doesn't answer although it isn't stopped: it is starting, hangs, or keeps being restarted",
+        "the hosts whose member changes its files without serving: it is starting, hangs, keeps being restarted, or compacts without a leader",
         "target restarting = unready(members) expect any",
     ),
     of_target(

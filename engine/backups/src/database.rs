@@ -30,6 +30,7 @@ pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadErr
         members: tail.members.into_iter().map(describe_member).collect(),
         users: read_users(history)?,
         compact_revision: compact_revision(history),
+        is_compacting: history.is_compacting(),
         last_writes: is_known.then(|| tail.writes.into_iter().map(write).collect()),
         ..StoredDatabase::default()
     })

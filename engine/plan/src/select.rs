@@ -9,6 +9,7 @@ use runbook_model::facts::{EtcdServersError, HostFacts};
 use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
 use runbook_model::saved_plan::SavedPlan;
+use runbook_model::stored::StoredData;
 use runbook_model::view::View;
 
 use crate::member::ETCD_PACKAGES;
@@ -121,7 +122,9 @@ fn is_unready(host: &HostName, view: &View) -> bool {
     let service = view.installation(host).and_then(|found| found.service());
     let is_wanted = service.is_some_and(|service| service.is_running())
         || view.pod(host).is_some_and(|pod| !pod.is_stopped());
-    is_wanted && view.cluster.status(host).is_none()
+    let database = view.stored_data(host).and_then(StoredData::sound_database);
+    let is_compacting = database.is_some_and(|database| database.is_compacting);
+    is_wanted && (view.cluster.status(host).is_none() || is_compacting && !view.is_led(host))
 }
 
 /// True if that is unknown: a host must not be passed over silently.

@@ -88,6 +88,7 @@ pub struct KeyHistory {
     meta: Meta,
     pages: u64,
     oldest_revision: i64,
+    is_compacting: bool,
     revision: i64,
     damage: OnceLock<LocatedDamage>,
 }
@@ -122,7 +123,8 @@ impl KeyHistory {
             )));
         };
         check_length(&image, size, &mut findings);
-        let oldest_revision = Compaction::read(&image)?.revision().max(1);
+        let compaction = Compaction::read(&image)?;
+        let oldest_revision = compaction.revision().max(1);
         let last = last_revision(&image, &mut findings)?;
         let damage = serious(findings);
         if let (None, Some(damage)) = (last, &damage) {
@@ -133,6 +135,7 @@ impl KeyHistory {
             meta: image.meta,
             pages: image.pages,
             oldest_revision,
+            is_compacting: !compaction.is_finished(),
             // A compaction may have removed the last records, if they were deletions.
             revision: last.unwrap_or(0).max(oldest_revision),
             damage: damage.map_or_else(OnceLock::new, OnceLock::from),
@@ -148,6 +151,11 @@ impl KeyHistory {
     /// The oldest revision whose keys are all there.
     pub fn oldest_revision(&self) -> i64 {
         self.oldest_revision
+    }
+
+    /// Whether etcd was still removing the records before [`Self::oldest_revision`].
+    pub fn is_compacting(&self) -> bool {
+        self.is_compacting
     }
 
     /// The wanted revision, or else the last one.

@@ -18,6 +18,10 @@ const INSERTED_STEPS: &[&[(&str, &str)]] = &[
     // 0.4.0
     &[
         ("recover-majority", "Stop the survivor to read its disk"),
+        (
+            "recover-majority",
+            "Save a snapshot of the stopped survivor",
+        ),
         ("member-update", "Bring back members whose address is gone"),
         ("member-update", "Wait for them"),
         ("upgrade", "Wait for the data to be converted"),
