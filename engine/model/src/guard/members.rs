@@ -183,7 +183,7 @@ pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
     reasons.extend(
         strangers
             .iter()
-            .map(|m| format!("{m} isn't in the inventory")),
+            .map(|m| format!("{m} is on none of the given hosts")),
     );
     let undecided: Vec<_> = undecided
         .into_iter()
@@ -314,13 +314,13 @@ fn member_healthy(
             }
         }
         Some(member) => CheckResult::Failed(format!(
-            "the cluster has a member `{}` that isn't in the inventory",
+            "the cluster has a member `{}` that is on none of the given hosts",
             member.name
         )),
         None if listed.len() < known.len() => {
             let count = || {
                 format!(
-                    "`{host}` lists {} members, the inventory {}",
+                    "`{host}` lists {} members, but {} hosts are given",
                     listed.len(),
                     known.len()
                 )

@@ -102,7 +102,7 @@ fn unfinished_member(member: &Member, view: &View) -> Option<MemberProblem> {
 fn foreign_member(member: &Member) -> MemberProblem {
     MemberProblem {
         what: format!(
-            "the cluster has a member {} that isn't in the inventory",
+            "the cluster has a member {} that is on none of the given hosts",
             member_text(member, None)
         ),
         help: hints::FOREIGN_MEMBER.to_owned(),

@@ -119,7 +119,12 @@ fn certs_renewable() {
         silence(v, 3, SilentCause::Tls);
         v.specs.remove(&crate::support::host(3));
     });
-    expect(&guard, &foreign, "violated", "isn't in the inventory");
+    expect(
+        &guard,
+        &foreign,
+        "violated",
+        "is on none of the given hosts",
+    );
     expect(
         &guard,
         &three(|v| (1..=3).for_each(|n| cut_off(v, n))),

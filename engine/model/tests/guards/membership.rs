@@ -172,14 +172,14 @@ fn membership_settled() {
 fn reports_members_that_are_not_in_the_inventory() {
     let mut view = healthy_cluster(3);
     view.specs.remove(&host(3));
-    let foreign = "the cluster has a member `etcd3` that isn't in the inventory";
+    let foreign = "the cluster has a member `etcd3` that is on none of the given hosts";
     violated(settled(&view, &[]), foreign, FOREIGN);
     violated(settled(&view, &[3]), foreign, FOREIGN);
     violated(matches(&view), foreign, FOREIGN);
     // If it never started, either.
     change_member_lists(&mut view, |l| l[2].name.clear());
     let unnamed =
-        "the cluster has a member 3 (https://198.18.0.13:2380) that isn't in the inventory";
+        "the cluster has a member 3 (https://198.18.0.13:2380) that is on none of the given hosts";
     violated(settled(&view, &[]), unnamed, FOREIGN);
 }
 

@@ -229,7 +229,12 @@ fn cluster_healthy() {
         };
         status(v, 1).members.as_mut().unwrap().push(member);
     });
-    expect(&guard, &unstarted, "violated", "isn't in the inventory");
+    expect(
+        &guard,
+        &unstarted,
+        "violated",
+        "is on none of the given hosts",
+    );
     expect(
         &guard,
         &three(|v| status(v, 3).members = None),

@@ -182,7 +182,7 @@ fn voters_outside_the_inventory_may_be_running() {
             is_learner: false,
         }));
     });
-    expect(&lost(), &view, "unknown", "isn't in the inventory");
+    expect(&lost(), &view, "unknown", "is on none of the given hosts");
 }
 
 #[test]
