@@ -36,7 +36,11 @@ pub(super) fn write(
     let disputed = merge(&selection.parts, &mut |revision, entry, origin| {
         report.revision = report.revision.max(revision.main);
         report.from_free_pages += u64::from(origin == Origin::LoosePages);
-        report.from_other_copies += u64::from(origin == Origin::OtherCopy);
+        let is_unconfirmed = origin == Origin::MaybeOtherHistory;
+        report.from_other_copies += u64::from(origin == Origin::OtherCopy || is_unconfirmed);
+        if is_unconfirmed {
+            report.unconfirmed_from.get_or_insert(revision.main);
+        }
         if log.is_some() && !attempt.has_end {
             last_put = digest_of_put(entry.value).or(last_put);
         }

@@ -44,6 +44,10 @@ pub struct Salvage {
     /// Records from pages that no sound tree leads to.
     pub from_free_pages: u64,
     pub from_other_copies: u64,
+    /// From this revision on, nothing shows that those copies have the same history.
+    pub unconfirmed_from: Option<i64>,
+    /// The data directory's write-ahead log is damaged or gone.
+    pub has_lost_log: bool,
     /// The positions of the other copies that were needed, but have another history or nothing in common.
     #[serde(skip)]
     pub unrelated_copies: Vec<usize>,
@@ -59,6 +63,7 @@ impl Salvage {
             && self.damaged_buckets.is_empty()
             && !self.has_changed_bytes
             && self.unapplied_writes == 0
+            && !self.has_lost_log
     }
 
     /// Such as `12 keys: /app/ 10, /jobs/ 2`.
@@ -92,6 +97,15 @@ impl Salvage {
                         .to_owned(),
                 );
             }
+        }
+        if let Some(first) = self.unconfirmed_from.filter(|_| !self.missing.is_empty()) {
+            all.push(format!("records from revision {first} on are from another copy; if the cluster was restored since that copy, they may be writes that the restore undid"));
+        }
+        if self.has_lost_log {
+            all.push(
+                "the write-ahead log is damaged or gone, so the last writes may be missing"
+                    .to_owned(),
+            );
         }
         if self.has_changed_bytes {
             all.push(

@@ -34,6 +34,8 @@ pub(super) enum Origin {
     /// Pages of the damaged file that no sound tree leads to.
     LoosePages,
     OtherCopy,
+    /// Another copy, after the last record that it has in common with the damaged file.
+    MaybeOtherHistory,
 }
 
 pub(super) struct Selection<'f> {
@@ -78,12 +80,13 @@ impl<'f> Selection<'f> {
         }
         let rest = selection.unproven.clone();
         for (at, supplier) in suppliers.iter().enumerate() {
-            selection.add(
-                supplier.file,
-                supplier.file.leaves.iter(),
-                rest.clone(),
-                origin(at, Origin::LoosePages),
-            );
+            let shared = rest.within(&(Revision::START..supplier.agrees_before).into());
+            for (scope, origin) in [
+                (rest.without(&shared), Origin::MaybeOtherHistory),
+                (shared, origin(at, Origin::LoosePages)),
+            ] {
+                selection.add(supplier.file, supplier.file.leaves.iter(), scope, origin);
+            }
         }
         // A record never changes, and none is removed after the compaction's revision.
         let history = Revision::after(commit.compacted());

@@ -67,6 +67,14 @@ fn only_the_same_history_fills_a_hole() {
 }
 
 #[test]
+fn records_after_the_last_shared_one_are_named() {
+    let damaged = without_page_of(&image(500, 1), "key-000499");
+    let report = saved(&damaged, &[&image(900, 1).bytes]).unwrap();
+    assert_eq!(report.unconfirmed_from, Some(report.missing[0].first));
+    assert!(report.losses().concat().contains("the restore undid"));
+}
+
+#[test]
 fn without_meta_pages_the_end_is_unknown() {
     let mut bytes = image(500, 1).bytes;
     bytes[..2 * PAGE].fill(0);

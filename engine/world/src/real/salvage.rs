@@ -237,14 +237,18 @@ impl RealWorld {
                     .map_err(|error| error.to_string())
             }
         };
+        let log_damage = data.1.as_ref().and_then(|wal| describe_log(wal).damage);
+        let has_lost_log = data.1.is_none() || log_damage.is_some();
         match applied {
             Ok(DiskSnapshot { plain, .. }) => {
                 report.count(&File::open(plain.path())?)?;
-                let log_problem = data.1.and_then(|wal| describe_log(&wal).damage);
                 Ok(SalvagedDirectory {
                     snapshot: plain,
-                    report,
-                    log_problem,
+                    report: Salvage {
+                        has_lost_log,
+                        ..report
+                    },
+                    log_problem: log_damage,
                 })
             }
             Err(why) => {
@@ -253,7 +257,10 @@ impl RealWorld {
                 } = data.salvage(others, false).await?;
                 Ok(SalvagedDirectory {
                     snapshot: snapshot.plain,
-                    report,
+                    report: Salvage {
+                        has_lost_log,
+                        ..report
+                    },
                     log_problem: Some(why),
                 })
             }
