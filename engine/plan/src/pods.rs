@@ -96,6 +96,12 @@ pub(crate) fn add_programs(view: &mut View) {
         .serving()
         .filter_map(|(_, status)| Version::parse(&status.version))
         .min();
+    let pods = view
+        .hosts
+        .values()
+        .flatten()
+        .filter_map(|facts| facts.pod.as_ref());
+    let oldest = oldest.or_else(|| pods.filter_map(|pod| version_in_tag(&pod.image)).min());
     let too_old = oldest.filter(|version| {
         *version < Version::new(3, 4, 27)
             || (Version::new(3, 5, 0)..Version::new(3, 5, 10)).contains(version)
@@ -114,6 +120,13 @@ pub(crate) fn add_programs(view: &mut View) {
             }
         }));
     }
+}
+
+/// None unless the tag begins with a whole version of etcd, as in `3.4.23-debian-11-r5`.
+fn version_in_tag(image: &str) -> Option<Version> {
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
+    let version = tag.trim_start_matches('v').split('-').next()?;
+    Version::parse(version).filter(|_| version.starts_with("3.") && version.split('.').count() == 3)
 }
 
 /// Changes of the membership aren't among these: a StatefulSet decides which members exist.
@@ -185,4 +198,22 @@ fn instead(runbook: &CheckedRunbook) -> String {
         NO_PROGRAMS
     };
     format!("{advice}. {WHAT_WORKS}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_version_in_a_tag_counts() {
+        for image in [
+            "etcd:3.4.23-debian-11-r5",
+            "host:5000/etcd:v3.4.23@sha256:ab",
+        ] {
+            assert_eq!(version_in_tag(image), Some(Version::new(3, 4, 23)));
+        }
+        for image in ["etcd", "host:5000/etcd", "etcd:3.5", "etcd:1.2.3"] {
+            assert_eq!(version_in_tag(image), None);
+        }
+    }
 }

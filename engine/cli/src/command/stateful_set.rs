@@ -18,7 +18,7 @@ const NAMESPACE: &str = "ansible_kubectl_namespace";
 #[derive(Args, Clone, Debug)]
 pub struct StatefulSetArgs {
     /// Work on the pods of this StatefulSet, with kubectl
-    #[arg(long, value_name = "NAME", conflicts_with = "inventory", value_parser = object_name)]
+    #[arg(long, value_name = "NAME", value_parser = object_name)]
     statefulset: Option<String>,
     /// Namespace of the StatefulSet
     #[arg(short, long, value_name = "NAME", requires = "statefulset", value_parser = object_name)]
@@ -86,6 +86,19 @@ impl Pods {
         let Some(name) = &args.statefulset else {
             return Ok(None);
         };
+        // clap's `conflicts_with` would also refuse the variable's inventory.
+        let usual = std::env::var("RUNBOOK_INVENTORY").ok();
+        if base
+            .inventory
+            .inventory
+            .iter()
+            .any(|one| Some(one) != usual.as_ref())
+        {
+            return Err(Failure::usage(
+                "`--statefulset` cannot be used with `--inventory`",
+                "name the pods with only one of them",
+            ));
+        }
         let kubeconfig = args
             .kubeconfig
             .as_ref()

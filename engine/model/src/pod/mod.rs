@@ -101,6 +101,9 @@ pub struct PodFacts {
     /// Whether its maintenance pod runs. Only then are its clock, programs and disk known.
     #[serde(default, skip_serializing)]
     pub has_shell: bool,
+    /// The image of etcd's container.
+    #[serde(default, skip_serializing)]
+    pub image: String,
     /// Whether it has a `preStop` hook that may do anything.
     #[serde(default, skip_serializing)]
     pub has_stop_hook: bool,

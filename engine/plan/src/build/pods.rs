@@ -69,11 +69,14 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
         images.into_iter().collect::<Vec<_>>().join(" or "),
         join_names(&pods)
     ));
-    if pods
-        .iter()
-        .any(|host| view.pod(host).is_some_and(|pod| pod.has_removal_hook))
-    {
-        plan.warnings.push("the run keeps the chart's `preStop` hook from removing members, and renews `member_id` and `member_removal.log` on the claims".to_owned());
+    let mut found = pods.iter().filter_map(|host| view.pod(host));
+    let notes = "renews `member_id` and `member_removal.log` on the claims";
+    if found.clone().any(|pod| pod.has_removal_hook) {
+        plan.warnings.push(format!(
+            "the run keeps the chart's `preStop` hook from removing members, and {notes}"
+        ));
+    } else if found.any(|pod| pod.image.contains("bitnami")) {
+        plan.warnings.push(format!("the run {notes}"));
     }
     let left = left_stopped(plan);
     plan.warnings.extend((!left.is_empty()).then(|| {

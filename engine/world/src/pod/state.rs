@@ -30,6 +30,10 @@ pub(super) fn read(object: &Value, container: &str) -> PodFacts {
         namespace: shown(&metadata["namespace"]),
         name: shown(&metadata["name"]),
         container: container.to_owned(),
+        image: items(&object["spec"]["containers"])
+            .find(|found| found["name"] == container)
+            .map(|found| shown(&found["image"]))
+            .unwrap_or_default(),
         phase: shown(&status["phase"]),
         state,
         message: cause

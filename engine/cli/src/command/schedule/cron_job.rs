@@ -106,6 +106,19 @@ fn cluster_to_back_up(command: &Command) -> Result<ClusterRequest, Failure> {
 }
 
 fn store(job: &CronJobArgs, settings: &BackupSettings) -> Result<String, Failure> {
+    let unknown = &settings.unknown;
+    let hidden = [
+        &unknown.recipients,
+        &unknown.signing_key,
+        &unknown.secrets,
+        &unknown.store,
+    ];
+    if let Some(vault) = hidden.into_iter().flatten().next() {
+        return Err(Failure::input(
+            format!("the CronJob might protect its backups less than the inventory asks: {vault}"),
+            "pass the vault's password, such as with --vault-password-file".to_owned(),
+        ));
+    }
     if settings.signing_key.is_some() || settings.signers.is_some() || settings.secrets {
         return Err(Failure::input(
             "signed backups and `backup_secrets` need files of this machine, which a CronJob lacks",
