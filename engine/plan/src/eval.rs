@@ -41,6 +41,8 @@ pub(crate) struct EvalScope<'a> {
     pub(crate) view: Option<&'a View>,
     /// The hosts within `--limit`, once they are known.
     pub(crate) limit: Option<&'a BTreeSet<HostName>>,
+    /// Whether `best` prefers those hosts.
+    pub(crate) is_best_limited: bool,
     /// The current host.
     pub(crate) host: Option<&'a HostName>,
     pub(crate) member: Option<&'a MemberSpec>,
@@ -69,6 +71,7 @@ impl<'a> EvalScope<'a> {
             files: request.files,
             view: None,
             limit: None,
+            is_best_limited: false,
             host: None,
             member: None,
             budget: None,
@@ -438,7 +441,8 @@ fn select_hosts(
                     .is_some_and(|status| !status.is_learner)
                 && !view.cluster.is_in_minority(host)
         };
-        if function == "limited" || function == "best" && hosts.iter().any(is_fit) {
+        let is_best = function == "best" && scope.is_best_limited;
+        if function == "limited" || is_best && hosts.iter().any(is_fit) {
             hosts.retain(|host| limit.contains(host));
         }
     }

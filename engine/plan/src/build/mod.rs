@@ -180,6 +180,8 @@ struct PlanBuilder<'a> {
     certain_refusals: Vec<PlannedGuard>,
     /// What would go wrong where the run stops or starts a member.
     hazards: Vec<Hazard>,
+    /// Whether members were found that would refuse each other.
+    has_distrust: bool,
     /// Whether a program from the runbook may have changed anything: its effect is unknown.
     is_opaque: bool,
     /// Whether that program is a `shell` of the runbook, and not part of another verb.
@@ -244,6 +246,7 @@ impl<'a> PlanBuilder<'a> {
             undecided: Vec::new(),
             certain_refusals: Vec::new(),
             hazards: Vec::new(),
+            has_distrust: false,
             is_opaque: false,
             has_own_program: false,
             named_here: Vec::new(),

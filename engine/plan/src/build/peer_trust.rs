@@ -9,24 +9,29 @@ use crate::predict::trust::{Distrust, PredictedTrust};
 use crate::walk;
 
 impl PlanBuilder<'_> {
-    /// Refuses a run in which a member that has just started couldn't rejoin.
+    /// Checks that the members that have just started can rejoin.
     pub(super) fn check_started_members(&mut self) {
         let started = std::mem::take(&mut self.prediction.started);
         if !started.is_empty() && !self.in_outage && !self.is_beside_work {
             let mut found = self.new_refusals().into_iter();
             let first =
                 found.find(|one| started.contains(&one.owner) || started.contains(&one.verifier));
-            let when = format!("in step {}", self.step_count);
-            self.hazards.extend(first.map(|one| hazard(&one, &when)));
+            if let Some(first) = first {
+                self.report_distrust(&first, &format!("in step {}", self.step_count));
+            }
+        }
+    }
+
+    pub(super) fn check_final_trust(&mut self) {
+        if let Some(first) = self.new_refusals().first() {
+            self.report_distrust(first, "after this run");
         }
     }
 
     /// A warning, unless the runbook demands that its members can restart.
-    pub(super) fn check_final_trust(&mut self) {
-        let Some(first) = self.new_refusals().into_iter().next() else {
-            return;
-        };
-        let found = hazard(&first, "after this run");
+    fn report_distrust(&mut self, distrust: &Distrust, when: &str) {
+        let found = hazard(distrust, when);
+        self.has_distrust = true;
         let mut guards = walk::guards(self.prepared.request.checked).into_iter();
         if guards.any(|guard| guard.name == GuardName::Restartable && !guard.warn_only) {
             self.hazards.push(found);
@@ -37,7 +42,11 @@ impl PlanBuilder<'_> {
 
     /// Only a cluster that works can be harmed. After the first hazard, the others follow from it.
     fn new_refusals(&self) -> Vec<Distrust> {
-        if self.has_own_program || !self.hazards.is_empty() || !self.observed.quorum().holds() {
+        if self.has_own_program
+            || self.has_distrust
+            || !self.hazards.is_empty()
+            || !self.observed.quorum().holds()
+        {
             return Vec::new();
         }
         let mut found = self.prediction.trust.refusals(&self.prediction.view);

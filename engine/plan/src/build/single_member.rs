@@ -15,7 +15,16 @@ impl PlanBuilder<'_> {
     pub(super) fn add_step(&mut self, step: &Step) -> PlanResult<()> {
         let quorum = self.prediction.view.quorum();
         let is_single = quorum.voters == 1 && quorum.holds();
-        let is_spared = is_single && step.requires.iter().any(GuardUse::spares_single_member);
+        // Who overrides the guard has already answered the question.
+        let asks = |guard: &GuardUse| {
+            let overrides = &self.prepared.request.overrides;
+            guard.spares_single_member()
+                && !guard
+                    .override_name
+                    .as_ref()
+                    .is_some_and(|name| overrides.contains_key(&name.value))
+        };
+        let is_spared = is_single && step.requires.iter().any(asks);
         let mut step = step.clone();
         step.requires
             .retain(|guard| !(is_spared && guard.spares_single_member()));

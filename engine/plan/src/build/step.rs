@@ -37,7 +37,13 @@ impl<'a> PlanBuilder<'a> {
     /// Plans a step, and applies it to the prediction.
     pub(super) fn plan_step(&mut self, step: &Step) -> PlanResult<PlanStep> {
         self.step_count += 1;
-        let mut hosts = eval_hosts(&self.scope(&self.prediction.view), &step.on)?;
+        let uses = |verb| step.calls.iter().any(|call| call.verb == verb);
+        // Later steps need the backup, and the keys' restore belongs to its own.
+        let scope = EvalScope {
+            is_best_limited: uses(Verb::SaveSnapshot) || uses(Verb::RestoreKeys),
+            ..self.scope(&self.prediction.view)
+        };
+        let mut hosts = eval_hosts(&scope, &step.on)?;
         let is_outside_limit =
             !hosts.is_empty() && !hosts.iter().any(|host| self.prepared.is_allowed(host));
         hosts.retain(|host| self.prepared.is_allowed(host));
@@ -54,11 +60,7 @@ impl<'a> PlanBuilder<'a> {
         }
         if is_outside_limit {
             planned.skipped = Some("`--limit` leaves out its hosts".to_owned());
-            if step
-                .calls
-                .iter()
-                .any(|call| call.verb == Verb::SaveSnapshot)
-            {
+            if uses(Verb::SaveSnapshot) {
                 self.warn(format!(
                     "`--limit` leaves out the step `{}`, so it saves no backup",
                     planned.title
