@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use runbook_model::backup_name::Wanted;
 use runbook_model::units::day;
 
-use crate::backup::{Backup, Doubt};
+use crate::backup::{Backup, Doubt, Unusable};
 use crate::backups::Backups;
 use crate::error::BackupError;
 use crate::history::Relation;
@@ -29,6 +29,8 @@ pub struct Pruned {
     pub spared: Vec<(String, String)>,
     /// The timelines of other machines, each with their addresses.
     pub untouched: Vec<(String, Vec<String>)>,
+    /// The backups that stay because they can't be read.
+    pub unusable: Vec<Unusable>,
     /// Files of runs that were killed while they saved a backup.
     pub leftovers: Vec<PathBuf>,
 }
@@ -48,7 +50,10 @@ impl Backups {
         let listing = self.list_for_removal()?;
         listing.check_decided(self.store())?;
         if listing.backups.is_empty() {
-            return Ok(Pruned::default());
+            return Ok(Pruned {
+                unusable: listing.unusable,
+                ..Pruned::default()
+            });
         }
         if let Some(future) = listing
             .backups
@@ -106,6 +111,7 @@ impl Backups {
             untouched: others
                 .map(|t| (t.id(), t.last().manifest.hosts.clone()))
                 .collect(),
+            unusable: listing.unusable.clone(),
             leftovers: self.store().leftovers()?,
         };
         if !is_dry {
@@ -228,12 +234,16 @@ fn kept_times(own: &[&Backup], listing: &Listing, rules: &KeepRules) -> BTreeSet
         .filter(|b| listing.history.relation(b) == Relation::JustReplaced);
     for line in Line::all(former) {
         let last = line.last();
-        let theirs = last
-            .notes
-            .as_ref()
-            .and_then(|notes| notes.keep.as_ref()?.parse::<KeepRules>().ok());
+        // Earlier releases didn't record their rules, but these machines had the same inventory.
+        let theirs = match &last.notes {
+            Some(notes) => notes.keep.as_ref().and_then(|text| text.parse().ok()),
+            None => Some(rules.clone()),
+        };
         let until_then = &own[own.partition_point(|b| b.manifest.position() > last.position())..];
-        times.extend(theirs.as_ref().unwrap_or(rules).select(until_then));
+        match theirs {
+            Some(theirs) => times.extend(theirs.select(until_then)),
+            None => times.extend(until_then.iter().filter_map(|b| b.manifest.taken_at())),
+        }
     }
     times
 }

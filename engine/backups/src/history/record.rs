@@ -53,6 +53,8 @@ pub(crate) struct Predecessor {
     /// When that timeline began.
     since: i64,
     pub lost: BTreeSet<String>,
+    /// When the newest of those backups was taken.
+    lost_at: Option<i64>,
 }
 
 impl Listing {
@@ -76,13 +78,16 @@ impl Listing {
             .timelines()
             .into_iter()
             .find(|timeline| timeline.last().id == last.id);
+        let lost: BTreeSet<_> = self.history.losses(&last.id).cloned().collect();
+        let newest_lost = self.backups.iter().find(|b| lost.contains(&b.id));
         Some(Predecessor {
             // A later backup that can't be read now may have continued that timeline in another way.
             may_continue: old.cluster_id == new.cluster_id
                 && (has_keys || shares(&old.machines, &new.machines))
                 && self.unusable.iter().all(|other| other.id < last.id),
             since: timeline.map_or(old.position(), |timeline| timeline.proven_since()),
-            lost: self.history.losses(&last.id).cloned().collect(),
+            lost_at: newest_lost.map(|b| b.manifest.position()),
+            lost,
             manifest: old.clone(),
         })
     }
@@ -123,6 +128,7 @@ pub(crate) fn decide(
         may_continue,
         since,
         lost,
+        lost_at,
     }) = &before
     else {
         return Some((record, notes));
@@ -130,6 +136,11 @@ pub(crate) fn decide(
     // After the clock has jumped back, it doesn't show how long ago the earlier backup was.
     let running_since =
         running_since.filter(|start| *start <= old.position() && new.taken_at() >= old.taken_at());
+    let found = match found {
+        Continuity::Suspect if running_since.is_some() => Continuity::Unproven,
+        Continuity::Suspect => Continuity::Contradicted,
+        other => other,
+    };
     let is_behind = new.revision < old.revision;
     notes.lost.clone_from(lost);
     // A member that only lags has a lower revision, too.
@@ -140,7 +151,7 @@ pub(crate) fn decide(
         && (found == Continuity::Shown || found == Continuity::Unproven && running_since.is_some())
     {
         // An earlier release may have begun a timeline only because it didn't know the members' age.
-        let further = running_since.filter(|_| old.notes.is_none() && lost.is_empty());
+        let further = running_since.filter(|start| old.notes.is_none() && *lost_at < Some(*start));
         notes.unbroken_since = Some(further.map_or(*since, |start| start.min(*since)));
         if let Some(earlier) = earlier {
             (record.id, record.started) = (earlier.id.clone(), earlier.started);

@@ -39,6 +39,8 @@ struct Witness {
 pub(crate) enum Continuity {
     /// It has the earlier one's last write, or its newest key.
     Shown,
+    /// One key contradicts, but it may be another key with the same hash.
+    Suspect,
     /// Both are gone, and a compaction hides why.
     Unproven,
     /// It isn't further along in the same Raft log, but no key disagrees.
@@ -206,7 +208,7 @@ impl<'a> Check<'a> {
         let newest =
             |of: fn(&Witness) -> i64| earlier.keys.iter().map(|(_, witness)| of(witness)).max();
         let (last_write, last_creation) = (newest(|w| w.modified), newest(|w| w.created));
-        let mut is_shown = earlier.keys.is_empty();
+        let (mut is_shown, mut is_suspect) = (earlier.keys.is_empty(), false);
         for (key, witness) in &earlier.keys {
             let found = self.found.get(key);
             let put = found.and_then(|record| record.put);
@@ -227,7 +229,12 @@ impl<'a> Check<'a> {
                 continue;
             };
             if !agrees {
-                return Ok(Continuity::Contradicted);
+                let may_be_other_key = compacted > kept_until
+                    && put.is_some_and(|put| put.create_revision != witness.created);
+                if is_suspect || !may_be_other_key {
+                    return Ok(Continuity::Contradicted);
+                }
+                is_suspect = true;
             }
             is_shown |= Some(witness.created) == last_creation
                 || found.map(|record| record.revision) == last_write;
@@ -237,6 +244,8 @@ impl<'a> Check<'a> {
             >= Some(later.revision.abs_diff(earlier.revision));
         Ok(match (self.has_other_write, has_same_log, is_shown) {
             (true, ..) => Continuity::Contradicted,
+            (_, false, _) if is_suspect => Continuity::Contradicted,
+            _ if is_suspect => Continuity::Suspect,
             (_, false, _) => Continuity::Broken,
             (.., true) => Continuity::Shown,
             (.., false) => Continuity::Unproven,

@@ -489,40 +489,67 @@ fn latest_is_suspect_after_an_empty_deploy_on_other_machines() {
     assert_eq!(chosen.fell_from.unwrap().id(), stores.saved[0].id);
 }
 
+/// [`Stores::prune`] checks that the last backup before a loss stays. Each day's number chooses an event.
+fn hourly_backups_stay_bounded(days: &[usize]) {
+    use Event::{Reinstall, ResetToImage, RestartAll, WorkQueue};
+    let mut stores = Stores {
+        rules: ("all 1h, daily 2d, monthly 2m", 60 * 24),
+        ..Stores::new()
+    };
+    let mut reinstalled = None;
+    for &draw in days {
+        for hour in 0..24 {
+            (stores.lacks_notes, stores.is_earlier_release) =
+                (draw == 0 && hour < 5, draw == 1 && hour < 5);
+            stores.run(0, &[Put(b'z'), WorkQueue, Compact, Backup(1)]);
+            if hour % 6 == 5 {
+                stores.prune(0);
+                stores.saved.retain(|saved| saved.file.exists());
+            }
+        }
+        let left = stores.saved.iter().filter(|saved| saved.owner == 0);
+        let left: Vec<_> = left.map(|saved| saved.hour).collect();
+        let restarts = stores.sites[0]
+            .restarts
+            .iter()
+            .filter(|hour| **hour > stores.hour - 62 * 24);
+        let restarts: Vec<_> = restarts.collect();
+        let may_be_drill = reinstalled.is_some_and(|hour| stores.hour - hour < 9 * 24);
+        assert!(
+            may_be_drill || left.len() <= 4 + restarts.len(),
+            "backups of the hours {left:?}, after restarts at {restarts:?}"
+        );
+        match draw {
+            2..=5 => stores.apply(
+                0,
+                [RestartAll, StartEmpty, ResetToImage, ReplaceMember][draw - 2],
+            ),
+            6 => stores.run(1, &[Restore(stores.saved.len() - 1), Backup(1), Prune]),
+            7 => {
+                stores.apply(0, Reinstall);
+                reinstalled = Some(stores.hour);
+            }
+            _ => {}
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 1, max_shrink_iters: 0, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// [`Stores::prune`] checks that the last backup before a loss stays.
-    #[runbook_test::needs(time)]
+    #[runbook_test::needs(full_run)]
     #[test]
-    fn a_year_of_hourly_backups_stays_bounded(days in prop::collection::vec(0..60, 365)) {
-        use Event::{Reinstall, ResetToImage, RestartAll, WorkQueue};
-        let mut stores = Stores { rules: ("all 1h, daily 2d, monthly 2m", 60 * 24), ..Stores::new() };
-        let mut reinstalled = None;
-        for draw in days {
-            for hour in 0..24 {
-                (stores.lacks_notes, stores.is_earlier_release) = (draw == 0 && hour < 5, draw == 1 && hour < 5);
-                stores.run(0, &[Put(b'z'), WorkQueue, Compact, Backup(1)]);
-                if hour % 6 == 5 {
-                    stores.prune(0);
-stores.saved.retain(|saved| saved.file.exists());
-                }
-            }
-            let left = stores.left().into_iter().filter(|at| stores.saved[*at].owner == 0).count();
-            let restarts = stores.sites[0].restarts.iter().filter(|hour| **hour > stores.hour - 62 * 24).count();
-            let may_be_drill = reinstalled.is_some_and(|hour| stores.hour - hour < 9 * 24);
-            prop_assert!(may_be_drill || left <= 4 + restarts, "{left} backups after {restarts} restarts");
-            match draw {
-                2..=5 => stores.apply(0, [RestartAll, StartEmpty, ResetToImage, ReplaceMember][draw as usize - 2]),
-                6 => stores.run(1, &[Restore(stores.saved.len() - 1), Backup(1), Prune]),
-                7 => {
-                    stores.apply(0, Reinstall);
-                    reinstalled = Some(stores.hour);
-                }
-                _ => {}
-            }
-        }
+    fn a_year_of_hourly_backups_stays_bounded(days in prop::collection::vec(0..60_usize, 365)) {
+        hourly_backups_stay_bounded(&days);
     }
+}
+
+/// An earlier release takes backups after a loss, and while reinstalled hosts may still be a drill.
+#[runbook_test::needs(time)]
+#[test]
+fn a_month_with_every_event_stays_bounded() {
+    let events = [9, 4, 0, 2, 6, 3, 9, 1, 7, 5, 9, 9, 9, 9, 1];
+    hourly_backups_stay_bounded(&[&events[..], &[9; 16]].concat());
 }
 
 #[test]
@@ -583,6 +610,34 @@ fn evidence_of_a_loss_makes_latest_ask_until_a_restore_but_doubt_only_keeps_a_ba
         );
         stores.run(0, &[Restore(3), Backup(1)]);
         assert_eq!(suspect(&stores), None);
+    }
+}
+
+#[test]
+fn a_drill_keeps_all_backups_of_a_production_without_rules() {
+    let mut stores = Stores {
+        rules: ("", 1),
+        ..Stores::new()
+    };
+    stores.run(0, &[Backup(1), Backup(3), Backup(3), Event::Reinstall]);
+    stores.rules = ("all 1h", 1);
+    stores.run(0, &[Backup(24), Backup(24), Prune]);
+    assert_eq!(stores.left(), [0, 1, 2, 4]);
+}
+
+/// Names are compared by 32 bits of their hashes, so an old key may pass for one that was deleted.
+#[test]
+fn one_key_that_may_be_another_is_only_evidence_after_a_restart() {
+    for (event, is_suspect) in [(Compact, false), (Event::RestartAll, true)] {
+        let mut stores = Stores::new();
+        stores.run(0, &[Put(1), Put(2)]);
+        let old_key = stores.sites[0].data.records[&3];
+        stores.run(0, &[Event::WorkQueue, Put(b'z'), Delete(1), Backup(1)]);
+        stores.run(0, &[Put(b'z'), Compact, event]);
+        stores.sites[0].data.records.insert(3, old_key);
+        stores.run(0, &[Backup(1)]);
+        let chosen = stores.open(0).choose(&Wanted::Latest, stores.now());
+        assert_eq!(chosen.unwrap().fell_from.is_some(), is_suspect);
     }
 }
 

@@ -392,6 +392,10 @@ fn prune(args: &PruneArgs, context: &Context) -> CommandResult {
             "kept {id}, although no rule keeps it: {why}\n  to remove it, add `--override {DISCARD_DATA} --reason TEXT`\n"
         ))?;
     }
+    for backup in &pruned.unusable {
+        let (id, why) = (escape(&backup.id), escape(&backup.why));
+        print(&format!("kept {id}, which can't be used: {why}\n"))?;
+    }
     for (id, hosts) in &pruned.untouched {
         let (id, hosts) = (escape(id), escape(&hosts.join(", ")));
         print(&format!(

@@ -53,7 +53,9 @@ pub(crate) fn run_checked(
     context: &Context,
 ) -> Result<RunEnd, Failure> {
     let inputs = Inputs::read(request, false, context)?;
+    let mut does_more = false;
     let result = plan_with_late_hosts(request, &inputs, context).and_then(|planned| {
+        does_more = !planned.plan.is_backup();
         check(&planned)?;
         start_plan(planned, options, context)
     });
@@ -62,7 +64,7 @@ pub(crate) fn run_checked(
         && let Some(store) = inputs.files.store_of_new_backup()
     {
         let is_saved = matches!(result, Ok(RunEnd::Done { .. }))
-            || result.is_ok() && inputs.files.has_saved_backup();
+            || does_more && result.is_ok() && inputs.files.has_saved_backup();
         record_attempt(store, is_saved, context);
     }
     result

@@ -79,11 +79,9 @@ impl RealWorld {
             if let Some(seen) = seen.get(&member.host) {
                 source.machines.push(seen.machine.clone());
                 source.has_v2_keys |= seen.has_v2_keys;
-                source.running_since = source
-                    .running_since
-                    .into_iter()
-                    .chain(seen.running_since)
-                    .min();
+                source
+                    .starts
+                    .extend(seen.running_since.map(|start| (member.name.clone(), start)));
                 source.receipts.extend(seen.receipt.clone());
             }
         }

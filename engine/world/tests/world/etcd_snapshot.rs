@@ -23,7 +23,7 @@ use support::{ClusterOptions, TestCluster, versions};
 static NO_KEYS: std::sync::LazyLock<BackupKeys> = std::sync::LazyLock::new(BackupKeys::default);
 
 static NO_SOURCE: SourceCluster = SourceCluster {
-    running_since: None,
+    starts: Vec::new(),
     purpose: runbook_model::action::BackupPurpose::Routine,
     name: None,
     hosts: Vec::new(),

@@ -46,8 +46,8 @@ pub struct SourceCluster {
     pub secrets: Option<SealedSecrets>,
     /// The receipts that restores have left on its hosts.
     pub receipts: Vec<DataDirOrigin>,
-    /// When the oldest member's process started, in seconds since the epoch by this machine's clock.
-    pub running_since: Option<i64>,
+    /// Each member's name, and when its process started, in seconds since the epoch by this machine's clock.
+    pub starts: Vec<(String, i64)>,
     pub purpose: BackupPurpose,
 }
 

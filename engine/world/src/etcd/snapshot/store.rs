@@ -23,6 +23,12 @@ pub(super) async fn store(
     let (database, source) = (snapshot.database(), destination.source);
     let cluster_id = u64::from_str_radix(&of_member.cluster_id, 16).unwrap_or(0);
     let is_own = |receipt: &DataDirOrigin| receipt.is_of(cluster_id, database.current_revision());
+    // A member that was left out of a rebuild may still run, with the old history.
+    let is_member = |name: &String| {
+        *name == spec.name || database.members.iter().any(|member| member.name == *name)
+    };
+    let starts = source.starts.iter().filter(|(name, _)| is_member(name));
+    let unbroken_since = starts.map(|(_, start)| *start).min();
     let manifest = Manifest {
         cas: source.cas.clone(),
         secrets: source.secrets.clone(),
@@ -46,7 +52,7 @@ pub(super) async fn store(
             purpose: source.purpose,
             name: spec.cluster.clone(),
             keep: destination.keys.keep.clone(),
-            unbroken_since: source.running_since,
+            unbroken_since,
             ..BackupNotes::default()
         }),
         was_restored: source.receipts.iter().any(is_own),
