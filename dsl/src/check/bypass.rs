@@ -43,7 +43,9 @@ static BYPASSES: &[(&[&str], &str)] = &[
 const DATA_DIR: &str = "member.data_dir";
 
 /// Programs whose later arguments are a command.
-const RUNNERS: [&str; 6] = ["crictl", "docker", "kubectl", "nerdctl", "podman", "ssh"];
+const RUNNERS: [&str; 10] = [
+    "crictl", "docker", "flock", "kubectl", "nerdctl", "podman", "runuser", "sg", "ssh", "su",
+];
 
 impl Checker<'_> {
     pub(super) fn check_bypass(&mut self, script: &Node<Expr>, variables: &[Variable]) {
@@ -85,9 +87,14 @@ fn find_bypass(
 ) -> Option<(&'static [&'static str], &'static str)> {
     invocations(program, variables).iter().find_map(|command| {
         let (name, mut all) = (command.first()?.as_str(), BYPASSES.iter().copied());
+        let is_runner = RUNNERS.contains(&name);
+        let mut quoted = command.iter().filter(|word| {
+            is_runner && word.contains(char::is_whitespace) && word.len() < program.len()
+        });
         all.find(|(wanted, _)| {
-            (wanted[0] == name || RUNNERS.contains(&name)) && contains_in_order(command, wanted)
+            (wanted[0] == name || is_runner) && contains_in_order(command, wanted)
         })
+        .or_else(|| quoted.find_map(|inner| find_bypass(inner, &[])))
     })
 }
 
@@ -118,6 +125,13 @@ mod tests {
             ("sudo /bin/etcdctl --endpoints=a defrag", true),
             ("docker exec etcd etcdctl defrag", true),
             ("sh -c 'systemctl stop etcd.service'", true),
+            ("ssh h 'etcdctl defrag'", true),
+            ("docker exec etcd sh -c 'etcdctl member remove x'", true),
+            ("su etcd -c 'etcdctl defrag'", true),
+            ("runuser -u etcd -- etcdctl defrag", true),
+            ("flock /l systemctl stop etcd", true),
+            ("sh <<END\netcdctl defrag\nEND", true),
+            ("ssh h 'echo etcdctl defrag'", false),
             ("du /a # after etcdctl defrag", false),
             ("echo run etcdctl defrag", false),
             ("grep -e --force-new-cluster /etc/default/etcd", false),

@@ -63,14 +63,18 @@ fn collect(program: &[Item], depth: usize, found: &mut Vec<Vec<String>>) {
     if scanner.read_commands().is_err() {
         return;
     }
-    for command in scanner.commands {
+    for command in &scanner.commands {
         let words = unwrapped(&command.words);
+        let input = command.input.and_then(|at| scanner.documents.get(at));
         let Some(arguments) = words.get(1..) else {
             continue;
         };
-        match shell_source(arguments) {
-            Some(Source::Words(inner)) if is_one_of(words, &SHELLS) => {
+        match (shell_source(arguments), input) {
+            (Some(Source::Words(inner)), _) if is_one_of(words, &SHELLS) => {
                 collect(&joined(inner), depth + 1, found)
+            }
+            (Some(Source::Input), Some(document)) if is_one_of(words, &SHELLS) => {
+                collect(&document.body.items, depth + 1, found)
             }
             _ if is_one_of(words, &["fi", "done", "esac", "}"]) => {}
             _ if is_one_of(words, &["eval"]) => collect(&joined(arguments), depth + 1, found),
