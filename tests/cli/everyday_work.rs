@@ -158,6 +158,16 @@ fn names_work_in_loops_templates_and_messages() {
 }
 
 #[test]
+fn a_file_that_a_step_makes_anew_is_sent_anew() {
+    let make = "step \"Make\" on here {\nshell \"echo line >>made\" leaves etcd\n}\n".to_owned();
+    let fixture = Fixture::with_lines("made", &(make + &step("upload \"made\" to \"{dir}/sent\"")));
+    for expected in ["line\n", "line\nline\n"] {
+        exec(&fixture).assert_stderr(0, &[]);
+        assert_eq!(fixture.text_of("sent"), expected);
+    }
+}
+
+#[test]
 fn a_printed_rollback_has_the_secret_of_its_cleanup() {
     let cleanup =
         "finally {\nstep \"End\" on here {\nshell \"test -n $s\" leaves etcd with s = word\n}\n}\n";

@@ -278,16 +278,15 @@ fn source_digest(context: &VerbContext<'_>, path: &str) -> PlanResult<Option<Fil
     if context.view.created_files.contains(path) {
         return Ok(None);
     }
-    let files = context.call.run.files;
+    // If the file exists, it may only be what the program made in an earlier run.
     if context
         .named_here
         .iter()
         .any(|named| may_lead_to(named, path))
-        && !files.exists(path)
     {
         return Ok(None);
     }
-    let digest = files.digest(path);
+    let digest = context.call.run.files.digest(path);
     let digest = digest.map_err(|detail| PlanErrorKind::LocalFile {
         path: path.to_owned(),
         detail,
