@@ -46,6 +46,17 @@ pub struct SecretFile {
     pub text: Option<SecretText>,
 }
 
+impl SecretFile {
+    /// A value with this key is a target, and the key has the list of its hosts.
+    pub const TARGET: &str = "$hosts";
+
+    pub fn has_target(&self) -> bool {
+        self.values
+            .values()
+            .any(|value| value.get(Self::TARGET).is_some())
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SecretUse {

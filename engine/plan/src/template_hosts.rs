@@ -7,14 +7,14 @@ use std::sync::Arc;
 use minijinja::Value;
 use minijinja::value::{Object, ObjectRepr, Serde};
 use runbook_model::host::HostName;
+use runbook_model::secret::SecretFile;
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::PlanResult;
 use crate::template::TemplateHost;
 use crate::{hosts, member};
 
-/// The key of a target's list. Plans store the values of secret files as JSON.
-const TARGET: &str = "$hosts";
+const TARGET: &str = SecretFile::TARGET;
 
 pub(crate) fn describe(on: &TemplateHost<'_>, names: &[HostName]) -> PlanResult<Json> {
     let mut all = Vec::new();

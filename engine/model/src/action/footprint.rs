@@ -69,7 +69,8 @@ impl Action {
                 access,
             } => {
                 let has_item = matches!(content, FileContent::Secret(file) if file.secrets.values().any(SecretUse::is_item));
-                let format = newest([(4, has_item || self.patch().is_some())]);
+                let has_target = matches!(content, FileContent::Secret(file) if file.has_target());
+                let format = newest([(4, has_item || self.patch().is_some()), (5, has_target)]);
                 let state = FileState::Written { content, access };
                 (Host, format, true, file(path, state))
             }
