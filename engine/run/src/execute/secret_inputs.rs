@@ -87,8 +87,7 @@ impl<W: World> Executor<W> {
         ) && !self.options.repeat_unknown
         {
             return Ok(Some(RunFailure::Failed(format!(
-                "{lost}, and its program in step {number} isn't marked `changes nothing`; to run that program again, use `runbook resume {} --repeat-unknown`",
-                self.plan.run
+                "{lost}, and its program in step {number} isn't marked `changes nothing`; to run that program again, resume with `--repeat-unknown`"
             ))));
         }
         if let Some(failure) = self.regain_inputs(std::slice::from_ref(&action)).await? {
