@@ -169,7 +169,9 @@ fn failed_dials(spec: &MemberSpec, view: &View) -> Option<Finding> {
             .specs
             .values()
             .find(has_id)
-            .filter(|other| view.member_process(&other.host).is_some())?;
+            .filter(|other| view.member_process(&other.host).is_some())
+            // That peer's own finding names its old URL.
+            .filter(|other| view.outdated_peer_url(&other.host).is_none())?;
         // If it got to the peer's own address, other findings say more, or the peer was restarting.
         let is_misled = error.contains("proxy")
             || error.contains("lookup")
