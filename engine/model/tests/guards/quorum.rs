@@ -48,6 +48,12 @@ fn quorum_safe() {
         "violated",
         "stopping `etcd1` would lose quorum",
     );
+    let single = Guard::QuorumSafe {
+        members: all(1),
+        stopping: vec![host(1)],
+    };
+    let why = "stopping `etcd1` would lose quorum";
+    expect(&single, &healthy_cluster(1), "violated", why);
     // A member that is already down may be stopped.
     expect(
         &one(2),

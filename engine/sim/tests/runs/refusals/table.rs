@@ -93,7 +93,6 @@ pub const WARNED: &[RefusalCase] = &[
 /// These are refused, and change nothing.
 #[rustfmt::skip] // a row a line
 pub const REFUSED: &[RefusalCase] = &[
-    row(ROLLING_RESTART, Formed(1, 1), 3, &["stopping `etcd1` would lose quorum", "a single member can't stop without an outage"]),
     row(MAINTAIN, Formed(3, 4), 3, &["not in the cluster yet: `etcd4`", "`runbook status` shows how to add them"]),
     row(MEMBER_UPDATE, Formed(3, 4), 3, &["not in the cluster yet: `etcd4`", "`runbook status` shows how to add them"]),
     row(ROLLING_RESTART, Formed(3, 4), 3, &["not in the cluster yet: `etcd4`", "`runbook status` shows how to add them"]),
