@@ -1,4 +1,4 @@
-"""etcd in StatefulSets, defined in the ways that Helm charts use. The image has no shell."""
+"""etcd in StatefulSets, defined in the ways that Helm charts use. Only one of their images has a shell."""
 
 import json
 import re
@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
+from images import scripted_image
 from layouts import authority, certificate
 from measure import until
 from scenario import RUNBOOK, TOP, fact
@@ -213,6 +214,46 @@ class RestrictedChart(Chart):
         self.kubectl("label", f"namespace/{self.namespace}", "pod-security.kubernetes.io/enforce=restricted")
         pod["securityContext"] = {"runAsUser": 1001, "runAsNonRoot": True, "fsGroup": 1001, "seccompProfile": {"type": "RuntimeDefault"}}
         etcd["securityContext"] = {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True, "capabilities": {"drop": ["ALL"]}}
+
+
+class ScriptedChart(Chart):
+    """Keeps state on the claim, as Bitnami's does: a pod leaves the cluster when it stops, and the next start deletes its data."""
+
+    IMAGE, HOOK = "localhost/scripted:lab", "/opt/bitnami/scripts/etcd/prestop.sh"
+    START = """set -e
+if [ -s /data/member_removal.log ]; then
+  rm -rf "$ETCD_DATA_DIR"
+  until added=$(etcdctl member add "$POD" --peer-urls="$ETCD_INITIAL_ADVERTISE_PEER_URLS"); do sleep 1; done
+  eval export $(echo "$added" | grep ^ETCD_INITIAL_CLUSTER)
+  rm /data/member_removal.log
+fi
+exec etcd
+"""
+    # etcd removes no member until the others have been connected for five seconds.
+    LEAVE = """ETCDCTL_ENDPOINTS=$(echo "$ETCDCTL_ENDPOINTS" | tr , '\\n' | grep -v "^$POD" | paste -sd,)
+until etcdctl member remove "$(etcdctl member list | grep ", $POD, " | cut -d, -f1)"; do sleep 1; done >/data/member_removal.log
+"""
+
+    def define(self, pod: Object, etcd: Object) -> None:
+        for node in NODES:
+            self.lab.put("/opt/scripted.tar", scripted_image(self.IMAGE, self.lab.bin, {"/start": self.START, self.HOOK: self.LEAVE}), host=node)
+            self.lab.on(node, "ctr -n k8s.io image import /opt/scripted.tar")
+        etcd |= {"image": self.IMAGE, "lifecycle": {"preStop": {"exec": {"command": [self.HOOK]}}}}
+        etcd["env"] += [{"name": "ETCD_" + flag.upper().replace("-", "_"), "value": value} for flag, value in self.settings().items()]
+        etcd["env"].append({"name": "ETCDCTL_ENDPOINTS", "value": ",".join(f"etcd-{n}.{self.domain}:{self.port}" for n in range(self.replicas))})
+        pod["terminationGracePeriodSeconds"] = 15
+
+    def ctl(self, *words: str, text: str = "", check: bool = True, pod: int = 0) -> str:
+        """etcdctl refuses a flag beside its variable."""
+        return self.kubectl("exec", "-i", f"etcd-{pod}", "--", "env", f"ETCDCTL_ENDPOINTS=127.0.0.1:{self.port}", "etcdctl",
+                            "--command-timeout=60s", "--dial-timeout=60s", *words, text=text, check=check)
+
+    def crash(self, number: int) -> None:
+        """Runs no hook."""
+        status = json.loads(self.kubectl("get", f"pod/etcd-{number}", "-o", "jsonpath={.status.containerStatuses[0]}"))
+        self.lab.on(self.volumes[number][0], f"ctr -n k8s.io task kill -s KILL {status['containerID'].rpartition('/')[2]}")
+        self.wait(f"pod/etcd-{number}", ".status.containerStatuses[0].restartCount", str(status["restartCount"] + 1))
+        self.wait(f"pod/etcd-{number}", ".status.containerStatuses[0].ready", "true")
 
 
 def expect(chart: Chart, what: str, line: str, code: int, *texts: str, **variables: str) -> str:

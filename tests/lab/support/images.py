@@ -34,18 +34,31 @@ def image(name: str, files: dict[str, bytes], config: dict[str, list[str]]) -> b
     return _tar({"manifest.json": json.dumps(manifest).encode(), "config.json": json.dumps(description).encode(), "layer.tar": layer})
 
 
+def _etcd_files(bin_dir: str) -> dict[str, bytes]:
+    return {f"usr/local/bin/{tool}": Path(bin_dir, tool).read_bytes() for tool in ("etcd", "etcdctl", "etcdutl")}
+
+
 def etcd_image(name: str, bin_dir: str) -> bytes:
     """Like etcd's own image: three programs, and no shell."""
-    files = {f"usr/local/bin/{tool}": Path(bin_dir, tool).read_bytes() for tool in ("etcd", "etcdctl", "etcdutl")}
-    return image(name, files, {"Cmd": ["/usr/local/bin/etcd"], "Env": ["PATH=/usr/local/bin"]})
+    return image(name, _etcd_files(bin_dir), {"Cmd": ["/usr/local/bin/etcd"], "Env": ["PATH=/usr/local/bin"]})
 
 
 def tools_image(name: str) -> bytes:
     """Like Debian's slim image: this machine's shell and basic tools."""
+    return image(name, _tool_files(), {"Env": ["PATH=/bin"]})
+
+
+def scripted_image(name: str, bin_dir: str, scripts: dict[str, str]) -> bytes:
+    """etcd, a shell, and scripts by their paths. The first one starts the container."""
+    files = _tool_files() | _etcd_files(bin_dir) | {path[1:]: f"#!/bin/sh\n{text}".encode() for path, text in scripts.items()}
+    return image(name, files, {"Cmd": [next(iter(scripts))], "Env": ["PATH=/bin:/usr/local/bin"]})
+
+
+def _tool_files() -> dict[str, bytes]:
     listed = subprocess.run(["dpkg", "-L", "coreutils", "findutils", "grep", "sed", "gzip"], capture_output=True, text=True, check=True).stdout
     tools = re.findall(r"^(?:/usr)?/bin/(.+)", listed, re.MULTILINE)
     programs = {f"bin/{tool}": str(shutil.which(tool, path="/usr/bin")) for tool in (*tools, "sh", "flock", "setsid", "getent")}
     linked = subprocess.run(["ldd", *programs.values()], capture_output=True, text=True, check=False).stdout
     libraries = {path[1:]: path for path in (*re.findall(r"\s(/\S+) \(", linked), *re.findall(r".*libstdbuf.so", listed))}
     files = {path: Path(source).read_bytes() for path, source in (programs | libraries).items()}
-    return image(name, files | {"etc/passwd": b"root:x:0:0:root:/root:/bin/sh\n"}, {"Env": ["PATH=/bin"]})
+    return files | {"etc/passwd": b"root:x:0:0:root:/root:/bin/sh\n"}
