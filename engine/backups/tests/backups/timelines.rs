@@ -514,9 +514,20 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
             .iter()
             .filter(|hour| **hour > stores.hour - 62 * 24);
         let restarts: Vec<_> = restarts.collect();
+        // The last backup before a loss doesn't expire while its revision is the highest.
+        let is_overdue = |saved: &Saved| {
+            saved.hour <= stores.hour - 62 * 24
+                && saved.site.data.revision > stores.sites[0].data.revision
+        };
+        let highest = usize::from(
+            stores
+                .saved
+                .iter()
+                .any(|saved| saved.owner == 0 && is_overdue(saved)),
+        );
         let may_be_drill = reinstalled.is_some_and(|hour| stores.hour - hour < 9 * 24);
         assert!(
-            may_be_drill || left.len() <= 4 + restarts.len(),
+            may_be_drill || left.len() <= 4 + restarts.len() + highest,
             "backups of the hours {left:?}, after restarts at {restarts:?}"
         );
         match draw {
