@@ -86,7 +86,7 @@ pub struct StoredDatabase {
     pub alarms: Vec<Alarm>,
     /// -1 if there is none.
     pub compact_revision: i64,
-    /// That compaction isn't finished, so a member that runs keeps rewriting the file.
+    /// The last compaction isn't finished, so a member that runs keeps rewriting the file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_compacting: bool,
     /// The last writes of clients, the oldest first. None if they weren't read.

@@ -41,7 +41,7 @@ pub(crate) struct EvalScope<'a> {
     pub(crate) view: Option<&'a View>,
     /// The hosts within `--limit`, once they are known.
     pub(crate) limit: Option<&'a BTreeSet<HostName>>,
-    /// Whether `best` prefers those hosts.
+    /// Whether `best` prefers the hosts within the limit.
     pub(crate) is_best_limited: bool,
     /// The current host.
     pub(crate) host: Option<&'a HostName>,

@@ -53,7 +53,7 @@ pub(crate) struct Predecessor {
     /// When that timeline began.
     since: i64,
     pub lost: BTreeSet<String>,
-    /// When the newest of those backups was taken.
+    /// When the newest backup in `lost` was taken.
     lost_at: Option<i64>,
 }
 

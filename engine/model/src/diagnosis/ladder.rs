@@ -416,8 +416,8 @@ impl<'a> Situation<'a> {
 }
 
 impl Remedies {
-    /// A rebuild starts every member. Without it, a question would only have the answers that give
-    /// up its data.
+    /// A rebuild starts every member, so a blocked member would fail it. If a rebuild is a choice,
+    /// all choices wait: the other ones would discard the data that the rebuild keeps.
     fn put_off_rebuilds(&mut self) {
         let mut all = self.candidates.iter().chain(self.choices.iter().flatten());
         let Some(rebuild) = all.find(|remedy| remedy.is_rebuild()) else {

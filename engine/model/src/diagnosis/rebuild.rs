@@ -49,7 +49,7 @@ pub(super) fn rebuild(view: &View, out: &mut Remedies) {
         return;
     }
     let mut members = view.newest_data(view.specs.keys());
-    // Who names a snapshot has chosen it over a database with holes.
+    // An operator who names a snapshot has chosen it over a database with holes.
     members.retain(|copy| !view.has_named_backup || copy.holes().is_empty());
     let sources = histories(
         members

@@ -15,7 +15,7 @@ impl PlanBuilder<'_> {
     pub(super) fn add_step(&mut self, step: &Step) -> PlanResult<()> {
         let quorum = self.prediction.view.quorum();
         let is_single = quorum.voters == 1 && quorum.holds();
-        // Who overrides the guard has already answered the question.
+        // An operator who overrides the guard has already answered the question.
         let asks = |guard: &GuardUse| {
             let overrides = &self.prepared.request.overrides;
             guard.spares_single_member()

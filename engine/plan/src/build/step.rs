@@ -38,7 +38,7 @@ impl<'a> PlanBuilder<'a> {
     pub(super) fn plan_step(&mut self, step: &Step) -> PlanResult<PlanStep> {
         self.step_count += 1;
         let uses = |verb| step.calls.iter().any(|call| call.verb == verb);
-        // Later steps need the backup, and the keys' restore belongs to its own.
+        // A limit must skip neither a backup that later steps need, nor a restore of keys.
         let scope = EvalScope {
             is_best_limited: uses(Verb::SaveSnapshot) || uses(Verb::RestoreKeys),
             ..self.scope(&self.prediction.view)

@@ -44,7 +44,7 @@ pub struct Salvage {
     /// Records from pages that no sound tree leads to.
     pub from_free_pages: u64,
     pub from_other_copies: u64,
-    /// From this revision on, nothing shows that those copies have the same history.
+    /// From this revision on, nothing shows that the other copies have the same history.
     pub unconfirmed_from: Option<i64>,
     /// The data directory's write-ahead log is damaged or gone.
     pub has_lost_log: bool,
