@@ -31,6 +31,8 @@ pub(super) struct Commit<'f> {
     pub sound: Ranges,
     /// Whether nothing suggests that the file had a later commit.
     pub is_last: bool,
+    /// Whether its tree leads to an undamaged page that doesn't belong there.
+    has_misfit: bool,
 }
 
 impl<'f> Commit<'f> {
@@ -98,6 +100,21 @@ impl<'f> Commit<'f> {
 
     fn progress(&self) -> ([i64; 2], Option<u64>) {
         (self.compactions(), self.index())
+    }
+
+    /// The compacted revisions, if the root of its records may be from an earlier commit. Such a root
+    /// leads to leaves from before the compaction, and nothing shows which records should be gone.
+    pub fn doubted(&self, file: &ScannedFile<'_>) -> Ranges {
+        let (end, history) = (self.end(), Revision::after(self.compacted()));
+        let is_suspect = self.has_misfit || end == history;
+        let is_older = if self.sound.contains(end) {
+            (is_suspect || self.is_last) && file.leaves.iter().any(|leaf| leaf.last >= end)
+        } else {
+            // Earlier versions of a lost last leaf begin where it does. A later leaf needs a later root.
+            let lost = self.sound.iter().next_back().map_or(end, |range| range.end);
+            is_suspect || file.leaves.iter().any(|leaf| leaf.first > lost)
+        };
+        Ranges::from(Revision::START..if is_older { history } else { Revision::START })
     }
 
     /// The first revision that it isn't known to have reached.
@@ -276,6 +293,8 @@ impl<'f, 'a> Walk<'f, 'a> {
                 let mut bytes = Vec::new();
                 file.load(position, &mut bytes)?;
                 let is_empty_bucket = child.depth == 0 && node::records(&bytes).is_whole;
+                commit.has_misfit |= node::children(&bytes).is_some()
+                    || !is_empty_bucket && node::entries(&bytes, |_| true).is_whole;
                 sound.extend(is_empty_bucket.then_some(Revision::START..Revision::END));
                 return Ok(is_empty_bucket);
             };
@@ -283,6 +302,7 @@ impl<'f, 'a> Walk<'f, 'a> {
                 || child.first.is_some() && leaf.first != range.start
                 || leaf.last >= range.end
             {
+                commit.has_misfit |= leaf.is_whole;
                 return Ok(false);
             }
             // An older version of the leaf ends too early.

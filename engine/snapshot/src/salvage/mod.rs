@@ -163,7 +163,7 @@ fn attempt<'f>(
     };
     let has_end =
         commit.sound.contains(end) && (is_continued || commit.is_last && !has_later_records);
-    let mut holes = commit.sound.complement();
+    let (mut holes, mut doubted) = (commit.sound.complement(), Ranges::default());
     if !has_end {
         // An older version of the last leaf may end within a transaction.
         let known = commit.leaves.last().map_or(Revision::START, |leaf| {
@@ -174,6 +174,7 @@ fn attempt<'f>(
             }
         });
         holes = holes.union(&Ranges::from(known..Revision::END));
+        doubted = commit.doubted(own.file);
     }
     // No parent vouches for the root of the records, which may be a page from another time.
     let first = commit
@@ -193,7 +194,7 @@ fn attempt<'f>(
     }
     Ok(Attempt {
         commit,
-        selection: Selection::new(commit, holes, suppliers),
+        selection: Selection::new(commit, holes, &doubted, suppliers),
         has_end,
         damaged_buckets: CLIENTS_BUCKETS
             .into_iter()

@@ -99,8 +99,9 @@ pub(super) fn entries<'a>(
                 is_bucket: element.flags == BUCKET_FLAG,
             })
         });
-        // The file may end here, which leaves the earlier entries as they are.
+        // The file may end here. Then nothing shows whether the last value's end belongs to it.
         let Some(entry) = entry else {
+            found.sound.pop_if(|_| last_may_be_torn);
             return found;
         };
         let is_ordered = found.sound.last().is_none_or(|last| last.key < entry.key);

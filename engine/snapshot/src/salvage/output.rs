@@ -53,17 +53,6 @@ pub(super) fn write(
         .map(|revision| revision..revision.next_change())
         .collect();
     report.missing = missing(&selection.holes, &selection.unproven.union(&disputed));
-    // A tree that ends before the compaction may be from before it, with keys that were deleted since.
-    if report
-        .missing
-        .last()
-        .is_some_and(|range| range.last.is_none() && range.first <= commit.compacted())
-    {
-        report.missing = vec![RevisionRange {
-            first: 1,
-            last: None,
-        }];
-    }
     report.damaged_buckets.clone_from(&attempt.damaged_buckets);
     report.replay_after = log.and_then(|log| {
         entry_of_put(log, last_put)

@@ -40,7 +40,7 @@ pub(super) enum Origin {
 
 pub(super) struct Selection<'f> {
     pub parts: Vec<Part<'f>>,
-    /// What the commit's own tree lacks.
+    /// What the commit's own tree lacks, or can't vouch for.
     pub holes: Ranges,
     pub unproven: Ranges,
     /// Whether it has records that the commit's compaction had removed.
@@ -48,8 +48,15 @@ pub(super) struct Selection<'f> {
 }
 
 impl<'f> Selection<'f> {
-    /// `suppliers` begins with the damaged file, which has the commit.
-    pub fn new(commit: &Commit<'f>, holes: Ranges, suppliers: &[Supplier<'f>]) -> Self {
+    /// `suppliers` begins with the damaged file, which has the commit. Its tree still supplies the
+    /// `doubted` revisions, unless another commit proves them: loose pages are more likely to be stale.
+    pub fn new(
+        commit: &Commit<'f>,
+        lost: Ranges,
+        doubted: &Ranges,
+        suppliers: &[Supplier<'f>],
+    ) -> Self {
+        let holes = lost.union(doubted);
         let mut selection = Self {
             parts: Vec::new(),
             unproven: holes.clone(),
@@ -59,17 +66,13 @@ impl<'f> Selection<'f> {
         selection.add(
             suppliers[0].file,
             commit.leaves.iter().copied(),
-            selection.holes.complement(),
+            lost.complement(),
             Origin::Tree,
         );
         let origin = |at, own| if at == 0 { own } else { Origin::OtherCopy };
         for (at, supplier) in suppliers.iter().enumerate() {
-            for other in supplier
-                .commits
-                .iter()
-                .filter(|other| !std::ptr::eq(*other, commit))
-            {
-                let scope = selection.take_proven(commit, other, supplier.agrees_before);
+            for other in &supplier.commits {
+                let scope = selection.take_proven(commit, other, supplier);
                 selection.add(
                     supplier.file,
                     other.leaves.iter().copied(),
@@ -78,7 +81,7 @@ impl<'f> Selection<'f> {
                 );
             }
         }
-        let rest = selection.unproven.clone();
+        let rest = selection.unproven.within(&lost);
         for (at, supplier) in suppliers.iter().enumerate() {
             let shared = rest.within(&(Revision::START..supplier.agrees_before).into());
             for (scope, origin) in [
@@ -93,7 +96,7 @@ impl<'f> Selection<'f> {
         let whole = suppliers[0].file.leaves.iter().filter(|leaf| {
             leaf.is_whole && !commit.whole.is_empty() && !rest.overlapping(&leaf.range()).is_empty()
         });
-        selection.unproven = rest.without(
+        selection.unproven = selection.unproven.without(
             &whole
                 .map(|leaf| leaf.dense_from.max(history)..leaf.range().end)
                 .collect(),
@@ -129,8 +132,18 @@ impl<'f> Selection<'f> {
         &mut self,
         commit: &Commit<'_>,
         other: &Commit<'_>,
-        agrees_before: Revision,
+        supplier: &Supplier<'_>,
     ) -> Ranges {
+        // Commits that share their tree don't confirm each other.
+        let address = |leaf: &&Leaf| std::ptr::from_ref(*leaf);
+        if other
+            .leaves
+            .iter()
+            .map(address)
+            .eq(commit.leaves.iter().map(address))
+        {
+            return Ranges::default();
+        }
         // The last leaf may be an older version, so it only vouches for its own records.
         let end = other
             .leaves
@@ -138,7 +151,8 @@ impl<'f> Selection<'f> {
             .map_or(Revision::START, |leaf| Revision::after(leaf.last.main));
         let sound = other
             .sound
-            .within(&(Revision::START..end.min(agrees_before)).into());
+            .within(&(Revision::START..end.min(supplier.agrees_before)).into())
+            .without(&other.doubted(supplier.file));
         let compacted = Ranges::from(
             Revision::START..Revision::after(commit.compacted().max(other.compacted())),
         );
@@ -150,11 +164,11 @@ impl<'f> Selection<'f> {
                 && compacted.without(&sound).is_empty()
                 && !self.unproven.within(&compacted).is_empty()
             {
-                for part in &mut self.parts {
-                    part.scope = part.scope.without(&compacted);
-                }
                 (scope, self.needs_compaction) = (scope.union(&compacted), true);
             }
+        }
+        for part in &mut self.parts {
+            part.scope = part.scope.without(&scope);
         }
         self.unproven = self.unproven.without(&scope);
         scope

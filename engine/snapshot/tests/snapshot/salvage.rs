@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use runbook_snapshot::{Allow, ReadAt, Salvage, SalvageError, salvage, verify};
 
-use crate::writer::{PageUse, TestImage, Writer, etcd, puts};
+use crate::writer::{PageUse, TestImage, Writer, etcd, puts, revision};
 
 const PAGE: usize = 4096;
 
@@ -84,6 +84,57 @@ fn without_meta_pages_the_end_is_unknown() {
         (499, None)
     );
     assert!(report.losses()[1].contains("free or unlinked pages"));
+}
+
+/// Keys up to revision 501, compacted at 300, with the page of its root.
+fn compacted() -> (TestImage, usize) {
+    let mut buckets = etcd(puts(500, &[1; 100]));
+    let meta = buckets.get_mut(&b"meta"[..]).unwrap();
+    meta.retain(|(key, _)| !key.ends_with(b"CompactRev"));
+    meta.extend(
+        ["finishedCompactRev", "scheduledCompactRev"].map(|key| (key.into(), revision(300, 0))),
+    );
+    meta.sort();
+    let image = Writer::new(buckets).build();
+    let root = image.at(PageUse::Branch, 0);
+    (image, root)
+}
+
+#[test]
+fn an_older_root_vouches_for_no_compacted_revision() {
+    let (mut image, root) = compacted();
+    // The same root without its last two children. Its elements move up, so its keys are further away.
+    let count = usize::from(image.bytes[root + 10]);
+    let keys = root + 16 + 16 * count;
+    image.bytes.copy_within(keys..root + PAGE, keys - 32);
+    image.put_u16(root + 10, count as u16 - 2);
+    for at in 0..count - 2 {
+        image.put_u32(
+            root + 16 + 16 * at,
+            (16 * (count - 2 - at) + 17 * at) as u32,
+        );
+    }
+    let report = saved(&image.bytes, &[]).unwrap();
+    assert_eq!(
+        (report.missing[0].first, report.missing[0].last),
+        (1, Some(300))
+    );
+    assert_eq!(report.keys, 499);
+}
+
+#[test]
+fn a_lost_last_leaf_casts_no_doubt_on_compacted_revisions() {
+    let report = saved(&without_page_of(&compacted().0, "key-000501"), &[]).unwrap();
+    assert!(report.missing[0].first > 450, "{report:?}");
+}
+
+#[test]
+fn a_value_is_dropped_if_nothing_confirms_the_sector_with_its_end() {
+    let image = Writer::new(etcd(puts(3, &[1; 1000]))).build();
+    let leaf = image.find(b"key-000003") / PAGE * PAGE;
+    let mut bytes = image.bytes[..leaf + 1536].to_vec();
+    bytes[leaf + 1024..].fill(2);
+    assert!(matches!(saved(&bytes, &[]), Err(SalvageError::Nothing)));
 }
 
 #[test]
