@@ -6,7 +6,6 @@ use runbook_model::backup_name::{Wanted, is_id};
 use crate::backup::{Backup, Unusable};
 use crate::backups::Backups;
 use crate::error::BackupError;
-use crate::history::Relation;
 use crate::listing::{Listing, Purpose, WIDENING};
 use crate::manifest::Manifest;
 use crate::names::fits;
@@ -106,14 +105,9 @@ impl Backups {
                     let mut others = listing.others.iter();
                     let newer = others.find(|other| fits(&other.id) && other.id > backup.id);
                     let newer_of_other = newer.map(|other| other.manifest.clone());
-                    let history = &listing.history;
-                    let mut former = listing
-                        .others
-                        .iter()
-                        .filter(|b| history.relation(b) == Relation::MaybeEarlier);
-                    let fell_from = listing
-                        .fell_from(&backup.manifest)
-                        .or_else(|| former.find(|b| history.has_lost(&backup.manifest, b)));
+                    let fell_from = [&listing.backups, &listing.others]
+                        .into_iter()
+                        .find_map(|all| listing.history.fell_from(&backup.manifest, all));
                     return Ok(Chosen {
                         fell_from: fell_from.map(|earlier| earlier.manifest.clone()),
                         backup: backup.clone(),

@@ -72,12 +72,7 @@ impl Listing {
     /// The earlier backup with the highest revision, if the manifests show that this one lacks some
     /// of its writes.
     pub fn fell_from(&self, manifest: &Manifest) -> Option<&Backup> {
-        let lost = self
-            .backups
-            .iter()
-            .rev()
-            .filter(|earlier| self.history.has_lost(manifest, earlier));
-        lost.max_by_key(|earlier| earlier.manifest.revision)
+        self.history.fell_from(manifest, &self.backups)
     }
 
     /// The backups that a recovery has to consider: the latest one, and the one that it fell from.

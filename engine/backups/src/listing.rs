@@ -10,7 +10,7 @@ use crate::backup::{Backup, Doubt, Unusable};
 use crate::backups::Backups;
 use crate::chain::Chain;
 use crate::error::BackupError;
-use crate::history::{History, Relation};
+use crate::history::{History, Relation, StoreKind};
 use crate::names::{LEAST_WIDTH, Names};
 use crate::signature::Signers;
 use crate::store::Store;
@@ -191,29 +191,37 @@ impl Backups {
         listing
             .backups
             .sort_by_cached_key(|b| Reverse(b.manifest.position()));
-        let history = History::new(
-            &listing.backups,
-            cluster,
-            &keys.memory.machines().unwrap_or_default(),
-        );
-        listing.others = listing
+        let kind = StoreKind {
+            is_named: store.place().ends_with(&cluster.name),
+            is_signed: signers.is_some(),
+        };
+        let machines = keys.memory.machines().unwrap_or_default();
+        let history = History::new(&listing.backups, cluster, &machines, kind);
+        if let Some(other) = &history.intruder {
+            let describe =
+                |name: &str, hosts: &[String]| format!("`{name}` on {}", hosts.join(", "));
+            return Err(BackupError::OtherCluster {
+                store: store.place().to_owned(),
+                id: other.id(),
+                other: describe(&other.cluster, &other.hosts),
+                wanted: describe(&cluster.name, &cluster.hosts),
+            });
+        }
+        for backup in listing
             .backups
             .extract_if(.., |b| history.relation(b) > Relation::Inherited)
-            .collect();
-        cluster.check_store(
-            store,
-            if history.choices.is_empty() {
-                &listing.backups
+        {
+            if history.relation(&backup) == Relation::Planted {
+                let why = format!(
+                    "it's of another cluster, on {}",
+                    backup.manifest.hosts.join(", ")
+                );
+                listing.unusable.push(Unusable::new(&backup.id, why));
             } else {
-                &listing.others
-            },
-        )?;
-        listing.history = history;
-        if signers.is_some() {
-            let planted = cluster.take_unrelated(&mut listing.backups);
-            listing.history.has_strangers |= !planted.is_empty();
-            listing.unusable.extend(planted);
+                listing.others.push(backup);
+            }
         }
+        listing.history = history;
         if signers.is_some() || keys.signing_key.is_some() {
             // A manifest names the one before it in the store, whichever cluster that is of.
             listing.chain = Chain::of(&[listing.backups.as_slice(), &listing.others].concat());

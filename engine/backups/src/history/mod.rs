@@ -35,6 +35,15 @@ pub(crate) enum Relation {
     /// The last one of other machines that had this inventory. It can only make `latest` suspect.
     MaybeEarlier,
     Other,
+    /// It is signed, but shares no host with the cluster. One key may sign for several clusters.
+    Planted,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct StoreKind {
+    /// Its path ends with the cluster's name.
+    pub is_named: bool,
+    pub is_signed: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -48,11 +57,18 @@ pub(crate) struct History {
     pub is_certain: bool,
     /// Some backups may be other clusters', so a part of the store isn't enough to judge.
     pub has_strangers: bool,
+    /// A backup which shows that the whole store is another cluster's.
+    pub intruder: Option<Manifest>,
 }
 
 impl History {
     /// `backups` start with the newest. `machines` are the digests of the hosts that have answered.
-    pub fn new(backups: &[Backup], cluster: &Cluster, machines: &[String]) -> Self {
+    pub fn new(
+        backups: &[Backup],
+        cluster: &Cluster,
+        machines: &[String],
+        store: StoreKind,
+    ) -> Self {
         let lines = Line::all(backups.iter());
         let (fitting, is_certain) = fitting_lines(&lines, cluster, machines);
         let is_near = |m: &Manifest| {
@@ -78,6 +94,25 @@ impl History {
             .filter(|backup| history.relation(backup) <= Relation::Inherited)
             .collect();
         history.find_losses(&Timeline::split(&own, |_, _| false));
+        let candidates = if own.is_empty() {
+            backups.iter().collect()
+        } else {
+            own.clone()
+        };
+        history.intruder = intruder(&candidates, cluster, store).cloned();
+        let mut hosts = cluster.hosts.clone();
+        for Backup { id, manifest, .. } in own.into_iter().filter(|_| store.is_signed) {
+            if cluster.has_inventory_of(manifest)
+                || manifest.hosts.is_empty()
+                || shares(&manifest.hosts, &hosts)
+            {
+                hosts.retain(|host| !manifest.hosts.contains(host));
+                hosts.extend(manifest.hosts.iter().cloned());
+            } else {
+                history.relations.insert(id.clone(), Relation::Planted);
+                history.has_strangers = true;
+            }
+        }
         history
     }
 
@@ -92,12 +127,24 @@ impl History {
         self.losses.get(id).into_iter().flatten()
     }
 
-    /// Whether `later` is shown to lack writes of `earlier`, and no restore has given them up.
-    pub fn has_lost(&self, later: &Manifest, earlier: &Backup) -> bool {
-        let (new, old) = (later.known(), earlier.manifest.known());
-        let gap = Gap::between(&DataCopy::of_backup(&new), &DataCopy::of_backup(&old));
-        old.position < new.position && gap.is_some_and(|gap| gap.needs_consent && !gap.is_unknown())
-            || self.losses(&new.id).any(|id| *id == earlier.id)
+    /// The backup with the highest revision whose writes `later` is shown to lack, although no restore
+    /// has given them up. `backups` start with the newest.
+    pub fn fell_from<'a>(&self, later: &Manifest, backups: &'a [Backup]) -> Option<&'a Backup> {
+        let new = later.known();
+        let has_lost = |earlier: &&Backup| {
+            let old = earlier.manifest.known();
+            let gap = Gap::between(&DataCopy::of_backup(&new), &DataCopy::of_backup(&old));
+            old.position < new.position
+                && gap.is_some_and(|gap| gap.needs_consent && !gap.is_unknown())
+                || self.losses(&new.id).any(|id| *id == earlier.id)
+        };
+        let related = backups
+            .iter()
+            .rev()
+            .filter(|b| self.relation(b) <= Relation::MaybeEarlier);
+        related
+            .filter(has_lost)
+            .max_by_key(|earlier| earlier.manifest.revision)
     }
 
     fn relate(&mut self, own: &Line<'_>, lines: &[Line<'_>], cluster: &Cluster, may_be_here: bool) {
@@ -198,6 +245,30 @@ fn fitting_lines<'l, 'a>(
         fitting,
         lines.is_empty() || is_proven || is_obvious && machines.is_empty(),
     )
+}
+
+/// A backup with another name, or else the newest if it is from other hosts and another inventory. Hosts
+/// can be replaced one after the other, so older backups may have none of the cluster's.
+fn intruder<'a>(
+    backups: &[&'a Backup],
+    cluster: &Cluster,
+    store: StoreKind,
+) -> Option<&'a Manifest> {
+    let mut all = backups.iter().map(|backup| &backup.manifest);
+    let is_elsewhere = !all.clone().any(|m| cluster.has_inventory_of(m));
+    let newest = all
+        .clone()
+        .next()
+        .filter(|m| is_elsewhere && !cluster.has_host_of(m));
+    // A manifest says `etcd` until the inventory sets the name that the cluster already had.
+    let has_name = |m: &Manifest| {
+        m.cluster == cluster.name
+            || m.notes
+                .as_ref()
+                .is_some_and(|notes| notes.name == cluster.name)
+            || m.cluster == "etcd" && store.is_named && cluster.has_inventory_of(m)
+    };
+    all.find(|m| !has_name(m)).or(newest)
 }
 
 /// Keeps the lines that fit, unless none does. Returns whether any does.

@@ -15,6 +15,7 @@ mod ports;
 #[path = "../../../../tests/support/s3.rs"]
 mod s3;
 mod signatures;
+mod stores;
 mod timelines;
 #[allow(dead_code)]
 #[path = "../../../snapshot/tests/snapshot/writer.rs"]
