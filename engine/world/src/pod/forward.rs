@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::Pod;
-use super::kubectl::KubectlError;
+use super::kubectl::{KubectlError, Retries};
 use super::listener::Listener;
 use crate::etcd::{ConnectError, PodConnection, Sharing};
 
@@ -66,9 +66,15 @@ impl Pod {
     async fn start_forward(&self, port: u16) -> Result<PortForward, KubectlError> {
         let (pod, ports) = (format!("pod/{}", self.name), format!(":{port}"));
         let words = ["port-forward", "--address=127.0.0.1", &pod, &ports];
-        let command = self.kubectl.command(&self.host, &words)?;
-        let started = Listener::start(command, "Forwarding from 127.0.0.1:", None);
-        let (listener, rest) = self.kubectl.in_time(started).await??;
+        let mut retries = Retries::default();
+        let (listener, rest) = loop {
+            let command = self.kubectl.command(&self.host, &words)?;
+            let started = Listener::start(command, "Forwarding from 127.0.0.1:", None);
+            match self.kubectl.in_time(started).await? {
+                Err(error) if retries.wait_after(&error.detail).await => {}
+                started => break started?,
+            }
+        };
         let local_port = rest.split(' ').next().and_then(|port| port.parse().ok());
         Ok(PortForward {
             listener: Arc::new(listener),

@@ -336,6 +336,30 @@ impl Kubectl {
     }
 }
 
+/// kubectl's libraries don't repeat the requests that begin `exec` and `port-forward`.
+#[derive(Default)]
+pub(super) struct Retries(u32);
+
+impl Retries {
+    /// Waits and returns true if kubectl has failed with this message because the server was busy.
+    pub async fn wait_after(&mut self, message: &str) -> bool {
+        let may_retry = is_busy(message) && self.0 < MAX_RETRIES;
+        if may_retry {
+            self.0 += 1;
+            sleep(Duration::from_secs(1)).await;
+        }
+        may_retry
+    }
+}
+
+/// kubectl prints the reason of a 429 or its message, but never its `Retry-After`.
+pub(super) fn is_busy(message: &str) -> bool {
+    message
+        .replace(' ', "")
+        .to_ascii_lowercase()
+        .contains("toomanyrequests")
+}
+
 /// A request that got 429 wasn't carried out. After another error, only a read is safe to repeat.
 fn pause_before_retry(method: &Method, answer: &Response<String>) -> Option<Duration> {
     let asked_s = answer

@@ -10,11 +10,13 @@
 //! | `lease`, `records` | the lock and the history |
 //! | `obstacles` | whether a run can stop a pod and work on its claim |
 //! | `maintenance`, `maintenance_definition`, `maintenance_metadata` | the pod in which it works on the claim |
+//! | `exec` | a shell in that pod |
 //! | `hold` | stops and starts a member |
 //! | `notes` | an image's hook, and what its scripts remember on the claim |
 //! | `stateful_set` | the pods of a StatefulSet |
 
 mod container;
+mod exec;
 mod forward;
 mod hold;
 mod kubectl;
@@ -102,23 +104,9 @@ impl Pod {
                 ))
             };
             let kubectl = known.cloned().unwrap_or_else(new);
-            let (launcher, of, name) = (
-                Arc::clone(&kubectl),
-                host.clone(),
-                connection.address.clone(),
-            );
-            let launch = move || {
-                let container = format!("--container={}", maintenance_definition::TOOLS_CONTAINER);
-                let words = [
-                    "exec",
-                    "--stdin",
-                    &format!("{name}-runbook"),
-                    &container,
-                    "--",
-                ];
-                launcher.command(&of, &words).map_err(std::io::Error::other)
-            };
-            let link = Link::in_pod(host.clone(), Arc::clone(settings), Box::new(launch));
+            let maintenance_pod = format!("{}-runbook", connection.address);
+            let launcher = exec::launcher(Arc::clone(&kubectl), host.clone(), maintenance_pod);
+            let link = Link::in_pod(host.clone(), Arc::clone(settings), launcher);
             let pod = Self {
                 host: host.clone(),
                 name: connection.address.clone(),

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use openssh::Session;
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, HostName, Transport};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::{Child, Command};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout};
 
@@ -43,8 +45,9 @@ pub enum LinkError {
     Lost(String),
 }
 
-/// Makes the command that runs its further arguments in a pod.
-pub type Launcher = Box<dyn Fn() -> std::io::Result<std::process::Command> + Send + Sync>;
+/// Starts a command in a pod, with pipes. Also returns what it has read from the standard error.
+pub type Launcher =
+    Box<dyn Fn(Vec<String>) -> BoxFuture<'static, std::io::Result<(Child, Vec<u8>)>> + Send + Sync>;
 
 /// The connection to one host.
 pub struct Link {
@@ -367,19 +370,19 @@ impl Link {
             })
         };
         if !self.uses_ssh() {
-            let (command, words) = match &self.launcher {
-                Some(launch) => (launch().map_err(|e| failed(e.to_string()))?, words),
-                None => (std::process::Command::new(&words[0]), &words[1..]),
+            let started = match &self.launcher {
+                Some(launch) => launch(words.to_vec()).await,
+                None => Command::new(&words[0])
+                    .args(&words[1..])
+                    .stdin(Stdio::piped())
+                    .stdout(Stdio::piped())
+                    .stderr(Stdio::piped())
+                    // We handle Ctrl-C ourselves.
+                    .process_group(0)
+                    .spawn()
+                    .map(|child| (child, Vec::new())),
             };
-            let mut child = tokio::process::Command::from(command)
-                .args(words)
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                // We handle Ctrl-C ourselves.
-                .process_group(0)
-                .spawn()
-                .map_err(|e| failed(e.to_string()))?;
+            let (mut child, said) = started.map_err(|e| failed(e.to_string()))?;
             let streams = (child.stdin.take(), child.stdout.take(), child.stderr.take());
             let (Some(input), Some(output), Some(errors)) = streams else {
                 return Err(failed("no pipes".to_owned()));
@@ -387,7 +390,7 @@ impl Link {
             return Ok(OpenShell {
                 input: Box::pin(input),
                 output: Box::pin(output),
-                errors: Box::pin(errors),
+                errors: Box::pin(std::io::Cursor::new(said).chain(errors)),
                 process: match self.launcher {
                     Some(_) => ShellProcess::Kubectl(Box::new(child)),
                     None => ShellProcess::Local(Box::new(child)),
