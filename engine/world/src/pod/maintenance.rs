@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::container::Container;
-use super::kubectl::{Kind, KubectlError};
+use super::kubectl::{Kind, KubectlError, is_busy};
 use super::maintenance_definition::{TOOLS_CONTAINER, Template};
 use super::maintenance_metadata::{LABEL, metadata};
 use super::{Pod, items, text};
@@ -140,11 +140,15 @@ impl Pod {
 
     async fn maintenance_metadata(&self, template: Template<'_>) -> Value {
         let set = self.stateful_set(template.pod).await.unwrap_or_default();
-        let service = self
-            .get(Kind::Service, &set["spec"]["serviceName"])
-            .await
-            .unwrap_or_default();
-        metadata(template, &set, &service)
+        // A user who may not list Services may still read the one that names the pods.
+        let services = match self.get(Kind::Service, &Value::Null).await {
+            Ok(list) => items(&list["items"]).cloned().collect(),
+            Err(_) => {
+                let own = self.get(Kind::Service, &set["spec"]["serviceName"]).await;
+                vec![Value::clone(&own.unwrap_or_default())]
+            }
+        };
+        metadata(template, &set, &services)
     }
 
     /// Passes a write of a pod through RBAC and admission.
@@ -289,13 +293,10 @@ fn failed(detail: impl AsRef<str>) -> KubectlError {
 
 /// Whether `kubectl exec` has failed before the program started.
 fn is_before_start(error: &str) -> bool {
-    [
-        "unable to upgrade connection",
-        "error dialing backend",
-        "(TooManyRequests)",
-    ]
-    .iter()
-    .any(|words| error.contains(words))
+    is_busy(error)
+        || ["unable to upgrade connection", "error dialing backend"]
+            .iter()
+            .any(|words| error.contains(words))
 }
 
 fn is_running(pod: &Value) -> bool {

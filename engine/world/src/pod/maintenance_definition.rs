@@ -88,6 +88,8 @@ impl<'a> Template<'a> {
         let mut tools = self.tools(TOOLS_CONTAINER, image, ids, &["sleep", "infinity"]);
         tools["volumeMounts"] = mounts.into();
         tools["env"] = self.variables().into();
+        let sources = items(&self.container["envFrom"]).filter(|from| from["secretRef"].is_null());
+        tools["envFrom"] = sources.cloned().collect();
         spec["containers"] = json!([tools, self.idle_etcd()]);
         if self.security("seLinuxOptions")["level"].is_null() {
             let command = ["/bin/sh", "-c", CHECK_SELINUX];
@@ -227,7 +229,7 @@ mod tests {
             {"name": "PASSWORD", "valueFrom": {"secretKeyRef": {"name": "root"}}},
             {"name": "POD", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
         ]);
-        let container = json!({"image": "etcd", "env": variables, "command": ["/bin/etcd"], "volumeMounts": [
+        let container = json!({"image": "etcd", "env": variables, "envFrom": [{"secretRef": {}}, {"configMapRef": {}}], "command": ["/bin/etcd"], "volumeMounts": [
             {"name": "data", "mountPath": "/etcd/"},
             {"name": "made", "mountPath": "/etcd/certs"},
             {"name": "token", "mountPath": TOKEN_DIR},
@@ -243,6 +245,10 @@ mod tests {
         assert_eq!(
             spec["containers"][0]["env"][0],
             json!({"name": "POD", "value": "etcd-0"})
+        );
+        assert_eq!(
+            spec["containers"][0]["envFrom"],
+            json!([{"configMapRef": {}}])
         );
         assert_eq!(
             (&spec["nodeName"], &spec["affinity"]),

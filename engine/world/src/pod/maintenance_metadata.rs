@@ -15,22 +15,30 @@ const ONLY_FOR_MEMBER: [&str; 4] = [
     "cni.projectcalico.org/ipAddrs",
 ];
 
-/// `service` gives the StatefulSet's pods their names. Both may be null. The pod's own metadata isn't
-/// copied, because controllers and network plugins keep their state there.
-pub(super) fn metadata(member: Template<'_>, set: &Value, service: &Value) -> Value {
+/// `set` may be null. The pod's own metadata isn't copied, because controllers and network plugins keep
+/// their state there.
+pub(super) fn metadata(member: Template<'_>, set: &Value, services: &[Value]) -> Value {
     let (name, template) = (
         text(&member.pod["metadata"]["name"]),
         &set["spec"]["template"]["metadata"],
     );
-    let mut selected: Vec<_> = entries(&service["spec"]["selector"])
-        .map(|(key, _)| key.as_str())
-        .collect();
+    let mut selected = Vec::new();
     for selectors in [
         &set["spec"]["selector"],
         &member.pod["spec"]["affinity"]["podAntiAffinity"],
         &member.pod["spec"]["topologySpreadConstraints"],
     ] {
         add_selected(selectors, &mut selected);
+    }
+    for selector in services.iter().map(|service| &service["spec"]["selector"]) {
+        let still_matches = entries(selector).all(|(key, value)| {
+            template["labels"][key] == *value && !selected.contains(&key.as_str())
+        });
+        selected.extend(
+            entries(selector)
+                .filter(|_| still_matches)
+                .map(|(key, _)| key.as_str()),
+        );
     }
     let mut made =
         json!({"name": format!("{name}-runbook"), "labels": {LABEL: name}, "annotations": {}});
@@ -82,7 +90,16 @@ mod tests {
             pod: &pod,
             container: &Value::Null,
         };
-        let made = metadata(member, &set, &json!({"spec": {"selector": {"peer": ""}}}));
+        let selectors = [
+            json!({"peer": ""}),
+            json!({"app": "etcd", "team": "shop"}),
+            json!({"team": "other"}),
+        ];
+        let made = metadata(
+            member,
+            &set,
+            &selectors.map(|selector| json!({"spec": {"selector": selector}})),
+        );
         assert_eq!(
             made["labels"],
             json!({LABEL: "etcd-0", "app": "etcd-runbook", "peer": "runbook", "tier": "db-runbook", "team": "shop"})
