@@ -52,6 +52,11 @@ impl PodCommand {
         self.call().is_some()
     }
 
+    /// Whether a script may run before etcd: one in the command, or the image's own program.
+    pub fn may_have_script(&self) -> bool {
+        !self.starts_etcd() || script_position(&self.words).is_some()
+    }
+
     /// The path of etcd, if the command has it.
     pub fn program(&self) -> Option<String> {
         self.call()?.0.program.filter(|path| is_known(path))

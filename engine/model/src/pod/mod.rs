@@ -104,6 +104,9 @@ pub struct PodFacts {
     /// The image of etcd's container.
     #[serde(default, skip_serializing)]
     pub image: String,
+    /// Whether a script may start etcd, and keep notes on the claim.
+    #[serde(default, skip_serializing)]
+    pub is_scripted: bool,
     /// Whether it has a `preStop` hook that may do anything.
     #[serde(default, skip_serializing)]
     pub has_stop_hook: bool,

@@ -75,8 +75,9 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
         plan.warnings.push(format!(
             "the run keeps the chart's `preStop` hook from removing members, and {notes}"
         ));
-    } else if found.any(|pod| pod.image.contains("bitnami")) {
-        plan.warnings.push(format!("the run {notes}"));
+    } else if found.any(|pod| pod.is_scripted) {
+        plan.warnings
+            .push(format!("the run {notes}, if they have these files"));
     }
     let left = left_stopped(plan);
     plan.warnings.extend((!left.is_empty()).then(|| {

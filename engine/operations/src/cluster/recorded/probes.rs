@@ -132,6 +132,8 @@ fn to_json(facts: &HostFacts) -> Value {
     json["process_ages_ms"] = json!(facts.process_ages_ms);
     if let Some(pod) = &facts.pod {
         json["pod"]["has_shell"] = json!(pod.has_shell);
+        json["pod"]["image"] = json!(pod.image);
+        json["pod"]["is_scripted"] = json!(pod.is_scripted);
         json["pod"]["has_stop_hook"] = json!(pod.has_stop_hook);
         json["pod"]["has_removal_hook"] = json!(pod.has_removal_hook);
         json["pod"]["config_maps"] = json!(pod.config_maps);
