@@ -4,13 +4,13 @@ mod fleet;
 
 use clap::{Args, ValueEnum};
 use runbook_operations::context::{Context, Failure, exit};
-use runbook_operations::inputs::command_line::connection_flags;
+use runbook_operations::inputs::command_line::{connection_flags, continuation_flags};
 use runbook_operations::inputs::plan_file::read_if_fleet_plan;
 use runbook_operations::inputs::stored_runs::no_plan;
 use runbook_operations::run::history::{RecordedRun, read_run};
 use runbook_report::impact::Impact;
 use runbook_report::review::{Footer, html, markdown, review_run};
-use runbook_report::run::{journal_json, replay};
+use runbook_report::run::{Tracker, journal_json, replay};
 
 use super::CommandResult;
 use crate::args::RunHostsArgs;
@@ -59,15 +59,15 @@ pub fn run(args: &ShowArgs, context: &Context) -> CommandResult {
         overtaken,
     } = read_run(&args.run, &hosts, context)?;
     let page = || {
+        let reach = connection_flags(&hosts.inventory, &hosts.variables, &hosts.connection);
+        let plan = Tracker::fold(&records).plan.ok_or_else(no_plan)?;
+        let flags = continuation_flags(reach.clone(), &hosts.variables, &plan, context);
         let mut review =
-            review_run(&records, args.hosts.connection.detail()).ok_or_else(no_plan)?;
+            review_run(&records, args.hosts.connection.detail(), &flags).ok_or_else(no_plan)?;
         if let Some(why) = &overtaken {
             review.mark_overtaken(why);
         }
-        let command = format!(
-            "runbook show {run}{} --format json",
-            connection_flags(&hosts.inventory, &hosts.variables, &hosts.connection)
-        );
+        let command = format!("runbook show {run}{reach} --format json");
         let footer = Footer {
             origin: Vec::new(),
             command,

@@ -20,8 +20,8 @@ use crate::run::{
     NextCommand, StepStatus, Tracker, describe_run_end, failures, kept_data, next_commands,
 };
 
-/// None if the journal has no plan.
-pub fn review_run(records: &[Record], detail: Detail) -> Option<Review> {
+/// None if the journal has no plan. `flags` are appended to the commands that continue the run.
+pub fn review_run(records: &[Record], detail: Detail, flags: &str) -> Option<Review> {
     let tracker = Tracker::fold(records);
     let plan = tracker.plan.clone()?;
     Some(Review {
@@ -32,7 +32,7 @@ pub fn review_run(records: &[Record], detail: Detail) -> Option<Review> {
         entries: entries::entries(&plan, detail, Some(&tracker)),
         hosts: hosts::host_rows(&plan, Some(&tracker)),
         failures: failure_rows(&tracker, &plan),
-        left: remaining(records, &tracker, &plan),
+        left: remaining(records, &tracker, &plan, flags),
         timeline: timeline::run_timeline(&plan, records, &tracker),
         impact: Impact::of_run(&tracker)?,
         ran: true,
@@ -322,7 +322,7 @@ fn line_of(plan: &Plan, place: Place) -> Option<String> {
 }
 
 /// Unfinished steps, data that was kept, and the next commands.
-fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan) -> Vec<LabeledValue> {
+fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan, flags: &str) -> Vec<LabeledValue> {
     let mut remaining = Vec::new();
     for step in plan.steps() {
         let status = StepStatus::new(step, tracker);
@@ -338,15 +338,8 @@ fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan) -> Vec<LabeledV
     }
     let kept = kept_data(tracker).into_iter();
     remaining.extend(kept.map(|text| LabeledValue::new("kept", text)));
-    // These commands need no flags: they take the inventory from the journal.
-    let next = match run_end(records) {
-        Some(end) => next_commands(end, tracker, plan, ""),
-        None => vec![NextCommand::Run {
-            command: format!("runbook resume {}", plan.run),
-            why: "continues where it stopped",
-        }],
-    };
-    let next = next.into_iter();
+    let end = run_end(records).unwrap_or(&RunEnd::Interrupted);
+    let next = next_commands(end, tracker, plan, flags).into_iter();
     remaining.extend(next.map(|next| LabeledValue {
         is_command: matches!(next, NextCommand::Run { .. }),
         ..LabeledValue::new("next", next.to_string())

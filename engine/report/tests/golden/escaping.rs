@@ -250,7 +250,7 @@ fn no_run_value_becomes_markup() {
             end: RunEnd::Failed { reason },
         });
         let records = crate::support::journal("restore", is_start_of(5), events);
-        let review = review_run(&records, Detail::VERBOSE).unwrap();
+        let review = review_run(&records, Detail::VERBOSE, "").unwrap();
         assert_no_markup(&runbook_report::review::markdown(&review, None), injected);
         assert_only_template_tags(
             &runbook_report::review::html(&review, None).unwrap(),

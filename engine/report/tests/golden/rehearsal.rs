@@ -100,7 +100,7 @@ fn resumed_rehearsal_gives_no_recovery_time() {
 
 #[test]
 fn review_of_rehearsal_replaces_no_data() {
-    let page = markdown(&review_run(&rehearsal(), Detail::BRIEF).unwrap(), None);
+    let page = markdown(&review_run(&rehearsal(), Detail::BRIEF, "").unwrap(), None);
     assert!(!page.contains("replaces data"), "{page}");
     assert!(page.contains("Start the copy"), "{page}");
 }

@@ -113,7 +113,7 @@ fn finished_run() {
 }
 
 fn page(records: &[Record]) -> String {
-    runbook_report::review::markdown(&review_run(records, Detail::BRIEF).unwrap(), None)
+    runbook_report::review::markdown(&review_run(records, Detail::BRIEF, "").unwrap(), None)
 }
 
 fn half_done() -> Vec<Record> {
@@ -143,7 +143,7 @@ fn journal_without_end_is_not_finished() {
         text.contains("runbook resume 20261123T064013Z-restore-e817b3"),
         "{text}"
     );
-    assert!(review_run(&[], Detail::BRIEF).is_none());
+    assert!(review_run(&[], Detail::BRIEF, "").is_none());
 }
 
 /// A plan with many hosts, each with its own long diffs.
@@ -272,7 +272,7 @@ fn run_with_long_texts_fits_a_comment() {
         },
     });
     let records = journal("deploy", |_| true, events);
-    let review = review_run(&records, Detail::BRIEF).unwrap();
+    let review = review_run(&records, Detail::BRIEF, "").unwrap();
     let footer = Footer {
         origin: Vec::new(),
         command: long.clone(),
@@ -285,13 +285,18 @@ fn run_with_long_texts_fits_a_comment() {
 
 #[test]
 fn html_is_complete_and_self_contained() {
-    let run = review_run(&journal("restore", |_| false, Vec::new()), Detail::BRIEF).unwrap();
+    let run = review_run(
+        &journal("restore", |_| false, Vec::new()),
+        Detail::BRIEF,
+        "",
+    )
+    .unwrap();
     let pages = [
         html(&fixture_plan("deploy-bare"), Detail::BRIEF, Some(&footer())).unwrap(),
         html(&fixture_plan("restore-live"), Detail::BRIEF, None).unwrap(),
         html(&converged_plan(), Detail::BRIEF, None).unwrap(),
         runbook_report::review::html(&run, Some(&footer())).unwrap(),
-        runbook_report::review::html(&review_run(&half_done(), Detail::BRIEF).unwrap(), None)
+        runbook_report::review::html(&review_run(&half_done(), Detail::BRIEF, "").unwrap(), None)
             .unwrap(),
     ];
     for page in pages {
@@ -315,7 +320,8 @@ fn html_is_complete_and_self_contained() {
 fn html_of_run_shows_measured_durations() {
     let records = journal("restore", |_| false, Vec::new());
     let page =
-        runbook_report::review::html(&review_run(&records, Detail::BRIEF).unwrap(), None).unwrap();
+        runbook_report::review::html(&review_run(&records, Detail::BRIEF, "").unwrap(), None)
+            .unwrap();
     for words in [
         "outage: every member is rebuilt",
         "Timeline, as it ran",
@@ -346,7 +352,8 @@ fn timeline_cuts_out_pauses() {
         records.push(record);
     }
     let page =
-        runbook_report::review::html(&review_run(&records, Detail::BRIEF).unwrap(), None).unwrap();
+        runbook_report::review::html(&review_run(&records, Detail::BRIEF, "").unwrap(), None)
+            .unwrap();
     assert!(page.contains("paused for 1h00m"), "{page}");
     assert!(page.contains(">done<"), "{page}");
 }
