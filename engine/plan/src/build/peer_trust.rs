@@ -28,12 +28,17 @@ impl PlanBuilder<'_> {
         }
     }
 
-    /// A warning, unless the runbook demands that its members can restart.
+    /// A warning, unless the runbook demands that its members can restart, and all its effects are known.
     fn report_distrust(&mut self, distrust: &Distrust, when: &str) {
         let found = hazard(distrust, when);
         self.has_distrust = true;
         let mut guards = walk::guards(self.prepared.request.checked).into_iter();
-        if guards.any(|guard| guard.name == GuardName::Restartable && !guard.warn_only) {
+        if self.has_own_program {
+            self.warn(format!(
+                "`{}`: {}, unless an earlier program changes that; {}",
+                found.host, found.what, found.help
+            ));
+        } else if guards.any(|guard| guard.name == GuardName::Restartable && !guard.warn_only) {
             self.hazards.push(found);
         } else {
             self.warn(format!("`{}`: {}; {}", found.host, found.what, found.help));
@@ -42,11 +47,7 @@ impl PlanBuilder<'_> {
 
     /// Only a cluster that works can be harmed. After the first hazard, the others follow from it.
     fn new_refusals(&self) -> Vec<Distrust> {
-        if self.has_own_program
-            || self.has_distrust
-            || !self.hazards.is_empty()
-            || !self.observed.quorum().holds()
-        {
+        if self.has_distrust || !self.hazards.is_empty() || !self.observed.quorum().holds() {
             return Vec::new();
         }
         let mut found = self.prediction.trust.refusals(&self.prediction.view);

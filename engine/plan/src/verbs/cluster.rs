@@ -356,9 +356,7 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     let summary = format!("list {} as {}", spec.name, wanted.join(","));
     let draft = draft(context, to(wanted), &[], planned, summary);
-    let notes = super::member::moves::check(context, spec)?
-        .into_iter()
-        .collect();
+    let notes = super::member::moves::check(context, spec)?;
     Ok(Work {
         notes,
         ..vec![ActionDraft { undo, ..draft }].into()

@@ -43,36 +43,48 @@ pub(crate) fn needs_after(view: &View) -> Needs {
     needs
 }
 
-/// Refuses URLs that wouldn't lead to the member. Returns a note for the reviewer.
+/// Refuses URLs that wouldn't lead to the member. Returns notes for the reviewer.
 pub(in crate::verbs) fn check(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
-) -> PlanResult<Option<String>> {
-    let old = spec.before_move().filter(|_| spec.may_move);
-    // An earlier step may add the address or the name.
-    if !context.follows_program && !context.facts.files.contains_key("/etc/hosts") {
-        if let Some(old) = &old {
-            check_endpoint(
-                context,
-                &old.client_endpoint(),
-                &spec.client_endpoint(),
-                std::slice::from_ref(&spec.host),
-            )?;
+) -> PlanResult<Vec<String>> {
+    let mut notes = Vec::new();
+    match check_endpoints(context, spec) {
+        Err(error) if context.follows_program || context.facts.files.contains_key("/etc/hosts") => {
+            notes.push(format!(
+                "{}; the move fails unless an earlier step changes that",
+                error.kind
+            ));
         }
-        if let Some(old) = old_peer_endpoint(spec, context.view) {
-            let mut callers = context.member_hosts();
-            callers.retain(|host| *host != spec.host || context.call.run.members.len() == 1);
-            check_endpoint(context, &old, &spec.peer_endpoint(), &callers)?;
-        }
+        checked => checked?,
     }
-    Ok(old.map(|old| {
+    notes.extend(spec.before_move().filter(|_| spec.may_move).map(|old| {
         format!(
             "clients of `{}`, such as Prometheus, have to change from {} to {}",
             spec.host,
             old.client_url(),
             spec.client_url()
         )
-    }))
+    }));
+    Ok(notes)
+}
+
+fn check_endpoints(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<()> {
+    if let Some(old) = spec.before_move().filter(|_| spec.may_move) {
+        let own = std::slice::from_ref(&spec.host);
+        check_endpoint(
+            context,
+            &old.client_endpoint(),
+            &spec.client_endpoint(),
+            own,
+        )?;
+    }
+    if let Some(old) = old_peer_endpoint(spec, context.view) {
+        let mut callers = context.member_hosts();
+        callers.retain(|host| *host != spec.host || context.call.run.members.len() == 1);
+        check_endpoint(context, &old, &spec.peer_endpoint(), &callers)?;
+    }
+    Ok(())
 }
 
 fn check_endpoint(
