@@ -90,8 +90,37 @@ fn a_directory_with_etcds_data_stays_also_if_the_plan_saw_none() {
     let late = "shell \"mkdir -p {dir}/d/member/snap; touch {dir}/d/member/snap/db\" leaves etcd\ndirectory \"{dir}/d\" absent";
     let fixture = Fixture::with_lines("data", &step(late));
     exec(&fixture).assert_stderr(2, &["etcd's data"]);
-    exec(&fixture).assert_stderr(10, &["archive data-dir"]);
+    exec(&fixture).assert_stderr(3, &["--override discard-data"]);
     assert!(fixture.has_file("d/member/snap/db"));
+}
+
+#[test]
+fn an_old_copy_goes_with_consent_unless_it_is_open() {
+    let fixture = Fixture::with_lines("copy", &step("directory \"{dir}/d\" absent"));
+    put(&fixture, "d/member/snap/db", "", 0o600);
+    let discard = || {
+        with_dir(
+            &fixture,
+            "exec",
+            &["--yes", "--override", "discard-data", "--reason", "a test"],
+        )
+    };
+    let open = fs::File::open(fixture.sandbox.path().join("d/member/snap/db")).unwrap();
+    discard().assert_stderr(2, &["a process is using it"]);
+    drop(open);
+    discard().assert_stderr(0, &[]);
+    assert!(!fixture.has_file("d"));
+}
+
+#[test]
+fn a_text_goes_where_a_called_runbook_wants_a_path() {
+    let lines =
+        "param to: string\nrun \"backup.etcdrb\"\n".to_owned() + &step("print \"{dir}/{to}\"");
+    let fixture = Fixture::with_lines("text", &lines);
+    fixture
+        .sandbox
+        .runbook(&["check", "own.etcdrb"])
+        .assert_stderr(0, &[]);
 }
 
 #[test]
@@ -181,6 +210,16 @@ fn a_printed_rollback_has_the_secret_of_its_cleanup() {
     put(&fixture, "secrets.yml", "word: plum-tree", 0o600);
     let failed = with_dir(&fixture, "exec", &["-e", "@secrets.yml"]).stderr;
     let (_, printed) = failed.split_once("next: runbook rollback").expect(&failed);
+    let review = fixture
+        .sandbox
+        .runbook(&["show", "last", "--format", "markdown", "-e", "@secrets.yml"])
+        .stdout;
+    assert!(
+        review
+            .lines()
+            .any(|line| line.contains("runbook rollback") && line.contains("-e @secrets.yml")),
+        "{review}"
+    );
     let words = printed.split_whitespace().take_while(|word| *word != "#");
     assert!(fixture.has_file("new"));
     fixture

@@ -74,6 +74,9 @@ impl PreparedRequest<'_> {
         if walk::uses(&self.runbook, Verb::RestoreSecrets) {
             needs.merge(verbs::secrets::needs_after(view));
         }
+        if walk::changes_trees(&self.runbook) {
+            needs.merge(verbs::directory::needs_after(view));
+        }
         if walk::moves_peers(&self.runbook) {
             needs.merge(verbs::move_needs(view));
         }
@@ -327,7 +330,7 @@ pub fn override_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
     if walk::saved_snapshots(runbook).next().is_some() {
         known.insert(guards::SEVERAL_CLUSTERS_OVERRIDE.to_owned());
     }
-    if data_needs::may_lose_data(runbook) {
+    if data_needs::may_lose_data(runbook) || walk::changes_trees(runbook) {
         known.insert(DISCARD_DATA.to_owned());
     }
     known

@@ -247,6 +247,12 @@ pub(crate) fn uses(runbook: &CheckedRunbook, verb: Verb) -> bool {
     calls.any(|call| call.verb == verb)
 }
 
+/// Whether it removes a directory, or changes everything in one.
+pub(crate) fn changes_trees(runbook: &CheckedRunbook) -> bool {
+    let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
+    calls.any(|call| call.verb == Verb::Directory && call.arguments.contains_key("state"))
+}
+
 /// The hosts where a call may stop a member without saying so: the hosts of its step, and of the
 /// loops around it. The runbook's loops must be unrolled.
 pub(crate) fn disturbed_hosts(runbook: &CheckedRunbook) -> Vec<&Node<Expr>> {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::action::Resource;
+use runbook_model::action::{Action, Resource};
 use runbook_model::guard::Guard;
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, Place, PlanStep};
 use runbook_model::systemd::unit_name;
+use runbook_model::tree::is_within;
 
 use super::PlanBuilder;
 
@@ -46,6 +47,17 @@ impl PlanBuilder<'_> {
         let is_running = self.may_serve(host);
         let changed = self.pacing.changed_paths.entry(host.clone()).or_default();
         for planned in work.actions.iter().filter(|planned| planned.may_change()) {
+            if let Action::Tree { path: top, .. } = &planned.action {
+                let known = self
+                    .observed
+                    .facts(host)
+                    .into_iter()
+                    .flat_map(|facts| facts.files.keys());
+                let within = known.filter(|path| is_within(path, top));
+                changed
+                    .unchecked
+                    .extend(within.map(|path| (path.clone(), planned.place)));
+            }
             for resource in planned.action.resources() {
                 if let Resource::File { path, .. } = resource {
                     changed.has_unit |= path.contains(&format!("/{}", unit_name(&spec.unit)));

@@ -2,8 +2,10 @@
 
 use runbook_model::action::Action;
 use runbook_model::facts::{FileKind, ProbeRequest};
+use runbook_model::guard::Guard;
 use runbook_model::plan::Change;
 use runbook_model::tree::{TreeChange, is_within};
+use runbook_model::view::{Needs, View};
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, access, changes, file, refuse, unchanged};
 use crate::error::{PlanResult, quoted};
@@ -44,6 +46,29 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     })
 }
 
+/// The modes and owners of the files that a running etcd reads, which may be within a tree.
+pub(crate) fn needs_after(view: &View) -> Needs {
+    let mut needs = Needs::default();
+    for (host, facts) in &view.hosts {
+        let processes = facts.iter().flat_map(|facts| &facts.etcd_processes);
+        let files = processes.flat_map(|etcd| etcd.settings.files());
+        let unread_files: Vec<_> = files
+            .filter(|path| path.starts_with('/'))
+            .map(str::to_owned)
+            .collect();
+        if !unread_files.is_empty() {
+            needs.hosts.insert(
+                host.clone(),
+                ProbeRequest {
+                    unread_files,
+                    ..ProbeRequest::default()
+                },
+            );
+        }
+    }
+    needs
+}
+
 fn check_tree_path(path: &str) -> PlanResult<()> {
     paths::check_absolute(path)?;
     if SYSTEM_DIRS.iter().any(|dir| is_within(dir, path)) {
@@ -82,10 +107,11 @@ fn remove(context: &VerbContext<'_>, path: &str, place: &str, exists: bool) -> P
     let is_in_use = file::data_dirs(context)
         .iter()
         .any(|dir| is_within(dir, path) || is_within(path, dir));
-    if tree.map_or(exists && is_in_use, |tree| tree.has_etcd_data) {
+    let has_data = tree.map_or(exists && is_in_use, |tree| tree.has_etcd_data);
+    if has_data && is_in_use {
         return refuse(
-            format!("{place} has etcd's data"),
-            "only `archive data-dir` gives up a member's data, after it has checked what would be lost; delete an old copy by hand",
+            format!("{place} has a member's data"),
+            "use `archive data-dir`, which checks what would be lost",
         );
     }
     if tree.is_some_and(|tree| tree.has_mount) {
@@ -107,7 +133,17 @@ fn remove(context: &VerbContext<'_>, path: &str, place: &str, exists: bool) -> P
         None => changes("present -> absent"),
     };
     let summary = format!("remove directory {path} with everything in it");
-    Ok(file::with_reload(path, draft(path, TreeChange::Remove, summary, change)).into())
+    let what = if has_data {
+        TreeChange::RemoveCopy
+    } else {
+        TreeChange::Remove
+    };
+    let mut work = Work::from(file::with_reload(path, draft(path, what, summary, change)));
+    work.requires.extend(has_data.then(|| Guard::CopyKept {
+        host: context.call.host.clone(),
+        path: path.to_owned(),
+    }));
+    Ok(work)
 }
 
 fn set_access(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {

@@ -10,7 +10,7 @@ mod certificates;
 mod cluster;
 mod copy;
 mod data;
-mod directory;
+pub(crate) mod directory;
 mod download;
 mod file;
 mod install;

@@ -172,6 +172,7 @@ fn a_path_that_etcd_needs_is_never_taken_away() {
         "directory member.data_dir mode 0500 owner etcd",
         r#"template "key" to "/etc/etcd/pki/server.key" mode 0600 owner root"#,
         r#"file "/etc/etcd/pki/server.key" absent"#,
+        r#"directory "/etc/etcd/pki" recursive owner root"#,
     ] {
         let refusal = step(line).err().unwrap_or_default();
         assert!(
