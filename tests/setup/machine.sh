@@ -1,6 +1,13 @@
 #!/usr/bin/env bash
 # What this machine can do. Sourced by the scripts that decide what to run or fetch.
 
+# A version manager's `python3` is a script that takes longer to start than Python, and tests start thousands.
+skip_python_shim() {
+  local real
+  real=$(python3 -c 'import sys; print(sys.executable)' 2>/dev/null) || return 0
+  [ "$real" = "$(type -P python3)" ] || PATH=${real%/*}:$PATH
+}
+
 has_program() { type -P "$1" >/dev/null; }
 
 # Whether apt can fetch from Debian's archive. On Ubuntu, it needs to be given a mirror.
