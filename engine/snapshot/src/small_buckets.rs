@@ -347,7 +347,7 @@ impl SmallBuckets {
 }
 
 impl RaftMeta {
-    fn set_conf_state(&mut self, value: &[u8]) -> Option<()> {
+    pub(crate) fn set_conf_state(&mut self, value: &[u8]) -> Option<()> {
         #[derive(Deserialize)]
         struct ConfStateJson {
             #[serde(default)]

@@ -9,7 +9,7 @@ use crate::damage::Findings;
 use crate::history::{Events, KeyEvent, KeyHistory};
 use crate::inspect::ReadError;
 use crate::records::parse_revision_key;
-use crate::small_buckets::StoredMember;
+use crate::small_buckets::{RaftMeta, StoredMember};
 use crate::source::ByteRange;
 use crate::tree::{EntryPosition, TreeVisitor};
 
@@ -145,6 +145,14 @@ impl TreeVisitor for TailReader<'_> {
             }
             (b"meta", b"consistent_index") => tail.consistent_index = number()?.unwrap_or(0),
             (b"meta", b"term") => tail.term = number()?,
+            // etcd 3.5.1 to 3.5.19 don't store a promotion in bucket `members`, which comes before this one.
+            (b"meta", b"confState") => {
+                let mut raft = RaftMeta::default();
+                raft.set_conf_state(&value.read_all(MEMBER_BYTES)?.unwrap_or_default());
+                for member in &mut tail.members {
+                    member.is_learner &= !raft.voters.contains(&member.id);
+                }
+            }
             (b"meta", _) => {}
             _ => tail
                 .member_ids

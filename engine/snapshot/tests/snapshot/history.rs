@@ -179,3 +179,19 @@ proptest! {
         prop_assert!(state(&cut, cut.revision(), usize::MAX) == expected);
     }
 }
+
+#[test]
+fn a_promoted_learner_votes_although_its_entry_is_outdated() {
+    let mut buckets = etcd(puts(1, b"x"));
+    let members = buckets.get_mut(&b"members"[..]).unwrap();
+    members[0].1 = br#"{"id":10276657743932975437,"isLearner":true}"#.to_vec();
+    members.insert(0, (b"7".to_vec(), br#"{"id":7,"isLearner":true}"#.to_vec()));
+    let history = KeyHistory::of_source(Writer::new(buckets).build().bytes).unwrap();
+    let members = history.tail(b"probe").unwrap().members;
+    assert!(
+        members
+            .iter()
+            .map(|member| member.is_learner)
+            .eq([true, false])
+    );
+}
