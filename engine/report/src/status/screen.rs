@@ -42,10 +42,12 @@ fn headline(view: &View, findings: &[Finding], style: Style) -> String {
     }) + "\n"
 }
 
-fn summary(finding: &Finding, view: &View) -> String {
+/// Only a host's first finding speaks of its salvage.
+fn summary(finding: &Finding, is_first: bool, view: &View) -> String {
     let stored = finding
         .host
         .as_ref()
+        .filter(|_| is_first)
         .and_then(|host| view.stored_data(host));
     match stored.and_then(|stored| stored.salvaged.as_ref()) {
         Some(Ok(salvaged)) => {
@@ -74,7 +76,10 @@ fn summary(finding: &Finding, view: &View) -> String {
 /// The state and the causes. If no run follows, a person needs more of the evidence.
 pub fn state_text(view: &View, findings: &[Finding], has_run: bool, style: Style) -> String {
     let mut groups: Vec<(Vec<&str>, String, &[String])> = Vec::new();
-    for finding in findings {
+    for (at, finding) in findings.iter().enumerate() {
+        let is_first = findings[..at]
+            .iter()
+            .all(|other| other.host != finding.host);
         let shown = match (&finding.task, &finding.host) {
             (Some(_), _) if !has_run => MOST_EVIDENCE,
             (_, None) => MOST_EVIDENCE,
@@ -82,7 +87,7 @@ pub fn state_text(view: &View, findings: &[Finding], has_run: bool, style: Style
             (None, Some(_)) => usize::from(!has_run && finding.cause != Cause::WaitsForQuorum),
         };
         let (text, evidence) = (
-            summary(finding, view),
+            summary(finding, is_first, view),
             &finding.evidence[..shown.min(finding.evidence.len())],
         );
         let host = finding.host.as_ref().map(|host| host.as_str());
