@@ -271,6 +271,8 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
             .extend(context.failing([Guard::SnapshotOwned { members, path }]));
     }
     if requested_bump.is_some() && bump.is_none() {
+        // The revision of a snapshot that the run saves isn't known yet.
+        let revision = from.map_or_else(|| "the snapshot's".to_owned(), |_| revision.to_string());
         work.notes.push(format!(
             "{} {} can't bump revisions: clients and API servers that watched later revisions than {revision} get no error and no events \
              until they list again; restart them, or install etcdutl 3.5.10 or later (3.4.27 or later for 3.4)",
