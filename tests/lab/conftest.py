@@ -25,6 +25,8 @@ MARKERS = {
     "statefulsets": "kubernetes",
     "claims": "kubernetes",
     "tasks::reconfigure-kubeadm": "kubernetes",
+    "chores::kubeadm-1": "kubernetes",
+    "chores::kubeadm-3": "kubernetes",
     "markers::kubeadm": "kubernetes",
     "tasks::api-server": "kubernetes",
     "install": "release",

@@ -137,7 +137,7 @@ class Lab:
         """All keys of a member, with value, create revision, mod revision and version."""
         r = self.ctl("get", "", "--prefix", "-w", "json", *options, hosts=[host])
         kvs = json.loads(r.stdout).get("kvs", [])
-        text = lambda k, f: base64.b64decode(k.get(f, "")).decode()
+        text = lambda k, f: base64.b64decode(k.get(f, "")).decode(errors="backslashreplace")
         return {text(k, "key"): (text(k, "value"), k["create_revision"], k["mod_revision"], k["version"])
                 for k in kvs if not text(k, "key").startswith(PROBES)}
 

@@ -4,6 +4,7 @@ import contextlib
 import json
 import threading
 
+from control_planes import ControlPlanes
 from ending import await_members, own_disks
 from layouts import LAYOUTS, Own, openssl
 from scenario import RUNBOOK, fact
@@ -55,6 +56,10 @@ class Changing:
         urls, pki = ",".join(urls or map(self.url, hosts or self.members)), self.dir / "pki/etcd"
         tls = [f"--cacert={pki}/ca.crt", f"--cert={pki}/client.crt", f"--key={pki}/client.key"] if "https" in urls else []
         return self.inside(f"{self.bin}/etcdctl", f"--endpoints={urls}", *tls, *words, **more)
+
+    def keys(self, host, *options):
+        """Without those of an API server, which keeps writing."""
+        return {key: found for key, found in super().keys(host, *options).items() if not key.startswith(("/registry/", "compact_rev_key"))}
 
     def attempt(self, name, *words):
         r = self.runbook("exec", f"{name}.etcdrb", "--yes", "--output", "plain", *words)
@@ -114,6 +119,6 @@ KINDS = {name: LAYOUTS[name] for name in ("kubespray", "yaml", "kubeasz", "debia
 
 @contextlib.contextmanager
 def cluster(kind, size):
-    layout = type(kind, (Changing, KINDS[kind]), {"scheme": "http" if kind == "plain" else "https"})
+    layout = type(kind, (Changing, ControlPlanes if kind == "kubeadm" else KINDS[kind]), {"scheme": "http" if kind == "plain" else "https"})
     with layout("chores", count=size + 1) as lab:
         yield lab.set_up()
