@@ -108,13 +108,23 @@ impl<'f> Commit<'f> {
         let (end, history) = (self.end(), Revision::after(self.compacted()));
         let is_suspect = self.has_misfit || end == history;
         let is_older = if self.sound.contains(end) {
-            (is_suspect || self.is_last) && file.leaves.iter().any(|leaf| leaf.last >= end)
+            self.ends_before_leaf(file)
+                || (is_suspect || self.is_last) && file.leaves.iter().any(|leaf| leaf.last >= end)
         } else {
             // Earlier versions of a lost last leaf begin where it does. A later leaf needs a later root.
             let lost = self.sound.iter().next_back().map_or(end, |range| range.end);
             is_suspect || file.leaves.iter().any(|leaf| leaf.first > lost)
         };
         Ranges::from(Revision::START..if is_older { history } else { Revision::START })
+    }
+
+    /// Whether the file has a leaf between this tree's last record and its compaction.
+    pub fn ends_before_leaf(&self, file: &ScannedFile<'_>) -> bool {
+        let history = Revision::after(self.compacted());
+        self.leaves.last().is_some_and(|last| {
+            let skipped = last.range().end..history;
+            file.leaves.iter().any(|leaf| skipped.contains(&leaf.first))
+        })
     }
 
     /// The first revision that it isn't known to have reached.

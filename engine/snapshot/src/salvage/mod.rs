@@ -161,13 +161,15 @@ fn attempt<'f>(
         }
         None => false,
     };
-    let has_end =
-        commit.sound.contains(end) && (is_continued || commit.is_last && !has_later_records);
+    let is_short = commit.ends_before_leaf(own.file);
+    let has_end = commit.sound.contains(end)
+        && !is_short
+        && (is_continued || commit.is_last && !has_later_records);
     let (mut holes, mut doubted) = (commit.sound.complement(), Ranges::default());
     if !has_end {
         // An older version of the last leaf may end within a transaction.
         let known = commit.leaves.last().map_or(Revision::START, |leaf| {
-            if commit.is_last {
+            if commit.is_last || is_short {
                 leaf.range().end
             } else {
                 end

@@ -86,13 +86,13 @@ fn without_meta_pages_the_end_is_unknown() {
     assert!(report.losses()[1].contains("free or unlinked pages"));
 }
 
-/// Keys up to revision 501, compacted at 300, with the page of its root.
-fn compacted() -> (TestImage, usize) {
+/// Writes up to revision 502, and where the root of their tree is.
+fn compacted(at: i64) -> (TestImage, usize) {
     let mut buckets = etcd(puts(500, &[1; 100]));
     let meta = buckets.get_mut(&b"meta"[..]).unwrap();
     meta.retain(|(key, _)| !key.ends_with(b"CompactRev"));
     meta.extend(
-        ["finishedCompactRev", "scheduledCompactRev"].map(|key| (key.into(), revision(300, 0))),
+        ["finishedCompactRev", "scheduledCompactRev"].map(|key| (key.into(), revision(at, 0))),
     );
     meta.sort();
     let image = Writer::new(buckets).build();
@@ -102,7 +102,7 @@ fn compacted() -> (TestImage, usize) {
 
 #[test]
 fn an_older_root_vouches_for_no_compacted_revision() {
-    let (mut image, root) = compacted();
+    let (mut image, root) = compacted(300);
     // The same root without its last two children. Its elements move up, so its keys are further away.
     let count = usize::from(image.bytes[root + 10]);
     let keys = root + 16 + 16 * count;
@@ -123,8 +123,18 @@ fn an_older_root_vouches_for_no_compacted_revision() {
 }
 
 #[test]
+fn a_leaf_in_the_place_of_the_root_hides_no_later_leaf() {
+    let (mut image, root) = compacted(502);
+    let leaf = image.find(b"key-000100") / PAGE * PAGE;
+    image.bytes.copy_within(leaf + 8..leaf + PAGE, root + 8);
+    let report = saved(&image.bytes, &[]).unwrap();
+    assert_eq!(report.keys, 499);
+    assert_eq!(report.missing.last().unwrap().last, None);
+}
+
+#[test]
 fn a_lost_last_leaf_casts_no_doubt_on_compacted_revisions() {
-    let report = saved(&without_page_of(&compacted().0, "key-000501"), &[]).unwrap();
+    let report = saved(&without_page_of(&compacted(300).0, "key-000501"), &[]).unwrap();
     assert!(report.missing[0].first > 450, "{report:?}");
 }
 
