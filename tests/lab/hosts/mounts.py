@@ -25,7 +25,8 @@ def overlay(layers, writable, target):
     # This becomes the host's root directory, so it must not depend on the umask.
     upper.chmod(0o755)
     lower = ":".join(str(layer) for layer in layers)
-    run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir={lower},upperdir={upper},workdir={work}", target)
+    # Without `xino`, directories on a host's own disk get new inode numbers whenever the kernel drops its caches.
+    run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir={lower},upperdir={upper},workdir={work},xino=on", target)
     # Private, so that mounts below it don't appear in the running host before its next boot.
     run("mount", "--make-private", target)
 
