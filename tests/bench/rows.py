@@ -18,7 +18,7 @@ class Row:
 ANSIBLE = "{ansible} -i {peers_inventory} --limit {limit}"
 RUNBOOK = "{runbook} exec -i {inventory} --yes --forks 64"
 # Each binary has its own version of the runbook.
-RESTORE = RUNBOOK + " embedded:restore --override restore-over-live --reason benchmark"
+RESTORE = RUNBOOK + " embedded:restore.etcdrb --override restore-over-live --reason benchmark"
 
 NATIVE_MUX = "batched, native-mux (reference)"
 BATCHED = "batched program, ssh"
