@@ -23,18 +23,10 @@ pub(crate) fn refusal(
 ) -> Option<SpannedError> {
     let request = &prepared.request;
     let scope = scope_before_probe(prepared, &prepared.cluster);
-    let is_pod = |host: &HostName| {
-        request.inventory.transport(host, request.connection) == Transport::Kubectl
-    };
-    // Some targets depend on the hosts' answers.
-    let on_pods: Vec<_> = walk::all_steps(runbook)
-        .into_iter()
-        .filter(|step| eval_hosts(&scope, &step.on).map_or(true, |hosts| hosts.iter().any(is_pod)))
-        .flat_map(|step| &step.calls)
-        .map(|call| call.verb)
-        .collect();
-    let hosts = request.inventory.hosts().iter();
-    let mut pods = hosts.filter(|host| prepared.is_allowed(host) && is_pod(host));
+    let mut pods = request.inventory.hosts().iter().filter(|host| {
+        prepared.is_allowed(host)
+            && request.inventory.transport(host, request.connection) == Transport::Kubectl
+    });
     pods.find_map(|pod| {
         let includes_pod = |hosts| eval_hosts(&scope, hosts).is_ok_and(|hosts| hosts.contains(pod));
         let steps = walk::all_steps(runbook)
@@ -44,7 +36,7 @@ pub(crate) fn refusal(
         let mut with_undo = calls
             .iter()
             .flat_map(|call| [*call].into_iter().chain(call.undo.iter().flatten()));
-        let verb = with_undo.find(|call| !works_on_pod(call, &on_pods));
+        let verb = with_undo.find(|call| !works_on_pod(call, runbook));
         // Guards can only read a claim in a run that holds its pod.
         let guard = walk::guards(runbook).into_iter().find(|guard| {
             let hosts = guard
@@ -52,7 +44,7 @@ pub(crate) fn refusal(
                 .get("members")
                 .or(guard.arguments.get("hosts"));
             !asks_only_api(guard.name)
-                && !on_pods.contains(&Verb::Service)
+                && !walk::uses(runbook, Verb::Service)
                 && hosts.is_some_and(includes_pod)
         });
         let (word, span) = verb
@@ -61,21 +53,21 @@ pub(crate) fn refusal(
         let kind = PlanErrorKind::NeedsHost {
             word,
             pod: pod.to_string(),
-            help: instead(&on_pods),
+            help: instead(runbook),
         };
         Some(SpannedError::from(kind).at(span))
     })
 }
 
 /// A pod's definition stays as it is, so the verbs that set a member up only work where the runbook
-/// gives pods new data. `verbs/runtime/pod.rs` says what each of them does then.
-fn works_on_pod(call: &Call, on_pods: &[Verb]) -> bool {
+/// gives members new data. `verbs/runtime/pod.rs` says what each of them does then.
+fn works_on_pod(call: &Call, runbook: &CheckedRunbook) -> bool {
     use Verb::{
         AddMember, Archive, Configure, Install, InstallCertificates, IssueCertificates,
         PromoteMember, RemoveMember, RemoveUpload, Restore, RestoreSecrets, SaveSnapshot, Service,
         Shell, Template, TrialRestore, Upload, User,
     };
-    let uses = |verb| on_pods.contains(&verb);
+    let uses = |verb| walk::uses(runbook, verb);
     match call.verb {
         _ if works_through_api(call) => true,
         // A program is refused once its step turns out to have a pod to work on.
@@ -190,8 +182,8 @@ const fn asks_only_api(guard: GuardName) -> bool {
     )
 }
 
-fn instead(on_pods: &[Verb]) -> String {
-    let uses = |verbs: &[Verb]| verbs.iter().any(|verb| on_pods.contains(verb));
+fn instead(runbook: &CheckedRunbook) -> String {
+    let uses = |verbs: &[Verb]| verbs.iter().any(|verb| walk::uses(runbook, *verb));
     let advice = if uses(&[Verb::AddMember, Verb::RemoveMember]) {
         "add or remove members as the StatefulSet's chart or operator describes"
     } else if uses(&[
