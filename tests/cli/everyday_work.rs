@@ -90,26 +90,8 @@ fn a_directory_with_etcds_data_stays_also_if_the_plan_saw_none() {
     let late = "shell \"mkdir -p {dir}/d/member/snap; touch {dir}/d/member/snap/db\" leaves etcd\ndirectory \"{dir}/d\" absent";
     let fixture = Fixture::with_lines("data", &step(late));
     exec(&fixture).assert_stderr(2, &["etcd's data"]);
-    exec(&fixture).assert_stderr(3, &["--override discard-data"]);
+    exec(&fixture).assert_stderr(10, &["archive data-dir"]);
     assert!(fixture.has_file("d/member/snap/db"));
-}
-
-#[test]
-fn an_old_copy_goes_with_consent_unless_it_is_open() {
-    let fixture = Fixture::with_lines("copy", &step("directory \"{dir}/d\" absent"));
-    put(&fixture, "d/member/snap/db", "", 0o600);
-    let discard = || {
-        with_dir(
-            &fixture,
-            "exec",
-            &["--yes", "--override", "discard-data", "--reason", "a test"],
-        )
-    };
-    let open = fs::File::open(fixture.sandbox.path().join("d/member/snap/db")).unwrap();
-    discard().assert_stderr(2, &["a process is using it"]);
-    drop(open);
-    discard().assert_stderr(0, &[]);
-    assert!(!fixture.has_file("d"));
 }
 
 #[test]

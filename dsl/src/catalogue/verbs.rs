@@ -70,7 +70,7 @@ pub static VERBS: &[VerbEntry] = &[
             optional(positional(
                 "state",
                 ArgumentType::Word(&["absent", "recursive"]),
-                "`absent` removes it with everything in it, unless that includes a member's data or a mount; an old copy of etcd's data needs `--override discard-data`. `recursive` gives everything in it the mode, owner or group that you name; whoever may read a directory may also enter it. Neither follows links",
+                "`absent` removes it with everything in it, unless that includes etcd's data or a mount. `recursive` gives everything in it the mode, owner or group that you name; whoever may read a directory may also enter it. Neither follows links",
             )),
             MODE,
             OWNER,

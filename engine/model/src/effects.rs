@@ -154,7 +154,7 @@ fn change_tree(host: &mut HostFacts, top: &str, change: &TreeChange) {
             .get(&path)
             .is_some_and(|file| file.kind == FileKind::File);
         match change {
-            TreeChange::Remove | TreeChange::RemoveCopy => {
+            TreeChange::Remove => {
                 remove_file(host, &path);
                 host.dirs.insert(path, DirFacts::default());
             }

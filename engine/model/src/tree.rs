@@ -10,8 +10,6 @@ use crate::action::AccessChange;
 pub enum TreeChange {
     /// The host keeps the tree for the undo.
     Remove,
-    /// The same for a tree with etcd's data, if no process has that open.
-    RemoveCopy,
     /// The host keeps a list of the old modes and owners for the undo.
     SetAccess(AccessChange),
     /// Takes back what the step has done to the tree.

@@ -443,7 +443,7 @@ pub(crate) fn implied_guard(
         Guard::SnapshotOwned { .. } => Some(OTHER_CLUSTER),
         Guard::SnapshotUncorrupted { .. } => Some(CORRUPT_SNAPSHOT),
         Guard::SnapshotGrantsAccess { .. } => Some(WITHOUT_LOGIN),
-        Guard::DataKept { .. } | Guard::CopyKept { .. } => Some(DISCARD_DATA),
+        Guard::DataKept { .. } => Some(DISCARD_DATA),
         Guard::NoStopHook { .. } => Some(STOP_HOOK),
         Guard::FilesUsable { .. } => Some(LOSE_QUORUM),
         Guard::OneCluster { .. } => Some(SEVERAL_CLUSTERS_OVERRIDE),
@@ -471,7 +471,6 @@ pub(crate) fn implied_guard(
         }
         Guard::NoStopHook { members } => format!("no-stop-hook({})", join_names(members)),
         Guard::DefinitionKept { host, .. } => format!("definition-kept({host})"),
-        Guard::CopyKept { host, path } => format!("data-kept({host}:{path})"),
         Guard::FilesUsable { members, .. } => format!("files-usable({})", join_names(members)),
         Guard::SafeToRestart { members } => format!("safe-to-restart({})", join_names(members)),
         Guard::AccessGranted { members } => format!("access-granted({})", join_names(members)),

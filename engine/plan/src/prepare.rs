@@ -330,7 +330,7 @@ pub fn override_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
     if walk::saved_snapshots(runbook).next().is_some() {
         known.insert(guards::SEVERAL_CLUSTERS_OVERRIDE.to_owned());
     }
-    if data_needs::may_lose_data(runbook) || walk::changes_trees(runbook) {
+    if data_needs::may_lose_data(runbook) {
         known.insert(DISCARD_DATA.to_owned());
     }
     known

@@ -53,7 +53,7 @@ pub(crate) fn change(
         .entry(key.clone())
         .or_insert_with(|| before.clone());
     match change {
-        TreeChange::Remove | TreeChange::RemoveCopy => {
+        TreeChange::Remove => {
             host.files.retain(|path, _| !is_within(path, top));
             host.dirs.retain(|path, _| !is_within(path, top));
         }

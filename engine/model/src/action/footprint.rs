@@ -91,9 +91,7 @@ impl Action {
                 file(path, FileState::NewAccess(result.as_ref())),
             ),
             Action::Tree { path, change } => match change {
-                TreeChange::Remove | TreeChange::RemoveCopy => {
-                    (Host, 5, true, file(path, FileState::Absent))
-                }
+                TreeChange::Remove => (Host, 5, true, file(path, FileState::Absent)),
                 TreeChange::SetAccess(_) => (Host, 5, true, file(path, FileState::NewAccess(None))),
                 TreeChange::PutBack => (Host, 5, false, file(path, FileState::AsBefore)),
             },

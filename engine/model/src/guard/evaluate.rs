@@ -58,7 +58,6 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::DefinitionKept { host, change } => installation::definition_kept(host, change, view),
         Guard::NoStopHook { members } => view.without_stop_hooks(members),
         Guard::FilesUsable { problem, .. } => installation::files_usable(problem),
-        Guard::CopyKept { host, path } => installation::copy_kept(host, path),
         Guard::SafeToRestart { members } => installation::safe_to_restart(members, view),
         Guard::ForeignFilesKept { files } => installation::foreign_files(files, view),
         Guard::InstallationMatches { members, installs } => {

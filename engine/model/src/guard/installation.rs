@@ -160,13 +160,6 @@ pub(super) fn files_usable(problem: &str) -> Verdict {
     )
 }
 
-pub(super) fn copy_kept(host: &HostName, path: &str) -> Verdict {
-    violated_help(
-        format!("{path} on `{host}` has etcd's data, which may have writes that no other copy has"),
-        "leave it, or save it first with `runbook snapshot salvage DIR -o FILE` on that host",
-    )
-}
-
 /// Holds if no member has a hazard now. The planner also looks at what the run changes first.
 pub(super) fn safe_to_restart(members: &[HostName], view: &View) -> Verdict {
     let mut hazards = Vec::new();

@@ -165,8 +165,6 @@ pub enum Guard {
         /// What happens to the first of them.
         problem: String,
     },
-    /// Never holds: the plan only has it if a step removes a directory with a copy of etcd's data.
-    CopyKept { host: HostName, path: String },
     /// This machine may make every call: authentication is off, or it is logged in as a user with
     /// the role `root`.
     AccessGranted { members: Vec<HostName> },

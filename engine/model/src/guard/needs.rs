@@ -144,7 +144,6 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::Writable { .. }
         | Guard::Chosen { .. }
         | Guard::DefinitionKept { .. }
-        | Guard::CopyKept { .. }
         | Guard::FilesUsable { .. } => Needs::default(),
     }
 }

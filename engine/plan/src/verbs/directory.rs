@@ -2,7 +2,6 @@
 
 use runbook_model::action::Action;
 use runbook_model::facts::{FileKind, ProbeRequest};
-use runbook_model::guard::Guard;
 use runbook_model::plan::Change;
 use runbook_model::tree::{TreeChange, is_within};
 use runbook_model::view::{Needs, View};
@@ -107,11 +106,10 @@ fn remove(context: &VerbContext<'_>, path: &str, place: &str, exists: bool) -> P
     let is_in_use = file::data_dirs(context)
         .iter()
         .any(|dir| is_within(dir, path) || is_within(path, dir));
-    let has_data = tree.map_or(exists && is_in_use, |tree| tree.has_etcd_data);
-    if has_data && is_in_use {
+    if tree.map_or(exists && is_in_use, |tree| tree.has_etcd_data) {
         return refuse(
-            format!("{place} has a member's data"),
-            "use `archive data-dir`, which checks what would be lost",
+            format!("{place} has etcd's data"),
+            "only `archive data-dir` gives up a member's data, after it has checked what would be lost; delete an old copy by hand",
         );
     }
     if tree.is_some_and(|tree| tree.has_mount) {
@@ -133,17 +131,7 @@ fn remove(context: &VerbContext<'_>, path: &str, place: &str, exists: bool) -> P
         None => changes("present -> absent"),
     };
     let summary = format!("remove directory {path} with everything in it");
-    let what = if has_data {
-        TreeChange::RemoveCopy
-    } else {
-        TreeChange::Remove
-    };
-    let mut work = Work::from(file::with_reload(path, draft(path, what, summary, change)));
-    work.requires.extend(has_data.then(|| Guard::CopyKept {
-        host: context.call.host.clone(),
-        path: path.to_owned(),
-    }));
-    Ok(work)
+    Ok(file::with_reload(path, draft(path, TreeChange::Remove, summary, change)).into())
 }
 
 fn set_access(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {

@@ -288,7 +288,6 @@ fn compile_tree(path: &str, change: &TreeChange) -> Result<String, BadValue> {
     let path = normalize_path(path)?;
     match change {
         TreeChange::Remove => call("remove_tree", [path]),
-        TreeChange::RemoveCopy => call("remove_tree", [path, "copy".to_owned()]),
         TreeChange::PutBack => call("put_tree_back", [path]),
         TreeChange::SetAccess(access) => {
             let [mode, owner, group] = change_words(access)?;

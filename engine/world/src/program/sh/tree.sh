@@ -20,19 +20,12 @@ copy_tree() {
   must sync -f -- "$2"
 }
 
-# remove_tree DIR [copy]
 remove_tree() {
   tree_kept_as "$1"
   must rm -rf -- "$HIDDEN"
   [ -e "$1" ] || [ -L "$1" ] || return 0
   if [ ! -d "$1" ] || [ -L "$1" ]; then fail "\`$1\` is not a directory"; fi
-  if has_etcd_data "$1"; then
-    [ -n "${2:-}" ] || fail "\`$1\` has etcd's data"
-    # A process in a container knows its files by other paths.
-    find "$1" -xdev -type f -printf '%D:%i\n' >"$TREE.files" || fail "\`$1\` cannot be read"
-    ! find -L /proc/[0-9]*/fd -maxdepth 1 -type f -printf '%D:%i\n' 2>/dev/null | grep -qxFf "$TREE.files" ||
-      fail "\`$1\` has etcd's data, and a process is using it"
-  fi
+  ! has_etcd_data "$1" || fail "\`$1\` has etcd's data"
   ! has_mount "$1" || fail "a file system is mounted at or within \`$1\`"
   case $(readlink -f -- "$D")/ in "$(readlink -f -- "$1")"/*) fail "\`$1\` has the records of this run" ;; esac
   if [ ! -e "$TREE" ]; then
