@@ -90,6 +90,7 @@ TARGETS = {
     "w2b": (1.1, (EARLIER,)),
     "w4": (1.15, BULK_WAYS),
     "restore": (1.1, (EARLIER,)),
+    "status": (1.1, (EARLIER,)),
     "restore-large": (1.3, (SHELL_RESTORE,)),
     "backup": (1.2, (PLAIN_FILES,)),
     "start": 0.010,

@@ -17,6 +17,8 @@ use crate::view::View;
 
 /// Its parent changes at each reload of systemd, which may bring changes of units that etcd requires.
 const RUNTIME_UNITS: &str = "/run/systemd/system";
+/// They decide whom the next start runs as.
+const ACCOUNT_FILES: [&str; 2] = ["/etc/passwd", "/etc/group"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TestRequest {
@@ -43,8 +45,8 @@ pub struct TestAnswers {
 pub struct HostTest {
     pub subject: Subject,
     pub test: Test,
-    /// If none of these files has changed since the process started, that start was the test. Empty
-    /// if the test always runs.
+    /// The test is skipped if none of these files has changed since the process started, or since the
+    /// test last passed. Empty if the test always runs.
     pub inputs: Vec<String>,
 }
 
@@ -63,6 +65,8 @@ pub enum Test {
     Keys(Vec<[String; 2]>),
     Handshake {
         peer: HostName,
+        /// A process keeps the CA that it has loaded, so a result only holds for that process.
+        peer_pid: Option<u32>,
         endpoint: Endpoint,
         pair: [String; 2],
     },
@@ -73,6 +77,12 @@ pub struct MemberFiles {
     pub data_dir: Option<String>,
     pub wal_dir: Option<String>,
     pub readable: Vec<String>,
+}
+
+pub(super) struct DialedPeer<'a> {
+    pub host: &'a HostName,
+    pub url: EndpointUrl,
+    pid: Option<u32>,
 }
 
 impl MemberFiles {
@@ -174,7 +184,7 @@ impl<'a> Installation<'a> {
         .collect()
     }
 
-    fn start_tests(&self, peers: &[(&HostName, EndpointUrl)]) -> Vec<HostTest> {
+    fn start_tests(&self, peers: &[DialedPeer<'_>]) -> Vec<HostTest> {
         let (next, definition) = (self.inspected_settings(), self.definition());
         let mut tests = Vec::new();
         let mut add = |subject, test, files: &[String]| {
@@ -199,6 +209,7 @@ impl<'a> Installation<'a> {
                 readable: readable.clone(),
                 ..MemberFiles::with_data(self.process.and(next.get("data-dir")), &next)
             };
+            readable.extend(ACCOUNT_FILES.map(str::to_owned));
             add(Subject::StartFiles, Test::StartFiles(files), &readable);
         }
         if let Some(path) = self.unit_program().filter(|_| self.is_started_by_unit()) {
@@ -213,16 +224,17 @@ impl<'a> Installation<'a> {
             );
         }
         if let Some(pair) = key_pair(&next, "peer-client-").or_else(|| key_pair(&next, "peer-")) {
-            for (peer, url) in peers
+            for peer in peers
                 .iter()
-                .filter(|(_, url)| url.scheme.as_deref() == Some("https"))
+                .filter(|peer| peer.url.scheme.as_deref() == Some("https"))
             {
                 let test = Test::Handshake {
-                    peer: (*peer).clone(),
-                    endpoint: url.into(),
+                    peer: peer.host.clone(),
+                    peer_pid: peer.pid,
+                    endpoint: (&peer.url).into(),
                     pair: pair.clone(),
                 };
-                add(Subject::HandshakeWith((*peer).clone()), test, &pair);
+                add(Subject::HandshakeWith(peer.host.clone()), test, &pair);
             }
         }
         tests.extend(
@@ -287,11 +299,17 @@ impl View {
         &'a self,
         host: &HostName,
         hosts: &'a [HostName],
-    ) -> Vec<(&'a HostName, EndpointUrl)> {
+    ) -> Vec<DialedPeer<'a>> {
         let own = self.specs.get(host).into_iter();
         own.flat_map(|spec| peers(spec, hosts, &self.specs))
             .filter(|(peer, _)| self.specs[*peer].former_addresses.is_empty())
-            .filter_map(|(peer, _)| Some((peer, self.dialed_url(peer)?)))
+            .filter_map(|(peer, _)| {
+                Some(DialedPeer {
+                    host: peer,
+                    url: self.dialed_url(peer)?,
+                    pid: self.installation(peer)?.process.map(|process| process.pid),
+                })
+            })
             .collect()
     }
 
@@ -333,7 +351,7 @@ impl View {
                 .next_start()
                 .filter(|_| has_named_user)
                 .map(|next| next.user.clone()),
-            endpoints: peers.iter().map(|(_, url)| url.into()).collect(),
+            endpoints: peers.iter().map(|peer| (&peer.url).into()).collect(),
             certificates: certificates.into_iter().collect(),
             tests: [
                 installation.serving_tests(),

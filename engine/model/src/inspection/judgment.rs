@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use runbook_etcd::Settings;
 use runbook_etcd::redaction::is_public;
 
+use super::host_tests::DialedPeer;
 use super::{Answer, Inspection, Subject, TestAnswers};
 use crate::facts::{Connect, Endpoint, HostError};
 use crate::host::HostName;
@@ -80,7 +81,10 @@ impl View {
         let Some(installation) = self.installation(host) else {
             return answers;
         };
-        for (peer, url) in self.dialed_peers(host, hosts) {
+        for DialedPeer {
+            host: peer, url, ..
+        } in self.dialed_peers(host, hosts)
+        {
             let endpoint = Endpoint::from(&url).to_string();
             let answer = path_answer(
                 &format!("{peer} at {endpoint}"),

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use runbook_model::facts::ProbeRequest;
+use runbook_model::facts::{ProbeRequest, sha256};
 use runbook_model::inspection::{Answer, HostTest, MemberFiles, Test, TestAnswers, TestRequest};
 use runbook_model::systemd::unit_name;
+use serde::{Deserialize, Serialize};
 
 use super::probe::{PROBE, call_indexed, compile_endpoints};
 use super::{KnownTools, ProbeAnswers, ProgramContext, wrap_program};
@@ -15,17 +16,65 @@ use crate::text::escape_line;
 
 pub(super) const INSPECT: &str = include_str!("sh/inspect.sh");
 
+/// When a member last passed its tests. The host only repeats a test whose files have changed since.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PassedTests {
+    digest: String,
+    /// Made by `find_unchanged` in `inspect.sh`.
+    stamp: String,
+}
+
+impl PassedTests {
+    /// None if no test had to be repeated, or if one hasn't passed.
+    pub fn from_answers(
+        request: &TestRequest,
+        answers: &TestAnswers,
+        frames: &[Frame],
+    ) -> Option<Self> {
+        let stamped = frames.iter().find(|frame| frame.tag() == "stamp")?;
+        let stamp = stamped.head.get(1)?.clone();
+        let are_good = answers.tests.values().all(|answer| *answer == Answer::Good);
+        are_good.then(|| Self {
+            digest: digest(request),
+            stamp,
+        })
+    }
+
+    fn stamp_for(&self, request: &TestRequest) -> Option<&str> {
+        // The host computes with the stamp's last part.
+        let (_, time) = self.stamp.rsplit_once(':')?;
+        (time.parse::<u64>().is_ok() && self.digest == digest(request)).then_some(&self.stamp)
+    }
+}
+
+/// Covers everything that a test's result depends on, other than its files.
+fn digest(request: &TestRequest) -> String {
+    let TestRequest {
+        pid,
+        is_confined,
+        next_user,
+        unit,
+        tests,
+        endpoints: _,
+        certificates: _,
+    } = request;
+    sha256(format!("{pid:?} {is_confined} {next_user:?} {unit:?} {tests:?}").as_bytes())
+}
+
 pub fn member_tests(
     context: &ProgramContext<'_>,
     request: &TestRequest,
+    passed: Option<&PassedTests>,
 ) -> Result<String, NulByte> {
+    let stamp = passed.and_then(|passed| passed.stamp_for(request));
     let mut calls = format!(
-        "{}PID={}\nCONFINED={}\nNEXT_USER={}\nUNIT={}\n",
+        "{}PID={}\nCONFINED={}\nNEXT_USER={}\nUNIT={}\nPASSED={}\n",
         context.assignments()?,
         request.pid.unwrap_or(0),
         if request.is_confined { "1" } else { "" },
         word(request.next_user.as_deref().unwrap_or_default())?,
-        word(&unit_name(&request.unit))?
+        word(&unit_name(&request.unit))?,
+        word(stamp.unwrap_or_default())?
     );
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     let all: BTreeSet<_> = request.tests.iter().flat_map(watched_paths).collect();
@@ -36,7 +85,7 @@ pub fn member_tests(
             call + "\n"
         } else {
             format!(
-                "if are_unchanged {}; then frame tested {at} 0; else {call} fi\n",
+                "if are_unchanged {}; then frame tested {at} 0; else frame stamp \"$STAMP\"; {call} fi\n",
                 words(watched_paths(test))?
             )
         };
@@ -80,6 +129,7 @@ fn compile_test(test: &Test) -> Result<String, NulByte> {
             peer,
             endpoint,
             pair,
+            peer_pid: _,
         } => (
             "test_handshake",
             [[peer.to_string(), endpoint.to_string()], pair.clone()].concat(),

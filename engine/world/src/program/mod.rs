@@ -38,7 +38,7 @@ pub use container::{ContainerQuery, locate_container};
 pub use disk::{
     DatabasePart, Replay, list_files, replay, send_block, send_data, send_part, send_upload,
 };
-pub use inspect::{member_tests, test_answers};
+pub use inspect::{PassedTests, member_tests, test_answers};
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
 pub use order::{

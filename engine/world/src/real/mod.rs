@@ -41,6 +41,7 @@ mod forward;
 mod found_copies;
 mod here;
 mod host_access;
+mod host_cache;
 mod host_tree;
 mod keys;
 mod lock;

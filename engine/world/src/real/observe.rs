@@ -27,7 +27,7 @@ use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
 use super::world::RealWorld;
 use crate::frame::{self, FrameReader};
-use crate::program::{self, ContainerQuery, KnownTools, ProbeAnswers, ProbedMember};
+use crate::program::{self, ContainerQuery, KnownTools, PassedTests, ProbeAnswers, ProbedMember};
 use crate::transport::{Link, LinkError};
 
 /// Seconds that a host gets to download its package lists.
@@ -62,14 +62,17 @@ impl Observe for RealWorld {
         host: &HostName,
         request: &TestRequest,
     ) -> Result<TestAnswers, HostError> {
+        let passed = self.state.passed_tests.get(host);
         let compile = |nonce: &str| {
-            program::member_tests(&self.context(nonce, host, "", ""), request)
+            program::member_tests(&self.context(nonce, host, "", ""), request, passed.as_ref())
                 .map_err(|error| garbled(host, error))
         };
-        Ok(program::test_answers(
-            request,
-            &self.exchange(host, &compile).await?,
-        ))
+        let frames = self.exchange(host, &compile).await?;
+        let answers = program::test_answers(request, &frames);
+        if let Some(passed) = PassedTests::from_answers(request, &answers, &frames) {
+            self.state.passed_tests.set(host, passed);
+        }
+        Ok(answers)
     }
 
     async fn sample(&self, spec: &MemberSpec, limit_ms: u64) -> Option<Sample> {
@@ -309,7 +312,7 @@ impl RealWorld {
                 continue;
             }
             if request.tools {
-                self.state.tools.lock().await.insert(host.clone(), tools);
+                self.state.tools.set(host, tools);
             }
             return Ok(facts);
         }
@@ -330,14 +333,7 @@ impl RealWorld {
             host: host.clone(),
             detail,
         };
-        let known_tools = self
-            .state
-            .tools
-            .lock()
-            .await
-            .get(host)
-            .cloned()
-            .unwrap_or_default();
+        let known_tools = self.state.tools.get(host).unwrap_or_default();
         let nonce = frame::nonce().map_err(|e| garbled(e.to_string()))?;
         let cluster = request.cluster.as_deref().unwrap_or("");
         let context = self.context(&nonce, host, cluster, "");

@@ -1,7 +1,6 @@
 //! The connections of a [`RealWorld`], and what it remembers of hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use runbook_etcd::redaction::LogFilter;
@@ -9,17 +8,17 @@ use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
 use runbook_model::secret::SecretText;
-use runbook_text::file::replace;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
 use super::forward::SshForwarder;
 use super::host_access::HostAccess;
+use super::host_cache::HostCache;
 use super::snapshot::UnpackedSnapshots;
 use super::source_cluster::SeenMembers;
 use crate::etcd::Members;
 use crate::pod::Pod;
-use crate::program::{ContainerQuery, KnownTools, ProgramContext};
+use crate::program::{ContainerQuery, KnownTools, PassedTests, ProgramContext};
 use crate::settings::WorldSettings;
 use crate::transport::Link;
 
@@ -37,7 +36,8 @@ pub(super) struct RealWorldState {
     pub settings: Arc<WorldSettings>,
     hosts: BTreeMap<HostName, HostAccess>,
     /// etcd tools found by earlier probes, including those of earlier commands.
-    pub tools: Mutex<BTreeMap<HostName, KnownTools>>,
+    pub tools: HostCache<KnownTools>,
+    pub passed_tests: HostCache<PassedTests>,
     /// What the last probe of each host had to read about containers.
     pub containers: Mutex<BTreeMap<HostName, Option<ContainerQuery>>>,
     /// Held while a client certificate is read from a host.
@@ -52,28 +52,6 @@ pub(super) struct RealWorldState {
     pub hidden: std::sync::Mutex<Vec<SecretText>>,
     /// The members that last answered nothing because they had no leader.
     pub leaderless: Mutex<BTreeSet<HostName>>,
-    /// The tools as they were when this command started.
-    saved_tools: BTreeMap<HostName, KnownTools>,
-}
-
-impl Drop for RealWorldState {
-    /// Saves the tools for the next command. If that fails, the next command finds them again.
-    fn drop(&mut self) {
-        let tools = self.tools.get_mut();
-        if let Some(file) = &self.settings.tools_file
-            && *tools != self.saved_tools
-            && let Ok(text) = serde_json::to_vec(tools)
-        {
-            let _ = replace(file, &text, 0o600);
-        }
-    }
-}
-
-/// Tools saved by an earlier command; empty if they can't be read.
-fn load_tools(file: Option<&PathBuf>) -> BTreeMap<HostName, KnownTools> {
-    let text = file.and_then(|file| std::fs::read(file).ok());
-    text.and_then(|text| serde_json::from_slice(&text).ok())
-        .unwrap_or_default()
 }
 
 impl RealWorldState {
@@ -117,11 +95,15 @@ impl RealWorld {
             .chain(pods.map(|(host, pod)| (host, HostAccess::Pod(pod))))
             .collect();
         let (credentials, user) = (settings.credentials.clone(), settings.etcd_user.clone());
-        let saved_tools = load_tools(settings.tools_file.as_ref());
+        let tools_file = settings.tools_file.clone();
+        let tests_file = tools_file
+            .as_ref()
+            .map(|file| file.with_extension("passed.json"));
         let state = Arc::new(RealWorldState {
             settings,
             hosts,
-            tools: Mutex::new(saved_tools.clone()),
+            tools: HostCache::load(tools_file),
+            passed_tests: HostCache::load(tests_file),
             containers: Mutex::default(),
             reading_certificate: Mutex::default(),
             snapshots: UnpackedSnapshots::default(),
@@ -131,7 +113,6 @@ impl RealWorld {
             reports: Default::default(),
             hidden: Default::default(),
             leaderless: Mutex::default(),
-            saved_tools,
         });
         let forwarder = SshForwarder::new(Arc::clone(&state));
         let members = Arc::new(Members::new(forwarder, credentials).with_user(user));

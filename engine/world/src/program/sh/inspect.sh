@@ -19,14 +19,21 @@ read_account() {
   [ -n "$uid" ]
 }
 
-# find_unchanged PATH...: lists in UNCHANGED the paths that haven't changed since the process started. A
-# link is listed twice: as itself, and with `L` for its target. Times are in hundredths of a second.
+# find_unchanged PATH...: lists in UNCHANGED the paths that haven't changed since the process started, or
+# since the tests last passed. PASSED is the STAMP from that time, if there is one. A link is listed twice:
+# as itself, and with `L` for its target. Times are in hundredths of a second.
 find_unchanged() {
-  UNCHANGED=$NL
+  UNCHANGED=$NL STAMP=
   start_of "$PID" || return 0
   now=$(date +%s%2N)
   IFS='. ' read -r seconds hundredths _ </proc/uptime
-  since=$((now - $seconds$hundredths + START))
+  uptime=$seconds$hundredths known=$START
+  if read -r boot 2>/dev/null </proc/sys/kernel/random/boot_id; then
+    # A second early, because the two clocks aren't read at the same time.
+    STAMP=$boot:$START:$((uptime - 100))
+    case $PASSED in "$boot:$START:"*) known=${PASSED##*:} ;; esac
+  fi
+  since=$((now - uptime + known))
   UNCHANGED=$NL$({
     stat -c '%.2Z %n' -- "$@"
     for path; do [ ! -L "$path" ] || stat -L -c '%.2Z L%n' -- "$path"; done
@@ -198,12 +205,13 @@ test_keys() {
 
 # test_handshake PEER ENDPOINT CERTIFICATE KEY: etcd checks the address in a peer's certificate after the
 # handshake, so only an answer shows that it accepts it. `-CAfile` makes openssl send the file's chain.
+# The request lacks its `Host`, because etcd keeps the connection open for seconds after a valid one.
 test_handshake() {
   needs_program openssl
   locate_file "$3"
   chain=$AT
   locate_file "$4"
-  said=$(printf 'GET /version HTTP/1.0\r\n\r\n' |
+  said=$(printf 'GET /version HTTP/1.1\r\n\r\n' |
     timeout 3 openssl s_client -quiet -connect "$2" -cert "$chain" -CAfile "$chain" -key "$AT" -pass pass: 2>&1)
   case $?:$said in
     *HTTP/1.*) return 0 ;;

@@ -198,16 +198,15 @@ card() {
 # attempt is repeated.
 DIAL='
 unreachables() {
-  local at name value names=() words
+  local at all names=() words
   count=0
   while read -ra words; do
     [[ ${words[0]} = Icmp: ]] || continue
     for at in "${!names[@]}"; do [[ ${names[at]} != InDestUnreachs ]] || count=${words[at]}; done
     names=("${words[@]}")
   done </proc/net/snmp
-  [[ ! -r /proc/net/snmp6 ]] || while read -r name value; do
-    [[ $name != Icmp6InDestUnreachs ]] || count=$((count + value))
-  done </proc/net/snmp6
+  [[ ! -r /proc/net/snmp6 ]] || read -rd "" all </proc/net/snmp6
+  [[ ! $all =~ Icmp6InDestUnreachs[[:space:]]+([0-9]+) ]] || count=$((count + BASH_REMATCH[1]))
 }
 for try in 1 2 3; do
   unreachables
