@@ -29,7 +29,7 @@ pub struct ActivityProgress {
 }
 
 impl Activity {
-    /// `what` is as in "verifying the snapshot"; `total` is in bytes.
+    /// `what` is as in "verifying the snapshot"; `total` is in bytes, or 0 if it is unknown.
     pub fn start(what: &'static str, total: u64) -> Self {
         let state = Arc::new(State {
             what,

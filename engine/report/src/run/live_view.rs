@@ -261,10 +261,13 @@ pub(super) fn lane_text(
     }
 }
 
-/// `12.0 MiB of 80.0 MiB, 40.0 MiB/s, 1.7 s left`.
+/// `12.0 MiB of 80.0 MiB, 40.0 MiB/s, 1.7 s left`. If the total is unknown (0), only the time so far.
 pub fn describe_transfer(done: u64, total: u64, took_ms: i64) -> String {
-    let mut text = format!("{} of {}", bytes(done), bytes(total));
     let took = u64::try_from(took_ms).unwrap_or(0);
+    if total == 0 {
+        return format!("{} so far", duration(took));
+    }
+    let mut text = format!("{} of {}", bytes(done), bytes(total));
     if took > 0 && done > 0 {
         let rate = done.saturating_mul(1000) / took;
         let left = total.saturating_sub(done).saturating_mul(1000) / rate.max(1);
@@ -285,6 +288,7 @@ mod tests {
     #[test]
     fn describes_rate_and_time_left() {
         assert_eq!(describe_transfer(0, 1 << 20, 0), "0 B of 1.0 MiB");
+        assert_eq!(describe_transfer(0, 0, 2500), "2.5 s so far");
         assert_eq!(
             describe_transfer(12 << 20, 80 << 20, 300),
             "12.0 MiB of 80.0 MiB, 40.0 MiB/s, 1.7 s left"
