@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use runbook_backups::TemporaryFile;
 use runbook_model::change::ClusterChange;
-use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
+use runbook_model::cluster::{HashKv, MemberProbe, MemberQuery, SilentCause};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::vitals::ClientTrial;
 use runbook_run::world::WriteError;
@@ -20,8 +20,8 @@ use super::login::{EtcdUser, LEARNER_REFUSAL, Login};
 use super::probe::member_probe;
 use super::route::{Forward, Routes};
 use super::snapshot::{
-    Destination, DiskSnapshot, SaveError, SavedSnapshot, TransferProgress, save_snapshot,
-    temporary_snapshot,
+    Destination, DiskSnapshot, EarlierAnswers, SaveError, SavedSnapshot, TransferProgress,
+    save_snapshot, temporary_snapshot,
 };
 use super::write_probe::{WriteProbeError, count_keys, empty_write, write_probe};
 
@@ -39,6 +39,8 @@ pub struct Members<F> {
     logins: Mutex<BTreeMap<String, Arc<Login>>>,
     /// In a run that turns TLS on: the members that last answered over http.
     without_tls: Mutex<BTreeSet<HostName>>,
+    /// The last HashKV that each member gave.
+    hashes: Mutex<BTreeMap<HostName, HashKv>>,
 }
 
 impl<F: Forward> Members<F> {
@@ -51,6 +53,7 @@ impl<F: Forward> Members<F> {
             user: None,
             logins: Mutex::default(),
             without_tls: Mutex::default(),
+            hashes: Mutex::default(),
         }
     }
 
@@ -72,6 +75,10 @@ impl<F: Forward> Members<F> {
 
     fn without_tls(&self) -> MutexGuard<'_, BTreeSet<HostName>> {
         self.without_tls.lock().unwrap_or_else(|e| e.into_inner())
+    }
+
+    fn hashes(&self) -> MutexGuard<'_, BTreeMap<HostName, HashKv>> {
+        self.hashes.lock().unwrap_or_else(|e| e.into_inner())
     }
 
     /// Loads the credentials for a member.
@@ -163,10 +170,16 @@ impl<F: Forward> Members<F> {
     }
 
     async fn probe_as_described(&self, spec: &MemberSpec, query: MemberQuery) -> MemberProbe {
-        match self.credentials(spec) {
+        let probe = match self.credentials(spec) {
             Ok(credentials) => member_probe(&self.routes, spec, &credentials, query).await,
             Err(error) => ConnectError::new(error.cause(), error.to_string()).into(),
+        };
+        if let MemberProbe::Serving(status) = &probe
+            && let Some(hash) = status.hash
+        {
+            self.hashes().insert(spec.host.clone(), hash);
         }
+        probe
     }
 
     /// Like [`Self::probe`], but also for a learner that asks for a login. It only takes a token that
@@ -276,12 +289,13 @@ impl<F: Forward> Members<F> {
         progress: TransferProgress<'_>,
     ) -> Result<SavedSnapshot, SaveError> {
         let credentials = self.credentials(spec)?;
+        let hash = self.hashes().get(&spec.host).copied();
         save_snapshot(
             &self.routes,
             spec,
             &credentials,
             destination,
-            on_disk,
+            EarlierAnswers { on_disk, hash },
             progress,
         )
         .await

@@ -226,7 +226,7 @@ fn read_members(answer: &MemberListResponse) -> Vec<Member> {
         .collect()
 }
 
-fn read_hash(answer: &HashKvResponse, requested_revision: i64) -> HashKv {
+pub(super) fn read_hash(answer: &HashKvResponse, requested_revision: i64) -> HashKv {
     HashKv {
         hash: answer.hash(),
         revision: match requested_revision {

@@ -329,7 +329,7 @@ async fn works_with_authentication() {
             &spec,
             &credentials(&spec),
             destination,
-            None,
+            Default::default(),
             &mut |_, _| {},
         )
         .await

@@ -57,7 +57,7 @@ async fn save(spec: &MemberSpec, destination: Destination<'_>) -> Result<SavedSn
         spec,
         &credentials(spec),
         destination,
-        None,
+        Default::default(),
         &mut |_, _| {},
     )
     .await
@@ -97,7 +97,7 @@ async fn saves_a_verified_snapshot() {
             &spec,
             &credentials(&spec),
             destination(&file),
-            None,
+            Default::default(),
             &mut |done, total| progress.push((done, total)),
         )
         .await
@@ -278,6 +278,40 @@ async fn saves_right_after_a_compaction() {
     }
 }
 
+#[runbook_test::needs(server)]
+#[tokio::test]
+async fn a_member_hashes_each_revision_once() {
+    let cluster = TestCluster::start(&ClusterOptions::default());
+    fill(&cluster);
+    let spec = cluster.specs().remove(0);
+    let members = Members::new(NoForward, CredentialFiles::default());
+    let out = tempfile::tempdir().unwrap();
+    let query = MemberQuery {
+        hash_at: Some(0),
+        hash_up_to: None,
+        timeout_ms: 5_000,
+    };
+    for (between, hashes_so_far) in [
+        (&["get", "a"][..], 1),
+        (&["put", "a", "1"], 3),
+        (&["compact", "--physical", "42"], 5),
+    ] {
+        members.probe(&spec, query).await;
+        cluster.etcdctl(0, between);
+        let file = out.path().join(between[0]);
+        let saved = members
+            .save_snapshot(&spec, destination(&file), &mut |_, _| {})
+            .await;
+        assert_eq!(saved.unwrap().manifest.proven_by_member, Some(true));
+        cluster.wait_for(0, "/metrics", |metrics| {
+            metrics.lines().any(|line| {
+                line.starts_with(r#"grpc_server_handled_total{grpc_code="OK",grpc_method="HashKV""#)
+                    && line.ends_with(&format!(" {hashes_so_far}"))
+            })
+        });
+    }
+}
+
 /// A run may be killed after the file got its name, and then resumed.
 #[runbook_test::needs(server)]
 #[tokio::test]
@@ -399,7 +433,7 @@ async fn gives_up_on_a_stalled_stream() {
             idle: Duration::from_millis(600),
             ..destination(&file)
         },
-        None,
+        Default::default(),
         &mut |_, _| {
             if !stopped {
                 stopped = true;

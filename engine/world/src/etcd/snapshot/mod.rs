@@ -14,6 +14,7 @@ use std::time::Duration;
 use etcd_client::Client;
 use runbook_backups::{BackupKeys, Manifest, PlainSnapshot, SealedSecrets};
 use runbook_model::action::BackupPurpose;
+use runbook_model::cluster::HashKv;
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::{VerifiedSnapshot, Wal};
@@ -80,6 +81,14 @@ pub struct DiskSnapshot {
     pub verified: VerifiedSnapshot,
 }
 
+/// What this command has already got from a member.
+#[derive(Clone, Debug, Default)]
+pub struct EarlierAnswers {
+    /// Replaces the stream while the member has no leader.
+    pub on_disk: Option<DiskSnapshot>,
+    pub hash: Option<HashKv>,
+}
+
 /// Called with the bytes received and the total, after each chunk.
 pub type TransferProgress<'a> = &'a mut (dyn FnMut(u64, u64) + Send);
 
@@ -97,14 +106,13 @@ pub struct SavedSnapshot {
 }
 
 /// Streams a member's snapshot to a file, and gives the file its final name only after verifying
-/// it. Works without quorum, with a NOSPACE alarm, and on a learner. `on_disk` replaces the stream
-/// while the member has no leader.
+/// it. Works without quorum, with a NOSPACE alarm, and on a learner.
 pub async fn save_snapshot<F: Forward>(
     routes: &Routes<F>,
     spec: &MemberSpec,
     credentials: &Arc<Credentials>,
     destination: Destination<'_>,
-    on_disk: Option<DiskSnapshot>,
+    earlier: EarlierAnswers,
     progress: TransferProgress<'_>,
 ) -> Result<SavedSnapshot, SaveError> {
     let backups = open_store(spec, destination).await?;
@@ -128,8 +136,9 @@ pub async fn save_snapshot<F: Forward>(
     let expected = status.header().map_or(0, |h| h.revision());
     // A database that was never written to is at revision 1, but contains no record of it.
     let revision = |snapshot: &VerifiedSnapshot| snapshot.database().current_revision().max(1);
-    let on_disk =
-        on_disk.filter(|disk| status.leader() == 0 && revision(&disk.verified) == expected);
+    let on_disk = earlier
+        .on_disk
+        .filter(|disk| status.leader() == 0 && revision(&disk.verified) == expected);
     let (part, arrived) = if let Some(disk) = on_disk {
         (
             PartFile::from_fetched(destination.path, disk.plain).await?,
@@ -142,7 +151,7 @@ pub async fn save_snapshot<F: Forward>(
         (part, Arrived::Hashed(digest))
     };
     let taken_at = now();
-    let (snapshot, proven) = prove(&connection, spec, &part.path(), arrived).await?;
+    let (snapshot, proven) = prove(&connection, spec, &part.path(), arrived, earlier.hash).await?;
     if revision(&snapshot) < expected {
         return Err(SaveError::Stale {
             member: spec.name.clone(),

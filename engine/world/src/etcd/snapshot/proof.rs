@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use etcd_client::HashKvResponse;
+use runbook_model::cluster::HashKv;
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::{Allow, KeyHistory, StreamDigest, VerifiedSnapshot};
 
 use super::{SaveError, run_blocking};
 use crate::etcd::connection::MemberConnection;
+use crate::etcd::probe::read_hash;
 
 /// HashKV reads the whole database.
 const HASH_LIMIT: Duration = Duration::from_secs(60);
@@ -20,12 +21,14 @@ pub(super) enum Arrived {
 }
 
 /// Verifies the file, and computes its HashKV while the member computes its own. Also returns
-/// whether they were compared, as [`runbook_backups::Manifest::proven_by_member`].
+/// whether they were compared, as [`runbook_backups::Manifest::proven_by_member`]. An `earlier` answer for
+/// the same revision spares the member another pass over its database.
 pub(super) async fn prove(
     connection: &MemberConnection,
     spec: &MemberSpec,
     part: &Path,
     arrived: Arrived,
+    earlier: Option<HashKv>,
 ) -> Result<(VerifiedSnapshot, Option<bool>), SaveError> {
     let here = async {
         let snapshot = match arrived {
@@ -36,21 +39,33 @@ pub(super) async fn prove(
         let hash = hash_file(part, database.revision, database.compact_revision).await?;
         Ok((snapshot, hash))
     };
-    let ((snapshot, hash), answer) = tokio::try_join!(here, ask_for_hash(connection, part))?;
+    let there = async {
+        match earlier {
+            Some(earlier) if Some(earlier.revision) == revision_of(part).await? => {
+                Ok(Some(earlier))
+            }
+            Some(_) | None => ask_for_hash(connection, part).await,
+        }
+    };
+    let ((snapshot, hash), mut answer) = tokio::try_join!(here, there)?;
+    // The member may have been compacted since its earlier answer, so only a match counts.
+    if earlier.is_some_and(|earlier| answer == Some(earlier) && hash != Some(earlier.hash)) {
+        answer = ask_for_hash(connection, part).await?;
+    }
     let Some(answer) = answer else {
         return Ok((snapshot, None));
     };
-    let (revision, compacted) = (snapshot.database().revision, answer.compact_version());
+    let (revision, compacted) = (snapshot.database().revision, answer.compact_revision);
     let hash = if compacted == snapshot.database().compact_revision {
         hash
     } else {
         hash_file(part, revision, compacted).await?
     };
     match hash {
-        Some(found) if found != answer.hash() => Err(SaveError::HashDiffers {
+        Some(found) if found != answer.hash => Err(SaveError::HashDiffers {
             member: spec.name.clone(),
             found,
-            expected: answer.hash(),
+            expected: answer.hash,
             revision,
         }),
         found => Ok((snapshot, found.map(|_| true))),
@@ -81,16 +96,20 @@ async fn verify(
 async fn ask_for_hash(
     connection: &MemberConnection,
     part: &Path,
-) -> Result<Option<HashKvResponse>, SaveError> {
-    let path = part.to_owned();
-    let Ok(history) = run_blocking(part, move || KeyHistory::open(&path)).await? else {
+) -> Result<Option<HashKv>, SaveError> {
+    let Some(revision) = revision_of(part).await? else {
         return Ok(None);
     };
-    let revision = history.revision();
     let answer = connection.call("hashkv", HASH_LIMIT, |mut client| async move {
         client.hash_kv(revision).await
     });
-    Ok(answer.await.ok())
+    Ok(answer.await.ok().map(|answer| read_hash(&answer, revision)))
+}
+
+/// None if the file can't be read; verifying it says why.
+async fn revision_of(part: &Path) -> Result<Option<i64>, SaveError> {
+    let path = part.to_owned();
+    run_blocking(part, move || Some(KeyHistory::open(&path).ok()?.revision())).await
 }
 
 /// None if the file has no HashKV for a member that was compacted at this revision.
