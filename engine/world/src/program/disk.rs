@@ -56,15 +56,27 @@ pub fn send_data(
     program(context, &call)
 }
 
-/// A program that sends some bytes of a file, compressed if that is worth it.
+/// How a host sends a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    Plain,
+    /// With the host's fastest tool, unless there are only a few bytes.
+    Compressed,
+}
+
+/// A program that sends some bytes of a file.
 pub fn send_part(
     context: &ProgramContext<'_>,
     path: &str,
     part: &Range<u64>,
+    encoding: Encoding,
 ) -> Result<String, BadValue> {
     let (offset, length) = (part.start.to_string(), (part.end - part.start).to_string());
-    let call = ["packed", &length, "send_part", path, &offset, &length];
-    program(context, &call.map(str::to_owned))
+    let call = ["packed", &length, "send_part", path, &offset, &length].map(str::to_owned);
+    match encoding {
+        Encoding::Plain => program(context, &call[2..]),
+        Encoding::Compressed => program(context, &call),
+    }
 }
 
 /// A program that sends a file that a run has uploaded, as if it were a database.

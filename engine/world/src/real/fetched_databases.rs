@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use futures_util::future::try_join_all;
 use runbook_backups::TemporaryFile;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_snapshot::Wal;
@@ -12,15 +11,13 @@ use tokio::sync::Mutex;
 
 use super::disk::{Examined, examine_fetched};
 use super::disk_error::DiskError;
-use super::disk_files::{Sent, Stamp, Transfer};
+use super::disk_files::{Sent, Stamp};
+use super::remote_file::RemoteFile;
 use super::salvage::SalvagedDatabase;
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
 use crate::program::{self, DatabasePart};
 
-/// Compressing is the slow part, so a host gets one stream for each core. sshd limits their number.
-const MAX_STREAMS: u64 = 4;
-const MIN_STREAM_BYTES: u64 = 32 << 20;
 /// Enough for the end of a log and for all of it.
 const KEPT_LOGS: usize = 2;
 
@@ -159,21 +156,14 @@ impl RealWorld {
         };
         let file = TemporaryFile::create()?;
         file.check_room(sent.size)?;
-        let streams = (sent.size / MIN_STREAM_BYTES)
-            .min(cores)
-            .clamp(1, MAX_STREAMS);
-        let border = |number: u64| (sent.size.div_ceil(streams) * number).min(sent.size);
-        let parts = (0..streams).map(async |number| {
-            let part = border(number)..border(number + 1);
-            let transfer = Transfer {
-                part: Some((&file, part.clone())),
-                ..self.transfer()
-            };
-            let compile =
-                |context: &program::ProgramContext<'_>| program::send_part(context, &path, &part);
-            self.receive(&spec.host, transfer, compile).await
-        });
-        Box::pin(try_join_all(parts)).await?;
+        let remote = RemoteFile {
+            world: self,
+            host: &spec.host,
+            path: &path,
+            size: sent.size,
+            cores,
+        };
+        Box::pin(remote.fetch(&file)).await?;
         let fetched = Arc::new(FetchedDatabase {
             file: Arc::new(file),
             size: sent.size,

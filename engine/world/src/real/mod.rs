@@ -57,6 +57,7 @@ mod reboot;
 mod receipt;
 mod receipt_collector;
 mod receipt_lookup;
+mod remote_file;
 mod replay;
 mod reports;
 mod salvage;
