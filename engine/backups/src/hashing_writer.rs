@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use sha2::{Digest as _, Sha256};
+use runbook_snapshot::Sha256;
 
 use crate::manifest::StoredFile;
 
@@ -17,7 +17,7 @@ impl<W: Write> HashingWriter<W> {
     pub(crate) fn new(to: W) -> Self {
         Self {
             to,
-            hash: Sha256::new(),
+            hash: Sha256::default(),
             size: 0,
         }
     }
@@ -25,7 +25,7 @@ impl<W: Write> HashingWriter<W> {
     pub(crate) fn finish(self) -> StoredFile {
         StoredFile {
             size: self.size,
-            sha256: hex::encode(self.hash.finalize()),
+            sha256: self.hash.hex(),
             recipients: Vec::new(),
         }
     }

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runbook_model::snapshot_name::SnapshotName;
-use runbook_snapshot::{Allow, StreamDigest, VerifiedSnapshot, VerifyError, verify_with_progress};
+use runbook_snapshot::{
+    Allow, Sha256, StreamDigest, VerifiedSnapshot, VerifyError, verify_with_progress,
+};
 use runbook_text::activity::Activity;
-use sha2::{Digest as _, Sha256};
 
 use crate::backup::Backup;
 use crate::content::{Content, Kind, UNKNOWN, is_unknown, read_head};
@@ -289,12 +290,12 @@ fn read_stored<T>(
     let Some(backup) = signed else {
         return read(Content::decode(stored, path, keys)?);
     };
-    let mut stored = Hashed(stored, Sha256::new());
+    let mut stored = Hashed(stored, Sha256::default());
     let result = Content::decode(&mut stored, path, keys).and_then(read);
     // A change to the file is the better explanation for whatever else went wrong.
     io::copy(&mut stored, &mut io::sink())
         .map_err(|error| BackupError::within(error, |e| BackupError::file("read", path, e)))?;
-    backup.compare(&hex::encode(stored.1.finalize()))?;
+    backup.compare(&stored.1.hex())?;
     result
 }
 

@@ -12,8 +12,8 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Instant;
 
+use runbook_snapshot::Sha256;
 use runbook_snapshot::{Allow, InspectOptions, KeyHistory, KeysAt, inspect, pair_keys, verify};
-use sha2::{Digest, Sha256};
 
 #[path = "../tests/snapshot/writer.rs"]
 mod writer;
@@ -83,7 +83,7 @@ fn measure(file: &Path) {
     }
     let [sum, verify, walk, inspect] = best;
     for (name, seconds) in [
-        ("sha2 alone, read in pieces", sum),
+        ("SHA-256 alone, read in pieces", sum),
         ("snapshot verify", verify),
         ("  its walk, processor time", walk),
         ("snapshot inspect with HashKV", inspect),
@@ -93,7 +93,7 @@ fn measure(file: &Path) {
     }
     println!(
         "{:<34} {:9.0} %",
-        "verify, of sha2's rate",
+        "verify, of SHA-256's rate",
         sum / verify * 100.0
     );
     println!("{:<34} {added:9.1} MB", "peak memory added by verify");
@@ -149,7 +149,7 @@ fn processor_time() -> f64 {
 
 fn sum(file: &Path) {
     let mut file = std::fs::File::open(file).unwrap();
-    let mut hasher = Sha256::new();
+    let mut hasher = Sha256::default();
     let mut buffer = vec![0; 256 << 10];
     loop {
         match file.read(&mut buffer).unwrap() {
@@ -157,7 +157,7 @@ fn sum(file: &Path) {
             read => hasher.update(&buffer[..read]),
         }
     }
-    std::hint::black_box(hasher.finalize());
+    std::hint::black_box(hasher.sum());
 }
 
 /// In KiB, for this process.

@@ -2,13 +2,9 @@
 
 use std::io;
 
-use sha2::{Digest, Sha256};
-
 use crate::layout::TRAILER_SIZE;
+use crate::sha256::{CHUNK_SIZE, Sha256};
 use crate::source::ReadAt;
-
-/// Bytes per read. They fit into the processor's L2 cache.
-const CHUNK_SIZE: usize = 256 << 10;
 
 pub(crate) type Sha256Sum = [u8; 32];
 
@@ -19,7 +15,7 @@ pub(crate) fn digest(
     size: u64,
     offsets: &[u64],
 ) -> io::Result<(Vec<Sha256Sum>, Sha256Sum)> {
-    let mut hasher = Sha256::new();
+    let mut hasher = Sha256::default();
     let mut sums = Vec::with_capacity(offsets.len());
     let mut buffer = vec![0; CHUNK_SIZE];
     let mut done = 0;
@@ -28,10 +24,10 @@ pub(crate) fn digest(
             let length = CHUNK_SIZE.min(usize::try_from(end - done).unwrap_or(CHUNK_SIZE));
             let chunk = &mut buffer[..length];
             source.read_exact_at(chunk, done)?;
-            hasher.update(&chunk);
+            hasher.update(chunk);
             done += chunk.len() as u64;
         }
-        sums.push(hasher.clone().finalize().into());
+        sums.push(hasher.sum());
     }
     let whole = sums.pop().unwrap_or_default();
     Ok((sums, whole))
@@ -51,7 +47,7 @@ impl StreamDigest {
         const HELD: usize = TRAILER_SIZE as usize;
         let (body, end) = bytes.split_at(bytes.len().saturating_sub(HELD));
         let released = (self.held.len() + end.len()).saturating_sub(HELD);
-        self.body.update(self.held.drain(..released));
+        self.body.update(self.held.drain(..released).as_slice());
         self.body.update(body);
         self.held.extend_from_slice(end);
         self.size += bytes.len() as u64;
@@ -59,12 +55,14 @@ impl StreamDigest {
 
     /// The SHA-256 of all bytes so far.
     pub fn sha256(&self) -> [u8; 32] {
-        self.body.clone().chain_update(&self.held).finalize().into()
+        let mut all = self.body.clone();
+        all.update(&self.held);
+        all.sum()
     }
 
     /// Whether the last bytes are the SHA-256 of all the others.
     pub fn ends_with_own_hash(&self) -> bool {
-        self.body.clone().finalize().as_slice() == self.held
+        self.body.sum().as_slice() == self.held
     }
 
     pub(crate) fn of(source: &dyn ReadAt, size: u64) -> io::Result<Self> {
@@ -80,13 +78,15 @@ impl StreamDigest {
     /// What [`digest`] returns. None for another size, or for offsets before the trailing hash.
     pub(crate) fn sums(&self, size: u64, offsets: &[u64]) -> Option<(Vec<Sha256Sum>, Sha256Sum)> {
         let is_known = size == self.size && offsets.iter().all(|at| at + TRAILER_SIZE == size);
-        let body = self.body.clone().finalize().into();
+        let body = self.body.sum();
         is_known.then(|| (vec![body; offsets.len()], self.sha256()))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use sha2::Digest as _;
+
     use super::*;
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
         let offsets = [0, 5, CHUNK_SIZE as u64, bytes.len() as u64];
         let (sums, whole) = digest(&bytes, bytes.len() as u64, &offsets).unwrap();
         for (offset, sum) in offsets.iter().zip(&sums) {
-            let expected: Sha256Sum = Sha256::digest(&bytes[..*offset as usize]).into();
+            let expected: Sha256Sum = sha2::Sha256::digest(&bytes[..*offset as usize]).into();
             assert_eq!(*sum, expected, "{offset}");
         }
         assert_eq!(whole, sums[3]);

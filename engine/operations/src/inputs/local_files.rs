@@ -145,28 +145,15 @@ fn problem(error: BackupError) -> BackupProblem {
 }
 
 fn read_digest(path: &str) -> Result<FileDigest, String> {
-    use sha2::Digest as _;
-    use std::io::Read as _;
-
-    let mut file = std::fs::File::open(path).map_err(|e| e.to_string())?;
+    let file = std::fs::File::open(path).map_err(|e| e.to_string())?;
     let meta = file.metadata().map_err(|e| e.to_string())?;
     if !meta.is_file() {
         return Err("it is not a regular file".to_owned());
     }
-    let mut hasher = sha2::Sha256::new();
-    let mut buffer = vec![0u8; 1 << 20];
-    let mut size = 0u64;
-    loop {
-        let read = file.read(&mut buffer).map_err(|e| e.to_string())?;
-        if read == 0 {
-            break;
-        }
-        hasher.update(&buffer[..read]);
-        size += read as u64;
-    }
+    let (hash, size) = runbook_snapshot::Sha256::from_reader(file).map_err(|e| e.to_string())?;
     Ok(FileDigest {
         size,
-        sha256: hex::encode(hasher.finalize()),
+        sha256: hash.hex(),
     })
 }
 

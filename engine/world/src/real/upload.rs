@@ -10,7 +10,7 @@ use runbook_backups::Codec;
 use runbook_model::action::{Action, FileContent, Outcome};
 use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
-use sha2::{Digest, Sha256};
+use runbook_snapshot::Sha256;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -24,7 +24,6 @@ use crate::frame::{FramePiece, FramePieces};
 use crate::program::{self, FileUpload, OwnFiles, PartKey, SMALL_UPLOAD, UploadStep};
 use crate::transport::{Channel, ChannelInput};
 
-const CHUNK_SIZE: usize = 256 * 1024;
 /// Bytes between two progress reports.
 const PROGRESS_STEP: u64 = 1 << 20;
 
@@ -102,7 +101,7 @@ impl OrderExecutor<'_> {
                 sources.push(UploadSource {
                     index,
                     path: path.clone(),
-                    sha256: hex::encode(Sha256::digest(bytes)),
+                    sha256: runbook_model::facts::sha256(bytes),
                     size: bytes.len() as u64,
                     content: Some(bytes.to_vec()),
                     own: None,
@@ -435,7 +434,7 @@ fn open_source(
         None
     };
     let found = match (&content, &sha256) {
-        (Some(content), _) => hex::encode(Sha256::digest(content)),
+        (Some(content), _) => runbook_model::facts::sha256(content),
         // The host hashes a large file as it arrives, and rejects one that has changed.
         (None, Some(expected)) => expected.clone(),
         (None, None) => digest(&mut file).map_err(unreadable)?,
@@ -455,14 +454,7 @@ fn open_source(
 }
 
 fn digest(file: &mut impl Read) -> std::io::Result<String> {
-    let mut hash = Sha256::new();
-    let mut chunk = vec![0; CHUNK_SIZE];
-    loop {
-        match file.read(&mut chunk)? {
-            0 => return Ok(hex::encode(hash.finalize())),
-            n => hash.update(&chunk[..n]),
-        }
-    }
+    Ok(Sha256::from_reader(file)?.0.hex())
 }
 
 /// Opens a file for reading, at `offset` if `prefix` is the SHA-256 of everything before it,
