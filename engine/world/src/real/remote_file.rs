@@ -5,6 +5,7 @@ use std::ops::Range;
 use futures_util::future::try_join_all;
 use runbook_backups::TemporaryFile;
 use runbook_model::host::HostName;
+use tokio::time::{Instant, timeout};
 
 use super::disk_error::DiskError;
 use super::disk_files::Transfer;
@@ -14,7 +15,7 @@ use crate::program::{self, Encoding, ProgramContext};
 /// A host compresses one stream on each core. sshd limits their number.
 const MAX_STREAMS: u64 = 4;
 const MIN_STREAM_BYTES: u64 = 32 << 20;
-/// For each stream. Enough that the start of a shell doesn't decide which sample arrives first.
+/// For each stream. Enough that the start of a shell doesn't decide which sample is faster.
 const SAMPLE_BYTES: u64 = 8 << 20;
 
 pub(super) struct RemoteFile<'a> {
@@ -36,20 +37,22 @@ impl RemoteFile<'_> {
         self.fetch_range(0..self.size, encoding, copy).await
     }
 
-    /// Compressing only helps if the link is slower than the host's processors, so a sample is
-    /// fetched in both ways at once.
+    /// Compressing only helps if the link is slower than the host's processors. So a compressed sample
+    /// is timed, and a plain sample of the same size has to arrive in less time.
     async fn faster_encoding(&self) -> Result<Encoding, DiskError> {
-        // The end of a database may be unused, and zeros compress faster than data.
-        let start = self.size / 4;
-        let range = start..start + SAMPLE_BYTES * self.streams(Encoding::Compressed);
-        let sample = async |encoding| {
-            let scratch = TemporaryFile::create()?;
-            self.fetch_range(range.clone(), encoding, &scratch).await?;
-            Ok(encoding)
-        };
-        tokio::select! {
-            first = sample(Encoding::Compressed) => first,
-            first = sample(Encoding::Plain) => first,
+        // Both are from the middle: the end of a database may be unused, and zeros compress fast. They
+        // don't overlap, so that the first one doesn't load the second one into the host's memory.
+        let (middle, length) = (
+            self.size / 2,
+            SAMPLE_BYTES * self.streams(Encoding::Compressed),
+        );
+        let (scratch, started) = (TemporaryFile::create()?, Instant::now());
+        self.fetch_range(middle - length..middle, Encoding::Compressed, &scratch)
+            .await?;
+        let plain = self.fetch_range(middle..middle + length, Encoding::Plain, &scratch);
+        match timeout(started.elapsed(), plain).await {
+            Ok(fetched) => fetched.map(|()| Encoding::Plain),
+            Err(_) => Ok(Encoding::Compressed),
         }
     }
 
