@@ -259,7 +259,7 @@ install_python_tools() {
   echo "${PYTHON_WHEELS[*]}" >"$PYTHON_TOOLS/versions"
 }
 
-# install_crates DIR CRATE...: they run for seconds, so optimizing them would cost more time than it saves.
+# install_crates DIR CRATE...: without optimization, which would take longer than most of these tools run.
 install_crates() { CARGO_PROFILE_DEV_DEBUG=false cargo install --quiet --locked --debug --root "$@" >&2; }
 
 install_manual_tools() {
