@@ -30,43 +30,45 @@ pub(super) async fn prove(
     arrived: Arrived,
     earlier: Option<HashKv>,
 ) -> Result<(VerifiedSnapshot, Option<bool>), SaveError> {
-    let here = async {
-        let snapshot = match arrived {
-            Arrived::Hashed(digest) => verify(spec, part, digest).await?,
-            Arrived::Verified(snapshot) => *snapshot,
-        };
-        let database = snapshot.database();
-        let hash = hash_file(part, database.revision, database.compact_revision).await?;
-        Ok((snapshot, hash))
-    };
-    let there = async {
-        match earlier {
-            Some(earlier) if Some(earlier.revision) == revision_of(part).await? => {
-                Ok(Some(earlier))
-            }
-            Some(_) | None => ask_for_hash(connection, part).await,
+    let span = RevisionSpan::read(part).await?;
+    let verified = async {
+        match arrived {
+            Arrived::Hashed(digest) => verify(spec, part, digest).await,
+            Arrived::Verified(snapshot) => Ok(*snapshot),
         }
     };
-    let ((snapshot, hash), mut answer) = tokio::try_join!(here, there)?;
+    let Some(span) = span else {
+        return Ok((verified.await?, None));
+    };
+    let there = async {
+        Ok(match earlier {
+            Some(earlier) if earlier.revision == span.last => Some(earlier),
+            Some(_) | None => ask_for_hash(connection, span.last).await,
+        })
+    };
+    let (snapshot, hash, mut answer) = tokio::try_join!(verified, hash_file(part, span), there)?;
     // The member may have been compacted since its earlier answer, so only a match counts.
     if earlier.is_some_and(|earlier| answer == Some(earlier) && hash != Some(earlier.hash)) {
-        answer = ask_for_hash(connection, part).await?;
+        answer = ask_for_hash(connection, span.last).await;
     }
     let Some(answer) = answer else {
         return Ok((snapshot, None));
     };
-    let (revision, compacted) = (snapshot.database().revision, answer.compact_revision);
-    let hash = if compacted == snapshot.database().compact_revision {
+    let answered = RevisionSpan {
+        last: snapshot.database().revision,
+        compacted: answer.compact_revision,
+    };
+    let hash = if answered == span {
         hash
     } else {
-        hash_file(part, revision, compacted).await?
+        hash_file(part, answered).await?
     };
     match hash {
         Some(found) if found != answer.hash => Err(SaveError::HashDiffers {
             member: spec.name.clone(),
             found,
             expected: answer.hash,
-            revision,
+            revision: answered.last,
         }),
         found => Ok((snapshot, found.map(|_| true))),
     }
@@ -92,34 +94,46 @@ async fn verify(
     })
 }
 
-/// The member's HashKV at the file's revision. None if the member doesn't answer.
-async fn ask_for_hash(
-    connection: &MemberConnection,
-    part: &Path,
-) -> Result<Option<HashKv>, SaveError> {
-    let Some(revision) = revision_of(part).await? else {
-        return Ok(None);
-    };
+/// None if the member doesn't answer.
+async fn ask_for_hash(connection: &MemberConnection, revision: i64) -> Option<HashKv> {
     let answer = connection.call("hashkv", HASH_LIMIT, |mut client| async move {
         client.hash_kv(revision).await
     });
-    Ok(answer.await.ok().map(|answer| read_hash(&answer, revision)))
+    answer.await.ok().map(|answer| read_hash(&answer, revision))
 }
 
-/// None if the file can't be read; verifying it says why.
-async fn revision_of(part: &Path) -> Result<Option<i64>, SaveError> {
-    let path = part.to_owned();
-    run_blocking(part, move || Some(KeyHistory::open(&path).ok()?.revision())).await
+/// The revisions that a HashKV covers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct RevisionSpan {
+    /// -1 without a compaction, as etcd reports it.
+    compacted: i64,
+    last: i64,
 }
 
-/// None if the file has no HashKV for a member that was compacted at this revision.
-async fn hash_file(part: &Path, revision: i64, compacted: i64) -> Result<Option<u32>, SaveError> {
-    if compacted >= revision {
+impl RevisionSpan {
+    /// None if the file can't be read; verifying it says why.
+    async fn read(part: &Path) -> Result<Option<Self>, SaveError> {
+        let path = part.to_owned();
+        run_blocking(part, move || {
+            let history = KeyHistory::open(&path).ok()?;
+            let oldest = history.oldest_revision();
+            Some(Self {
+                compacted: if oldest > 1 { oldest } else { -1 },
+                last: history.revision(),
+            })
+        })
+        .await
+    }
+}
+
+/// None if the file has no HashKV for these revisions.
+async fn hash_file(part: &Path, span: RevisionSpan) -> Result<Option<u32>, SaveError> {
+    if span.compacted >= span.last {
         return Ok(None);
     }
     let path = part.to_owned();
     run_blocking(part, move || {
-        runbook_snapshot::hash_kv(&path, revision, compacted).ok()
+        runbook_snapshot::hash_kv(&path, span.last, span.compacted).ok()
     })
     .await
 }

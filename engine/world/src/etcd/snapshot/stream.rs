@@ -1,14 +1,16 @@
 //! Receives a member's snapshot through etcd's API.
 
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::SnapshotStreaming;
+use etcd_client::{SnapshotResponse, SnapshotStreaming};
 use runbook_backups::TemporaryFile;
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::StreamDigest;
 use runbook_text::activity::Activity;
-use tokio::io::{AsyncWriteExt, BufWriter};
+use tokio::task::spawn_blocking;
 
 use super::part_file::PartFile;
 use super::{CALL_LIMIT, SaveError, TransferProgress};
@@ -17,7 +19,8 @@ use crate::etcd::credentials::Credentials;
 use crate::etcd::error::CallError;
 use crate::etcd::route::{Forward, Routes, Sharing};
 
-const BUFFER_SIZE: usize = 1 << 20;
+/// Messages that are written at once. etcd puts 32 KiB into each.
+const BATCH_MESSAGES: usize = 32;
 
 /// A connection that no other one can break.
 pub(super) async fn connect_alone<F: Forward>(
@@ -68,16 +71,18 @@ pub(super) async fn receive(
         member: spec.name.clone(),
         source,
     };
-    let write_error = |source: std::io::Error| part.error("write", source);
+    let write_error = |source: io::Error| part.error("write", source);
     let mut stream: SnapshotStreaming = connection
         .call("snapshot", idle, |mut client| async move {
             client.snapshot().await
         })
         .await
         .map_err(call_error)?;
-    let file = tokio::fs::File::from_std(part.file().map_err(write_error)?);
-    let mut file = BufWriter::with_capacity(BUFFER_SIZE, file);
-    let mut hash = StreamDigest::default();
+    let mut output = Output {
+        file: part.file().map_err(write_error)?,
+        digest: StreamDigest::default(),
+        batch: Vec::new(),
+    };
     let (mut done, mut total) = (0_u64, 0_u64);
     loop {
         // The client's own timeouts don't apply to streams.
@@ -93,15 +98,40 @@ pub(super) async fn receive(
             }
         };
         let Some(message) = message else { break };
-        hash.update(message.blob());
-        file.write_all(message.blob()).await.map_err(write_error)?;
         done += message.blob().len() as u64;
         total = done + message.remaining_bytes();
         progress(done, total);
+        output.batch.push(message);
+        if output.batch.len() == BATCH_MESSAGES {
+            output = output.write_batch().await.map_err(write_error)?;
+        }
     }
-    file.flush().await.map_err(write_error)?;
+    let Output { file, digest, .. } = output.write_batch().await.map_err(write_error)?;
     if matches!(part, PartFile::Named(_)) {
-        file.get_ref().sync_all().await.map_err(write_error)?;
+        tokio::fs::File::from_std(file)
+            .sync_all()
+            .await
+            .map_err(write_error)?;
     }
-    Ok(hash)
+    Ok(digest)
+}
+
+/// Hashes and writes messages where they are. A buffered file of tokio would copy each byte twice.
+struct Output {
+    file: File,
+    digest: StreamDigest,
+    batch: Vec<SnapshotResponse>,
+}
+
+impl Output {
+    async fn write_batch(mut self) -> io::Result<Self> {
+        let write = move || {
+            for message in self.batch.drain(..) {
+                self.digest.update(message.blob());
+                self.file.write_all(message.blob())?;
+            }
+            Ok(self)
+        };
+        spawn_blocking(write).await?
+    }
 }
