@@ -1,7 +1,7 @@
 //! Snapshot files as etcd reads them.
 
 use std::fs::File;
-use std::io::{self, Read, Write as _};
+use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use crate::backup::Backup;
 use crate::content::{Content, Kind, UNKNOWN, is_unknown, read_head};
 use crate::download::open_url;
 use crate::error::BackupError;
-use crate::hashing_copy::copy_hashed;
 use crate::keys::BackupKeys;
 use crate::run_backup::RunBackup;
 use crate::search::{FileTree, LocalTree, Search, SearchError};
@@ -127,13 +126,18 @@ impl PlainSnapshot {
     }
 
     /// Makes a snapshot of a database, in place: a snapshot is a database followed by its SHA-256.
+    /// `digest` may have seen the start of the file already.
     ///
     /// # Errors
     /// If the file can't be read or written.
-    pub fn from_database(file: Arc<TemporaryFile>) -> Result<Self, BackupError> {
+    pub fn from_database(
+        file: Arc<TemporaryFile>,
+        mut digest: StreamDigest,
+    ) -> Result<Self, BackupError> {
         let append_hash = || {
             let mut opened = file.reopen()?;
-            let (_, mut digest) = copy_hashed(&opened, io::sink())?;
+            let size = opened.seek(SeekFrom::End(0))?;
+            digest.read_up_to(&opened, size)?;
             if !digest.ends_with_own_hash() {
                 let hash = digest.sha256();
                 opened.write_all(&hash)?;

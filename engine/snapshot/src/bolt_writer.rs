@@ -88,7 +88,8 @@ impl<'a> Pages<'a> {
 
 /// Makes a snapshot of a database with `size` bytes.
 pub(crate) fn append_hash(file: &File, size: u64) -> io::Result<StreamDigest> {
-    let mut digest = StreamDigest::of(file, size)?;
+    let mut digest = StreamDigest::default();
+    digest.read_up_to(file, size)?;
     let hash = digest.sha256();
     file.write_all_at(&hash, size)?;
     digest.update(&hash);

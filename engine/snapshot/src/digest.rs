@@ -65,14 +65,18 @@ impl StreamDigest {
         self.body.sum().as_slice() == self.held
     }
 
-    pub(crate) fn of(source: &dyn ReadAt, size: u64) -> io::Result<Self> {
-        let (mut digest, mut buffer) = (Self::default(), vec![0; CHUNK_SIZE]);
-        while digest.size < size {
-            let chunk = &mut buffer[..(size - digest.size).min(CHUNK_SIZE as u64) as usize];
-            source.read_exact_at(chunk, digest.size)?;
-            digest.update(chunk);
+    /// Continues with the bytes of `source` that it hasn't seen yet, up to the offset `end`.
+    ///
+    /// # Errors
+    /// If a read fails.
+    pub fn read_up_to(&mut self, source: &dyn ReadAt, end: u64) -> io::Result<()> {
+        let mut buffer = vec![0; CHUNK_SIZE];
+        while self.size < end {
+            let chunk = &mut buffer[..(end - self.size).min(CHUNK_SIZE as u64) as usize];
+            source.read_exact_at(chunk, self.size)?;
+            self.update(chunk);
         }
-        Ok(digest)
+        Ok(())
     }
 
     /// What [`digest`] returns. None for another size, or for offsets before the trailing hash.
@@ -99,6 +103,16 @@ mod tests {
             assert_eq!(stream.sums(1000, &[512, 968]), None);
             assert_eq!(stream.sums(999, &[]), None);
         }
+    }
+
+    #[test]
+    fn a_growing_file_has_each_byte_hashed_once() {
+        let bytes: Vec<u8> = (0..1000).map(|i| (i * 7) as u8).collect();
+        let mut stream = StreamDigest::default();
+        for end in [0, 10, 500, 500, 300, 1000] {
+            stream.read_up_to(&bytes, end).unwrap();
+        }
+        assert_eq!(stream.sha256()[..], sha2::Sha256::digest(&bytes)[..]);
     }
 
     #[test]

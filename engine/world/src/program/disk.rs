@@ -56,7 +56,7 @@ pub fn send_data(
     program(context, &call)
 }
 
-/// How a host sends a file.
+/// How a file travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
     Plain,

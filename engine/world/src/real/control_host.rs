@@ -18,7 +18,7 @@ use super::apply::OrderExecutor;
 use super::observe::now_ms;
 use super::replay::Recovery;
 use super::secrets;
-use super::upload::transfer_reporter;
+use super::upload_stream::transfer_reporter;
 use crate::etcd::{Destination, save_from_disk};
 
 /// How long a snapshot stream may stall.

@@ -6,7 +6,7 @@ use runbook_backups::{PlainSnapshot, TemporaryFile, describe_database, members_o
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::keys::KeyName;
 use runbook_model::stored::{DiskQuery, LoggedWrite, StoredData, StoredDatabase, StoredLog, Write};
-use runbook_snapshot::{KeyHistory, VerifiedSnapshot, VerifyError, Wal, verify};
+use runbook_snapshot::{KeyHistory, StreamDigest, VerifiedSnapshot, VerifyError, Wal, verify};
 
 use super::disk_blocks::{BLOCK_BYTES, Blocks};
 use super::disk_error::DiskError;
@@ -146,14 +146,17 @@ fn describe(history: Result<KeyHistory, String>, size: u64) -> StoredData {
 pub(super) type Examined = (StoredData, Option<DiskSnapshot>);
 
 /// Verifies a database that was fetched. It gets its trailing hash first, so that saving it needs
-/// neither a copy nor another pass.
-pub(super) fn examine_fetched(file: &Arc<TemporaryFile>) -> Result<Examined, DiskError> {
+/// neither a copy nor another pass. `hashed` has seen the part that was hashed as it arrived.
+pub(super) fn examine_fetched(
+    file: &Arc<TemporaryFile>,
+    hashed: StreamDigest,
+) -> Result<Examined, DiskError> {
     let stored = describe(KeyHistory::open(&file.path()).map_err(text), 0);
     if stored.sound_database().is_none() {
         let verified = verify(&file.path(), None, ALLOW);
         return Ok((with_verdict(stored, verified.as_ref()), None));
     }
-    let plain = PlainSnapshot::from_database(Arc::clone(file))?;
+    let plain = PlainSnapshot::from_database(Arc::clone(file), hashed)?;
     Ok(examine(stored, plain))
 }
 

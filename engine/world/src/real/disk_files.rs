@@ -1,11 +1,12 @@
 //! Runs the programs of `disk.sh`, and receives the files that they send.
 
 use std::fs::File;
-use std::io::SeekFrom;
 use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use async_compression::tokio::bufread::{GzipDecoder, ZstdDecoder};
@@ -14,10 +15,7 @@ use runbook_model::diagnosis::last_words;
 use runbook_model::host::HostName;
 use runbook_model::stored::PROBE_PREFIX;
 use runbook_snapshot::{Wal, WalReader};
-use tokio::io::{
-    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _,
-    BufReader,
-};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 use tokio::time::timeout;
 
 use super::disk_blocks::BLOCK_BYTES;
@@ -26,8 +24,10 @@ use super::world::RealWorld;
 use crate::frame;
 use crate::program::{BadValue, ProgramContext};
 use crate::text::escape_line;
+use crate::transport::enlarge_pipe;
 
 const CHUNK_BYTES: usize = 256 << 10;
+const WRITE_BYTES: usize = 1 << 20;
 const LINE_BYTES: u64 = 64 << 10;
 
 /// How to run a program.
@@ -42,6 +42,8 @@ pub(super) struct Transfer<'a> {
     pub last_entry: Option<u64>,
     /// Where a part of a file belongs.
     pub part: Option<(&'a TemporaryFile, Range<u64>)>,
+    /// Gets the end of each write to that part.
+    pub written: Option<Sender<u64>>,
     /// The file that the host's changes apply to. None for an empty one.
     pub base: Option<&'a Path>,
 }
@@ -83,6 +85,7 @@ impl RealWorld {
             log: WalReader::new(PROBE_PREFIX.as_bytes()),
             last_entry: None,
             part: None,
+            written: None,
             base: None,
         }
     }
@@ -98,9 +101,13 @@ impl RealWorld {
         let context = self.context(&nonce, host, "", transfer.run);
         // In a shell of its own, which ends when the channel is dropped before the zeros of the log.
         let mut channel = link.run_with_input(&compile(&context)?).await?;
+        if transfer.part.is_some() {
+            enlarge_pipe(channel.output.as_fd());
+        }
         let mut files = Files {
             output: buffered(&mut channel.output),
             part: transfer.part,
+            written: transfer.written,
             base: transfer.base,
             nonce: &nonce,
             idle: transfer.idle,
@@ -130,6 +137,7 @@ fn buffered<'a>(stream: impl AsyncRead + Send + 'a) -> Output<'a> {
 struct Files<'a> {
     output: Output<'a>,
     part: Option<(&'a TemporaryFile, Range<u64>)>,
+    written: Option<Sender<u64>>,
     base: Option<&'a Path>,
     nonce: &'a str,
     idle: Duration,
@@ -246,17 +254,23 @@ impl Files<'_> {
 
     async fn write_to(&mut self, copy: &TemporaryFile, part: Range<u64>) -> Result<(), DiskError> {
         let failed = |error| DiskError::from(copy.failed(error));
-        let mut file = tokio::fs::File::from_std(copy.reopen().map_err(failed)?);
-        file.seek(SeekFrom::Start(part.start))
-            .await
-            .map_err(failed)?;
-        let mut file = tokio::io::BufWriter::with_capacity(4 * CHUNK_BYTES, file);
-        let mut left = part.end - part.start;
-        while left > 0 {
-            let chunk = self.next_chunk(&mut left).await?;
-            file.write_all(&chunk).await.map_err(failed)?;
+        let (mut file, mut buffer) = (copy.reopen().map_err(failed)?, Vec::new());
+        for at in part.clone().step_by(WRITE_BYTES) {
+            buffer.resize((part.end - at).min(WRITE_BYTES as u64) as usize, 0);
+            let mut filled = 0;
+            while filled < buffer.len() {
+                let read = timeout(self.idle, self.output.read(&mut buffer[filled..]));
+                filled += arrived(read.await.ok())?;
+            }
+            // tokio's files would copy the bytes once more.
+            let write = move || file.write_all_at(&buffer, at).map(|()| (file, buffer));
+            (file, buffer) = tokio::task::spawn_blocking(write).await?.map_err(failed)?;
+            if let Some(written) = &self.written {
+                // A receiver that has stopped reports its own error.
+                let _ = written.send(at + buffer.len() as u64);
+            }
         }
-        file.flush().await.map_err(failed)
+        Ok(())
     }
 
     /// The words of the next frame. Anything before it is noise, such as a login's banner.
@@ -286,9 +300,9 @@ impl Files<'_> {
 }
 
 /// Checks the result of a read, which is none after a timeout.
-fn arrived(read: Option<std::io::Result<usize>>) -> Result<(), DiskError> {
+fn arrived(read: Option<std::io::Result<usize>>) -> Result<usize, DiskError> {
     match read {
-        Some(Ok(1..)) => Ok(()),
+        Some(Ok(count @ 1..)) => Ok(count),
         Some(Ok(0)) => Err(DiskError::EndsEarly),
         Some(Err(error)) => Err(DiskError::ConnectionLost(error.to_string())),
         None => Err(DiskError::Stalled),

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use runbook_backups::TemporaryFile;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_snapshot::Wal;
+use runbook_snapshot::{StreamDigest, Wal};
 use tokio::sync::Mutex;
 
 use super::disk::{Examined, examine_fetched};
@@ -45,6 +45,7 @@ pub(super) struct FetchedDatabase {
     pub changed_s: Option<i64>,
     /// From before the transfer, so a file that was written meanwhile is never used again.
     stamp: String,
+    hashed: StreamDigest,
     examined: OnceLock<Result<Examined, DiskError>>,
     pub salvaged: Mutex<Option<SalvagedDatabase>>,
 }
@@ -65,7 +66,7 @@ impl FetchedDatabase {
         let own = Arc::clone(self);
         let once = move || {
             own.examined
-                .get_or_init(|| examine_fetched(&own.file))
+                .get_or_init(|| examine_fetched(&own.file, own.hashed.clone()))
                 .clone()
         };
         tokio::task::spawn_blocking(once).await?
@@ -163,13 +164,14 @@ impl RealWorld {
             size: sent.size,
             cores,
         };
-        Box::pin(remote.fetch(&file)).await?;
+        let hashed = Box::pin(remote.fetch(&file)).await?;
         let fetched = Arc::new(FetchedDatabase {
             file: Arc::new(file),
             size: sent.size,
             path,
             changed_s: sent.changed_s,
             stamp: digest,
+            hashed,
             examined: OnceLock::new(),
             salvaged: Mutex::default(),
         });

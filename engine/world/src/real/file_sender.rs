@@ -10,12 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 #[cfg(target_os = "linux")]
-use rustix::pipe::{SpliceFlags, fcntl_setpipe_size, splice};
+use rustix::pipe::{SpliceFlags, splice};
+
+use crate::transport::enlarge_pipe;
 
 const CHUNK_SIZE: usize = 256 * 1024;
-/// Requested capacity of the pipe: the maximum for an unprivileged process.
-#[cfg(target_os = "linux")]
-const PIPE_SIZE: usize = 1 << 20;
 /// How often a blocked sender checks whether it was cancelled.
 const POLL_INTERVAL: Timespec = Timespec {
     tv_sec: 0,
@@ -33,9 +32,7 @@ pub(super) async fn send_file(
     pipe: OwnedFd,
     report: impl FnMut(u64) + Send + 'static,
 ) -> io::Result<()> {
-    // A larger pipe only saves system calls.
-    #[cfg(target_os = "linux")]
-    let _ = fcntl_setpipe_size(&pipe, PIPE_SIZE);
+    enlarge_pipe(&pipe);
     let cancel = CancelOnDrop::default();
     let cancelled = Arc::clone(&cancel.0);
     let sender = FileSender {

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `apply` | carries out an order, part by part |
 //! | `delivery` | sends a program and collects its receipt, reconnecting if necessary |
-//! | `upload`, `file_sender`, `packed_blocks` | send files to a program |
+//! | `upload`, `upload_stream`, `file_sender`, `packed_blocks` | send files to a program |
+//! | `segments` | whether a large file travels compressed |
 //! | `own_files` | what a host needs of a snapshot, if it has most of it |
 //! | `sent_snapshots` | the copy of a snapshot that hosts get |
 //! | `reboot` | reboots a host, and waits until it is back |
@@ -62,10 +63,12 @@ mod replay;
 mod reports;
 mod salvage;
 mod secrets;
+mod segments;
 mod sent_snapshots;
 mod snapshot;
 mod source_cluster;
 mod upload;
+mod upload_stream;
 mod verified_files;
 mod whole_databases;
 mod world;

@@ -52,11 +52,11 @@ type Slot = Arc<Mutex<Option<Range<u64>>>>;
 
 pub(super) struct PackedFile {
     plain: File,
-    codec: Codec,
+    pub codec: Codec,
     cache: Option<TemporaryFile>,
     cache_size: AtomicU64,
-    /// By their offset in the plain file.
-    blocks: Mutex<BTreeMap<u64, Slot>>,
+    /// By their start and end in the plain file.
+    blocks: Mutex<BTreeMap<(u64, u64), Slot>>,
 }
 
 enum Block {
@@ -66,7 +66,7 @@ enum Block {
 }
 
 impl PackedFile {
-    /// Writes what `read_blocks` in `upload.sh` reads, and reports the position in the plain file.
+    /// Writes blocks for `read_blocks` in `upload.sh`, and reports the position in the plain file.
     pub(super) async fn send(
         self: Arc<Self>,
         range: Range<u64>,
@@ -88,12 +88,12 @@ impl PackedFile {
             block?.send(input).await?;
             report(end);
         }
-        input.write_all(b"0\n").await
+        Ok(())
     }
 
     fn block(&self, part: Range<u64>) -> io::Result<Block> {
         let mut blocks = self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
-        let slot = Arc::clone(blocks.entry(part.start).or_default());
+        let slot = Arc::clone(blocks.entry((part.start, part.end)).or_default());
         drop(blocks);
         let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(cache) = &self.cache else {

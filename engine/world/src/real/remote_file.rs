@@ -1,22 +1,25 @@
 //! Fetches a large file from a host, compressed if that is faster.
 
-use std::ops::Range;
+use std::sync::mpsc::{Sender, channel};
+use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use runbook_backups::TemporaryFile;
 use runbook_model::host::HostName;
+use runbook_snapshot::StreamDigest;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::disk_error::DiskError;
 use super::disk_files::Transfer;
+use super::segments::Segment;
 use super::world::RealWorld;
 use crate::program::{self, Encoding, ProgramContext};
 
 /// A host compresses one stream on each core. sshd limits their number.
 const MAX_STREAMS: u64 = 4;
-const MIN_STREAM_BYTES: u64 = 32 << 20;
-/// For each stream. Enough that the start of a shell doesn't decide which sample is faster.
-const SAMPLE_BYTES: u64 = 8 << 20;
+/// Each stream of a sample then has 4 MiB, the least that a host compresses.
+const MIN_STREAM_BYTES: u64 = 64 << 20;
 
 pub(super) struct RemoteFile<'a> {
     pub world: &'a RealWorld,
@@ -28,32 +31,27 @@ pub(super) struct RemoteFile<'a> {
 }
 
 impl RemoteFile<'_> {
-    pub async fn fetch(&self, copy: &TemporaryFile) -> Result<(), DiskError> {
-        let encoding = if self.size < 2 * MIN_STREAM_BYTES {
-            Encoding::Compressed
-        } else {
-            self.faster_encoding().await?
-        };
-        self.fetch_range(0..self.size, encoding, copy).await
-    }
-
-    /// Compressing only helps if the link is slower than the host's processors. So a compressed sample
-    /// is timed, and a plain sample of the same size has to arrive in less time.
-    async fn faster_encoding(&self) -> Result<Encoding, DiskError> {
-        // Both are from the middle: the end of a database may be unused, and zeros compress fast. They
-        // don't overlap, so that the first one doesn't load the second one into the host's memory.
-        let (middle, length) = (
-            self.size / 2,
-            SAMPLE_BYTES * self.streams(Encoding::Compressed),
-        );
-        let (scratch, started) = (TemporaryFile::create()?, Instant::now());
-        self.fetch_range(middle - length..middle, Encoding::Compressed, &scratch)
-            .await?;
-        let plain = self.fetch_range(middle..middle + length, Encoding::Plain, &scratch);
-        match timeout(started.elapsed(), plain).await {
-            Ok(fetched) => fetched.map(|()| Encoding::Plain),
-            Err(_) => Ok(Encoding::Compressed),
+    /// Also returns the digest of the bytes that arrived in order, which another thread hashes meanwhile.
+    pub async fn fetch(&self, copy: &TemporaryFile) -> Result<StreamDigest, DiskError> {
+        let mut segment = Segment::first(0..self.size);
+        while segment.is_sample() {
+            let (limit, started) = (segment.limit.unwrap_or(Duration::MAX), Instant::now());
+            let reached = match timeout(limit, self.fetch_segment(&segment, copy, None)).await {
+                Ok(fetched) => fetched.map(|()| segment.range.end)?,
+                Err(_) => segment.range.start,
+            };
+            segment = segment.next(reached, started.elapsed());
         }
+        let file = copy.reopen().map_err(|error| copy.failed(error))?;
+        let (written, ends) = channel();
+        let hashing = spawn_blocking(move || {
+            let mut digest = StreamDigest::default();
+            ends.iter()
+                .try_for_each(|end| digest.read_up_to(&file, end))?;
+            Ok(digest)
+        });
+        self.fetch_segment(&segment, copy, Some(written)).await?;
+        Ok(hashing.await?.map_err(|error| copy.failed(error))?)
     }
 
     fn streams(&self, encoding: Encoding) -> u64 {
@@ -65,13 +63,15 @@ impl RemoteFile<'_> {
         }
     }
 
-    /// Writes a range of the file to the same place in `copy`.
-    async fn fetch_range(
+    /// Writes a segment of the file to the same place in `copy`. `written` gets the offsets up to which
+    /// the segment has no gap.
+    async fn fetch_segment(
         &self,
-        range: Range<u64>,
-        encoding: Encoding,
+        segment: &Segment,
         copy: &TemporaryFile,
+        written: Option<Sender<u64>>,
     ) -> Result<(), DiskError> {
+        let (range, encoding) = (&segment.range, segment.encoding);
         let streams = self.streams(encoding);
         let length = (range.end - range.start).div_ceil(streams);
         let border = |number: u64| (range.start + length * number).min(range.end);
@@ -79,6 +79,7 @@ impl RemoteFile<'_> {
             let part = border(number)..border(number + 1);
             let transfer = Transfer {
                 part: Some((copy, part.clone())),
+                written: written.clone().filter(|_| number == 0),
                 ..self.world.transfer()
             };
             let compile = |context: &ProgramContext<'_>| {

@@ -9,7 +9,7 @@ use runbook_model::guard::member_probe;
 use runbook_model::host::MemberSpec;
 use runbook_model::stored::StoredDatabase;
 use runbook_run::world::Observe as _;
-use runbook_snapshot::{Wal, ids};
+use runbook_snapshot::{StreamDigest, Wal, ids};
 use tokio::io::AsyncReadExt as _;
 use tokio::task::spawn_blocking;
 
@@ -185,7 +185,7 @@ impl RealWorld {
         });
         let sent = sent.await?;
         let file = Arc::new(sent.database.ok_or(DiskError::NotSent("database"))?);
-        let examined = spawn_blocking(move || examine_fetched(&file));
+        let examined = spawn_blocking(move || examine_fetched(&file, StreamDigest::default()));
         let (replayed, snapshot) = sound(examined.await??)?;
         if sent.sha256.as_deref() != Some(sha256_of(&snapshot, sent.size)) {
             return Err(DiskError::ArrivedDamaged);

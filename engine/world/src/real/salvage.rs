@@ -12,7 +12,7 @@ use runbook_model::guard::member_probe;
 use runbook_model::host::MemberSpec;
 use runbook_model::stored::StoredDatabase;
 use runbook_run::world::Observe as _;
-use runbook_snapshot::{ReadAt, Salvage, SalvageError, Wal, salvage};
+use runbook_snapshot::{ReadAt, Salvage, SalvageError, StreamDigest, Wal, salvage};
 use runbook_text::activity::Activity;
 use tokio::task::spawn_blocking;
 
@@ -108,7 +108,7 @@ impl DamagedData {
                 wal.as_deref().filter(|_| applies_log),
                 &file.reopen()?,
             )?;
-            let (database, snapshot) = sound(examine_fetched(&file)?)?;
+            let (database, snapshot) = sound(examine_fetched(&file, StreamDigest::default())?)?;
             if let Some(log) = wal
                 .as_deref()
                 .map(describe_log)

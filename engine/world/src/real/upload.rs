@@ -12,7 +12,7 @@ use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
 use runbook_snapshot::Sha256;
 use tokio::io::AsyncWriteExt;
-use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::Instant;
 
 use super::apply::OrderExecutor;
 use super::delivery::{DeliveryResult, ProgramKind};
@@ -20,12 +20,10 @@ use super::file_sender::send_file;
 use super::own_files::Candidates;
 use super::receipt::connection_error;
 use super::receipt_collector::ReceiptCollector;
+use super::upload_stream::UploadStream;
 use crate::frame::{FramePiece, FramePieces};
 use crate::program::{self, FileUpload, OwnFiles, PartKey, SMALL_UPLOAD, UploadStep};
 use crate::transport::{Channel, ChannelInput};
-
-/// Bytes between two progress reports.
-const PROGRESS_STEP: u64 = 1 << 20;
 
 /// A file on the control host.
 #[derive(Clone, Debug)]
@@ -230,10 +228,14 @@ impl OrderExecutor<'_> {
                         offset,
                         prefix,
                         codec,
-                    }) if input_open => (
-                        self.stream_file(source, offset, prefix, codec, input).await,
-                        true,
-                    ),
+                    }) if input_open => {
+                        let send = async {
+                            let (stream, start) =
+                                self.open_stream(source, offset, prefix, codec).await?;
+                            send_segments(&stream, start, input, &mut pieces, collector).await
+                        };
+                        (send.await, true)
+                    }
                     Some(_) => break,
                 };
                 match sent {
@@ -282,36 +284,53 @@ impl OrderExecutor<'_> {
         DeliveryResult::Complete
     }
 
-    /// Sends the part of a file that the host doesn't have yet. The host checks the digest of the
-    /// whole file.
-    async fn stream_file(
+    /// Also returns the offset of the first byte that the host doesn't have yet.
+    async fn open_stream(
         &self,
         source: &UploadSource,
         offset: u64,
         prefix: String,
         codec: Option<Codec>,
-        input: &mut ChannelInput,
-    ) -> std::io::Result<()> {
+    ) -> std::io::Result<(UploadStream, u64)> {
         let (path, size) = (source.path.clone(), source.size);
         let opened = tokio::task::spawn_blocking(move || open_at(&path, offset, &prefix, size));
         let (file, start) = opened.await??;
-        let mut reporter = transfer_reporter(self.progress.clone());
-        let mut report = move |done| reporter(done, size);
-        report(start);
         let (files, codec) = (
             &self.world.state.packed_files,
             codec.filter(|_| start < size),
         );
-        if let Some(packed) = codec.and_then(|codec| files.open(&file, &source.sha256, codec)) {
-            input
-                .write_all(format!("{start} packed\n").as_bytes())
-                .await?;
-            return packed.send(start..size, input, report).await;
-        }
-        input.write_all(format!("{start}\n").as_bytes()).await?;
-        let pipe = input.as_fd().try_clone_to_owned()?;
-        send_file(file, start..size, pipe, report).await
+        let stream = UploadStream {
+            packed: codec.and_then(|codec| files.open(&file, &source.sha256, codec)),
+            file,
+            size,
+            progress: self.progress.clone(),
+        };
+        Ok((stream, start))
     }
+}
+
+/// Sends a file from `start` on. The host checks the digest of the whole file.
+async fn send_segments<R: tokio::io::AsyncRead + Unpin>(
+    stream: &UploadStream,
+    start: u64,
+    input: &mut ChannelInput,
+    pieces: &mut FramePieces<R>,
+    collector: &mut ReceiptCollector<'_>,
+) -> std::io::Result<()> {
+    let mut segment = stream.start(start, input).await?;
+    while segment.is_sample() {
+        let started = Instant::now();
+        let reached = stream.send(&segment, input).await?;
+        if next_head(pieces, collector)
+            .await
+            .is_none_or(|head| head != ["sampled"])
+        {
+            // The host has stopped reading, and its receipt says why.
+            return Err(std::io::ErrorKind::BrokenPipe.into());
+        }
+        segment = segment.next(reached, started.elapsed());
+    }
+    stream.send(&segment, input).await.map(drop)
 }
 
 /// Writes what `read_changes` in `upload.sh` reads.
@@ -324,17 +343,6 @@ async fn send_changes(source: &UploadSource, input: &mut ChannelInput) -> std::i
         send_file(file.try_clone()?, range.clone(), pipe, |_| {}).await?;
     }
     input.write_all(b"0\n").await
-}
-
-/// Takes the bytes that are done and their total. Reports the first and the last position, and a few between.
-pub(super) fn transfer_reporter(progress: UnboundedSender<Progress>) -> impl FnMut(u64, u64) {
-    let mut next = 0;
-    move |done, total| {
-        if done >= next || done == total {
-            next = done + PROGRESS_STEP;
-            let _ = progress.send(Progress::Transfer(done, total));
-        }
-    }
 }
 
 /// The host's reply to an offered file.

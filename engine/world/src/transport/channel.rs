@@ -16,10 +16,22 @@ use crate::text::HeadTail;
 pub trait InputPipe: AsyncWrite + AsFd + Send {}
 impl<T: AsyncWrite + AsFd + Send> InputPipe for T {}
 
+pub trait OutputPipe: AsyncRead + AsFd + Send {}
+impl<T: AsyncRead + AsFd + Send> OutputPipe for T {}
+
 /// The standard input of a program on a host.
 pub type ChannelInput = Pin<Box<dyn InputPipe>>;
 /// The standard output of a program on a host.
-pub type ChannelOutput = Pin<Box<dyn AsyncRead + Send>>;
+pub type ChannelOutput = Pin<Box<dyn OutputPipe>>;
+
+/// Lets ssh go on with a large file while this process uses the disk. A pipe that stays small is only
+/// slower.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+pub fn enlarge_pipe(pipe: impl AsFd) {
+    // The maximum for an unprivileged process.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::pipe::fcntl_setpipe_size(pipe, 1 << 20);
+}
 
 /// Bytes of error output to keep at each end.
 const STDERR_LIMIT: usize = 4096;

@@ -1,5 +1,6 @@
 //! The connection to a host, opened once and shared by everything that talks to the host.
 
+use std::pin::Pin;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,7 +10,7 @@ use futures_util::future::BoxFuture;
 use openssh::Session;
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, HostName, Transport};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, timeout};
@@ -448,7 +449,7 @@ impl Link {
 pub(super) struct OpenShell {
     pub input: ChannelInput,
     pub output: ChannelOutput,
-    pub errors: ChannelOutput,
+    pub errors: Pin<Box<dyn AsyncRead + Send>>,
     process: ShellProcess,
     permit: Option<tokio::sync::OwnedSemaphorePermit>,
 }

@@ -20,7 +20,7 @@ mod ssh_failure;
 mod sudo;
 
 pub use askpass::{ASKPASS_VARIABLE, relay_question};
-pub use channel::{Channel, ChannelInput};
+pub use channel::{Channel, ChannelInput, enlarge_pipe};
 pub use cipher::preferred_cipher;
 pub use command::BadConnection;
 pub use connection_event::ConnectionEvent;

@@ -118,21 +118,24 @@ own_part() {
 # Passes on blocks, each after a line with its length, up to a length of 0.
 read_blocks() {
   while read -r length; do
-    case $length in 0 | '' | *[!0-9]*) return ;; esac
+    case $length in 0 | '' | *[!0-9]*) return 0 ;; esac
     dd bs=256K iflag=fullblock,count_bytes count="$length" status=none || return
   done
   : >"$D/$I.cut.$$"
 }
 
-# append_part BYTES CODEC: fails if the rest of the file can't be unpacked or written, but not if the
-# connection ends.
-append_part() {
-  if [ "$2" = plain ]; then
-    dd bs=256K iflag=fullblock,count_bytes count="$1" oflag=append conv=notrunc of="$PART" status=none
-  else
-    rm -f -- "$D/$I.cut.$$"
-    read_blocks | "$2" -dc >>"$PART" 2>/dev/null || [ -e "$D/$I.cut.$$" ]
-  fi
+# append_segments CODEC: appends the blocks of each segment to PART, and confirms samples, which the
+# sender times. Fails if a block can't be unpacked or written, but not if the connection ends.
+append_segments() {
+  [ ! -e "$D/$I.cut.$$" ] || rm -f -- "$D/$I.cut.$$"
+  while read -r encoding role; do
+    if [ "$encoding" = packed ]; then read_blocks | "$1" -dc 2>/dev/null; else read_blocks; fi >>"$PART"
+    appended=$?
+    [ ! -e "$D/$I.cut.$$" ] || break
+    [ "$appended.$role" = 0.sample ] || return "$appended"
+    frame sampled
+  done
+  return 0
 }
 
 # copy_own SIZE HEAD FILE...: starts PART as a copy of the file of this host whose first 128 KiB have the
@@ -199,13 +202,11 @@ take_large() {
     ! command -v "$codec" >/dev/null || break
   done
   frame want "$I" "$offset" "$prefix" "$codec"
-  # The sender replies with its start position, and whether it compresses. `read` consumes no more
-  # than that line.
-  read -r offset packed || fail "the connection ended inside \`$1\`"
-  [ -n "$packed" ] || codec=plain
+  # The sender replies with its start position. `read` consumes no more than that line.
+  read -r offset || fail "the connection ended inside \`$1\`"
   umask 077
   [ "$offset" != 0 ] || { rm -f -- "$PART"; : >"$PART" || fail "\`$PART\` cannot be written"; }
-  if ! flushing "$PART" "$3" append_part $(($3 - offset)) "$codec"; then
+  if ! flushing "$PART" "$3" append_segments "$codec"; then
     free=$(stat -f -c %a -- "$PART")
     rm -f -- "$PART"
     [ "$free" -gt 256 ] || fail "\`$1\` cannot be written: the disk is full"
