@@ -280,9 +280,12 @@ install_release_tools() {
   say "installing $versions into $RELEASE_TOOLS"
   python3 -m venv "$RELEASE_TOOLS" >&2
   "$RELEASE_TOOLS/bin/pip" install --quiet --disable-pip-version-check "${RELEASE_WHEELS[@]}" >&2
-  install_crates "$RELEASE_TOOLS" "${RELEASE_CRATES[@]}"
-  # Without optimization, it needs more than ten minutes of processor time to recognize the licenses.
-  CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false install_crates "$RELEASE_TOOLS" --force --features cli "$LICENSE_CRATE"
+  (
+    # Without optimization, compressing one package takes minutes, and recognizing the licenses more than ten.
+    export CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false
+    install_crates "$RELEASE_TOOLS" --force "${RELEASE_CRATES[@]}"
+    install_crates "$RELEASE_TOOLS" --force --features cli "$LICENSE_CRATE"
+  )
   echo "$versions" >"$RELEASE_TOOLS/versions"
 }
 
