@@ -3,46 +3,78 @@
 //! After a pause, TCP sends only about 14 KB before it waits for an answer. So a program that is
 //! sent with whole libraries takes two round trips instead of one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// A function, or a line outside of any function.
-struct Item<'a> {
+struct Item {
     /// None if it isn't a function.
-    name: Option<&'a str>,
-    lines: Vec<&'a str>,
+    name: Option<&'static str>,
+    text: String,
+    /// The indexes of the functions that it may call.
+    calls: OnceLock<BTreeSet<usize>>,
+}
+
+/// The libraries of one kind of program.
+struct Libraries {
+    items: Vec<Item>,
+    /// Indexes of items, by name. Several libraries may define a name.
+    functions: BTreeMap<&'static str, Vec<usize>>,
 }
 
 /// `main` is only searched for names, and never changed: it contains users' data.
-pub(super) fn link(libraries: &[&str], main: &str) -> String {
-    let items: Vec<Item<'_>> = libraries.iter().flat_map(|text| items(text)).collect();
-    let mut unused: BTreeSet<&str> = items.iter().filter_map(|item| item.name).collect();
-    let lines_of = |name| {
-        let named = items.iter().filter(move |item| item.name == name);
-        named.flat_map(|item| item.lines.iter().copied())
-    };
-    let mut unread: Vec<&str> = lines_of(None).chain([main]).collect();
-    while let Some(text) = unread.pop() {
-        for word in text.split(|c: char| !is_name(c)) {
-            for name in take_called(&mut unused, word) {
-                unread.extend(lines_of(Some(name)));
-            }
+pub(super) fn link(libraries: &[&'static str], main: &str) -> String {
+    let libraries = Libraries::parse_once(libraries);
+    let items = &libraries.items;
+    let outside = (0..items.len()).filter(|index| items[*index].name.is_none());
+    let mut unread: Vec<usize> = outside.chain(libraries.called_in(main)).collect();
+    let mut used = BTreeSet::new();
+    while let Some(index) = unread.pop() {
+        if used.insert(index) {
+            let item = &items[index];
+            unread.extend(item.calls.get_or_init(|| libraries.called_in(&item.text)));
         }
     }
-    let is_used = |item: &&Item<'_>| item.name.is_none_or(|name| !unused.contains(name));
-    let lines = items.iter().filter(is_used).flat_map(|item| &item.lines);
-    lines.copied().chain([main]).collect()
+    let texts = used.into_iter().map(|index| items[index].text.as_str());
+    texts.chain([main]).collect()
 }
 
-/// Removes the functions that a word may call. `"${MANAGER}_install"` may call any whose name ends
-/// with `_install`.
-fn take_called<'a>(unused: &mut BTreeSet<&'a str>, word: &str) -> Vec<&'a str> {
-    if !word.starts_with('_') {
-        return Vec::from_iter(unused.take(word));
+impl Libraries {
+    /// A run links hundreds of programs with the same few libraries.
+    fn parse_once(texts: &[&'static str]) -> Arc<Self> {
+        static PARSED: Mutex<BTreeMap<Vec<&str>, Arc<Libraries>>> = Mutex::new(BTreeMap::new());
+        let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+        let entry = parsed.entry(texts.to_vec());
+        Arc::clone(entry.or_insert_with(|| Arc::new(Self::parse(texts))))
     }
-    let called = unused.iter().copied().filter(|name| name.ends_with(word));
-    let called: Vec<_> = called.collect();
-    unused.retain(|name| !called.contains(name));
-    called
+
+    fn parse(texts: &[&'static str]) -> Self {
+        let items: Vec<Item> = texts.iter().copied().flat_map(items).collect();
+        let mut functions = BTreeMap::<_, Vec<_>>::new();
+        for (index, item) in items.iter().enumerate() {
+            if let Some(name) = item.name {
+                functions.entry(name).or_default().push(index);
+            }
+        }
+        Self { items, functions }
+    }
+
+    /// `"${MANAGER}_install"` may call any function whose name ends with `_install`.
+    fn called_in(&self, text: &str) -> BTreeSet<usize> {
+        let mut called = BTreeSet::new();
+        for word in text.split(|c| !is_name(c)).filter(|word| !word.is_empty()) {
+            if word.starts_with('_') {
+                let fitting = self
+                    .functions
+                    .iter()
+                    .filter(|(name, _)| name.ends_with(word));
+                called.extend(fitting.flat_map(|(_, indexes)| indexes));
+            } else if let Some(indexes) = self.functions.get(word) {
+                called.extend(indexes);
+            }
+        }
+        called
+    }
 }
 
 const fn is_name(c: char) -> bool {
@@ -50,7 +82,7 @@ const fn is_name(c: char) -> bool {
 }
 
 /// A function is `name() { ... }` on one line, or ends with a `}` that isn't indented.
-fn items(library: &str) -> Vec<Item<'_>> {
+fn items(library: &'static str) -> Vec<Item> {
     let is_code = |line: &&str| !line.trim_start().starts_with('#') && *line != "\n";
     let mut lines = library.split_inclusive('\n').filter(is_code);
     let mut items = Vec::new();
@@ -59,11 +91,12 @@ fn items(library: &str) -> Vec<Item<'_>> {
         let head = head.filter(|(name, _)| name.chars().all(is_name));
         let mut item = Item {
             name: head.map(|(name, _)| name),
-            lines: vec![first],
+            text: first.to_owned(),
+            calls: OnceLock::new(),
         };
         if head.is_some_and(|(_, rest)| rest == "\n") {
             for line in lines.by_ref() {
-                item.lines.push(line);
+                item.text.push_str(line);
                 if line == "}\n" {
                     break;
                 }
@@ -97,7 +130,7 @@ mod tests {
             let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
             files.filter_map(|f| fs::read_to_string(f).ok()).collect()
         };
-        let libraries = texts("src/program/sh");
+        let libraries = texts("src/program/sh").leak();
         let libraries: Vec<_> = libraries.iter().map(String::as_str).collect();
         let compilers = texts("src/program").concat().replace("\\n", " ");
         let linked = link(
@@ -105,7 +138,7 @@ mod tests {
             &compilers.replace("sent_{call}", "sent_directory"),
         );
         for item in libraries.iter().flat_map(|text| items(text)) {
-            assert!(linked.contains(&item.lines.concat()), "{:?}", item.name);
+            assert!(linked.contains(&item.text), "{:?}", item.name);
         }
     }
 }

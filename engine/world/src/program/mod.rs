@@ -127,7 +127,7 @@ impl ProgramContext<'_> {
 /// Adds the prelude and these libraries to a program, and wraps it in a function. A shell runs a
 /// program while it reads it; wrapped, it runs completely, or not at all if the connection breaks
 /// while it is sent.
-fn wrap_program(libraries: &[&str], body: &str) -> String {
+fn wrap_program(libraries: &[&'static str], body: &str) -> String {
     let body = link::link(&[&[PRELUDE], libraries].concat(), body);
     format!("main() {{\n{body}\n}}\nmain\n")
 }
