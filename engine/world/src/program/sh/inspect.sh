@@ -193,7 +193,8 @@ test_keys() {
   while [ $# -gt 0 ]; do
     locate_file "$1"
     [ -r "$AT" ] || untestable "$1 can't be read"
-    public=$(openssl x509 -noout -pubkey -in "$AT" 2>/dev/null) || fails "$1 has no certificate"
+    # Otherwise openssl reads all of the system's CAs first, which takes most of its time.
+    public=$(SSL_CERT_FILE=/dev/null openssl x509 -noout -pubkey -in "$AT" 2>/dev/null) || fails "$1 has no certificate"
     if [ -n "$2" ]; then
       locate_file "$2"
       [ -r "$AT" ] || untestable "$2 can't be read"
