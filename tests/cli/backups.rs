@@ -55,10 +55,10 @@ fn ids(cluster: &LocalCluster) -> Vec<String> {
 
 /// The store's directories and files, with their content.
 fn stored(cluster: &LocalCluster) -> Vec<(String, Vec<u8>)> {
-    let files = cluster.sandbox.tree().into_iter();
-    files
-        .filter(|(path, _)| path.contains("/backups/"))
-        .collect()
+    let files = cluster
+        .sandbox
+        .tree_where(|path| path.contains("/backups/"));
+    files.into_iter().collect()
 }
 
 /// The store of [`cluster`], if the inventory doesn't name one.

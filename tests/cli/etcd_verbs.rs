@@ -249,9 +249,9 @@ fn a_key_is_put_once_resumed_and_rolled_back() {
     sandbox.write("go", b"");
     cluster.succeeds(&[&["resume", "last"][..], &secrets].concat());
     assert_eq!(keys(), r#"/old {"a": 1} /older stays /users/ann hush-1 "#);
-    for (path, content) in sandbox.tree() {
+    for (path, content) in sandbox.tree_where(|path| !path.contains("/e1/data/")) {
         assert!(
-            path.contains("/e1/data/") || !String::from_utf8_lossy(&content).contains("hush"),
+            !String::from_utf8_lossy(&content).contains("hush"),
             "{path}"
         );
     }

@@ -154,9 +154,11 @@ impl LocalCluster {
     #[track_caller]
     pub fn assert_refuses(&self, code: i32, words: &[&str], messages: &[&str]) {
         let state = || {
-            let files = self.sandbox.tree().into_iter();
-            let own = files.filter(|(path, _)| path.ends_with(".conf") || path.ends_with("data/"));
-            (own.collect::<Vec<_>>(), self.etcdctl(&["member", "list"]))
+            let is_own = |path: &str| path.ends_with(".conf") || path.ends_with("data/");
+            (
+                self.sandbox.tree_where(is_own),
+                self.etcdctl(&["member", "list"]),
+            )
         };
         let before = state();
         let output = self.sandbox.runbook(words);

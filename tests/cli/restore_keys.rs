@@ -93,10 +93,7 @@ fn writes_only_what_it_was_asked_to() {
             "/app/same=old-value"
         ]
     );
-    let files = sandbox.tree().into_iter();
-    let stored: Vec<_> = files
-        .filter(|(path, _)| path.ends_with(".plan") || path.ends_with(".jsonl"))
-        .collect();
+    let stored = sandbox.tree_where(|path| path.ends_with(".plan") || path.ends_with(".jsonl"));
     assert!(
         stored.len() > 2
             && !stored

@@ -288,22 +288,25 @@ impl Sandbox {
 
     /// The content of every file, by path. Paths of directories end with `/`.
     pub fn tree(&self) -> BTreeMap<String, Vec<u8>> {
-        fn walk(dir: &Path, files: &mut BTreeMap<String, Vec<u8>>) {
+        self.tree_where(|_| true)
+    }
+
+    /// A part of [`Self::tree`]. Each member's log has 128 MB, which most tests needn't read.
+    pub fn tree_where(&self, is_wanted: impl Fn(&str) -> bool) -> BTreeMap<String, Vec<u8>> {
+        let (mut files, mut dirs) = (BTreeMap::new(), vec![self.path().to_owned()]);
+        while let Some(dir) = dirs.pop() {
             for entry in fs::read_dir(dir).unwrap() {
                 let path = entry.unwrap().path();
+                let mut name = path.display().to_string();
                 if path.is_dir() {
-                    files.insert(format!("{}/", path.display()), Vec::new());
-                    walk(&path, files);
-                } else {
-                    files.insert(
-                        path.display().to_string(),
-                        fs::read(&path).unwrap_or_default(),
-                    );
+                    name.push('/');
+                    dirs.push(path.clone());
+                }
+                if is_wanted(&name) {
+                    files.insert(name, fs::read(&path).unwrap_or_default());
                 }
             }
         }
-        let mut files = BTreeMap::new();
-        walk(self.path(), &mut files);
         files
     }
 
