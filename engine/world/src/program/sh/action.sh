@@ -28,13 +28,14 @@ end_receipt() {
   sync_receipt
 }
 
-# Runs an action in a subshell. Its exit status is 0 for unchanged, 10 for changed, and anything
-# else for failed.
+# run INDEX FUNCTION [ON_SUCCESS]: runs an action in a subshell. Its exit status is 0 for unchanged, 10
+# for changed, and anything else for failed.
 run() {
   I=$1
   frame begin "$I"
   ( C=0; "$2"; exit $((C * 10)) )
   rc=$?
+  case $rc in 0 | 10) "${3:-:}" ;; esac
   ended "$rc"
   case $rc in 0 | 10) ;; *) stop_here ;; esac
 }

@@ -22,10 +22,12 @@ begin_uploads() {
 }
 
 # upload_step INDEX FUNCTION
-upload_step() {
-  run "$@"
-  frame 'end' "$1" "$rc" >>"$D/live"
-  [ "$rc" = 0 ] || [ -e "$D/$1.put" ] || sync_receipt
+upload_step() { run "$1" "$2" record_step; }
+
+# The receipt comes before the answer, because writing to a lost connection ends the program.
+record_step() {
+  frame 'end' "$I" "$rc" >>"$D/live"
+  [ "$rc" = 0 ] || [ -e "$D/$I.put" ] || sync_receipt
 }
 
 end_uploads() {
