@@ -149,8 +149,8 @@ def share(items: list[pytest.Item], number: int, count: int) -> list[pytest.Item
 def pytest_collection_modifyitems(config, items):
     items[:] = share(items, *map(int, config.getoption("share").split("/")))
     times = known_times()
-    # A scenario without a time may be the longest.
-    items.sort(key=lambda item: -times.get(item.nodeid, TIMEOUT_SECONDS))
+    # A scenario without a time may be long, but it must not delay the matrix's rows, which take as long as a whole share.
+    items.sort(key=lambda item: -times.get(item.nodeid, 4 * USUAL_SECONDS))
     # Each worker starts with two neighbors in the queue. Give it a long scenario and a shorter one.
     workers = min(int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")), len(items) // 2)
     pairs = zip(items[:workers], reversed(items[workers : 2 * workers]))
