@@ -1,5 +1,6 @@
 //! The backups that a plan or a diagnosis compares with the cluster.
 
+use jiff::Timestamp;
 use runbook_model::snapshot::KnownBackup;
 
 use crate::backup::Backup;
@@ -103,5 +104,26 @@ impl Listing {
             self.backups.retain(|backup| backup.id != id);
         }
         Vec::new()
+    }
+
+    /// The same, among the backups that were certainly taken before `time`.
+    pub fn into_compared_before(
+        mut self,
+        time: Timestamp,
+        keys: &BackupKeys,
+        worth_verifying: impl Fn(&Manifest) -> bool,
+    ) -> Vec<KnownBackup> {
+        // Manifests have whole seconds.
+        let is_earlier = |at: Timestamp| at.as_second() < time.as_second();
+        let listed = self.backups.len();
+        self.backups
+            .retain(|backup| backup.manifest.taken_at().is_some_and(is_earlier));
+        let is_whole_store = self.backups.len() == listed;
+        let mut known = self.into_compared(keys, worth_verifying);
+        // A restore of `latest` also sees the later backups.
+        for backup in &mut known {
+            backup.is_latest &= is_whole_store;
+        }
+        known
     }
 }

@@ -271,6 +271,17 @@ fn a_recovery_considers_the_latest_backup_and_the_one_it_fell_from() {
 }
 
 #[test]
+fn a_backup_is_not_the_latest_if_a_later_one_was_left_out() {
+    let ((_dir, listing), keys) = (listing("rev=5; rev=9"), BackupKeys::default());
+    for (before, compared) in [(1, ""), (2, "5"), (3, "9*")] {
+        let found = listing
+            .clone()
+            .into_compared_before(minute(before), &keys, |_| true);
+        assert_eq!(revisions(&found), compared, "before minute {before}");
+    }
+}
+
+#[test]
 fn a_plan_knows_a_backup_by_its_manifest() {
     let (_dir, listing) = listing("rev=5 from=1");
     let (backup, taken_s) = (&listing.backups[0], minute(1).as_second());

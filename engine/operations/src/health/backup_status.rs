@@ -119,17 +119,13 @@ fn newest(listing: &Listing) -> i64 {
 }
 
 fn to_compare(
-    mut listing: Listing,
+    listing: Listing,
     keys: &BackupKeys,
     seen: Seen,
     is_patient: bool,
 ) -> Vec<KnownBackup> {
-    // Manifests have whole seconds. A backup from after the members answered is ahead of them.
-    let is_earlier = |at: Timestamp| at.as_second() < seen.at.as_second();
-    listing
-        .backups
-        .retain(|backup| backup.manifest.taken_at().is_some_and(is_earlier));
-    listing.into_compared(keys, |manifest| {
+    // A backup from after the members answered is ahead of them.
+    listing.into_compared_before(seen.at, keys, |manifest| {
         manifest.revision > seen.revision
             && (is_patient || manifest.size <= DiskReading::QUICK_BYTES)
     })
