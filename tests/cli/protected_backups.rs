@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
+use crate::data::{count, deployed, ends_with, put, start_empty};
 use crate::local_cluster::LocalCluster;
 
 const BACKUP: [&str; 4] = ["exec", "backup.etcdrb", "-i", "1.inv"];
@@ -26,8 +28,8 @@ fn run(program: &str, arguments: &[&str]) -> String {
 
 /// Adds variables to the inventories.
 fn set(cluster: &LocalCluster, variables: &str) {
-    for name in ["1.inv", "3.inv"] {
-        let path = cluster.sandbox.path().join(name);
+    for size in 1..=cluster.ports.len() {
+        let path = cluster.sandbox.path().join(format!("{size}.inv"));
         let inventory = fs::read_to_string(&path).unwrap();
         fs::write(path, format!("{inventory}{variables}\n")).unwrap();
     }
@@ -234,4 +236,30 @@ fn asks_once_for_each_passphrase_that_is_needed() {
     sandbox.write("passphrase", b"canary signing\n");
     set(&cluster, "backup_passphrase_file=passphrase");
     cluster.succeeds(&BACKUP);
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn the_repair_of_an_emptied_cluster_asks_for_the_missing_key() {
+    let cluster = deployed(1, "");
+    let file = cluster.sandbox.path().join("backup.key");
+    let file = file.to_str().unwrap();
+    run("age-keygen", &["-o", file]);
+    let public = run("age-keygen", &["-y", file]);
+    set(&cluster, &format!("backup_recipients={}", public.trim()));
+    put(&cluster, "old", 9);
+    ends_with(0, &cluster, "exec backup");
+    start_empty(&cluster, &[1]);
+    put(&cluster, "new", 1);
+    // A backup from the second in which the members answer isn't compared with them.
+    std::thread::sleep(Duration::from_secs(1));
+    let text = ends_with(3, &cluster, "repair --yes");
+    assert!(text.contains("set `backup_identity`"), "{text}");
+    set(&cluster, &format!("backup_identity={file}"));
+    ends_with(
+        0,
+        &cluster,
+        "repair --yes --override restore-over-live --reason test",
+    );
+    assert_eq!(count(&cluster, "old"), 9);
 }

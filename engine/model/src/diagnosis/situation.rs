@@ -100,6 +100,11 @@ impl Cause {
         }
     }
 
+    /// Whether it only describes a state, and doesn't say what stands in a repair's way.
+    pub const fn is_only_symptom(self) -> bool {
+        matches!(self.need(), Need::Nothing)
+    }
+
     /// Whether the member can't run again with the data that it has.
     pub const fn needs_new_data(self) -> bool {
         matches!(self.need(), Need::NewData)

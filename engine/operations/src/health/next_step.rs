@@ -1,6 +1,6 @@
 //! Decides the last line of `status` and `repair`: a command to paste, or else a person's tasks.
 
-use runbook_model::diagnosis::{Cause, Finding, Rival};
+use runbook_model::diagnosis::{Finding, Rival};
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, Transport};
 use runbook_report::status::Advice;
@@ -88,8 +88,8 @@ pub(super) fn add(
             advice.open_tasks.push(task);
         }
     }
-    // An unknown cause has no task that says what to do.
-    let is_specific = |found: &Finding| found.task.is_some() && found.cause != Cause::Crashes;
+    // The task for an obstacle already says why runs are refused.
+    let is_specific = |found: &Finding| found.task.is_some() && !found.cause.is_only_symptom();
     if advice.task.is_none() && !examination.findings.iter().any(is_specific) {
         advice.open_tasks.extend(refusals);
     }
