@@ -41,8 +41,6 @@ class Recovery:
                 return
             if line := self.choose(repair.output + self.run("status").output):
                 self.insist(line)
-            elif serves and not self.causes():
-                note("judge: the finding has ended since `repair` saw it, so `repair` has to agree now")
             elif serves or not self.elects_leader():
                 break
         if self.operators.judge.losses.anything_is_left(observe(self.clients)):
