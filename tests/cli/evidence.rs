@@ -149,3 +149,28 @@ fn status_of_a_healthy_cluster_fetches_no_database() {
     assert!(megabytes_sent_for("exec backup") >= 8);
     assert_eq!(megabytes_sent_for("status"), 0);
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_plan_that_removes_a_stopped_members_database_names_the_risk() {
+    let cluster = deployed(1, "");
+    put(&cluster, "old", 1);
+    cluster.kill(1);
+    let runbook = format!(
+        r#"runbook clean {{
+  about "Frees space."
+  edition 1
+  target hosts = group(etcd)
+  step "Clean" on hosts {{
+    file "{}" absent
+  }}
+  on failure {{ pause }}
+}}"#,
+        file(&cluster, 1, "snap/db").display()
+    );
+    fs::write(cluster.sandbox.path().join("clean.etcdrb"), runbook).unwrap();
+    assert_has(
+        &ends_with(0, &cluster, "plan clean.etcdrb"),
+        "Loses possibly keys: a database or log of etcd is changed in step 1",
+    );
+}

@@ -2,6 +2,8 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+use std::path::Path;
+
 use super::{Access, DownloadSource, FileContent, ServiceState};
 use crate::auth::AuthChange;
 use crate::change::ClusterChange;
@@ -144,6 +146,15 @@ pub enum SystemChange<'a> {
     Reboot,
 }
 
+/// The log can have a directory of its own. Its files are named after two numbers of 16 digits.
+fn is_data_file(path: &Path) -> bool {
+    let is_number = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
+    let name = path.file_name().and_then(|name| name.to_str());
+    let numbers = name.and_then(|name| name.strip_suffix(".wal")?.split_once('-'));
+    path.ends_with("member/snap/db")
+        || numbers.is_some_and(|(sequence, index)| is_number(sequence) && is_number(index))
+}
+
 impl<'a> Resource<'a> {
     /// The path, if it is on the way of a transfer or a trial, and contains the run's id.
     pub fn scratch_path(self, run: &str) -> Option<&'a str> {
@@ -171,6 +182,19 @@ impl<'a> Resource<'a> {
         path.contains(run).then_some(path)
     }
 
+    /// Whether the content of a member's database or log is changed as a plain file. Only etcd's
+    /// names show that for a stopped member, or for a copy of its directory.
+    pub fn changes_data_file(self) -> bool {
+        let Self::File { path, state } = self else {
+            return false;
+        };
+        let keeps_content = matches!(
+            state,
+            FileState::Directory(_) | FileState::NewAccess(_) | FileState::SafetyCopy
+        );
+        !keeps_content && is_data_file(Path::new(path))
+    }
+
     /// The name that is planned for the old content of a data directory.
     pub const fn kept_as(self) -> Option<&'a str> {
         if let Self::DataDir { kept_as, .. } = self {
@@ -196,4 +220,30 @@ impl<'a> Resource<'a> {
 pub fn aside_within(data_dir: &str, aside: &str) -> String {
     let name = aside.rsplit('/').next().unwrap_or(aside);
     format!("{data_dir}/.runbook-aside-{name}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_new_content_of_a_database_or_log_changes_data() {
+        let changes_data = |path, state| Resource::File { path, state }.changes_data_file();
+        for path in [
+            "/srv/e/member//snap/db",
+            "/log/000000000000000a-00000000000003f1.wal",
+        ] {
+            assert!(changes_data(path, FileState::Absent), "{path}");
+            assert!(changes_data(path, FileState::Copied), "{path}");
+            assert!(!changes_data(path, FileState::NewAccess(None)), "{path}");
+        }
+        for path in [
+            "/srv/e/member/snap/db.tmp.1",
+            "/srv/e/member/wal/0.tmp",
+            "/srv/app/db",
+            "/srv/app/1-2.wal",
+        ] {
+            assert!(!changes_data(path, FileState::Absent), "{path}");
+        }
+    }
 }

@@ -24,6 +24,7 @@ pub(super) fn describe(work: &Work<'_>) -> Part {
     let resources = actions.flat_map(|action| action.resources());
     parts.extend(of_written_keys(&key_writes(work.actions.iter())));
     parts.extend(resources.filter_map(of_resource));
+    parts.extend(changed_data_files(work));
     let keys = parts.iter().map(|(_, keys)| *keys).sum();
     parts.dedup();
     let known = match parts.iter().map(|(part, _)| part.tone).max() {
@@ -35,6 +36,14 @@ pub(super) fn describe(work: &Work<'_>) -> Part {
     };
     // `leaves etcd` says nothing about keys.
     work.except_programs((known, keys), |_| true)
+}
+
+fn changed_data_files(work: &Work<'_>) -> Option<Part> {
+    let steps = work.steps_touching(|resource| resource.changes_data_file())?;
+    let text = format!(
+        "possibly keys: a database or log of etcd is changed in {steps}, and wasn't compared with other copies"
+    );
+    Some((Statement::new(Tone::Warn, text), None))
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
