@@ -203,7 +203,7 @@ impl<'a> Member<'a> {
             return None;
         };
         let installation = self.view.installation(&self.spec.host)?;
-        if let Some(obstacle) = installation.container_doubt() {
+        if let Some(obstacle) = self.view.facts(&self.spec.host)?.container_doubt() {
             return Some(Finding::new(Cause::NoAnswer, &obstacle.what).with_task(&obstacle.help));
         }
         let why = installation.unreadable_settings()?;

@@ -16,7 +16,11 @@ pub(super) fn present(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
     let (host, dir) = (&spec.host, &spec.data_dir);
     match facts.data_dirs.get(dir) {
         Some(found) if found.has_member => CheckResult::Passed,
-        Some(_) => CheckResult::Failed(format!("`{host}` has no data in {dir}")),
+        Some(_) => CheckResult::Failed(match facts.container_doubt() {
+            // The directory is then only a default.
+            Some(doubt) => format!("the data of `{host}` wasn't found: {}", doubt.what),
+            None => format!("`{host}` has no data in {dir}"),
+        }),
         None => CheckResult::unknown(format!("{dir} on `{host}` wasn't checked")),
     }
 }

@@ -5,6 +5,7 @@ use super::{Hazard, Installation, Runtime};
 use crate::action::{Action, ServiceState};
 use crate::container::{ContainerObstacle, ContainerProblem, JoiningTwin};
 use crate::endpoint_url::EndpointUrl;
+use crate::facts::HostFacts;
 use crate::host::MemberSpec;
 use crate::view::View;
 
@@ -172,14 +173,15 @@ impl<'a> Installation<'a> {
             command: None,
         })
     }
+}
 
+impl HostFacts {
     /// Why nothing more can be said about a member that doesn't answer, if its container is the reason.
-    pub(crate) fn container_doubt(&self) -> Option<&'a ContainerObstacle> {
+    pub(crate) fn container_doubt(&self) -> Option<&ContainerObstacle> {
         let found = self
-            .facts
             .container_obstacle
             .as_ref()
-            .or(self.facts.container_trace.as_ref());
+            .or(self.container_trace.as_ref());
         found.filter(|obstacle| obstacle.explains_silence)
     }
 }

@@ -9,7 +9,7 @@ impl<'a> Installation<'a> {
     pub fn is_missing(&self) -> bool {
         self.runtime == Runtime::Unit
             && !self.exists()
-            && self.container_doubt().is_none()
+            && self.facts.container_doubt().is_none()
             && self.service().is_some_and(|unit| !unit.exists)
     }
 

@@ -166,6 +166,24 @@ fn all_stopped() {
 }
 
 #[test]
+fn data_that_may_be_in_a_volume_is_not_called_lost() {
+    let guard = Guard::DataPresent { members: all(3) };
+    let mut view = three(|v| wipe(v, 2));
+    expect(&guard, &view, "violated", "`etcd2` has no data in");
+    facts(&mut view, 2).container_trace = Some(runbook_model::container::ContainerObstacle {
+        what: "it may be in a volume".to_owned(),
+        help: String::new(),
+        explains_silence: true,
+    });
+    expect(
+        &guard,
+        &view,
+        "violated",
+        "wasn't found: it may be in a volume",
+    );
+}
+
+#[test]
 fn data_dir_empty() {
     let guard = Guard::DataDirEmpty { members: all(3) };
     expect(
