@@ -158,9 +158,13 @@ fn uncovered_address(installation: &Installation<'_>, refusal: Refusal<'_>) -> O
 
 fn settings_answer(installation: &Installation<'_>) -> Answer {
     let unchecked = |why: &str| Answer::Unchecked(why.to_owned());
-    let running = installation.running_settings();
-    let Some(running) = running.filter(|_| installation.unreadable_settings().is_none()) else {
-        return Answer::Unchecked(format!("its settings can't be read; {BECOME_HELP}"));
+    if installation.unreadable_settings().is_some() {
+        return unchecked(&format!("its settings can't be read; {BECOME_HELP}"));
+    }
+    let Some(running) = installation.running_settings() else {
+        return unchecked(&format!(
+            "its process doesn't show its settings; {BECOME_HELP}"
+        ));
     };
     let service = installation.service();
     match installation.runtime {
