@@ -42,7 +42,8 @@ pub(super) struct Transfer<'a> {
     pub last_entry: Option<u64>,
     /// Where a part of a file belongs.
     pub part: Option<(&'a TemporaryFile, Range<u64>)>,
-    /// Gets the end of each write to that part.
+    /// Gets the end of each write to that part. It's dropped after the last write, even if the
+    /// transfer is canceled.
     pub written: Option<Sender<u64>>,
     /// The file that the host's changes apply to. None for an empty one.
     pub base: Option<&'a Path>,
@@ -262,13 +263,17 @@ impl Files<'_> {
                 let read = timeout(self.idle, self.output.read(&mut buffer[filled..]));
                 filled += arrived(read.await.ok())?;
             }
+            let written = self.written.clone();
             // tokio's files would copy the bytes once more.
-            let write = move || file.write_all_at(&buffer, at).map(|()| (file, buffer));
+            let write = move || {
+                file.write_all_at(&buffer, at)?;
+                if let Some(written) = written {
+                    // A receiver that has stopped reports its own error.
+                    let _ = written.send(at + buffer.len() as u64);
+                }
+                Ok((file, buffer))
+            };
             (file, buffer) = tokio::task::spawn_blocking(write).await?.map_err(failed)?;
-            if let Some(written) = &self.written {
-                // A receiver that has stopped reports its own error.
-                let _ = written.send(at + buffer.len() as u64);
-            }
         }
         Ok(())
     }

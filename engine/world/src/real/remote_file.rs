@@ -36,9 +36,13 @@ impl RemoteFile<'_> {
         let mut segment = Segment::first(0..self.size);
         while segment.is_sample() {
             let (limit, started) = (segment.limit.unwrap_or(Duration::MAX), Instant::now());
-            let reached = match timeout(limit, self.fetch_segment(&segment, copy, None)).await {
+            let (written, ends) = channel();
+            let reached = match timeout(limit, self.fetch_segment(&segment, copy, written)).await {
                 Ok(fetched) => fetched.map(|()| segment.range.end)?,
-                Err(_) => segment.range.start,
+                // This waits for a write that has begun, which must not follow the hash.
+                Err(_) => spawn_blocking(move || ends.iter().last())
+                    .await?
+                    .unwrap_or(segment.range.start),
             };
             segment = segment.next(reached, started.elapsed());
         }
@@ -50,7 +54,7 @@ impl RemoteFile<'_> {
                 .try_for_each(|end| digest.read_up_to(&file, end))?;
             Ok(digest)
         });
-        self.fetch_segment(&segment, copy, Some(written)).await?;
+        self.fetch_segment(&segment, copy, written).await?;
         Ok(hashing.await?.map_err(|error| copy.failed(error))?)
     }
 
@@ -69,7 +73,7 @@ impl RemoteFile<'_> {
         &self,
         segment: &Segment,
         copy: &TemporaryFile,
-        written: Option<Sender<u64>>,
+        written: Sender<u64>,
     ) -> Result<(), DiskError> {
         let (range, encoding) = (&segment.range, segment.encoding);
         let streams = self.streams(encoding);
@@ -79,7 +83,7 @@ impl RemoteFile<'_> {
             let part = border(number)..border(number + 1);
             let transfer = Transfer {
                 part: Some((copy, part.clone())),
-                written: written.clone().filter(|_| number == 0),
+                written: (number == 0).then(|| written.clone()),
                 ..self.world.transfer()
             };
             let compile = |context: &ProgramContext<'_>| {
