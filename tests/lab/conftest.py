@@ -37,6 +37,8 @@ MARKERS = {
 MATRIX = "foreign", "kubernetes::static-pods", "kubernetes::api-servers"
 # The times of a fresh clone, and the times on this machine, which replace them.
 SAVED_TIMES, LOCAL_TIMES = HERE / "times.txt", HERE.parents[1] / "target/lab-times.txt"
+# pytest only shows a failure's output at its end, which may be half an hour later.
+FAILURES = HERE.parents[1] / "target/test-logs"
 # Only a scenario that hangs takes this long.
 TIMEOUT_SECONDS = 3600
 # What a scenario without a saved time adds to its share.
@@ -160,6 +162,9 @@ def pytest_collection_modifyitems(config, items):
 def pytest_runtest_logreport(report):
     if report.when == "call" and report.passed:
         passed_in_seconds[report.nodeid] = round(report.duration)
+    elif report.failed:
+        FAILURES.mkdir(parents=True, exist_ok=True)
+        (FAILURES / f"{report.nodeid.replace('::', '-')}.log").write_text(report.capstdout)
 
 
 def pytest_sessionfinish(session):
