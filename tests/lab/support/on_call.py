@@ -13,6 +13,7 @@ REFUSED = 3, 4, 10, 64
 MOST_ACTS = 10
 # So long, a cluster may need no help to get on.
 IDLE_SECONDS = 60
+WRONG_COPY = "/root/wrong"
 
 
 def remove_stranger(lab, finding):
@@ -25,7 +26,14 @@ def drop_wrong_data(lab, _):
     for host in filter(lab.is_up, lab.hosts):
         if lab.on(host, f"grep -ls WRONG {DATA}/member/snap/db"):
             Cluster(lab).stop(host)
-            lab.on(host, f"mv {DATA}/member /root/wrong")
+            lab.on(host, f"mv {DATA}/member {WRONG_COPY}")
+
+
+def sound_choice(advice):
+    """The other command, if the data that was dropped is offered again."""
+    commands = [choice["exec_command"] for choice in advice["choices"]]
+    sound = [command for command in commands if WRONG_COPY not in command]
+    return sound[0] if sound and sound != commands else None
 
 
 def reboot(lab, finding):
@@ -60,14 +68,14 @@ class OnCall:
         """Whether `status` finds nothing in the end."""
         for _ in range(MOST_ACTS):
             findings, advice, tasks = self.wait_for_work()
-            if not findings or not (tasks or advice["run"]):
+            if not findings or not (tasks or advice["run"] or sound_choice(advice)):
                 return not findings
             for finding in tasks:
                 TASKS[finding["cause"]](self.lab, finding)
             if tasks:
                 time.sleep(2)
             else:
-                self.run(advice["run"][self.command])
+                self.run(advice["run"][self.command] if advice["run"] else sound_choice(advice))
         return False
 
     def wait_for_work(self):
@@ -79,7 +87,7 @@ class OnCall:
             tasks = [finding for finding in findings if finding["task"] and finding["cause"] in TASKS]
             if (advice["task"] or "").startswith("decide whose data is right"):
                 tasks += [finding for finding in findings if finding["cause"] == "data-differs"]
-            if not findings or tasks or advice["run"] or time.monotonic() > end:
+            if not findings or tasks or advice["run"] or sound_choice(advice) or time.monotonic() > end:
                 return findings, advice, tasks
             time.sleep(2)
 
@@ -91,7 +99,7 @@ class OnCall:
         self.story += [line for line in lines if line not in self.story]
 
     def run(self, command):
-        is_repair = self.command == "repair_command"
+        is_repair = command.startswith("runbook repair")
         more = ["--format", "json", "--quiet"] if is_repair else ["--quiet"]
         r = self.lab.inside(RUNBOOK, *shlex.split(command)[1:], "--yes", *more, input="")
         codes = [run["exit_code"] for run in json.loads(r.stdout)["runs"]] if is_repair else [r.returncode]

@@ -291,18 +291,29 @@ fn last_live_put(writes: &[Write]) -> Option<&Write> {
         .rfind(|w| w.digest.is_some() && !is_replaced(w))
 }
 
-/// How it shows that `copy` has passed a write of `other` without having it.
-fn fork(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> Option<String> {
-    let writes = other.database.writes().iter();
-    let passed = writes.filter(|write| write.revision <= Some(copy.database.revision));
-    let with = |wanted| {
-        passed
-            .clone()
-            .filter(move |w| presence(copy, w) == Some(wanted))
+/// The last writes of `other` that `copy` has passed, and has in this way.
+fn passed_writes<'c>(
+    copy: &'c DataCopy<'_>,
+    other: &'c DataCopy<'_>,
+    wanted: Presence,
+) -> Vec<&'c Write> {
+    let is_wanted = |write: &&Write| {
+        write.revision <= Some(copy.database.revision) && presence(copy, write) == Some(wanted)
     };
+    other.database.writes().iter().filter(is_wanted).collect()
+}
+
+/// How it shows that `copy` has passed a write of `other` without having it. Perhaps only one of
+/// them was searched, so a different value counts in either.
+fn fork(copy: &DataCopy<'_>, other: &DataCopy<'_>) -> Option<String> {
     let tolerated = tolerated_values(copy, other);
-    let missing = with(Presence::Missing).next();
-    let write = missing.or_else(|| with(Presence::OtherValue).nth(tolerated))?;
+    let missing = passed_writes(copy, other, Presence::Missing);
+    let theirs = passed_writes(copy, other, Presence::OtherValue);
+    let own = passed_writes(other, copy, Presence::OtherValue);
+    let write = missing
+        .first()
+        .or(theirs.get(tolerated))
+        .or(own.get(tolerated))?;
     Some(format!("they differ at revision {}", write.revision?))
 }
 

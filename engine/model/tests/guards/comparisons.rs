@@ -159,6 +159,17 @@ fn all_pairs() {
 }
 
 #[test]
+fn a_wrong_value_counts_whichever_copy_has_shown_it() {
+    let [wrong, sound] = ["aBc", "abc"].map(Described::new);
+    let compared = ComparedCopies::new();
+    let (mut wrong, sound) = (wrong.copy(&sound, &compared), sound.copy(&wrong, &compared));
+    wrong.database.found.writes.clear();
+    let fork = Comparison::OtherHistory("they differ at revision 3".to_owned());
+    assert_eq!(compare(&sound, &wrong), fork);
+    assert_eq!(compare(&wrong, &sound), fork);
+}
+
+#[test]
 fn all_keys_decide_what_the_last_writes_leave_open() {
     let [contains, unproven] = [
         "Contains",
