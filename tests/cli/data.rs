@@ -222,7 +222,7 @@ fn prune_keeps_the_last_backup_before_a_loss() {
 #[runbook_test::needs(server, full_run)]
 #[test]
 fn a_person_chooses_between_an_emptied_majority_and_the_old_data() {
-    for (choice, old, new) in [(0, 3, 0), (1, 0, 12)] {
+    for (choice, old, new) in [(0, 0, 12), (1, 3, 0)] {
         let cluster = deployed(3, "");
         put(&cluster, "old", 3);
         cluster.etcdctl(&["defrag", "--cluster"]);
