@@ -60,7 +60,7 @@ fn reports_where_an_inventory_is_invalid() {
     );
     sandbox.write("other.inv", b"[web]\nh1\n");
     assert_refused(&sandbox, &["exec", "deploy", "-i", "other.inv"], &["etcd"]);
-    sandbox.write("port.inv", INVENTORY.replace("11579", "many").as_bytes());
+    sandbox.write("port.inv", INVENTORY.replace("9179", "many").as_bytes());
     assert_refused(
         &sandbox,
         &["exec", "deploy", "-i", "port.inv"],

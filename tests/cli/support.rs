@@ -206,11 +206,12 @@ pub fn install_fake_sudo(sandbox: &Sandbox) -> String {
 /// A temporary directory with an inventory of three local members, `local.inv`.
 pub struct Sandbox(TempDir);
 
+/// Its ports are below the range of `free_port`, so no other test listens there.
 pub const INVENTORY: &str = "\
 [etcd]
-etcd1 etcd_client_port=11579 etcd_peer_port=11580 etcd_data_dir=one/data etcd_config=one/etcd.conf etcd_pki_dir=one/pki
-etcd2 etcd_client_port=12579 etcd_peer_port=12580 etcd_data_dir=two/data etcd_config=two/etcd.conf etcd_pki_dir=two/pki
-etcd3 etcd_client_port=13579 etcd_peer_port=13580 etcd_data_dir=three/data etcd_config=three/etcd.conf etcd_pki_dir=three/pki
+etcd1 etcd_client_port=9179 etcd_peer_port=9180 etcd_data_dir=one/data etcd_config=one/etcd.conf etcd_pki_dir=one/pki
+etcd2 etcd_client_port=9279 etcd_peer_port=9280 etcd_data_dir=two/data etcd_config=two/etcd.conf etcd_pki_dir=two/pki
+etcd3 etcd_client_port=9379 etcd_peer_port=9380 etcd_data_dir=three/data etcd_config=three/etcd.conf etcd_pki_dir=three/pki
 
 [etcd:vars]
 ansible_connection=local
