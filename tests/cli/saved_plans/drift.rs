@@ -135,9 +135,9 @@ fn reports_changes_of_members() {
 
     fs::remove_dir_all(sandbox.path().join("two")).unwrap();
     plan();
-    sandbox.write("local.inv", inventory.replace("9380", "14580").as_bytes());
+    sandbox.write("local.inv", inventory.replace("9380", "9580").as_bytes());
     let output = sandbox.runbook(&["exec", "a.plan"]);
-    output.assert_stderr(8, &["etcd3", "inventory: peer_port 9380 -> 14580"]);
+    output.assert_stderr(8, &["etcd3", "inventory: peer_port 9380 -> 9580"]);
 }
 
 #[runbook_test::needs(tools)]
