@@ -52,6 +52,42 @@ fn keys_show_the_history_after_a_compaction() {
     }
 }
 
+/// Only the directory has the last write, and only the stopped member has the right first value.
+#[runbook_test::needs(server)]
+#[test]
+fn a_found_directory_with_a_wrong_old_value_needs_a_person() {
+    for (value, code) in [("WRONG VALUE", 3), ("RIGHT VALUE", 0)] {
+        let cluster = deployed(3, "");
+        cluster.etcdctl(&["put", "first", "RIGHT VALUE"]);
+        put(&cluster, "later", 12);
+        cluster.etcdctl(&["defrag", "--cluster"]);
+        cluster.kill(2);
+        // A read waits for the next leader. A write could be sent to the one that was just killed.
+        cluster.etcdctl(&["--command-timeout=60s", "get", "first"]);
+        put(&cluster, "last", 1);
+        cluster.kill(1);
+        cluster.kill(3);
+        fs::remove_dir_all(file(&cluster, 3, "")).unwrap();
+        let database = file(&cluster, 1, "snap/db");
+        let mut bytes = fs::read(&database).unwrap();
+        for at in 0..bytes.len() {
+            if bytes[at..].starts_with(b"RIGHT VALUE") {
+                bytes[at..at + value.len()].copy_from_slice(value.as_bytes());
+            }
+        }
+        fs::write(database, bytes).unwrap();
+        let host = cluster.sandbox.path().join("e1");
+        fs::rename(host.join("data"), host.join("data.bak")).unwrap();
+        let text = ends_with(code, &cluster, "repair --yes");
+        if code == 0 {
+            assert_eq!(count(&cluster, "last"), 1);
+            assert_has(&cluster.etcdctl(&["get", "first"]), "RIGHT VALUE");
+        } else {
+            assert_has(&text, "their keys have the hashes");
+        }
+    }
+}
+
 #[runbook_test::needs(server)]
 #[test]
 fn a_plan_counts_the_keys_of_a_cluster_behind_its_backup() {

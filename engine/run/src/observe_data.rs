@@ -309,9 +309,11 @@ fn searches(view: &mut View) -> Vec<(SearchPlace, Search)> {
         .collect();
     // The snapshot of a restore is often one of the backups.
     all.dedup();
+    let revisions = view.revisions_to_hash();
     for (place, search) in &mut all {
         if let SearchPlace::Disk(spec) = place {
-            search.hashes = view.revisions_to_hash(&spec.host);
+            let own = revisions.get(&(spec.host.clone(), spec.data_dir.clone()));
+            search.hashes.extend(own.into_iter().flatten());
         }
     }
     let serving = view.cluster.serving().filter(|_| !writes.is_empty());

@@ -291,7 +291,7 @@ fn last_live_put(writes: &[Write]) -> Option<&Write> {
         .rfind(|w| w.digest.is_some() && !is_replaced(w))
 }
 
-/// The last writes of `other` that `copy` has passed, and has in this way.
+/// The last writes of `other` up to the revision of `copy`, whose presence in `copy` is `wanted`.
 fn passed_writes<'c>(
     copy: &'c DataCopy<'_>,
     other: &'c DataCopy<'_>,

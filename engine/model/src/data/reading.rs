@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::compare::hash_revision;
-use super::{Comparison, CopyId, DataCopy, compare};
+use super::{Comparison, CopyId, DataCopy, PathOnHost, compare};
 use crate::host::HostName;
 use crate::stored::{DiskQuery, DiskReading, Presence, Search, StoredData, StoredDatabase, Write};
 use crate::view::{Needs, View};
@@ -73,18 +73,32 @@ impl View {
         all
     }
 
-    /// The revisions at which to hash a host's database, to compare it with those on other disks.
-    pub fn revisions_to_hash(&self, host: &HostName) -> Vec<i64> {
-        let verified = |host| {
-            let stored = self.stored_data(host).filter(|stored| !stored.is_partial)?;
-            stored.sound_database().and(self.held_data(host))
+    /// The revisions at which to hash the database in each data directory and found directory, to compare
+    /// it with the others. Last writes can't show a wrong value in an older key.
+    pub fn revisions_to_hash(&self) -> BTreeMap<PathOnHost, BTreeSet<i64>> {
+        let is_verified = |stored: &Result<StoredData, String>| {
+            stored
+                .as_ref()
+                .is_ok_and(|stored| !stored.is_partial && stored.sound_database().is_some())
         };
-        let (own, others) = (
-            verified(host),
-            self.stored.keys().filter(|other| *other != host),
-        );
-        let revisions = others.filter_map(|other| hash_revision(own.as_ref()?, &verified(other)?));
-        Vec::from_iter(revisions.collect::<BTreeSet<_>>())
+        let members = self.stored.iter().filter(|(_, stored)| is_verified(stored));
+        let members = members.filter_map(|(host, _)| {
+            let place = (host.clone(), self.specs.get(host)?.data_dir.clone());
+            Some((place, self.held_data(host)?))
+        });
+        let directories = self.directories.iter();
+        let directories = directories
+            .filter(|(_, stored)| is_verified(stored))
+            .filter_map(|(place, _)| {
+                Some((place.clone(), self.directory_copy(&place.0, &place.1)?))
+            });
+        let copies: Vec<_> = members.chain(directories).collect();
+        let each = copies.iter().map(|(place, own)| {
+            let others = copies.iter().filter(|(other, _)| other != place);
+            let revisions = others.filter_map(|(_, other)| hash_revision(own, other));
+            (place.clone(), revisions.collect())
+        });
+        each.collect()
     }
 
     /// The hosts with a sound database whose hash can't be compared with this copy's.

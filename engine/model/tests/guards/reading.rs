@@ -175,20 +175,33 @@ fn only_whole_databases_with_the_same_compaction_are_hashed() {
     for (n, keys) in [(1, "abc"), (2, "ab"), (3, "a")] {
         view.stored.insert(host(n), Ok(disk(database(keys), None)));
     }
-    assert_eq!(view.revisions_to_hash(&host(1)), [2, 3]);
+    let revisions = |view: &View, dir: &str| -> Vec<i64> {
+        view.revisions_to_hash()[&(host(1), dir.to_owned())]
+            .iter()
+            .copied()
+            .collect()
+    };
+    assert_eq!(revisions(&view, DATA), [2, 3]);
+    let mut with_copy = view.clone();
+    let found = Ok(disk(database("abcd"), None));
+    with_copy
+        .directories
+        .insert((host(1), "/copy".into()), found);
+    assert_eq!(revisions(&with_copy, DATA), [2, 3, 4]);
+    assert_eq!(revisions(&with_copy, "/copy"), [2, 3, 4]);
     view.stored
         .get_mut(&host(2))
         .unwrap()
         .as_mut()
         .unwrap()
         .is_partial = true;
-    assert_eq!(view.revisions_to_hash(&host(1)), [2]);
+    assert_eq!(revisions(&view, DATA), [2]);
     let compacted = StoredDatabase {
         compact_revision: 2,
         ..database("a")
     };
     view.stored.insert(host(3), Ok(disk(compacted, None)));
-    assert!(view.revisions_to_hash(&host(1)).is_empty());
+    assert!(revisions(&view, DATA).is_empty());
     let (members, chosen) = (all(3), all(1));
     let text = "the newest of all that could be read; its older keys couldn't be compared with the keys of `etcd3`";
     expect(
