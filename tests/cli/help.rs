@@ -274,3 +274,22 @@ fn every_override_of_a_command_is_explained() {
         }
     }
 }
+
+#[test]
+fn an_argument_for_the_runbook_is_answered_with_its_option() {
+    let sandbox = Sandbox::new();
+    for (line, said) in [
+        ("restore --snapshot a.db", "`-e snapshot=VALUE`"),
+        ("restore snapshot=hidden", "`-e snapshot=VALUE`"),
+        ("plan restore --replace-ca=hidden", "`-e replace_ca=VALUE`"),
+        ("restore a.db", "restore.etcdrb are `snapshot`, `revision`"),
+        ("restore misspelled=hidden", "`misspelled`: pass"),
+        ("exec recover-corrupt prod.inv", "`-i FILE`; "),
+        ("backup list", "`list` is a command of `runbook backups`"),
+        ("restore --dryrun", "--dry-run"),
+    ] {
+        let output = sandbox.runbook(&line.split(' ').collect::<Vec<_>>());
+        output.assert_stderr(64, &[said]);
+        assert!(!output.stderr.contains("hidden"), "{}", output.stderr);
+    }
+}

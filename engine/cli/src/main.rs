@@ -24,14 +24,13 @@ mod version;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use runbook_operations::context::{Context, Environment, exit};
-use runbook_operations::inputs::library::{EmbeddedFile, RUNBOOKS};
 use runbook_report::diagnostic::render;
 use runbook_world::{ASKPASS_VARIABLE, relay_question};
 
-use crate::args::ansible::{instead_of, with_home_paths};
+use crate::args::ansible::with_home_paths;
 use crate::command::Cli;
 use crate::ui::Terminal;
 use crate::ui::output::{print, stderr_style};
@@ -114,8 +113,7 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
             {
                 return print(&text).map_or_else(|failure| failure.code, |()| exit::OK);
             }
-            let tip = suggest_exec(&error).or_else(|| suggest_option(&error));
-            match tip.or_else(|| suggest_quotes(&error)) {
+            match help::suggest(&error, &words, environment) {
                 Some(tip) => eprintln!("error: {tip}"),
                 None => drop(error.print()),
             }
@@ -135,57 +133,4 @@ fn answer_ssh(socket: &std::path::Path) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
-}
-
-/// A suggestion for an option that only Ansible or another command has.
-fn suggest_option(error: &clap::Error) -> Option<String> {
-    let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) else {
-        return None;
-    };
-    let option = option.split('=').next()?;
-    let is_plan = std::env::args_os()
-        .nth(1)
-        .is_some_and(|word| word == "plan");
-    match option {
-        "--waves" | "--bake" | "--bake-check" => {
-            return Some(format!(
-                "`{option}` is part of a fleet's plan: pass it to `runbook plan RUNBOOK --fleet PATTERN -o FILE`"
-            ));
-        }
-        "--check" if is_plan => {
-            let tip = "a plan changes nothing, so it needs no `--check`; `--bake-check PROGRAM` tests the waves of a fleet";
-            return Some(tip.to_owned());
-        }
-        _ => {}
-    }
-    Some(format!("there is no `{option}`: {}", instead_of(option)?))
-}
-
-/// A suggestion for a pattern that the shell has replaced by its matches.
-fn suggest_quotes(error: &clap::Error) -> Option<String> {
-    let kinds = [ContextKind::InvalidArg, ContextKind::InvalidSubcommand];
-    let Some(ContextValue::String(word)) = kinds.iter().find_map(|kind| error.get(*kind)) else {
-        return None;
-    };
-    let has_fleet = std::env::args_os().any(|word| word == "--fleet");
-    (has_fleet && std::path::Path::new(word).exists()).then(|| {
-        format!(
-            "unexpected argument `{}`: put the pattern in quotes, as in `--fleet 'inventory/*'`",
-            runbook_report::text::escape(word)
-        )
-    })
-}
-
-/// A suggestion for an unknown command. Often it's the name of a runbook.
-fn suggest_exec(error: &clap::Error) -> Option<String> {
-    let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
-        return None;
-    };
-    let name = word.trim_end_matches(".etcdrb");
-    let is_named = |runbook: &&EmbeddedFile| runbook.name.trim_end_matches(".etcdrb") == name;
-    let found = RUNBOOKS.iter().find(is_named)?;
-    Some(format!(
-        "`{name}` is a runbook, not a command; run it with `runbook exec {} -i INV`",
-        found.name
-    ))
 }

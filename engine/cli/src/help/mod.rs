@@ -4,6 +4,7 @@
 
 mod overview;
 mod runbook;
+mod suggestions;
 
 use std::ffi::OsString;
 
@@ -15,6 +16,7 @@ use runbook_report::text::wrap;
 use crate::args::fleet::WaveArgs;
 use crate::args::{ConnectionArgs, InventoryArgs};
 use crate::command::{Cli, ExecFleetArgs};
+pub use suggestions::suggest;
 
 const WIDTH: usize = 100;
 

@@ -52,6 +52,18 @@ pub fn describe(command: &str, name: &str, environment: &Environment) -> Option<
     ))
 }
 
+/// None if the name isn't that of a valid runbook.
+pub(super) fn parameter_names(name: &str, environment: &Environment) -> Option<Vec<String>> {
+    let source = find(name, &environment.runbook_path).ok()?;
+    let (CheckedFile::Runbook(runbook), _) =
+        check_source(&source, &environment.runbook_path).ok()?
+    else {
+        return None;
+    };
+    let parameters = runbook.parameters().iter();
+    Some(parameters.map(|own| own.name.value.clone()).collect())
+}
+
 fn parameter(parameter: &Parameter, runbook: &CheckedRunbook) -> (String, String) {
     let ty = parameter.ty.to_string();
     let written = parameter.default.as_ref().and_then(|value| {
