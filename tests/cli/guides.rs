@@ -268,7 +268,15 @@ fn maintain_monitor_and_certificates() {
     );
     follow("maintain", &cluster.sandbox, |_| {});
     follow("monitor", &cluster.sandbox, |_| {});
-    follow("certificates", &cluster.sandbox, |_| {});
+    follow("certificates", &cluster.sandbox, |typed| {
+        if typed.has("ca=corp") {
+            succeeds(
+                &cluster.sandbox,
+                "mkdir corp && openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=corp \
+                 -keyout corp/ca.key -out corp/ca.crt",
+            );
+        }
+    });
 }
 
 #[runbook_test::needs(server, full_run)]
