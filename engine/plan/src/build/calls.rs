@@ -20,7 +20,7 @@ use crate::eval::EvalScope;
 use crate::guards::evaluate_planned;
 use crate::prepare::eval_lets;
 use crate::value::Value;
-use crate::{loops, targets};
+use crate::{loops, targets, walk};
 
 /// How long the cluster may take to settle before the guards of a later runbook have to hold.
 const SETTLING_MS: u64 = 30_000;
@@ -31,6 +31,8 @@ pub(super) struct Calls {
     pub(super) requires: BTreeMap<usize, PlannedGuard>,
     /// The hosts that each target had in the first runbook that has it.
     pub(super) targets: BTreeMap<String, Vec<HostName>>,
+    /// The hosts on which earlier steps uninstall etcd.
+    pub(super) uninstalled: BTreeSet<HostName>,
     /// The predicted state in which the current runbook begins. None if that is the observed one.
     start: Option<View>,
 }
@@ -92,6 +94,8 @@ impl PlanBuilder<'_> {
             self.warn(format!("`{}` has nothing to do: {why}", called.name));
             return Ok(());
         }
+        self.refuse_retired_cluster(called, items)
+            .map_err(|problem| problem.at(line))?;
         let later_line = self.calls.start.as_ref().map(|_| line);
         for index in called.requires.clone() {
             self.refuse_stale_guard(called, index)
@@ -230,6 +234,19 @@ impl PlanBuilder<'_> {
                 );
                 return Err(cannot_follow(called, &why));
             }
+        }
+        Ok(())
+    }
+
+    /// The members' version and settings were read from their installation before the run, so a later
+    /// runbook would still take them from the one that is removed.
+    fn refuse_retired_cluster(&self, called: &CalledRunbook, items: &[Item]) -> PlanResult<()> {
+        let uninstalled = &self.calls.uninstalled;
+        let mut members = self.observed.specs.keys();
+        let is_retired = !uninstalled.is_empty() && members.all(|host| uninstalled.contains(host));
+        let mut calls = Item::steps(items).into_iter().flat_map(|step| &step.calls);
+        if is_retired && calls.any(walk::works_on_member) {
+            return Err(cannot_follow(called, "they uninstall etcd on all members"));
         }
         Ok(())
     }

@@ -245,6 +245,9 @@ impl<'a> PlanBuilder<'a> {
                         .any(|a| matches!(a.change, Change::Changes { .. })),
                 };
                 let work = self.plan_call(step, call, turn)?;
+                if call.verb == Verb::Uninstall {
+                    self.calls.uninstalled.insert(host.clone());
+                }
                 for guard in work.requires {
                     match guard {
                         Guard::RoomToDefragment { members } => defragmented.extend(members),

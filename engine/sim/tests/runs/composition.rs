@@ -84,6 +84,7 @@ const REASONS: &[&str] = &[
     "a run can't both move and replace the members' data",
     "moves the members' data, so the run can't check",
     "before a runbook that turns TLS on",
+    "they uninstall etcd on all members",
     // The simulator keeps no CA on disk, so it lets `rotate-ca` pass without TLS.
     "there is no CA in `/nonexistent/pki/ca.crt` to replace",
 ];
@@ -425,6 +426,11 @@ fn what_cannot_be_combined_is_refused_before_anything_changes() {
             remove.run_line() + "run \"rolling-restart.etcdrb\"",
             None,
             "by then: not in the cluster",
+        ),
+        (
+            "run \"retire.etcdrb\"\nrun \"start.etcdrb\"".to_owned(),
+            None,
+            "they uninstall etcd on all members",
         ),
     ] {
         let arguments = Vec::from_iter(to.map(|to| ("to", to)));
