@@ -2,7 +2,8 @@
 
 use crate::key_value::KeyValue;
 use crate::layout::{
-    BUCKET_FLAG, BUCKET_HEADER_SIZE, ELEMENT_SIZE, PageHeader, PageKind, u32_at, u64_at,
+    BUCKET_FLAG, BUCKET_HEADER_SIZE, ELEMENT_SIZE, MAX_KEY_SIZE, PageHeader, PageKind, u32_at,
+    u64_at,
 };
 use crate::page::PageView;
 use crate::records::{Revision, is_possible_record, parse_revision_key};
@@ -105,7 +106,9 @@ pub(super) fn entries<'a>(
             return found;
         };
         let is_ordered = found.sound.last().is_none_or(|last| last.key < entry.key);
-        if !is_ordered || !is_valid(&entry) {
+        // bbolt writes no other keys, in any bucket.
+        let has_key = (1..=MAX_KEY_SIZE).contains(&(entry.key.len() as u64));
+        if !has_key || !is_ordered || !is_valid(&entry) {
             found.sound.pop_if(|_| last_may_be_torn);
             last_may_be_torn = false;
         } else if has_zeroed_sector(bytes, start, next as usize) {

@@ -172,6 +172,18 @@ fn other_files_have_nothing_to_save() {
     }
 }
 
+#[test]
+fn an_entry_whose_key_has_lost_its_size_is_left_out() {
+    const FIRST_KEY_SIZE: usize = 24;
+    let sound = image(100, 1).bytes;
+    for page in 2..sound.len() / PAGE {
+        let mut bytes = sound.clone();
+        bytes[page * PAGE + FIRST_KEY_SIZE] = 0;
+        let result = saved(&bytes, &[]);
+        assert!(result.is_ok(), "page {page}: {result:?}");
+    }
+}
+
 proptest! {
     /// These bytes have the pages' numbers, sizes and children.
     #[test]
