@@ -1,23 +1,24 @@
 //! One backup in a store.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, BufReader, Read as _};
 use std::path::{Path, PathBuf};
 
 use runbook_model::backup_name::is_id;
 use runbook_model::format::Newer;
-use runbook_snapshot::{Allow, parse_sha256};
+use runbook_snapshot::{Allow, Checksum, both, parse_sha256};
 use runbook_text::activity::Activity;
 use runbook_text::file::{dir_of, sync_dir_of};
 use tempfile::NamedTempFile;
 
 use crate::chain::ManifestLink;
+use crate::content::{BUFFER_SIZE, Content};
 use crate::download::Download;
 use crate::error::BackupError;
 use crate::hashing_writer::HashingWriter;
 use crate::keys::BackupKeys;
 use crate::manifest::{Manifest, StoredFile};
-use crate::plain_snapshot::PlainSnapshot;
+use crate::plain_snapshot::{PlainSnapshot, open_stored};
 use crate::signature::Signers;
 use crate::store::{Store, is_url};
 
@@ -31,6 +32,9 @@ pub(crate) const SIGNATURE: &str = "manifest.json.sig";
 /// Reserves a backup's name in a bucket before a snapshot is sent in parts. Not every server can
 /// refuse to complete those if the name is taken.
 pub(crate) const CLAIM: &str = "claim";
+
+/// Half of a pipe's buffer on Linux, so that its writer and its reader can work at the same time.
+const PIPED_BYTES: usize = 32 << 10;
 
 /// Whether a run writes this file before the manifest, so that it's left if the run is killed.
 pub(crate) fn is_written_first(file: &str) -> bool {
@@ -202,7 +206,7 @@ impl Backup {
         self.compare(&hash.finish().sha256)
     }
 
-    pub(crate) fn compare(&self, sha256: &str) -> Result<(), BackupError> {
+    fn compare(&self, sha256: &str) -> Result<(), BackupError> {
         if sha256 == self.stored.sha256 {
             return Ok(());
         }
@@ -227,6 +231,49 @@ impl Backup {
             .verify(Some(&sha256), Allow::default())
             .map_err(|error| unusable(&error))?;
         Ok(())
+    }
+
+    /// Whether the stored file unpacks to the bytes with this checksum. It needs no space.
+    ///
+    /// # Errors
+    /// If the file doesn't have the SHA-256 of what was stored, or can't be read.
+    pub fn unpacks_to(&self, expected: &Checksum, keys: &BackupKeys) -> Result<bool, BackupError> {
+        self.unpack(&self.path, keys, |content| {
+            let plain = content.stream.take(expected.size() + 1);
+            let mut found = Checksum::default();
+            io::copy(
+                &mut BufReader::with_capacity(BUFFER_SIZE, plain),
+                &mut found,
+            )
+            .map_err(|error| BackupError::unpack(&self.path, error))?;
+            Ok(found == *expected)
+        })
+    }
+
+    /// Reads the stored file at `path` once: this thread compares its SHA-256, and another unpacks it.
+    pub(crate) fn unpack<T: Send>(
+        &self,
+        path: &Path,
+        keys: &BackupKeys,
+        read: impl FnOnce(Content<'_>) -> Result<T, BackupError> + Send,
+    ) -> Result<T, BackupError> {
+        let failed = |error| BackupError::within(error, |e| BackupError::file("read", path, e));
+        let mut stored = BufReader::with_capacity(PIPED_BYTES, open_stored(path, keys)?.0);
+        let (mut packed, pipe) = io::pipe().map_err(failed)?;
+        let (result, found) = both(
+            move || {
+                let result = Content::decode(&mut packed, path, keys).and_then(read);
+                io::copy(&mut packed, &mut io::sink()).map_err(failed)?;
+                result
+            },
+            move || {
+                let mut hash = HashingWriter::new(pipe);
+                io::copy(&mut stored, &mut hash).map(|_| hash.finish())
+            },
+        );
+        // A change to the file is the better explanation for whatever else went wrong.
+        self.compare(&found.map_err(failed)?.sha256)?;
+        result
     }
 
     /// Writes the plain snapshot to a new file.

@@ -19,7 +19,7 @@ use crate::temporary_file::TemporaryFile;
 pub(crate) const HEAD_SIZE: u64 = 256 << 10;
 /// A file may be twice as large as its database and this much more: etcd allocates ahead.
 pub(crate) const SLACK: u64 = 64 << 20;
-const BUFFER_SIZE: usize = 1 << 20;
+pub(crate) const BUFFER_SIZE: usize = 1 << 20;
 /// `xz -9` needs 65 MiB.
 const XZ_MEMORY_KIB: u32 = 128 << 10;
 const MAX_LAYERS: usize = 4;
@@ -273,18 +273,12 @@ impl<'a> Content<'a> {
     /// Stops far beyond the size that the database declares: a small file can unpack to any size.
     pub(crate) fn copy_into(
         self,
-        copy: Option<&mut TemporaryFile>,
+        copy: &mut TemporaryFile,
         path: &Path,
     ) -> Result<StreamDigest, BackupError> {
         let limit = self.declared.saturating_mul(2).saturating_add(SLACK);
-        let content = self.stream.take(limit);
-        let copied = match copy {
-            Some(copy) => {
-                copy.check_room(self.declared)?;
-                copy_hashed(content, copy.file())
-            }
-            None => copy_hashed(content, io::sink()),
-        };
+        copy.check_room(self.declared)?;
+        let copied = copy_hashed(self.stream.take(limit), copy.file());
         let (size, digest) = copied.map_err(|error| BackupError::unpack(path, error))?;
         if size == limit {
             let path = path.to_owned();

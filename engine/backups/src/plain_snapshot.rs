@@ -6,9 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runbook_model::snapshot_name::SnapshotName;
-use runbook_snapshot::{
-    Allow, Sha256, StreamDigest, VerifiedSnapshot, VerifyError, verify_with_progress,
-};
+use runbook_snapshot::{Allow, StreamDigest, VerifiedSnapshot, VerifyError, verify_with_progress};
 use runbook_text::activity::Activity;
 
 use crate::backup::Backup;
@@ -56,9 +54,7 @@ impl PlainSnapshot {
         let (path, signed) = locate(path, keys)?;
         // A signed file in the store could be replaced after it was compared, so it's always copied.
         if let Some(backup) = &signed {
-            return read_stored(&path, Some(backup), keys, |content| {
-                Self::copy(content, &path)
-            });
+            return backup.unpack(&path, keys, |content| Self::copy(content, &path));
         }
         if !is_url(&path) {
             let kind = Kind::from_head(&head_of(&path)?);
@@ -156,25 +152,13 @@ impl PlainSnapshot {
 
     pub(crate) fn copy(content: Content<'_>, origin: &Path) -> Result<Self, BackupError> {
         let mut file = TemporaryFile::create()?;
-        let digest = content.copy_into(Some(&mut file), origin)?;
+        let digest = content.copy_into(&mut file, origin)?;
         Ok(Self {
             path: file.path(),
             origin: origin.to_owned(),
             copy: Some((Arc::new(file), digest)),
             passed_over: None,
         })
-    }
-
-    /// The SHA-256 of a backup's snapshot, in hex. It needs no space.
-    ///
-    /// # Errors
-    /// If the file can't be read, decrypted or unpacked.
-    pub fn sha256_of(path: &Path, keys: &BackupKeys) -> Result<String, BackupError> {
-        let (path, signed) = locate(path, keys)?;
-        let digest = read_stored(&path, signed.as_ref(), keys, |content| {
-            content.copy_into(None, &path)
-        })?;
-        Ok(hex::encode(digest.sha256()))
     }
 
     /// Completes "it is ...", if the file doesn't look like a snapshot at all.
@@ -267,14 +251,7 @@ pub fn verify_hashed(
 /// The stored file, and its backup if that must be signed.
 fn locate(path: &Path, keys: &BackupKeys) -> Result<(PathBuf, Option<Backup>), BackupError> {
     let path = match RunBackup::parse(path) {
-        Some(of_run) => {
-            let backup = of_run.find(keys)?;
-            // Saving a backup needs no private key. Runs that read theirs have unlocked it.
-            if !backup.stored.recipients.is_empty() && !keys.can_decrypt_without_asking() {
-                return Err(BackupError::Encrypted(backup.path));
-            }
-            backup.path
-        }
+        Some(of_run) => of_run.find_readable(keys)?.path,
         None => path.to_owned(),
     };
     let signed = match keys.signers {
@@ -282,25 +259,6 @@ fn locate(path: &Path, keys: &BackupKeys) -> Result<(PathBuf, Option<Backup>), B
         None => None,
     };
     Ok((path, signed))
-}
-
-fn read_stored<T>(
-    path: &Path,
-    signed: Option<&Backup>,
-    keys: &BackupKeys,
-    read: impl FnOnce(Content<'_>) -> Result<T, BackupError>,
-) -> Result<T, BackupError> {
-    let (stored, _) = open_stored(path, keys)?;
-    let Some(backup) = signed else {
-        return read(Content::decode(stored, path, keys)?);
-    };
-    let mut stored = Hashed(stored, Sha256::default());
-    let result = Content::decode(&mut stored, path, keys).and_then(read);
-    // A change to the file is the better explanation for whatever else went wrong.
-    io::copy(&mut stored, &mut io::sink())
-        .map_err(|error| BackupError::within(error, |e| BackupError::file("read", path, e)))?;
-    backup.compare(&stored.1.hex())?;
-    result
 }
 
 /// Empty unless it is a regular file.
@@ -316,7 +274,7 @@ fn head_of(path: &Path) -> Result<Vec<u8>, BackupError> {
 /// The bytes of a file or an object, and their number.
 type Stored = (Box<dyn Read>, u64);
 
-fn open_stored(path: &Path, keys: &BackupKeys) -> Result<Stored, BackupError> {
+pub(crate) fn open_stored(path: &Path, keys: &BackupKeys) -> Result<Stored, BackupError> {
     let (stream, size): Stored = if is_url(path) {
         open_url(path, &keys.memory.download)?
     } else {
@@ -344,17 +302,6 @@ fn open_holder<'a>(path: &'a Path, keys: &BackupKeys) -> Result<(&'a Path, Store
                 .ok_or(error)
         }
         opened => Ok((path, opened?)),
-    }
-}
-
-/// Hashes what is read.
-struct Hashed(Box<dyn Read>, Sha256);
-
-impl Read for Hashed {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.0.read(buffer)?;
-        self.1.update(&buffer[..count]);
-        Ok(count)
     }
 }
 

@@ -50,6 +50,18 @@ impl RunBackup {
         self.find_among(keys, 0)
     }
 
+    /// Saving a backup needs no private key. Runs that read theirs have unlocked it.
+    ///
+    /// # Errors
+    /// As for [`Self::find`], or if the backup can't be decrypted without a question.
+    pub fn find_readable(&self, keys: &BackupKeys) -> Result<Backup, BackupError> {
+        let backup = self.find(keys)?;
+        if !backup.stored.recipients.is_empty() && !keys.can_decrypt_without_asking() {
+            return Err(BackupError::Encrypted(backup.path));
+        }
+        Ok(backup)
+    }
+
     fn find_among(&self, keys: &BackupKeys, older: usize) -> Result<Backup, BackupError> {
         let signers = Signers::load(keys)?;
         let names = Names::new(&keys.memory.prefixes(&self.store)?);

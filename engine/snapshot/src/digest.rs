@@ -2,6 +2,7 @@
 
 use std::io;
 
+use crate::checksum::Checksum;
 use crate::layout::TRAILER_SIZE;
 use crate::sha256::{CHUNK_SIZE, Sha256};
 use crate::source::ReadAt;
@@ -39,7 +40,7 @@ pub struct StreamDigest {
     body: Sha256,
     /// The last bytes, which may turn out to be the trailing hash.
     held: Vec<u8>,
-    size: u64,
+    pub(crate) checksum: Checksum,
 }
 
 impl StreamDigest {
@@ -50,7 +51,11 @@ impl StreamDigest {
         self.body.update(self.held.drain(..released).as_slice());
         self.body.update(body);
         self.held.extend_from_slice(end);
-        self.size += bytes.len() as u64;
+        self.checksum.update(bytes);
+    }
+
+    fn size(&self) -> u64 {
+        self.checksum.size()
     }
 
     /// The SHA-256 of all bytes so far.
@@ -71,9 +76,9 @@ impl StreamDigest {
     /// If a read fails.
     pub fn read_up_to(&mut self, source: &dyn ReadAt, end: u64) -> io::Result<()> {
         let mut buffer = vec![0; CHUNK_SIZE];
-        while self.size < end {
-            let chunk = &mut buffer[..(end - self.size).min(CHUNK_SIZE as u64) as usize];
-            source.read_exact_at(chunk, self.size)?;
+        while self.size() < end {
+            let chunk = &mut buffer[..(end - self.size()).min(CHUNK_SIZE as u64) as usize];
+            source.read_exact_at(chunk, self.size())?;
             self.update(chunk);
         }
         Ok(())
@@ -81,7 +86,7 @@ impl StreamDigest {
 
     /// What [`digest`] returns. None for another size, or for offsets before the trailing hash.
     pub(crate) fn sums(&self, size: u64, offsets: &[u64]) -> Option<(Vec<Sha256Sum>, Sha256Sum)> {
-        let is_known = size == self.size && offsets.iter().all(|at| at + TRAILER_SIZE == size);
+        let is_known = size == self.size() && offsets.iter().all(|at| at + TRAILER_SIZE == size);
         let body = self.body.sum();
         is_known.then(|| (vec![body; offsets.len()], self.sha256()))
     }

@@ -26,6 +26,7 @@
 mod accounts;
 mod bolt_writer;
 mod census;
+mod checksum;
 mod compaction;
 mod comparison;
 mod compatibility;
@@ -77,6 +78,7 @@ mod writer;
 
 pub use accounts::Accounts;
 pub use census::{Census, CensusError, PrefixUsage, SpaceUsage, census, census_source};
+pub use checksum::Checksum;
 pub use compatibility::{Compatibility, MinorVersion, ServerCompatibility};
 pub use content::BucketStatistics;
 pub use cut::{Cut, CutError, LEASE_TTL_S, cut};
@@ -91,6 +93,7 @@ pub use key_pairs::{KeysAt, LiveKey, pair_keys};
 pub use key_scan::{KeyScan, KeySummary};
 pub use layout::{MetaFault, PageKind};
 pub use leases::{Lease, Revocation};
+pub use parallel::both;
 pub use records::KeyStatistics;
 pub use report::{Database, SnapshotReport, SnapshotVerdict, to_json};
 pub use salvage::{RevisionRange, Salvage, SalvageError, salvage};

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::checksum::Checksum;
 use crate::damage::{Damage, DamagePlace, LocatedDamage};
 use crate::digest::StreamDigest;
 use crate::inspect::{InspectOptions, ReadError, inspect_hashed, open};
@@ -21,6 +22,7 @@ pub struct VerifiedSnapshot {
     path: PathBuf,
     report: SnapshotReport,
     database: Database,
+    checksum: Option<Checksum>,
 }
 
 impl VerifiedSnapshot {
@@ -41,6 +43,11 @@ impl VerifiedSnapshot {
     /// since.
     pub fn sha256(&self) -> &str {
         &self.report.sha256
+    }
+
+    /// Covers the same bytes as [`Self::sha256`]. None unless this process has written the file.
+    pub fn checksum(&self) -> Option<&Checksum> {
+        self.checksum.as_ref()
     }
 
     /// Without a trailing hash, a restore needs `--skip-hash-check`.
@@ -174,6 +181,9 @@ pub fn verify_with_progress(
         (Some(database), true) => Ok(VerifiedSnapshot {
             path: path.to_owned(),
             database: database.clone(),
+            checksum: hashed
+                .filter(|hashed| hex::encode(hashed.sha256()) == report.sha256)
+                .map(|hashed| hashed.checksum.clone()),
             report,
         }),
         _ => Err(VerifyError::Rejected {

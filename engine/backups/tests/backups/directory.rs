@@ -438,3 +438,36 @@ fn a_safety_backup_displaces_no_backup_and_stays_for_two_weeks() {
     assert_eq!(prune("daily 2d"), [last.as_str(), &safety, &source]);
     assert_eq!(prune("daily 1d"), [last]);
 }
+
+#[test]
+fn reading_back_notices_other_content_and_a_changed_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = crate::backups(dir.path(), "prod", &["10.0.0.2"]);
+    // Hashes don't compress well, so the stored file is larger than a pipe's buffer.
+    let hashes = (0..20_000_u32).map(|n| runbook_model::facts::sha256(&n.to_le_bytes()));
+    let content = hashes.collect::<String>().into_bytes();
+    crate::add_content(&store, "2026-12-17T10:00:00Z", 5, &content).unwrap();
+    let backup = store.list().unwrap().backups.remove(0);
+    let unpacks_to = |bytes: &[u8]| {
+        let mut checksum = runbook_snapshot::Checksum::default();
+        checksum.update(bytes);
+        backup.unpacks_to(&checksum, store.keys())
+    };
+    assert!(unpacks_to(&content).unwrap());
+    let mut flipped = content.clone();
+    flipped[700_000] ^= 1;
+    for other in [&flipped, &content[..10], &[&content[..], &[0]].concat()] {
+        assert!(!unpacks_to(other).unwrap());
+    }
+    let stored = fs::read(&backup.path).unwrap();
+    // Zeros after the last frame still unpack to the same content.
+    for changed in [
+        &stored[1..],
+        &stored[..9_000],
+        &[&stored[..], &[0]].concat(),
+    ] {
+        fs::write(&backup.path, changed).unwrap();
+        let error = unpacks_to(&content).unwrap_err().to_string();
+        assert!(error.contains("has changed since it was stored"), "{error}");
+    }
+}

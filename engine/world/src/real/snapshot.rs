@@ -75,20 +75,28 @@ impl UnpackedSnapshots {
     }
 
     /// Reads a new backup from its store. If it unpacks to the bytes that were verified, it needs
-    /// neither a copy nor another walk.
+    /// no copy, and is neither hashed nor walked again.
     fn read_back(
         &self,
         path: &Path,
         sha256: Option<&str>,
         keys: &BackupKeys,
     ) -> Option<SnapshotReport> {
-        let SavedSnapshot { snapshot, copy, .. } = self
+        let SavedSnapshot {
+            snapshot,
+            copy,
+            manifest,
+            ..
+        } = self
             .saved
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(path)?;
-        let found = PlainSnapshot::sha256_of(path, keys).ok()?;
-        if found != snapshot.sha256() || sha256.is_some_and(|expected| expected != found) {
+        let backup = RunBackup::parse(path)?.find_readable(keys).ok()?;
+        if backup.manifest.stored != manifest.stored
+            || sha256.is_some_and(|expected| expected != snapshot.sha256())
+            || !backup.unpacks_to(snapshot.checksum()?, keys).ok()?
+        {
             return None;
         }
         if let Some(copy) = copy {
