@@ -4,6 +4,9 @@ use std::io::{self, BufReader, Read, Write};
 
 use flate2::write::GzEncoder;
 
+/// A recovery compresses while the cluster is down. The default level, 3, takes a third longer, and
+/// gives about the same size.
+const ZSTD_LEVEL: i32 = 2;
 /// Bytes that one thread compresses at a time.
 const JOB_SIZE: u32 = 2 << 20;
 
@@ -24,7 +27,7 @@ impl Codec {
     /// If there isn't enough memory.
     pub fn pack(self, block: &[u8]) -> io::Result<Vec<u8>> {
         match self {
-            Self::Zstd => zstd::bulk::compress(block, zstd::DEFAULT_COMPRESSION_LEVEL),
+            Self::Zstd => zstd::bulk::compress(block, ZSTD_LEVEL),
             Self::Gzip => {
                 // Level 1 has no Huffman codes of its own, so it makes encrypted values larger.
                 let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::new(2));
@@ -37,7 +40,7 @@ impl Codec {
 
 /// Compresses with zstd.
 pub(crate) fn pack(plain: &mut impl Read, into: impl Write) -> io::Result<()> {
-    let mut encoder = zstd::Encoder::new(into, zstd::DEFAULT_COMPRESSION_LEVEL)?;
+    let mut encoder = zstd::Encoder::new(into, ZSTD_LEVEL)?;
     encoder.include_checksum(true)?;
     encoder.multithread(packing_threads() as u32)?;
     encoder.set_parameter(zstd::zstd_safe::CParameter::JobSize(JOB_SIZE))?;
