@@ -36,7 +36,7 @@ pub struct Listing {
 impl Listing {
     /// Whether `prune` thins it.
     pub fn is_of_these_machines(&self, backup: &Backup) -> bool {
-        self.history.relation(backup) <= Relation::JustReplaced
+        self.history.is_of_these_machines(backup)
     }
 
     /// # Errors
@@ -191,12 +191,7 @@ impl Backups {
         listing
             .backups
             .sort_by_cached_key(|b| Reverse(b.manifest.position()));
-        let kind = StoreKind {
-            is_named: store.place().ends_with(&cluster.name),
-            is_signed: signers.is_some(),
-        };
-        let machines = keys.memory.machines().unwrap_or_default();
-        let history = History::new(&listing.backups, cluster, &machines, kind);
+        let history = self.history(&listing.backups);
         if let Some(other) = &history.intruder {
             let describe =
                 |name: &str, hosts: &[String]| format!("`{name}` on {}", hosts.join(", "));
@@ -246,6 +241,16 @@ impl Backups {
         // A damaged backup keeps its own reason.
         listing.unusable.dedup_by(|a, b| a.id == b.id);
         Ok(listing)
+    }
+
+    /// What a store with exactly these backups says about the cluster. They start with the newest.
+    pub(crate) fn history(&self, backups: &[Backup]) -> History {
+        let kind = StoreKind {
+            is_named: self.store().place().ends_with(&self.cluster().name),
+            is_signed: self.keys().signers.is_some(),
+        };
+        let machines = self.keys().memory.machines().unwrap_or_default();
+        History::new(backups, self.cluster(), &machines, kind)
     }
 
     /// Leaves out the backups that aren't complete. Servers take a while to answer, so they are asked

@@ -3,7 +3,9 @@
 //! 1. It only thins the backups of this cluster's machines, and of those that they have replaced.
 //! 2. The last backup of each timeline stays for the longest period of the rules.
 //! 3. A second `prune` removes nothing more.
+//! 4. The cluster's backups that stay are still recognized as its own.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -94,6 +96,11 @@ impl Backups {
                 );
             }
             spared.retain(|id, _| going.remove(id.as_str()));
+            for id in self.connecting_backups(&listing, &going) {
+                going.remove(id);
+                let why = "it shows that the backups of replaced machines are this cluster's";
+                spared.insert(id.to_owned(), why.to_owned());
+            }
         }
         let (removed, kept) = listing
             .backups
@@ -217,11 +224,49 @@ impl Backups {
         Ok(spared)
     }
 
+    /// The backups in `going` without which a backup that stays would count as another cluster's, and
+    /// never expire.
+    fn connecting_backups<'a>(&self, listing: &Listing, going: &BTreeSet<&'a str>) -> Vec<&'a str> {
+        let mut all: Vec<_> = listing.backups.iter().chain(&listing.others).collect();
+        all.sort_by_cached_key(|b| Reverse((b.manifest.position(), &b.id)));
+        minimal_subset(going.iter().copied().collect(), |spared| {
+            let stays = |id: &str| !going.contains(id) || spared.binary_search(&id).is_ok();
+            let left = all.iter().copied().filter(|b| stays(&b.id));
+            let left: Vec<_> = left.cloned().collect();
+            let history = self.history(&left);
+            left.iter()
+                .filter(|b| listing.is_of_these_machines(b))
+                .all(|b| history.is_of_these_machines(b))
+        })
+    }
+
     fn is_sound(&self, backup: &Backup) -> Result<bool, BackupError> {
         match backup.verify(self.keys()) {
             Err(BackupError::Unusable(_)) => Ok(false),
             verified => verified.map(|()| true),
         }
+    }
+}
+
+/// Removes items while the rest is enough, until no single item can go. Keeps their order. It tries to
+/// remove many at once, because a store may have thousands of backups, and usually needs none of them.
+fn minimal_subset<T: Clone>(mut items: Vec<T>, is_enough: impl Fn(&[T]) -> bool) -> Vec<T> {
+    let mut width = items.len();
+    loop {
+        let (before, mut at) = (items.len(), 0);
+        while at < items.len() {
+            let end = items.len().min(at + width);
+            let rest = [&items[..at], &items[end..]].concat();
+            if is_enough(&rest) {
+                items = rest;
+            } else {
+                at = end;
+            }
+        }
+        if width <= 1 && items.len() == before {
+            return items;
+        }
+        width = width.div_ceil(2);
     }
 }
 
@@ -246,4 +291,24 @@ fn kept_times(own: &[&Backup], listing: &Listing, rules: &KeepRules) -> BTreeSet
         }
     }
     times
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn finds_the_needed_items_among_thousands_in_few_tries() {
+        for (needed, most_tries) in [(&[][..], 1), (&[9_999], 40), (&[0, 17, 5_000], 100)] {
+            let tries = Cell::new(0);
+            let found = minimal_subset((0..10_000).collect(), |rest| {
+                tries.set(tries.get() + 1);
+                needed.iter().all(|item| rest.contains(item))
+            });
+            assert_eq!(found, needed);
+            assert!(tries.get() <= most_tries, "{tries:?}");
+        }
+    }
 }

@@ -123,6 +123,10 @@ impl History {
             .unwrap_or(Relation::Other)
     }
 
+    pub fn is_of_these_machines(&self, backup: &Backup) -> bool {
+        self.relation(backup) <= Relation::JustReplaced
+    }
+
     pub fn losses(&self, id: &str) -> impl Iterator<Item = &String> {
         self.losses.get(id).into_iter().flatten()
     }

@@ -89,6 +89,14 @@ pub struct Site {
     restored_from: Option<String>,
 }
 
+impl Site {
+    pub fn shares_host_with(&self, other: &Self) -> bool {
+        self.machines
+            .iter()
+            .any(|name| other.machines.contains(name))
+    }
+}
+
 #[derive(Debug)]
 pub struct Saved {
     pub id: String,

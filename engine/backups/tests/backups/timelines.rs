@@ -29,7 +29,7 @@ proptest! {
 
     #[runbook_test::needs(time)]
     #[test]
-    fn prune_keeps_its_three_rules(events in prop::collection::vec((prop::bool::weighted(0.25), event()), 1..100)) {
+    fn prune_keeps_its_rules(events in prop::collection::vec((prop::bool::weighted(0.25), event()), 1..100)) {
         let mut stores = Stores::new();
         for (is_second, event) in events.into_iter().chain([(true, Prune), (false, Prune)]) {
             stores.apply(is_second.into(), event);
@@ -71,6 +71,41 @@ fn the_last_backup_before_a_loss_stays_for_the_longest_period() {
         stores.run(0, &[Backup(24), Backup(24), Prune]);
         assert_eq!(stores.left(), [5, 6]);
     }
+}
+
+#[test]
+fn an_old_timeline_expires_after_all_members_were_replaced() {
+    for end in [StartEmpty, Restore(0), Event::RestoreByHand(0)] {
+        for (replacements, prunes_often) in [(2, false), (3, false), (3, true), (7, true)] {
+            let mut stores = Stores::new();
+            stores.run(0, &[Backup(1), end, Put(1), Put(1), Backup(1)]);
+            for _ in 0..replacements {
+                stores.run(
+                    0,
+                    &[ReplaceMember, if prunes_often { Prune } else { Compact }],
+                );
+            }
+            stores.run(0, &[Backup(3), Backup(3), Prune]);
+            let connecting = usize::from(replacements >= 3);
+            assert_eq!(stores.left()[0], 0, "{end:?} {replacements}");
+            assert_eq!(
+                stores.left().len(),
+                2 + connecting,
+                "{end:?} {replacements}"
+            );
+            stores.run(0, &[Backup(48), Backup(48), Backup(48), Prune]);
+            assert_eq!(stores.left(), [replacements + 5, replacements + 6]);
+        }
+    }
+}
+
+#[test]
+fn reinstalled_hosts_keep_their_predecessors_after_all_members_were_replaced() {
+    let mut stores = Stores::new();
+    stores.run(0, &[Backup(1), Event::Reinstall, Backup(1)]);
+    stores.run(0, &[ReplaceMember, Prune].repeat(4));
+    stores.run(0, &[Backup(24), Prune].repeat(9));
+    assert_eq!(stores.left(), [13, 14]);
 }
 
 #[test]
@@ -184,8 +219,16 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
         let drills = reinstalls
             .iter()
             .filter(|hour| stores.hour - **hour < 9 * 24);
+        // Until it expires, a backup needs one more beside it if the next one has only new members.
+        let is_current = |saved: &Saved| saved.hour > stores.hour - 62 * 24 || is_overdue(saved);
+        let own = stores.saved.iter().filter(|saved| saved.owner == 0);
+        let own: Vec<_> = own.skip_while(|saved| !is_current(saved)).collect();
+        let connecting = own
+            .windows(3)
+            .filter(|three| !three[0].site.shares_host_with(&three[2].site))
+            .count();
         assert!(
-            left.len() <= 4 * (1 + drills.count()) + restarts.len() + highest,
+            left.len() <= 4 * (1 + drills.count()) + restarts.len() + highest + connecting,
             "backups of the hours {left:?}, after restarts at {restarts:?}"
         );
         match draw {
