@@ -239,7 +239,13 @@ fn write_content(host: &mut HostFacts, path: &str, content: &FileContent, access
 
 /// Removes a file, which may change how a service starts next time.
 fn remove_file(host: &mut HostFacts, path: &str) {
-    host.files.insert(path.to_owned(), FileFacts::default());
+    let before = host.files.insert(path.to_owned(), FileFacts::default());
+    if before.is_some_and(|file| file.kind == FileKind::File)
+        && let Some(service) = service_in_file(path).and_then(|unit| host.services.get_mut(unit))
+        && service.sources.first().is_none_or(|loaded| loaded == path)
+    {
+        service.removed_file = Some(path.to_owned());
+    }
     for service in host.services.values_mut() {
         if let Some(pod) = &mut service.static_pod {
             pod.copies.retain(|copy| copy != path);
@@ -288,18 +294,26 @@ fn write_file(host: &mut HostFacts, path: &str, access: &Access, file: FileFacts
         // The unit or a drop-in may bring an `ExecReload`.
         service.lacks_reload &= !path.contains(&format!("/{unit}.service"));
     }
-    let name = path.rsplit('/').next().unwrap_or_default();
-    if let Some(unit) = service_name(name)
-        && path.contains("/systemd/system/")
-    {
-        host.services.entry(unit.to_owned()).or_default().exists = true;
+    if let Some(unit) = service_in_file(path) {
+        add_unit(host, unit);
     }
+}
+
+/// None unless the path is that of a unit file.
+fn service_in_file(path: &str) -> Option<&str> {
+    service_name(path.rsplit('/').next()?).filter(|_| path.contains("/systemd/system/"))
+}
+
+fn add_unit(host: &mut HostFacts, unit: &str) {
+    let service = host.services.entry(unit.to_owned()).or_default();
+    service.exists = true;
+    service.removed_file = None;
 }
 
 fn install_etcd(host: &mut HostFacts, packages: &[(String, Option<String>)]) {
     install_packages(host, packages);
     // The packages contain a unit of this name.
-    host.services.entry("etcd".to_owned()).or_default().exists = true;
+    add_unit(host, "etcd");
 }
 
 fn install_packages(host: &mut HostFacts, packages: &[(String, Option<String>)]) {

@@ -385,6 +385,10 @@ pub struct ServiceFacts {
     pub has_dynamic_user: bool,
     /// The unit file and drop-ins that systemd loaded (`FragmentPath`, `DropInPaths`).
     pub sources: Vec<String>,
+    /// Only in predictions: the unit file that the run has removed by then. Another directory may have
+    /// a unit of the same name, so the service may still exist.
+    #[serde(skip)]
+    pub removed_file: Option<String>,
     /// The files of the unit that have changed since systemd loaded it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unloaded_files: Vec<String>,

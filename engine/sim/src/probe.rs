@@ -438,6 +438,7 @@ impl SimHost {
                 },
                 restarts: 0,
                 sources: Vec::new(),
+                removed_file: None,
                 unloaded_files: Vec::new(),
                 next_start: None,
                 problem: None,

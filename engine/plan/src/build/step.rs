@@ -245,7 +245,7 @@ impl<'a> PlanBuilder<'a> {
                         .any(|a| matches!(a.change, Change::Changes { .. })),
                 };
                 let work = self.plan_call(step, call, turn)?;
-                if call.verb == Verb::Uninstall {
+                if call.verb == Verb::Uninstall && !work.actions.is_empty() {
                     self.calls.uninstalled.insert(host.clone());
                 }
                 for guard in work.requires {
@@ -496,6 +496,7 @@ impl<'a> PlanBuilder<'a> {
             changed: turn.changed,
             surely_changed: turn.surely_changed,
             follows_program: self.has_own_program,
+            follows_uninstall: self.calls.uninstalled.contains(host),
             named_here: &self.named_here,
             restarts: restarts_after(step, call),
             timeout_ms: self.timeout_ms(step),

@@ -320,7 +320,9 @@ fn install_archive(
     let call = &context.call;
     let dir = member::archive_bin_dir(spec);
     let dest = uploaded_archive(call);
-    let found = member::installed_version(spec, context.facts);
+    let program = member::binary(spec, Some(context.facts), "etcd");
+    let found =
+        member::installed_version(spec, context.facts).filter(|_| !context.is_removed(&program));
     if let (Some(found), Some(wanted)) = (&found, wanted)
         && is_same_release(found, wanted)
     {

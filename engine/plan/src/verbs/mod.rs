@@ -38,7 +38,7 @@ use std::collections::BTreeMap;
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_model::action::Action;
-use runbook_model::facts::{FileQuery, HostFacts, ProbeRequest};
+use runbook_model::facts::{FileKind, FileQuery, HostFacts, ProbeRequest};
 use runbook_model::guard::Guard;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::Installation;
@@ -203,6 +203,8 @@ pub(crate) struct VerbContext<'a> {
     pub(crate) surely_changed: bool,
     /// Whether an earlier program of the runbook may have changed anything.
     pub(crate) follows_program: bool,
+    /// Whether an earlier `uninstall etcd` removes files on the host.
+    pub(crate) follows_uninstall: bool,
     /// The paths that earlier programs on this machine create or mention.
     pub(crate) named_here: &'a [String],
     /// Whether a later verb of the step restarts the member, or the service that this verb names.
@@ -218,6 +220,13 @@ impl VerbContext<'_> {
     /// An earlier program or package may create files, users and groups.
     fn may_have_new_files(&self) -> bool {
         self.follows_program || self.has_new_packages()
+    }
+
+    /// Whether the host has a file that an earlier verb removes.
+    fn is_removed(&self, path: &str) -> bool {
+        let is_absent = |facts: &HostFacts| Some(facts.files.get(path)?.kind == FileKind::Absent);
+        let before = self.observed.facts(self.call.host).and_then(is_absent);
+        before == Some(false) && is_absent(self.facts) == Some(true)
     }
 
     fn template_host(&self) -> TemplateHost<'_> {

@@ -75,6 +75,9 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         draft.summary += ", without waiting until it has ended";
     }
     let mut work = Work::from(vec![draft]);
+    if state != ServiceState::Stopped && !context.may_have_new_files() {
+        work.notes.extend(check_removed_files(context, &unit)?);
+    }
     let is_missing =
         context.facts.services.get(&unit.name).is_some_and(|found| {
             !found.exists && !found.is_running() && found.static_pod.is_none()
@@ -90,6 +93,33 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     Ok(work)
+}
+
+/// Refuses to start a member whose files `uninstall` has removed. If another verb has removed a unit file,
+/// this returns a warning: the runbook may mean to uncover a package's unit of the same name.
+fn check_removed_files(
+    context: &VerbContext<'_>,
+    unit: &Service<'_>,
+) -> PlanResult<Option<String>> {
+    let found = context.facts.services.get(&unit.name);
+    let unit_file = found.and_then(|found| found.removed_file.as_ref());
+    if let Some(spec) = unit.member.filter(|_| context.follows_uninstall)
+        && let Some(path) = unit_file.or(Some(&spec.config).filter(|path| context.is_removed(path)))
+    {
+        return refuse(
+            format!(
+                "the member on `{}` can't start: `uninstall etcd` removes `{path}` first",
+                spec.host
+            ),
+            "leave this host out, or install and configure its member again before this line",
+        );
+    }
+    Ok(unit_file.map(|path| {
+        format!(
+            "the run removes `{path}` first, so `{}` can only start if another directory has a unit of that name",
+            unit.name
+        )
+    }))
 }
 
 /// The state that the service must reach, with `if changed` resolved.

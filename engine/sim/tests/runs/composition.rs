@@ -398,6 +398,43 @@ fn each_save_in_a_loop_is_a_backup_of_its_own() {
 }
 
 #[test]
+fn an_uninstalled_member_only_starts_after_it_is_installed_again() {
+    let targets = "target members = group(etcd)\ntarget one = first(members)\n";
+    let uninstall = format!(
+        r#"{targets}step "Remove" on one rolling 1 {{
+             require quorum-safe(members)
+             service etcd stopped disabled
+             uninstall etcd
+           }}
+        "#
+    );
+    let step = |verbs: &str| {
+        format!("step \"Start\" on one rolling 1 {{\n{verbs}\nservice etcd running\n}}")
+    };
+    let unit = "template \"etcd.service.j2\" to \"/etc/systemd/system/etcd.service\"";
+    for (lines, file) in [
+        (format!("{uninstall}run \"start.etcdrb\""), "etcd.service"),
+        (format!("{uninstall}{}", step(unit)), "etcd.conf"),
+        (
+            format!("{targets}run \"retire.etcdrb\"\n{}", step("")),
+            "etcd.service",
+        ),
+    ] {
+        let (ending, _) = exec_lines(&lines, Start::Healthy, &[]);
+        assert!(
+            matches!(&ending, Ending::Refused(why) if why.contains(&format!("{file}` first"))),
+            "{lines}\n{ending:?}"
+        );
+    }
+    let again = step(&format!(
+        "install etcd\n{unit}\nissue-certificates\ninstall-certificates\nconfigure member state existing"
+    ));
+    let (ending, after) = exec_lines(&format!("{uninstall}{again}"), Start::Healthy, &[]);
+    assert!(matches!(ending, Ending::Done), "{ending:?}");
+    assert!(after.running_member(&host(1)).is_some());
+}
+
+#[test]
 fn what_cannot_be_combined_is_refused_before_anything_changes() {
     let backup = "run \"backup.etcdrb\"\n";
     let (replace, remove) = (Shipped::named("replace"), Shipped::named("scale-down"));
