@@ -264,6 +264,13 @@ fn a_month_with_every_event_stays_bounded() {
     hourly_backups_stay_bounded(&[&events[..], &[9; 16]].concat());
 }
 
+/// The cluster starts empty, and then replaces each member. Few drawn years do that in one period.
+#[runbook_test::needs(full_run)]
+#[test]
+fn a_store_stays_bounded_if_all_members_are_replaced_after_a_loss() {
+    hourly_backups_stay_bounded(&[&[3, 5, 5, 5][..], &[9; 64]].concat());
+}
+
 #[test]
 fn a_queue_is_thinned_while_a_member_keeps_running() {
     for (lacks_notes, last, left) in [
