@@ -54,6 +54,8 @@ unused() {
     read -r name 2>/dev/null <"$comm" || continue
     [ "$name" = etcd ] || continue
     for fd in "${comm%/comm}"/fd/*; do
+      # Another cluster's etcd may have thousands of clients, and each would cost a process.
+      [ ! -S "$fd" ] || continue
       # The copy of a rehearsal may be within the directory.
       case $(readlink -- "$fd" 2>/dev/null) in "$1"/.runbook-rehearsal-*) ;; "$1"/*)
         pid=${comm#/proc/}
