@@ -100,14 +100,17 @@ impl<'a> Line<'a> {
 
     /// Unlike the time of its first backup, this outlasts a `prune`.
     pub fn began(&self) -> i64 {
-        let first = self.first();
-        let started = first.timeline.as_ref().map(|record| record.started);
-        // A backup of an earlier release makes the next one begin a timeline, although nothing broke.
-        let unbroken = first.notes.as_ref().and_then(|notes| notes.unbroken_since);
-        started
-            .into_iter()
-            .chain(unbroken)
-            .fold(first.position(), i64::min)
+        // A backup of an earlier release only has its own time, so all backups are asked. It also makes
+        // the next one begin a timeline, although nothing broke.
+        let starts = self.backups.iter().flat_map(|Backup { manifest, .. }| {
+            let started = manifest.timeline.as_ref().map(|record| record.started);
+            let unbroken = manifest
+                .notes
+                .as_ref()
+                .and_then(|notes| notes.unbroken_since);
+            started.into_iter().chain(unbroken)
+        });
+        starts.fold(self.first().position(), i64::min)
     }
 
     fn is_restored_from(&self, earlier: &Line<'_>) -> bool {

@@ -90,10 +90,12 @@ pub struct Site {
 }
 
 impl Site {
-    pub fn shares_host_with(&self, other: &Self) -> bool {
-        self.machines
-            .iter()
-            .any(|name| other.machines.contains(name))
+    /// Whether two backups alone show that they are of one cluster: they share a machine, or the hosts
+    /// were reinstalled and restored.
+    pub fn is_successor_of(&self, earlier: &Self) -> bool {
+        let mut hosts = self.machines.iter();
+        hosts.any(|name| earlier.machines.contains(name))
+            && (self.installs == earlier.installs || self.restored_from.is_some())
     }
 }
 

@@ -108,6 +108,21 @@ fn reinstalled_hosts_keep_their_predecessors_after_all_members_were_replaced() {
     assert_eq!(stores.left(), [13, 14]);
 }
 
+/// [`Stores::prune`] checks that a second `prune` removes nothing more.
+#[test]
+fn a_backup_of_an_earlier_release_does_not_prolong_a_possible_drill() {
+    let mut stores = Stores {
+        rules: ("daily 3d, monthly 1m", 30 * 24),
+        ..Stores::new()
+    };
+    stores.run(0, &[Backup(24), Backup(24), Event::Reinstall]);
+    for day in 1..=9 {
+        stores.is_earlier_release = day == 6;
+        stores.run(0, &[Put(1), Backup(24), Prune]);
+    }
+    assert_eq!(stores.left(), [1, 8, 9, 10]);
+}
+
 #[test]
 fn new_machines_take_the_only_line_and_a_person_chooses_between_two() {
     let mut stores = Stores::new();
@@ -219,13 +234,13 @@ fn hourly_backups_stay_bounded(days: &[usize]) {
         let drills = reinstalls
             .iter()
             .filter(|hour| stores.hour - **hour < 9 * 24);
-        // Until it expires, a backup needs one more beside it if the next one has only new members.
+        // A backup also stays while it connects a later one with an earlier one that hasn't expired.
         let is_current = |saved: &Saved| saved.hour > stores.hour - 62 * 24 || is_overdue(saved);
         let own = stores.saved.iter().filter(|saved| saved.owner == 0);
         let own: Vec<_> = own.skip_while(|saved| !is_current(saved)).collect();
         let connecting = own
             .windows(3)
-            .filter(|three| !three[0].site.shares_host_with(&three[2].site))
+            .filter(|three| !three[2].site.is_successor_of(&three[0].site))
             .count();
         assert!(
             left.len() <= 4 * (1 + drills.count()) + restarts.len() + highest + connecting,
