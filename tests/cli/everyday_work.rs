@@ -121,7 +121,7 @@ fn only_an_upload_that_is_public_on_both_sides_shows_its_diff() {
             &step(&format!("upload \"new\" to \"{{dir}}/old\" mode {there}")),
         );
         put(&fixture, "new", text, here);
-        let plan = with_dir(&fixture, "plan", &["--format", "json"]);
+        let plan = with_dir(&fixture, "plan", &["--format", "json", "--diff"]);
         assert_eq!(
             (plan.code, plan.stdout.contains("tiger")),
             (0, is_shown),

@@ -95,6 +95,9 @@ fn plans_show_diffs_only_of_files_that_everyone_can_read() {
             std::fs::set_permissions(&path, PermissionsExt::from_mode(mode)).unwrap();
             let json = plan(&sandbox, &lines, "json").stdout;
             assert!(json.contains("put-back"), "{json}");
+            assert!(!json.contains("hunter2"), "{json}");
+            let with_diff = ["plan", "own.etcdrb", "-i", "web.inv", "--format=json", "-D"];
+            let json = sandbox.runbook(&with_diff).stdout;
             assert_eq!(json.contains(diff), is_shown, "{json}");
             let is_removed = lines.ends_with("absent");
             assert_eq!(json.contains("hunter2"), is_shown && is_removed, "{json}");

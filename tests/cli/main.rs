@@ -22,6 +22,7 @@ mod etcd_verbs;
 mod everyday_work;
 mod evidence;
 mod failure_steps;
+mod file_contents;
 mod first_hour;
 mod fleet;
 mod guides;

@@ -120,7 +120,7 @@ pub static VERBS: &[VerbEntry] = &[
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the file gets its previous content back, or is removed if it didn't exist"),
-        doc: "copies a file from this machine to the host and verifies its SHA-256. The plan shows the diff of a text file that everyone may read, both here and there",
+        doc: "copies a file from this machine to the host and verifies its SHA-256. Plans and journals never store its content; only `--diff` shows it",
         example: "upload snapshot to \"/var/tmp/runbook-{run.id}/snapshot.db\" mode 0600",
     },
     VerbEntry {

@@ -59,6 +59,8 @@ enum FileEffect {
 struct Lines {
     added: BTreeSet<String>,
     removed: BTreeSet<String>,
+    /// The patterns of `line absent`.
+    absent: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -188,7 +190,12 @@ impl HostEffects {
             }
             FileState::Written { content, .. } => match content {
                 FileContent::Text(text) | FileContent::Edited { text } => {
-                    FileEffect::Lines(lines.written(text, diff))
+                    let lines = lines.written(text, diff);
+                    if lines.has_only_masked_removals() {
+                        FileEffect::Present(content.facts().sha256)
+                    } else {
+                        FileEffect::Lines(lines)
+                    }
                 }
                 FileContent::Patched(_) => {
                     FileEffect::Lines(lines.patched(diff.unwrap_or_default()))
@@ -196,9 +203,7 @@ impl HostEffects {
                 FileContent::Link { target } => FileEffect::Link(target.clone()),
                 FileContent::Secret(_) => FileEffect::Present(None),
             },
-            FileState::Line { line, pattern } => {
-                FileEffect::Lines(lines.edited(line, pattern, diff))
-            }
+            FileState::Line { line, pattern } => FileEffect::Lines(lines.edited(line, pattern)),
             FileState::Uploaded { sha256, .. } => FileEffect::Present(sha256.map(str::to_owned)),
             FileState::NewAccess(access) => {
                 self.directories.remove(path);
@@ -380,7 +385,9 @@ impl FileEffect {
                 if !lines.added.iter().all(is_there) {
                     return Some("lacks a line that the run wrote");
                 }
-                (!lines.removed.is_disjoint(&now)).then_some("has a line that the run removed")
+                now.iter()
+                    .any(|line| lines.is_removed(line))
+                    .then_some("has a line that the run removed")
             }
         }
     }
@@ -395,7 +402,19 @@ impl Lines {
         Self {
             added: &self.added & &all,
             removed: &self.removed - &all,
+            absent: BTreeSet::new(),
         }
+    }
+
+    /// Whether no single line would show that someone has reverted the file.
+    fn has_only_masked_removals(&self) -> bool {
+        self.added.is_empty() && self.removed.iter().any(|line| line.contains(MASK))
+    }
+
+    fn is_removed(&self, line: &str) -> bool {
+        let matches = |pattern: &String| with_line(line, None, Some(pattern)).trim().is_empty();
+        self.removed.contains(line)
+            || (!self.added.contains(line) && self.absent.iter().any(matches))
     }
 
     fn patched(mut self, diff: &str) -> Self {
@@ -408,14 +427,14 @@ impl Lines {
         self
     }
 
-    fn edited(mut self, line: Option<&str>, pattern: Option<&str>, diff: Option<&str>) -> Self {
+    fn edited(mut self, line: Option<&str>, pattern: Option<&str>) -> Self {
         // Only the host knows which of several matching lines was replaced.
         let is_unaffected = |added: &String| !with_line(added, None, pattern).trim().is_empty();
         self.added
             .retain(|added| pattern.is_none() || is_unaffected(added));
         self.added.extend(lines_of(line.unwrap_or_default()));
-        if let (None, Some(diff)) = (line, diff) {
-            self.removed.extend(&marked(diff, '-') - &marked(diff, '+'));
+        if line.is_none() {
+            self.absent.extend(pattern.map(str::to_owned));
         }
         self.removed = &self.removed - &self.added;
         self
@@ -448,6 +467,21 @@ fn marked(diff: &str, mark: char) -> BTreeSet<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn notices_removed_lines_although_the_plan_masks_them() {
+        let effect = FileEffect::Lines(Lines::default().edited(None, Some("^word")));
+        for (text, is_in_effect) in [("other\n", true), ("other\nword: tiger\n", false)] {
+            let file = FileContent::from(text).facts();
+            assert_eq!(effect.difference(&file).is_none(), is_in_effect);
+        }
+        let diff = "@@ -1,2 +1 @@\n other\n-word: ********\n";
+        assert!(
+            Lines::default()
+                .written("other\n", Some(diff))
+                .has_only_masked_removals()
+        );
+    }
 
     #[test]
     fn notices_a_reverted_setting_on_a_line_with_masked_values() {

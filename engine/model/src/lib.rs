@@ -76,6 +76,7 @@ pub mod systemd;
 pub mod thresholds;
 pub mod tree;
 pub mod units;
+pub mod unstored_diffs;
 pub mod view;
 pub mod vitals;
 

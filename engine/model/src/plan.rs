@@ -12,6 +12,7 @@ use crate::guard::{Guard, Verdict};
 use crate::host::{HostName, MemberSpec};
 use crate::program::{LIKELY_STOP_VARIABLE, NOTHING_PENDING, Program};
 use crate::quorum::Quorum;
+use crate::secret::SecretText;
 use crate::snapshot::KnownBackup;
 use crate::step_role::StepRole;
 
@@ -490,6 +491,9 @@ pub enum Change {
         summary: String,
         /// Unified diff, for text.
         diff: Option<String>,
+        /// Replaces `diff` if the operator passes `--diff`. It may contain passwords.
+        #[serde(skip)]
+        unstored_diff: Option<SecretText>,
     },
     /// Depends on something that is unknown before the run.
     Unknown { why: String },

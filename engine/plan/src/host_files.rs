@@ -8,6 +8,7 @@ use runbook_model::plan::{Change, Source};
 use runbook_model::units;
 use similar::TextDiff;
 
+use crate::shown_files::FileDiff;
 use crate::verbs::{ActionDraft, changes, unchanged};
 use crate::{patches, shown_files};
 /// Files up to this size, in bytes, are fetched for a diff.
@@ -102,8 +103,9 @@ fn write_change(found: &FileFacts, path: &str, content: &FileContent, access: &A
         FileContent::Patched(_) => {
             let old = found.content.as_deref().unwrap_or_default();
             let new = content.text().unwrap_or_default();
-            text_change(found, new, access, || {
-                shown_files::patch_diff(path, old, new, None)
+            text_change(found, new, access, || FileDiff {
+                stored: Some(shown_files::patch_diff(path, old, new, None)),
+                unstored: None,
             })
         }
         FileContent::Secret(_) => secret_change(found, &content.facts(), access),
@@ -138,17 +140,14 @@ fn link_change(found: &FileFacts, target: &str) -> Change {
         (None, FileKind::Absent) => "absent".to_owned(),
         (None, _) => units::bytes(found.size),
     };
-    Change::Changes {
-        summary: format!("{before} -> {target}"),
-        diff: None,
-    }
+    changes(format!("{before} -> {target}"))
 }
 
 fn text_change(
     found: &FileFacts,
     content: &str,
     access: &Access,
-    diff: impl FnOnce() -> String,
+    diff: impl FnOnce() -> FileDiff,
 ) -> Change {
     let size = units::bytes(content.len() as u64);
     if found.kind != FileKind::File {
@@ -157,10 +156,7 @@ fn text_change(
             FileKind::Link => "a symbolic link",
             _ => "not a file",
         };
-        return Change::Changes {
-            summary: format!("{before} -> {size}"),
-            diff: Some(diff()),
-        };
+        return diff().into_change(format!("{before} -> {size}"));
     }
     let same = found.sha256.as_deref() == Some(sha256(content.as_bytes()).as_str());
     let mut parts: Vec<String> = access_change(found.mode, &found.owner, &found.group, access);
@@ -172,10 +168,10 @@ fn text_change(
     if !same {
         parts.insert(0, format!("{} -> {size}", units::bytes(found.size)));
     }
-    Change::Changes {
-        summary: parts.join(", "),
-        diff: (!same && found.content.is_some()).then(diff),
+    if same || found.content.is_none() {
+        return changes(parts.join(", "));
     }
+    diff().into_change(parts.join(", "))
 }
 
 /// Describes differences in mode, owner and group.
@@ -208,10 +204,7 @@ pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) ->
             Vec::new(),
         ),
         Some(found) if !found.exists => (
-            Change::Changes {
-                summary: format!("absent -> directory, mode {:04o}", access.mode),
-                diff: None,
-            },
+            changes(format!("absent -> directory, mode {:04o}", access.mode)),
             vec![Action::RemoveCreated {
                 path: path.to_owned(),
                 directory: true,
@@ -225,10 +218,7 @@ pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) ->
                 Vec::new(),
             ),
             parts => (
-                Change::Changes {
-                    summary: parts.join(", "),
-                    diff: None,
-                },
+                changes(parts.join(", ")),
                 vec![Action::Directory {
                     path: path.to_owned(),
                     access: Access {
@@ -252,6 +242,7 @@ pub(crate) fn create_directory(facts: &HostFacts, path: &str, access: Access) ->
 }
 
 /// The file that `content` replaces, with the lines that would be lost; none if runbook wrote it.
+/// Without `content`, as for an upload, no line is listed.
 pub(crate) fn replaced_file(
     host: &HostName,
     path: &str,
@@ -262,7 +253,7 @@ pub(crate) fn replaced_file(
     Some(ReplacedFile {
         host: host.clone(),
         path: path.to_owned(),
-        lost: shown_files::lost_lines(found, content.unwrap_or_default()),
+        lost: content.map_or_else(Vec::new, |new| shown_files::lost_lines(found, new)),
     })
 }
 

@@ -1,15 +1,48 @@
 //! What a plan shows of the files on hosts.
+//!
+//! Neither a file's mode nor its writer shows that it has no password. So a plan only stores the
+//! runbook's own text, the names of settings, and the values of etcd's known settings. Other text is
+//! only in the diff that `--diff` shows.
 
 use std::collections::BTreeSet;
 
 use runbook_etcd::Settings;
 use runbook_etcd::redaction::{configures_service, redact_file};
 use runbook_model::facts::{FileFacts, FileKind};
+use runbook_model::plan::Change;
+use runbook_model::secret::SecretText;
 use similar::{DiffableStr as _, TextDiff};
 
+#[derive(Default)]
+pub(crate) struct FileDiff {
+    pub stored: Option<String>,
+    pub unstored: Option<SecretText>,
+}
+
+impl FileDiff {
+    /// `new` is the file's new text, and that text as it may be stored.
+    fn new(path: &str, found: &FileFacts, new: (&str, &str)) -> Self {
+        let old = text(found);
+        let stored = masked_diff(path, (old, &redact_file(old, None)), new);
+        let requested = masked_diff(path, (old, &requested_text(found)), new);
+        Self {
+            unstored: (requested != stored).then(|| SecretText::new(requested)),
+            stored: Some(stored),
+        }
+    }
+
+    pub fn into_change(self, summary: String) -> Change {
+        Change::Changes {
+            summary,
+            diff: self.stored,
+            unstored_diff: self.unstored,
+        }
+    }
+}
+
 /// The diff of a file that is replaced by a text from the runbook.
-pub(crate) fn replacement_diff(path: &str, found: &FileFacts, new: &str) -> String {
-    masked_diff(path, (text(found), &removable_text(found)), (new, new))
+pub(crate) fn replacement_diff(path: &str, found: &FileFacts, new: &str) -> FileDiff {
+    FileDiff::new(path, found, (new, new))
 }
 
 /// Whether a file is text without a key.
@@ -20,9 +53,8 @@ pub(crate) fn is_plain_text(text: &str) -> bool {
             .any(|mark| text.contains(mark))
 }
 
-/// The diff of a file that is replaced by a public one from this machine. Nobody has declared the
-/// secrets in that one, so the values of its variables are masked.
-pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<String> {
+/// The diff that `--diff` shows of an upload. The values of variables are masked even there.
+pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<SecretText> {
     let is_shown = found.kind == FileKind::Absent
         || is_world_readable(found) && found.content.as_deref().is_some_and(is_plain_text);
     let [old, new] = [text(found).to_owned(), new].map(|text| FileFacts {
@@ -32,10 +64,10 @@ pub(crate) fn upload_diff(path: &str, found: &FileFacts, new: String) -> Option<
     });
     let diff = masked_diff(
         path,
-        (text(&old), &removable_text(&old)),
+        (text(&old), &requested_text(&old)),
         (text(&new), &uploaded_text(&new)),
     );
-    (is_shown && !diff.is_empty()).then_some(diff)
+    (is_shown && !diff.is_empty()).then(|| SecretText::new(diff))
 }
 
 /// A unit's other directives are what its reviewer has to see.
@@ -47,7 +79,7 @@ fn uploaded_text(file: &FileFacts) -> String {
             && name.contains(|c: char| c.is_ascii_lowercase())
             && !["Environment", "SetCredential"].contains(&name)
     };
-    let (is_unit, masked) = (text(file).contains("[Service]"), removable_text(file));
+    let (is_unit, masked) = (text(file).contains("[Service]"), requested_text(file));
     let lines = text(file)
         .split_inclusive('\n')
         .zip(masked.split_inclusive('\n'));
@@ -73,16 +105,11 @@ pub(crate) fn patch_diff(path: &str, old: &str, new: &str, flag: Option<&str>) -
     )
 }
 
-/// The diff of a file that loses lines, or gains the runbook's `line`. None unless all users of the
-/// host can read the file.
-pub(crate) fn line_diff(
-    path: &str,
-    found: &FileFacts,
-    new: &str,
-    line: Option<&str>,
-) -> Option<String> {
+/// The diff of a file that loses lines, or gains the runbook's `line`. Empty unless all users of
+/// the host can read the file.
+pub(crate) fn line_diff(path: &str, found: &FileFacts, new: &str, line: Option<&str>) -> FileDiff {
     if found.kind != FileKind::Absent && (found.content.is_none() || !is_world_readable(found)) {
-        return None;
+        return FileDiff::default();
     }
     let redacted = redact_file(new, None);
     let lines = new
@@ -97,16 +124,13 @@ pub(crate) fn line_diff(
             }
         })
         .collect();
-    Some(masked_diff(
-        path,
-        (text(found), &removable_text(found)),
-        (new, &shown),
-    ))
+    FileDiff::new(path, found, (new, &shown))
 }
 
 /// The lines of a file that `new` lacks.
 pub(crate) fn lost_lines(found: &FileFacts, new: &str) -> Vec<String> {
-    let (kept, shown): (BTreeSet<_>, _) = (new.lines().collect(), removable_text(found));
+    let kept: BTreeSet<_> = new.lines().collect();
+    let shown = redact_file(text(found), None);
     let lines = text(found).lines().zip(shown.lines());
     let lost = lines.filter(|(line, _)| !line.trim().is_empty() && !kept.contains(line));
     lost.map(|(_, shown)| shown.to_owned()).collect()
@@ -120,8 +144,8 @@ const fn is_world_readable(found: &FileFacts) -> bool {
     found.mode & 0o004 != 0
 }
 
-/// A file's lines as they are shown if the run removes them.
-fn removable_text(found: &FileFacts) -> String {
+/// A file's lines as `--diff` shows them.
+fn requested_text(found: &FileFacts) -> String {
     let text = text(found);
     // Of runbook's own files, a member's settings and its manifest take over what hosts had.
     let is_from_runbook = found.ours
@@ -175,24 +199,28 @@ mod tests {
     }
 
     #[test]
-    fn shows_lost_lines_only_of_ordinary_files_that_everyone_can_read() {
-        for (text, mode, shown) in [
-            ("10.0.0.1 db", 0o644, "10.0.0.1 db"),
-            ("10.0.0.1 db", 0o640, "********"),
-            ("COLOR=tiger", 0o644, "COLOR=********"),
-            ("ETCD_NAME=a", 0o600, "ETCD_NAME=a"),
+    fn stores_only_known_settings_whatever_the_mode_is() {
+        for (text, mode, stored, requested) in [
+            ("10.0.0.1 db", 0o644, "********", "10.0.0.1 db"),
+            ("10.0.0.1 db", 0o640, "********", "********"),
+            ("word: tiger", 0o644, "word: ********", "word: tiger"),
+            ("COLOR=tiger", 0o644, "COLOR=********", "COLOR=********"),
+            ("ETCD_NAME=a", 0o600, "ETCD_NAME=a", "ETCD_NAME=a"),
         ] {
-            assert_eq!(lost_lines(&file(text, mode), ""), [shown]);
-            assert!(
-                replacement_diff("/f", &file(text, mode), "").contains(&format!("\n-{shown}\n"))
-            );
+            assert_eq!(lost_lines(&file(text, mode), ""), [stored]);
+            let diff = replacement_diff("/f", &file(text, mode), "");
+            let in_plan = diff.stored.unwrap();
+            let shown = diff.unstored.as_ref().map_or(&*in_plan, SecretText::expose);
+            assert!(in_plan.contains(&format!("\n-{stored}\n")), "{in_plan}");
+            assert!(shown.contains(&format!("\n-{requested}\n")), "{shown}");
         }
     }
 
     #[test]
     fn hides_the_values_around_a_line() {
         let found = file("a: tiger\nb: 1\n", 0o644);
-        let diff = line_diff("/f", &found, "a: tiger\nb: 2\n", Some("b: 2")).unwrap();
+        let diff = line_diff("/f", &found, "a: tiger\nb: 2\n", Some("b: 2"));
+        let diff = diff.unstored.as_ref().unwrap().expose();
         assert!(diff.ends_with("@@\n a: ********\n-b: 1\n+b: 2\n"), "{diff}");
     }
 }

@@ -30,7 +30,9 @@ pub fn print_plan(
         PlanFormat::Human => human(plan, stdout_style(), detail),
         PlanFormat::Markdown => markdown(plan, detail, Some(footer)),
         PlanFormat::Html => html(plan, detail, Some(footer)).map_err(|e| internal(&e))?,
-        PlanFormat::Json => runbook_report::plan::json(plan).map_err(|e| internal(&e))? + "\n",
+        PlanFormat::Json => {
+            runbook_report::plan::json(&detail.shown_plan(plan)).map_err(|e| internal(&e))? + "\n"
+        }
     };
     print(&text)
 }
@@ -41,7 +43,7 @@ pub fn fleet_review(
     detail: Detail,
     footer: Option<&Footer>,
 ) -> Result<String, Failure> {
-    let plan_of = |at| planned.load(at).map(|file| file.saved.plan);
+    let plan_of = |at| planned.plan_for_review(at);
     let review = || {
         review_fleet(
             &planned.plan,
@@ -59,7 +61,8 @@ pub fn fleet_review(
         PlanFormat::Json => {
             let mut json = json!(planned.plan);
             for at in 0..planned.saved_plans.len() {
-                json["clusters"][at]["plan"] = json!(PlanDocument::of(&plan_of(at)?));
+                let plan = plan_of(at)?;
+                json["clusters"][at]["plan"] = json!(PlanDocument::of(&detail.shown_plan(&plan)));
             }
             json["impact"] = json!(fleet_impact(&planned.plan, &planned.outlines));
             json["refused"] = json!(planned.refused);

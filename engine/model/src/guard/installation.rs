@@ -192,7 +192,7 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
         }
         let mut lines: Vec<String> = lost.iter().take(SHOWN).cloned().collect();
         match lost.len() {
-            0 => lines.push("unknown".to_owned()),
+            0 => lines.push("(not shown)".to_owned()),
             count if count > SHOWN => lines.push(format!("and {} more", count - SHOWN)),
             _ => {}
         }

@@ -1,6 +1,10 @@
 //! The plan of a fleet, with what its review needs.
 
+use std::collections::BTreeMap;
+
 use runbook_fleet::{FleetFile, FleetPlan, LeftOut};
+use runbook_model::plan::Plan;
+use runbook_model::unstored_diffs::UnstoredDiffs;
 use runbook_plan::PlanFile;
 use runbook_report::fleet::name_list;
 use runbook_report::review::Outline;
@@ -15,6 +19,8 @@ pub struct PlannedFleet {
     /// These two are in the plan's order.
     pub saved_plans: Vec<String>,
     pub outlines: Vec<Outline>,
+    /// By cluster. Empty if the plan was read from a file.
+    pub(super) diffs: BTreeMap<String, UnstoredDiffs>,
     pub refused: Vec<LeftOut>,
     failures: Vec<Failure>,
 }
@@ -25,6 +31,7 @@ impl PlannedFleet {
             plan,
             saved_plans: Vec::new(),
             outlines: Vec::new(),
+            diffs: BTreeMap::new(),
             refused: Vec::new(),
             failures: Vec::new(),
         }
@@ -43,6 +50,14 @@ impl PlannedFleet {
 
     pub fn load(&self, at: usize) -> Result<PlanFile, Failure> {
         parse(&self.plan.clusters[at].name, &self.saved_plans[at])
+    }
+
+    pub fn plan_for_review(&self, at: usize) -> Result<Plan, Failure> {
+        let mut plan = self.load(at)?.saved.plan;
+        if let Some(diffs) = self.diffs.get(&self.plan.clusters[at].name) {
+            diffs.add_to(&mut plan);
+        }
+        Ok(plan)
     }
 
     /// The names of the parameters that have to be passed again. All clusters have the same.

@@ -9,6 +9,7 @@ use runbook_dsl::checked::CheckedRunbook;
 use runbook_fleet::{ClusterEntry, FleetPlan, LeftOut, Waves, write_fleet_plan};
 use runbook_model::facts::sha256;
 use runbook_model::units::duration;
+use runbook_model::unstored_diffs::UnstoredDiffs;
 use runbook_plan::write_plan_file;
 use runbook_report::review::Outline;
 use runbook_report::text::escape;
@@ -89,6 +90,7 @@ enum ClusterPlan {
         /// Its saved plan.
         line: String,
         outline: Outline,
+        diffs: UnstoredDiffs,
         needs_confirmation: bool,
     },
 }
@@ -126,10 +128,12 @@ impl FleetRequest<'_> {
                             entry,
                             line,
                             outline,
+                            diffs,
                             needs_confirmation,
                         } => {
                             planned.plan.needs_confirmation |= needs_confirmation;
                             planned.plan.clusters.push(*entry);
+                            planned.diffs.insert(name.clone(), diffs);
                             runs.insert(name, (line, outline));
                         }
                     }
@@ -230,7 +234,7 @@ impl FleetRequest<'_> {
                 .unwrap_or("no step would change anything");
             return Ok((id, ClusterPlan::NothingToDo(reason.to_owned())));
         }
-        let saved = save::saved_plan(self.valid_ms.unwrap_or(0), &inputs, &planned, context);
+        let mut saved = save::saved_plan(self.valid_ms.unwrap_or(0), &inputs, &planned, context);
         let (text, _) = write_plan_file(&saved).map_err(std::io::Error::from)?;
         // JSON has line breaks only between its values.
         let line: String = text.lines().map(str::trim_start).collect();
@@ -254,6 +258,7 @@ impl FleetRequest<'_> {
                 entry,
                 line,
                 outline,
+                diffs: UnstoredDiffs::take_from(&mut saved.plan),
                 needs_confirmation,
             },
         ))

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use runbook_model::host::HostName;
 use runbook_model::plan::Source;
 use runbook_model::saved_plan::SavedPlan;
+use runbook_model::unstored_diffs::UnstoredDiffs;
 use runbook_model::view::View;
 use runbook_plan::{
     Drift, DriftLocation, Files as _, Observer, PlannedCluster, PlanningError, PreparedRequest,
@@ -155,6 +156,7 @@ impl DriftCheck<'_> {
             });
         }
         let mut plan = saved.plan.clone();
+        UnstoredDiffs::take_from(&mut now).add_to(&mut plan);
         // The operator confirms what the run costs now.
         plan.forecast = now.forecast;
         plan.version = plan.version.max(now.version);

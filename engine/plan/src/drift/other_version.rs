@@ -58,11 +58,16 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
     out
 }
 
-/// Versions differ in which programs they count as stopping a member.
+/// Versions differ in which programs they count as stopping a member, and in which lines of a
+/// replaced file they list.
 fn is_same_check(now: &Guard, saved: &Guard) -> bool {
     match (now, saved) {
         (Guard::QuorumSafe { members, .. }, Guard::QuorumSafe { members: then, .. }) => {
             members == then
+        }
+        (Guard::ForeignFilesKept { files }, Guard::ForeignFilesKept { files: then }) => {
+            let places = files.iter().map(|file| (&file.host, &file.path));
+            places.eq(then.iter().map(|file| (&file.host, &file.path)))
         }
         _ => now == saved,
     }

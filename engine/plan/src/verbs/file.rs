@@ -205,7 +205,7 @@ pub(super) fn upload_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
         dirs: vec![paths::parent(&dest).to_owned()],
         disks: vec![disk_path(call, paths::parent(&dest))],
-        files: vec![if public_text(call).is_some() {
+        files: vec![if text_for_diff(call).is_some() {
             with_content(dest)
         } else {
             digest_only(dest)
@@ -214,8 +214,8 @@ pub(super) fn upload_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     })
 }
 
-/// The text that a call uploads, if everyone may read it, both here and on the host.
-fn public_text(call: &VerbCall<'_>) -> Option<String> {
+/// The text that a call uploads. Even `--diff` doesn't show a file whose mode says that it is private.
+fn text_for_diff(call: &VerbCall<'_>) -> Option<String> {
     let is_public = call.mode(0o644).ok()? & 0o004 != 0;
     let source = call.text("source").ok()?.filter(|_| is_public)?;
     let text = call
@@ -308,12 +308,12 @@ fn may_lead_to(word: &str, file: &str) -> bool {
 /// Sends a file to the host, and creates its directory if necessary.
 pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Work {
     let found = context.facts.files.get(&file.dest);
-    let text = public_text(&context.call);
     let mut change = digest_change(found, &file.source, file.digest.as_ref(), &file.access);
-    if let (Change::Changes { diff, .. }, Some(found), Some(text)) =
-        (&mut change, found, text.clone())
+    if let Change::Changes { unstored_diff, .. } = &mut change
+        && let Some(found) = found
+        && let Some(text) = text_for_diff(&context.call)
     {
-        *diff = shown_files::upload_diff(&file.dest, found, text);
+        *unstored_diff = shown_files::upload_diff(&file.dest, found, text);
     }
     let (sha256, size) = match file.digest {
         Some(digest) => (Some(digest.sha256), Some(digest.size)),
@@ -328,7 +328,7 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
     };
     let same = sha256.is_some() && found.is_some_and(|f| f.sha256 == sha256);
     let replaced = found.filter(|_| !same && !file.may_replace);
-    let mut work = replace_foreign_file(context, &file.dest, replaced, text.as_deref());
+    let mut work = replace_foreign_file(context, &file.dest, replaced, None);
     // The upload directory may be on another file system than the data.
     if let (Some(bytes), false) = (size.filter(|size| *size >= CHECK_SPACE_FROM), same) {
         work.requires.push(Guard::DiskFree {
@@ -471,10 +471,7 @@ pub(super) fn remove_file(context: &VerbContext<'_>, path: &str) -> PlanResult<W
             .target
             .clone()
             .unwrap_or_else(|| units::bytes(found.size));
-        Change::Changes {
-            summary: format!("{before} -> absent"),
-            diff: shown_files::line_diff(path, &found, "", None),
-        }
+        shown_files::line_diff(path, &found, "", None).into_change(format!("{before} -> absent"))
     };
     let removal = ActionDraft {
         summary: format!("remove {path}"),

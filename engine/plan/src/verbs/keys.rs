@@ -423,6 +423,7 @@ fn change(fates: &BTreeMap<Fate, Vec<&KeyName>>) -> Change {
     Change::Changes {
         summary,
         diff: Some(lines.collect()),
+        unstored_diff: None,
     }
 }
 

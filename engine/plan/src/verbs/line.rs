@@ -76,16 +76,16 @@ pub(super) fn set(
         },
         Some((old, new)) if old == new && line.is_none() => unchanged("it has no such line"),
         Some((old, new)) if old == new => unchanged("it has the line"),
-        Some((old, new)) => Change::Changes {
-            summary: match old.lines().count().checked_sub(new.lines().count()) {
+        Some((old, new)) => {
+            let summary = match old.lines().count().checked_sub(new.lines().count()) {
                 _ if is_absent => "absent -> one line".to_owned(),
                 None => "one line added".to_owned(),
                 Some(0) => "one line replaced".to_owned(),
                 Some(1) => "one line removed".to_owned(),
                 Some(count) => format!("{count} lines removed"),
-            },
-            diff: shown_files::line_diff(path, &found, &new, line.as_deref()),
-        },
+            };
+            shown_files::line_diff(path, &found, &new, line.as_deref()).into_change(summary)
+        }
     };
     let mut work = Work::default();
     let mut undo = host_files::restore_previous(path);

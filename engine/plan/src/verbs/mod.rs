@@ -375,6 +375,7 @@ pub(crate) fn changes(summary: impl Into<String>) -> Change {
     Change::Changes {
         summary: summary.into(),
         diff: None,
+        unstored_diff: None,
     }
 }
 

@@ -171,6 +171,7 @@ fn change(key: &KeyName, found: Option<&KeyFacts>, put: &KeyPut) -> PlanResult<C
         Some(text) => Change::Changes {
             summary: format!("{before} -> {}", units::bytes(wanted.size)),
             diff: Some(text.lines().flat_map(|line| ["+ ", line, "\n"]).collect()),
+            unstored_diff: None,
         },
         None if found.is_some() => super::changes("new secret value"),
         None => super::changes("absent -> secret value"),
@@ -205,6 +206,7 @@ mod tests {
             Some(Change::Changes {
                 summary: summary.to_owned(),
                 diff: Some("+ new\n".to_owned()),
+                unstored_diff: None,
             })
         };
         assert_eq!(decide(None, "new", true), writes("absent -> 3 B"));

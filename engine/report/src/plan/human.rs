@@ -19,6 +19,7 @@ use crate::style::Style;
 use crate::text::{escape, escape_lines, indent, pad, wrap};
 
 pub fn human(plan: &Plan, style: Style, detail: Detail) -> String {
+    let plan = &*detail.shown_plan(plan);
     let mut out = header(plan, style, detail);
     if let Some(reason) = &plan.converged {
         out += &format!("\n{} {}\n", style.good("Nothing to do:"), escape(reason));

@@ -1,16 +1,19 @@
 //! Which parts of a plan a reviewer decides on. Every format asks here.
 
+use std::borrow::Cow;
+
 use runbook_model::action::{Action, FileState, Resource, ScratchUse};
 use runbook_model::forecast::KeyCount;
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::plan::{Parameter, Plan, PlanStep, PlannedAction, PlannedGuard};
+use runbook_model::unstored_diffs::reveal;
 
 /// How much of a plan is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Detail {
     /// Also what stays, guards that hold, skipped steps, temporary files and built-in programs.
     pub verbose: bool,
-    /// Diffs of changed files in text. Markdown and HTML always have them, collapsed.
+    /// Diffs of changed files in text. Other formats always have the diffs that the plan stores.
     pub diff: bool,
 }
 
@@ -50,6 +53,15 @@ impl Detail {
                     && planned.action != Action::DaemonReload
                     && !is_temporary(plan, &planned.action)
             }
+        }
+    }
+
+    /// The plan with the diffs that the operator has asked for.
+    pub fn shown_plan(self, plan: &Plan) -> Cow<'_, Plan> {
+        if self.diff {
+            Cow::Owned(reveal(plan))
+        } else {
+            Cow::Borrowed(plan)
         }
     }
 

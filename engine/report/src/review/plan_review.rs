@@ -16,6 +16,7 @@ use crate::plan::{
 const MAX_PARAMETERS: usize = 6;
 
 pub fn review_plan(plan: &Plan, detail: Detail) -> Review {
+    let plan = &*detail.shown_plan(plan);
     Review {
         facts: facts(plan),
         guards: guards::planned_guards(plan),

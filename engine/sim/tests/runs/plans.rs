@@ -52,6 +52,7 @@ pub fn action(action: Action, undo: Vec<Action>) -> PlannedAction {
         change: Change::Changes {
             summary: String::new(),
             diff: None,
+            unstored_diff: None,
         },
         undo,
         place: Place::default(),

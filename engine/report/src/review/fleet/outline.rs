@@ -8,6 +8,7 @@ use runbook_model::guard::Guard;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Change, Plan, PlanItem, PlanStep, PlannedAction};
 use runbook_model::saved_plan::SavedPlan;
+use runbook_model::unstored_diffs::reveal;
 
 use crate::impact::Impact;
 use crate::plan::{change_effect, summarize, with_host_placeholder};
@@ -29,7 +30,8 @@ pub struct Outline {
 
 impl Outline {
     pub fn of(saved: &SavedPlan) -> Self {
-        let plan = &saved.plan;
+        // Clusters whose uploads differ must not be shown as one. Only a digest of the diffs is kept.
+        let plan = &reveal(&saved.plan);
         let names = OwnNames::of(plan);
         let items = plan.items.iter().map(|item| match item {
             PlanItem::Step(step) => names.step(step),

@@ -22,6 +22,14 @@ kept_as() {
 
 is_secret() { [ -e "${S%/*/*}/secret-files" ] && grep -qxF -- "$1" "${S%/*/*}/secret-files"; }
 
+# note_secret FILE: records its path, so that no later plan shows its content. Other users must not
+# see its digest.
+note_secret() {
+  is_secret "$1" || printf '%s\n' "$1" >>"${S%/*/*}/secret-files" || fail "\`${S%/*/*}\` cannot be written"
+  must touch -- "${S%/*/*}/written"
+  must chmod 600 -- "${S%/*/*}/written"
+}
+
 keep_secret() {
   for older in "$NEARBY"*; do
     case $older in "$NEARBY$RUN".*) ;; *) rm -f -- "$older" ;; esac

@@ -90,6 +90,7 @@ put_tree_back() {
 copy_over() {
   [ -f "$1" ] || fail "\`$1\` is not a file"
   [ ! -d "$2" ] || fail "\`$2\` is a directory"
+  ! is_secret "$1" || note_secret "$2"
   c_mode=${3:-$(stat -L -c %a -- "$1")} c_new=${2%/*}/.runbook-$RUN.${2##*/}
   c_sum=$(sha256sum <"$1") || fail "\`$1\` cannot be read"
   if [ -f "$2" ] && [ ! -L "$2" ] && [ "$(sha256sum <"$2")" = "$c_sum" ]; then

@@ -94,12 +94,9 @@ take_small() {
   put "$PART" "$1" "$4" "$5" "$6"
 }
 
-# take_secret DEST SHA256 SIZE MODE OWNER GROUP: receives a file with secrets. Its path is recorded,
-# so that no later plan shows its content. Other users must not see its digest.
+# take_secret DEST SHA256 SIZE MODE OWNER GROUP: receives a file with secrets.
 take_secret() {
-  is_secret "$1" || printf '%s\n' "$1" >>"$BOOKS/secret-files" || fail "\`$BOOKS\` cannot be written"
-  must touch -- "$BOOKS/written"
-  must chmod 600 -- "$BOOKS/written"
+  note_secret "$1"
   trap 'rm -f -- "${PART-}"' EXIT
   take_small "$@"
 }
