@@ -20,6 +20,12 @@ enum Promise {
 }
 
 impl PlannedGuard {
+    /// Whether it begins the wait for a member that a loop may have turned off on purpose. The plan's
+    /// next item is then the guard that this member serves.
+    pub fn begins_optional_wait(&self) -> bool {
+        self.is_pending_check() && self.warn_only
+    }
+
     /// The members that this guard waits for, if it's a check for delayed stops.
     pub fn awaited_members(&self) -> Vec<HostName> {
         match &self.guard {

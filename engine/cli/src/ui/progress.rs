@@ -12,7 +12,7 @@ use runbook_report::run::{
 };
 use runbook_report::text::{escape, wrap};
 
-use super::input::{NoEcho, read_answer};
+use super::input::{NoEcho, read_answer, read_yes};
 use super::output::{Sink, print, stderr_style};
 use super::ticker::LINE_EVERY;
 use super::{ProgressFormat, ViewOptions};
@@ -180,6 +180,11 @@ impl RunUi for ProgressView {
         };
         self.ask_at(here, ask)
             .is_some_and(|answer| answer == cluster)
+    }
+
+    fn ask(&self, question: &str) -> bool {
+        let question = format!("\n{}", wrap(&escape(question), 80, ""));
+        self.ask_at(|_| true, |_| read_yes(&question))
     }
 
     fn allow_step(&self, step: &PlanStep) -> bool {

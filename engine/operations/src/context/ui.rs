@@ -106,6 +106,9 @@ pub trait RunUi: Send + Sync {
     /// Whether the run may pass a `confirm` line.
     fn confirm(&self, prompt: &str, cluster: &str) -> bool;
 
+    /// Asks a question that isn't in the plan. The answer is no by default.
+    fn ask(&self, question: &str) -> bool;
+
     /// Whether a step may start, in a run that asks before each one.
     fn allow_step(&self, step: &PlanStep) -> bool;
 

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::RunConnections;
-use runbook_run::{AskStep, Journal, RunError, RunOptions, stop_channel};
+use runbook_run::{AskStep, Confirm, Journal, RunError, RunOptions, stop_channel};
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::cluster::RealWorld;
@@ -76,12 +76,16 @@ impl Supervision<'_> {
         ));
         let (confirming, stepping) = (Arc::clone(&ui), Arc::clone(&ui));
         let ask_step: AskStep = Arc::new(move |step| stepping.allow_step(step));
+        let continuing = Arc::clone(&ui);
+        let ask_to_continue: Confirm = Arc::new(move |question| continuing.ask(question));
+        let may_ask = self.questions.before_irreversible && context.ui.can_confirm();
         let mut options = RunOptions {
             operator: context.environment.operator.clone(),
             forks: self.forks,
             confirm: Arc::new(move |prompt| {
                 !self.questions.before_irreversible || confirming.confirm(prompt, &self.cluster)
             }),
+            ask_to_continue: may_ask.then_some(ask_to_continue),
             events,
             stop: signal,
             local_lock: Some(runs_dir(context)),

@@ -24,7 +24,7 @@ impl PlanBuilder<'_> {
         match kind {
             BlockKind::Runbook(called) => self.plan_called_runbook(called, items, span),
             BlockKind::Protected { hook } => self.plan_protected(hook.as_deref(), items),
-            BlockKind::Round { host } => self.plan_round(host, items),
+            BlockKind::Round { host } => self.plan_round(host, items, span),
             BlockKind::SetUp | BlockKind::Cleanup => self.plan_items(items),
         }
     }

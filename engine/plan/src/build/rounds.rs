@@ -4,10 +4,11 @@
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{Item, Step};
 use runbook_dsl::expr::Expr;
-use runbook_dsl::span::Node;
+use runbook_dsl::span::{Node, Span};
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, PlanItem, PlanStep, PlannedGuard};
+use runbook_model::units;
 
 use super::PlanBuilder;
 use super::exposure::{Exposure, MembersBefore, changes};
@@ -26,9 +27,22 @@ pub(super) struct Round {
     expects_return: bool,
 }
 
+/// A member that a program `on here` may have rebooted, or may have turned off on purpose.
+pub(super) struct PossibleStop {
+    loop_span: Span,
+    member: HostName,
+    limit_ms: u64,
+}
+
 impl PlanBuilder<'_> {
     /// The member only has to be back at the round's end, because one step may stop what another starts.
-    pub(super) fn plan_round(&mut self, host: &Node<Expr>, items: &[Item]) -> PlanResult<()> {
+    pub(super) fn plan_round(
+        &mut self,
+        host: &Node<Expr>,
+        items: &[Item],
+        loop_span: Span,
+    ) -> PlanResult<()> {
+        self.wait_for_previous_round(loop_span);
         let member = eval_hosts(&self.scope(self.observed), host)?.pop();
         let Some(member) = member.filter(|host| !self.in_outage && self.may_serve(host)) else {
             return self.plan_items(items);
@@ -56,12 +70,16 @@ impl PlanBuilder<'_> {
         if stays_down || quorum.is_lost() {
             return Ok(());
         }
-        if !expects_return {
-            self.warn("a loop over members runs a program on this machine, and doesn't wait for a member that it stops: add `require quorum-safe(...)` to its step, or write `leaves etcd` after the program".to_owned());
-            return Ok(());
-        }
         if !quorum.holds() {
             self.warn("a loop over members runs programs that may stop them, and the cluster's health can't be checked between its rounds: `runbook status` shows why".to_owned());
+            return Ok(());
+        }
+        if !expects_return {
+            self.pacing.possible_stops.push(PossibleStop {
+                loop_span,
+                member,
+                limit_ms,
+            });
             return Ok(());
         }
         if quorum.can_lose() == 0 {
@@ -75,6 +93,30 @@ impl PlanBuilder<'_> {
         self.items
             .extend(checks.map(|guard| PlanItem::Ensure(Box::new(guard))));
         Ok(())
+    }
+
+    /// Only the next round of the same loop waits for a [`PossibleStop`], so nothing waits after the
+    /// last round.
+    fn wait_for_previous_round(&mut self, loop_span: Span) {
+        let stops = &mut self.pacing.possible_stops;
+        let Some(at) = stops.iter().position(|stop| stop.loop_span == loop_span) else {
+            return;
+        };
+        let PossibleStop {
+            member, limit_ms, ..
+        } = stops.remove(at);
+        if self.in_outage || !self.may_serve(&member) {
+            return;
+        }
+        self.warn(format!(
+            "if the loop's program stops a member, the next iteration waits up to {} for it, and may then continue without it: add `require quorum-safe(...)` to the step to fail instead, or write `leaves etcd` after a program that stops no member",
+            units::duration(limit_ms)
+        ));
+        self.pacing.needs_members = true;
+        for mut guard in self.return_checks(&[member], false, to_place(loop_span), limit_ms) {
+            guard.warn_only = true;
+            self.items.push(PlanItem::Ensure(Box::new(guard)));
+        }
     }
 
     /// Notes what a step means for the member of its round. On hosts without a member, the step's

@@ -89,36 +89,49 @@ impl<W: World> Executor<W> {
         guard: &PlannedGuard,
         ahead: &Needs,
     ) -> Result<Option<RunFailure>, RunError> {
+        let Some(verdict) = self.poll_guard(step, guard, ahead).await? else {
+            return Ok(Some(RunFailure::Interrupted));
+        };
+        let passes = guard.passes(&verdict);
+        let reason = with_time_limit(refusal_reason(guard, &verdict), self.time_limit_ms(guard));
+        self.record(vec![guard_event(step, guard, &[], verdict)])?;
+        Ok((!passes).then_some(RunFailure::NotEnsured(reason)))
+    }
+
+    fn time_limit_ms(&self, guard: &PlannedGuard) -> u128 {
+        guard
+            .within_ms
+            .map_or(0, |ms| ms.saturating_add(self.plan.load_ms).into())
+    }
+
+    /// Returns the last verdict without recording it, or None if the operator wants to stop.
+    pub(super) async fn poll_guard(
+        &mut self,
+        step: Option<usize>,
+        guard: &PlannedGuard,
+        ahead: &Needs,
+    ) -> Result<Option<Verdict>, RunError> {
         let needs = self.passive_needs(guard);
         let last = needs.as_ref().and_then(|needs| self.last_view(needs));
         let verdict = last.map(|view| self.evaluate_outcome(guard, &view));
         if let Some(verdict) = verdict.filter(Verdict::holds) {
-            self.record(vec![guard_event(step, guard, &[], verdict)])?;
-            return Ok(None);
+            return Ok(Some(verdict));
         }
         // Only the first look is for later checks, too: it would be repeated for nothing.
         let mut more = needs.map(|_| ahead.clone());
         let started = Instant::now();
-        let limit = guard
-            .within_ms
-            .map_or(0, |ms| ms.saturating_add(self.plan.load_ms));
-        let limit = u128::from(limit);
+        let limit = self.time_limit_ms(guard);
         let mut pause = FIRST_PAUSE_MS;
         let mut shown = None;
         loop {
             let more = more.take().unwrap_or_default();
             let Some(view) = self.fresh_view(&[guard], more).await? else {
-                return Ok(Some(RunFailure::Interrupted));
+                return Ok(None);
             };
             let verdict = self.evaluate_outcome(guard, &view);
             let elapsed = started.elapsed().as_millis();
             if verdict.holds() || elapsed >= limit {
-                let passes = guard.passes(&verdict);
-                let reason = refusal_reason(guard, &verdict);
-                self.record(vec![guard_event(step, guard, &[], verdict)])?;
-                return Ok(
-                    (!passes).then(|| RunFailure::NotEnsured(with_time_limit(reason, limit)))
-                );
+                return Ok(Some(verdict));
             }
             // Shown while waiting, but only recorded once it is decided.
             if shown.as_ref() != Some(&verdict) {
@@ -128,7 +141,7 @@ impl<W: World> Executor<W> {
             }
             let remaining = u64::try_from(limit - elapsed).unwrap_or(u64::MAX);
             if !self.pause(pause.min(remaining)).await? {
-                return Ok(Some(RunFailure::Interrupted));
+                return Ok(None);
             }
             pause = (pause + pause / 2).min(LONGEST_PAUSE_MS);
             // The end of an outage is reported, and clients such as API servers are started after it.
@@ -147,7 +160,7 @@ fn with_time_limit(reason: String, limit: u128) -> String {
     format!("{reason}, still after {} s", limit / 1000)
 }
 
-fn guard_event(
+pub(super) fn guard_event(
     step: Option<usize>,
     guard: &PlannedGuard,
     batch: &[HostName],

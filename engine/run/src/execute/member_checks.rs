@@ -7,7 +7,7 @@ use std::time::Duration;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::guard::MEMBER_TIMEOUT_MS;
 use runbook_model::host::HostName;
-use runbook_model::plan::{PlanItem, PlanStep, PlannedGuard};
+use runbook_model::plan::PlanStep;
 use runbook_model::quorum::Quorum;
 use runbook_model::view::{Needs, View};
 use tokio::task::JoinSet;
@@ -18,7 +18,7 @@ use crate::failure::RunFailure;
 use crate::world::{World, WriteError};
 
 /// How long members may take to serve at the end of a run, besides the time to load their databases.
-const END_LIMIT_MS: u64 = 30_000;
+pub(super) const END_LIMIT_MS: u64 = 30_000;
 const POLL_MS: u64 = 500;
 
 /// What this process has checked so far.
@@ -32,8 +32,6 @@ pub(super) struct MemberChecks {
     pub(super) failed: Vec<HostName>,
     /// Set if the check at the end has passed with all voters.
     pub(super) at_end: Option<Quorum>,
-    /// The ends of the undone rounds whose members have come back, by their index among the items.
-    undone_rounds: BTreeSet<usize>,
 }
 
 impl<W: World> Executor<W> {
@@ -86,66 +84,6 @@ impl<W: World> Executor<W> {
             .passed
             .extend(passed.map(|host| (host, step.number)));
         Ok(failure)
-    }
-
-    /// Checks the member of a loop's round, if the run has just passed the check for delayed stops at
-    /// the round's end.
-    pub(super) async fn check_round(&mut self) -> Result<Option<RunFailure>, RunError> {
-        let plan = self.plan.clone();
-        match self
-            .state
-            .cursor
-            .checked_sub(1)
-            .and_then(|at| plan.items.get(at))
-        {
-            Some(PlanItem::Ensure(guard)) => self.check_awaited(guard).await,
-            _ => Ok(None),
-        }
-    }
-
-    /// The undo of a round may stop its member as the round itself may. So before the undo of an
-    /// earlier round begins, that member has to be back.
-    pub(super) async fn check_undone_round(
-        &mut self,
-        step: &PlanStep,
-    ) -> Result<Option<RunFailure>, RunError> {
-        let plan = self.plan.clone();
-        let is_earlier = |(_, item): &(usize, &PlanItem)| !matches!(item, PlanItem::Step(other) if other.number == step.number);
-        let (mut has_left_own_round, mut is_undone) = (false, false);
-        for (at, item) in plan.items.iter().enumerate().skip_while(is_earlier) {
-            match item {
-                PlanItem::Step(later) if has_left_own_round => {
-                    let state = self.state.steps.get(&later.number);
-                    is_undone |=
-                        state.is_some_and(|s| s.hosts.values().any(|host| host.is_undone()));
-                }
-                PlanItem::Ensure(guard) if guard.is_pending_check() && is_undone => {
-                    if !self.checks.undone_rounds.insert(at) {
-                        break;
-                    }
-                    return Ok(self
-                        .check_awaited(guard)
-                        .await?
-                        .map(|failure| match failure {
-                            RunFailure::NotEnsured(why) => {
-                                RunFailure::Stuck(format!("after the undo of its round, {why}"))
-                            }
-                            other => other,
-                        }));
-                }
-                PlanItem::Ensure(guard) => has_left_own_round |= guard.is_pending_check(),
-                _ => {}
-            }
-        }
-        Ok(None)
-    }
-
-    async fn check_awaited(
-        &mut self,
-        guard: &PlannedGuard,
-    ) -> Result<Option<RunFailure>, RunError> {
-        let limit_ms = guard.within_ms.unwrap_or(END_LIMIT_MS);
-        self.check_members(&guard.awaited_members(), limit_ms).await
     }
 
     /// Fails if fewer members are healthy than the plan said, or a disturbed one takes no write.
@@ -230,7 +168,7 @@ impl<W: World> Executor<W> {
     }
 
     /// Waits until each of these members has a leader, and has committed a write.
-    async fn check_members(
+    pub(super) async fn check_members(
         &mut self,
         hosts: &[HostName],
         limit_ms: u64,

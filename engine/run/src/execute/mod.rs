@@ -18,6 +18,7 @@ mod quorum_watch;
 mod reconcile;
 mod restarts;
 mod rollback;
+mod rounds;
 mod secret_inputs;
 mod snapshot_origin;
 mod step;
@@ -70,6 +71,8 @@ pub struct RunOptions {
     pub forks: usize,
     /// Answers [`runbook_model::plan::PlanItem::Confirm`].
     pub confirm: Confirm,
+    /// Asks whether a loop continues without a member that it has stopped. None: it continues.
+    pub ask_to_continue: Option<Confirm>,
     /// Everything that happens, with its time in milliseconds since the epoch, including events
     /// that the journal doesn't keep.
     pub events: UnboundedSender<(i64, Event)>,
@@ -278,6 +281,7 @@ struct Executor<W> {
     last_view: Option<LastView>,
     gate: Gate,
     checks: member_checks::MemberChecks,
+    undone_rounds: rounds::UndoneRounds,
     /// The steps that have failed in this process. Only after a rollback does it try such a cleanup
     /// a second time.
     failed_steps: BTreeSet<usize>,
@@ -313,6 +317,7 @@ impl<W: World> Executor<W> {
             last_view: None,
             gate: Gate::default(),
             checks: Default::default(),
+            undone_rounds: Default::default(),
             failed_steps: BTreeSet::new(),
         }
     }
@@ -460,6 +465,9 @@ impl<W: World> Executor<W> {
                     return Ok(RunEnd::Interrupted);
                 }
                 Next::Step(step) => self.run_step(step).await?.into(),
+                Next::Ensure(guard) if guard.begins_optional_wait() => {
+                    Box::pin(self.wait_between_rounds(guard)).await?.into()
+                }
                 Next::Ensure(guard) => match Box::pin(self.check_round()).await? {
                     Some(failure) => Flow::Failed(failure),
                     None => {

@@ -286,6 +286,7 @@ pub fn run_setup() -> RunSetup {
         plan_digest: None,
         connections: None,
         ask_step: None,
+        ask_to_continue: None,
         overrides: [].into(),
     };
     RunSetup {

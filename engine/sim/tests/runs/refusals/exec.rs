@@ -144,6 +144,7 @@ pub async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
     let (events, _receiver) = tokio::sync::mpsc::unbounded_channel();
     let options = RunOptions {
         operator: "root@ops1".to_owned(),
+        ask_to_continue: None,
         forks: 10,
         confirm: Arc::new(|_| true),
         events,
