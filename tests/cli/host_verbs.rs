@@ -67,6 +67,7 @@ fn mistakes_are_reported_at_their_line() {
         (r#"copy "motd" to "/etc/x""#, "`upload`"),
         (r#"copy "/etc/none" to "/etc/x""#, "has no file"),
         (r#"file "/etc/x""#, "needs either `absent`"),
+        (r#"file "/etc/x" keep nothing"#, "`absent` before `keep"),
         (r#"file "/etc/x" absent mode 0600"#, "has more than one"),
         (r#"file "/etc/none" mode 0600"#, "`file` creates nothing"),
         (r#"file "/etc/*.key" mode 0600"#, "takes no patterns"),

@@ -23,6 +23,12 @@ const GROUP: Argument = optional(labeled(
     ArgumentType::WordOrText,
     "group's name; a new owner's own group by default",
 ));
+const KEEP: Argument = optional(labeled(
+    "keep",
+    "keep",
+    ArgumentType::Word(&["nothing"]),
+    "with `absent`: deletes at once and without an undo, for a full disk or a secret",
+));
 const DATA_DIR: Argument = positional(
     "what",
     ArgumentType::Word(&["data-dir"]),
@@ -75,6 +81,7 @@ pub static VERBS: &[VerbEntry] = &[
             MODE,
             OWNER,
             GROUP,
+            KEEP,
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some(
@@ -185,6 +192,7 @@ pub static VERBS: &[VerbEntry] = &[
                 ArgumentType::WordOrText,
                 "group's name",
             )),
+            KEEP,
         ],
         effects: &[VerbEffect::ChangesHost],
         undo: Some("the path gets its previous mode, owner and group; a removed file is put back"),

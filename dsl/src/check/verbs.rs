@@ -194,7 +194,14 @@ impl Checker<'_> {
     /// Checks the arguments that are optional, but depend on each other.
     fn check_alternatives(&mut self, entry: &VerbEntry, call: &ast::Call, seen: &[&str]) {
         let count = |names: &[&str]| names.iter().filter(|name| seen.contains(name)).count();
+        let absent = Expr::Name("absent".to_owned());
+        let removes = call.arguments.iter().any(|word| word.value == absent);
         let (given, needs, help) = match entry.verb {
+            Verb::File | Verb::Directory if seen.contains(&"keep") && !removes => (
+                0,
+                "`absent` before `keep nothing`",
+                "write `absent keep nothing` after the path, or remove `keep nothing`",
+            ),
             Verb::PutKey => (
                 count(&["value", "source", "template"]),
                 "one value",
@@ -206,11 +213,7 @@ impl Checker<'_> {
                 "write `file PATH absent`, or `file PATH mode 0600 owner NAME`",
             ),
             Verb::Directory if seen.contains(&"state") => (
-                usize::from(
-                    call.arguments
-                        .iter()
-                        .any(|word| word.value == Expr::Name("absent".to_owned())),
-                ) + count(&["mode", "owner", "group"]).min(1),
+                usize::from(removes) + count(&["mode", "owner", "group"]).min(1),
                 "either `absent`, or a mode or an owner",
                 "write `directory PATH absent`, or `directory PATH recursive owner NAME`",
             ),

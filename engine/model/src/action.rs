@@ -181,10 +181,13 @@ pub enum Action {
         #[serde(default)]
         access: Access,
     },
-    /// Removes a file or a symbolic link. The host keeps a copy for the undo.
+    /// Removes a file or a symbolic link.
     RemoveFile {
         /// Absolute path.
         path: String,
+        /// Otherwise, the host keeps the file for the undo.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_nothing: bool,
     },
     /// Changes the mode, owner or group of a file or a directory that exists.
     SetAccess {

@@ -68,7 +68,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         }
         Action::Package { name, change } => change_package(host, name, change),
         Action::Reboot { .. } => reboot(host),
-        Action::RemoveUpload { path } | Action::RemoveFile { path } => remove_file(host, path),
+        Action::RemoveUpload { path } | Action::RemoveFile { path, .. } => remove_file(host, path),
         Action::RemoveCreated { path, .. } => {
             host.dirs.insert(path.clone(), DirFacts::default());
         }
@@ -154,7 +154,7 @@ fn change_tree(host: &mut HostFacts, top: &str, change: &TreeChange) {
             .get(&path)
             .is_some_and(|file| file.kind == FileKind::File);
         match change {
-            TreeChange::Remove => {
+            TreeChange::Remove | TreeChange::RemoveWithoutUndo => {
                 remove_file(host, &path);
                 host.dirs.insert(path, DirFacts::default());
             }

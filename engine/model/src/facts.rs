@@ -21,6 +21,7 @@ use crate::data::SearchResult;
 use crate::history::RunSummary;
 use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
+use crate::room::Rooms;
 use crate::tree::TreeFacts;
 
 pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS};
@@ -161,6 +162,9 @@ pub struct HostFacts {
     /// Only for directories that exist and could be read.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub trees: BTreeMap<String, TreeFacts>,
+    /// None if it wasn't requested, or couldn't be measured.
+    #[serde(skip)]
+    pub rooms: Option<Rooms>,
     /// How long each etcd has been running, by process id.
     #[serde(default, skip_serializing)]
     pub process_ages_ms: BTreeMap<u32, i64>,

@@ -38,6 +38,9 @@ pub struct Forecast {
     /// The programs that stop no member, as their author says with `leaves etcd`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leave_etcd: Vec<Place>,
+    /// The hosts that have no room for an undo copy. They keep the original until the run succeeds.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub without_undo_copies: BTreeSet<HostName>,
 }
 
 /// A step changes something that a running member depends on.

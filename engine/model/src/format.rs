@@ -25,7 +25,7 @@ impl Format {
     /// A plan, also in a journal or a plan file. [`plan_version`] says which version it gets.
     pub const PLAN: Self = Self {
         subject: "its plan's format",
-        newest: 5,
+        newest: 6,
     };
     /// The document around a saved plan. Only one that records scripts needs version 3.
     pub const SAVED_PLAN: Self = Self::of_file(3);
@@ -205,6 +205,9 @@ pub fn plan_version(plan: &Plan) -> u32 {
 }
 
 fn version_without_actions(plan: &Plan) -> u32 {
+    if !plan.forecast.without_undo_copies.is_empty() {
+        return 6;
+    }
     if plan.guards().any(|planned| {
         matches!(
             planned.guard,

@@ -61,6 +61,7 @@ pub mod pod;
 pub mod program;
 pub mod program_values;
 pub mod quorum;
+pub mod room;
 pub mod saved_plan;
 pub mod secret;
 mod service_change;

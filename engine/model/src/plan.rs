@@ -95,7 +95,9 @@ impl Plan {
             PlanItem::Irreversible { prompt } => Some(prompt.as_str()),
             _ => None,
         });
-        reasons.take(passed).last()
+        // Any run passes one more if it deletes files that it has set aside.
+        let at_end = "the run has deleted files whose undo copies didn't fit";
+        reasons.chain([at_end]).take(passed).last()
     }
 
     /// The locks that the run takes on each host, by cluster name: on all hosts that it may change,

@@ -10,6 +10,8 @@ use crate::action::AccessChange;
 pub enum TreeChange {
     /// The host keeps the tree for the undo.
     Remove,
+    /// The host keeps nothing.
+    RemoveWithoutUndo,
     /// The host keeps a list of the old modes and owners for the undo.
     SetAccess(AccessChange),
     /// Takes back what the step has done to the tree.
@@ -23,6 +25,9 @@ pub struct TreeFacts {
     /// It has a member's database or log, or is within the directory that has them.
     pub has_etcd_data: bool,
     pub has_mount: bool,
+    /// The disk space that it takes.
+    #[serde(default)]
+    pub bytes: u64,
 }
 
 /// Files or directories with the same mode, owner and group.

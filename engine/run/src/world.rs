@@ -330,6 +330,13 @@ pub enum WriteError {
     Unanswered(String),
 }
 
+/// What to do with the files that a host has renamed because their undo copies didn't fit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SetAside {
+    List,
+    Delete,
+}
+
 /// Changes hosts.
 pub trait World: Observe {
     /// Carries out an order on a host, with one outcome per action. The same (run, step, attempt,
@@ -367,6 +374,18 @@ pub trait World: Observe {
     /// returned their outcomes.
     fn take_reports(&self, _host: &HostName, _order: &Order) -> Vec<ProgramReport> {
         Vec::new()
+    }
+
+    /// Returns the escaped paths of the files that exist afterward. The default is for worlds that
+    /// always have room for an undo copy.
+    fn set_aside_files(
+        &self,
+        _host: &HostName,
+        _cluster: &str,
+        _run: &str,
+        _request: SetAside,
+    ) -> impl Future<Output = Result<Vec<String>, HostError>> + Send {
+        std::future::ready(Ok(Vec::new()))
     }
 
     /// Takes the cluster's lock on a host and claims the turn, or returns who has either. The same

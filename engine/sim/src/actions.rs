@@ -157,8 +157,13 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             dest,
             access,
         } => copy_over(host, order, source, dest, access),
-        Action::RemoveFile { path } => {
-            back_up(host, order, path);
+        Action::RemoveFile {
+            path,
+            keeps_nothing,
+        } => {
+            if !keeps_nothing {
+                back_up(host, order, path);
+            }
             Ok(host.files.remove(path).is_some())
         }
         Action::Sysctl { name, value } => Ok(system::set_sysctl(host, name, value)),

@@ -39,6 +39,8 @@ pub(crate) fn facts(host: &SimHost, top: &str) -> TreeFacts {
             .iter()
             .any(|(path, data)| data.member.is_some() && is_within(path, top)),
         has_mount: false,
+        // Simulated disks always have room for an undo copy.
+        bytes: 0,
     }
 }
 
@@ -53,7 +55,7 @@ pub(crate) fn change(
         .entry(key.clone())
         .or_insert_with(|| before.clone());
     match change {
-        TreeChange::Remove => {
+        TreeChange::Remove | TreeChange::RemoveWithoutUndo => {
             host.files.retain(|path, _| !is_within(path, top));
             host.dirs.retain(|path, _| !is_within(path, top));
         }

@@ -83,7 +83,13 @@ impl Action {
                 let (line, pattern) = (line.as_deref(), pattern.as_deref());
                 (Host, 1, true, file(path, FileState::Line { line, pattern }))
             }
-            Action::RemoveFile { path } => (Host, 1, true, file(path, FileState::Absent)),
+            Action::RemoveFile {
+                path,
+                keeps_nothing,
+            } => {
+                let format = if *keeps_nothing { 6 } else { 1 };
+                (Host, format, true, file(path, FileState::Absent))
+            }
             Action::SetAccess { path, result, .. } => (
                 Host,
                 4,
@@ -92,6 +98,7 @@ impl Action {
             ),
             Action::Tree { path, change } => match change {
                 TreeChange::Remove => (Host, 5, true, file(path, FileState::Absent)),
+                TreeChange::RemoveWithoutUndo => (Host, 6, true, file(path, FileState::Absent)),
                 TreeChange::SetAccess(_) => (Host, 5, true, file(path, FileState::NewAccess(None))),
                 TreeChange::PutBack => (Host, 5, false, file(path, FileState::AsBefore)),
             },

@@ -17,6 +17,9 @@ pub struct ProbeRequest {
     /// Directories to walk through.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trees: Vec<String>,
+    /// Whether to fill [`super::HostFacts::rooms`] for `files`, `unread_files` and `trees`.
+    #[serde(skip)]
+    pub room: bool,
     /// Directories to look into: existence, owner, entries, bytes used.
     pub dirs: Vec<String>,
     /// Paths to report free disk space for (of the nearest existing parent).
@@ -149,6 +152,7 @@ impl ProbeRequest {
         add(&mut self.ports, &other.ports);
         add(&mut self.services, &other.services);
         add(&mut self.dependents_of, &other.dependents_of);
+        self.room |= other.room;
         self.tools |= other.tools;
         self.pod_obstacles |= other.pod_obstacles;
         add(&mut self.bin_dirs, &other.bin_dirs);

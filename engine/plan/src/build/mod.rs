@@ -14,6 +14,7 @@ mod losses;
 mod pacing;
 mod peer_trust;
 mod pods;
+mod room;
 mod rounds;
 mod single_member;
 mod snapshot_warnings;

@@ -411,7 +411,8 @@ impl<'a> PlanBuilder<'a> {
                     .extend(planned.action.program_words().chain(creates.clone()));
             }
         }
-        for action in actions.iter().filter(|_| !turn.host.is_here()) {
+        for action in actions.iter_mut().filter(|_| !turn.host.is_here()) {
+            self.predict_room(turn.host, call.verb, action);
             let is_shell = matches!(action.action, Action::Shell { .. });
             self.is_opaque |= is_shell && !changes_nothing(&action.change);
             self.has_own_program |= call.verb == Verb::Shell && !changes_nothing(&action.change);

@@ -14,6 +14,13 @@ fn removes(call: &VerbCall<'_>) -> bool {
 }
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
+    if call.arguments.contains_key("keep") {
+        // The file may be huge or secret, so it is neither read nor hashed.
+        return Ok(ProbeRequest {
+            room: true,
+            ..path_needs(call)?
+        });
+    }
     if removes(call) {
         return file::path_needs(call);
     }

@@ -64,6 +64,10 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     };
     let replaced = Some(&found).filter(|_| !is_same);
     let mut work = file::replace_foreign_file(context, &dest, replaced, None);
+    if is_known && !is_same {
+        work.requires
+            .extend(file::space_guard(context, &dest, original.size));
+    }
     work.actions
         .extend(file::put_in_place(context, &dest, 0o755, copy));
     Ok(work)

@@ -40,6 +40,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     dirs.iter().try_for_each(|path| check_tree_path(path))?;
     Ok(ProbeRequest {
         trees: dirs.clone(),
+        room: true,
         dirs,
         ..access::path_needs(call)?
     })
@@ -131,7 +132,15 @@ fn remove(context: &VerbContext<'_>, path: &str, place: &str, exists: bool) -> P
         None => changes("present -> absent"),
     };
     let summary = format!("remove directory {path} with everything in it");
-    Ok(file::with_reload(path, draft(path, TreeChange::Remove, summary, change)).into())
+    let removal = if context.call.arguments.contains_key("keep") {
+        ActionDraft {
+            undo: Vec::new(),
+            ..draft(path, TreeChange::RemoveWithoutUndo, summary, change)
+        }
+    } else {
+        draft(path, TreeChange::Remove, summary, change)
+    };
+    Ok(file::with_reload(path, removal).into())
 }
 
 fn set_access(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {

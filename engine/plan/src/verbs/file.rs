@@ -4,9 +4,10 @@ use std::path::Path;
 
 use runbook_model::action::{Access, Action, FileContent};
 use runbook_model::backup_name::PendingBackup;
-use runbook_model::facts::{FileFacts, FileKind, ProbeRequest};
+use runbook_model::facts::{FileFacts, FileKind, HostFacts, ProbeRequest};
 use runbook_model::guard::Guard;
 use runbook_model::plan::Change;
+use runbook_model::room::LARGE_FILE;
 use runbook_model::units;
 
 use super::{
@@ -58,6 +59,7 @@ pub(super) fn file_needs(dest: Option<String>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
         dirs: vec![paths::parent(&dest).to_owned()],
         files: vec![with_content(dest)],
+        room: true,
         ..ProbeRequest::default()
     })
 }
@@ -90,8 +92,18 @@ pub(super) fn disk_path(call: &VerbCall<'_>, dir: &str) -> String {
     .to_owned()
 }
 
-/// Free space is checked for files of at least this size, in bytes.
-const CHECK_SPACE_FROM: u64 = 1 << 20;
+/// The guard that a large file fits. It is checked before the first step, so it is left out if only an
+/// earlier line frees the space.
+pub(super) fn space_guard(context: &VerbContext<'_>, dest: &str, bytes: u64) -> Option<Guard> {
+    let fits = |facts: &HostFacts| Some(facts.rooms.as_ref()?.around(dest)?.available >= bytes);
+    let fits_now = context.observed.facts(context.call.host).and_then(fits);
+    let is_freed_earlier = fits_now == Some(false) && fits(context.facts) == Some(true);
+    (bytes >= LARGE_FILE && !is_freed_earlier).then(|| Guard::DiskFree {
+        hosts: vec![context.call.host.clone()],
+        bytes,
+        path: Some(disk_path(&context.call, paths::parent(dest))),
+    })
+}
 
 /// Keeps a file under another name before it's replaced.
 pub(super) fn keep_copy(context: &VerbContext<'_>, path: &str) -> ActionDraft {
@@ -183,7 +195,9 @@ pub(super) fn with_reload(path: &str, mut file: ActionDraft) -> Vec<ActionDraft>
     if !is_unit(path) || matches!(file.change, Change::None { .. }) {
         return vec![file];
     }
-    file.undo.push(Action::DaemonReload);
+    if !file.undo.is_empty() {
+        file.undo.push(Action::DaemonReload);
+    }
     let reload = ActionDraft {
         action: Action::DaemonReload,
         summary: "reload systemd's unit files".to_owned(),
@@ -205,6 +219,7 @@ pub(super) fn upload_needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
         dirs: vec![paths::parent(&dest).to_owned()],
         disks: vec![disk_path(call, paths::parent(&dest))],
+        room: true,
         files: vec![if text_for_diff(call).is_some() {
             with_content(dest)
         } else {
@@ -330,12 +345,11 @@ pub(super) fn upload_file(context: &VerbContext<'_>, file: PlannedUpload) -> Wor
     let replaced = found.filter(|_| !same && !file.may_replace);
     let mut work = replace_foreign_file(context, &file.dest, replaced, None);
     // The upload directory may be on another file system than the data.
-    if let (Some(bytes), false) = (size.filter(|size| *size >= CHECK_SPACE_FROM), same) {
-        work.requires.push(Guard::DiskFree {
-            hosts: vec![context.call.host.clone()],
-            bytes,
-            path: Some(disk_path(&context.call, dir)),
-        });
+    if let Some(bytes) = size
+        && !same
+    {
+        work.requires
+            .extend(space_guard(context, &file.dest, bytes));
     }
     let upload = ActionDraft {
         summary: format!("upload {} to {}", file.source, file.dest),
@@ -464,6 +478,7 @@ pub(super) fn left_to_packages(context: &VerbContext<'_>, path: &str) -> Option<
 
 pub(super) fn remove_file(context: &VerbContext<'_>, path: &str) -> PlanResult<Work> {
     let found = editable(context, path)?;
+    let keeps_nothing = context.call.arguments.contains_key("keep");
     let change = if found.kind == FileKind::Absent {
         left_to_packages(context, path).unwrap_or_else(|| unchanged("it doesn't exist"))
     } else {
@@ -471,15 +486,25 @@ pub(super) fn remove_file(context: &VerbContext<'_>, path: &str) -> PlanResult<W
             .target
             .clone()
             .unwrap_or_else(|| units::bytes(found.size));
-        shown_files::line_diff(path, &found, "", None).into_change(format!("{before} -> absent"))
+        let summary = format!("{before} -> absent");
+        if keeps_nothing {
+            changes(summary)
+        } else {
+            shown_files::line_diff(path, &found, "", None).into_change(summary)
+        }
     };
     let removal = ActionDraft {
         summary: format!("remove {path}"),
         action: Action::RemoveFile {
             path: path.to_owned(),
+            keeps_nothing,
         },
         change,
-        undo: host_files::restore_previous(path),
+        undo: if keeps_nothing {
+            Vec::new()
+        } else {
+            host_files::restore_previous(path)
+        },
     };
     Ok(with_reload(path, removal).into())
 }

@@ -42,6 +42,7 @@ pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
             request.bin_dirs = vec![member::archive_bin_dir(spec)];
             request.dirs = vec![call.scratch_dir()];
             request.disks = vec![disk_path(call, &call.scratch_dir())];
+            request.room = true;
             request.files = vec![digest_only(uploaded_archive(call))];
         }
     }

@@ -20,7 +20,12 @@ pub(super) fn predict(work: &Work<'_>) -> Statement {
         });
     let limit = match first_final {
         Some(number) => format!(" until step {} starts", plan.shown_number(number)),
-        None if plan.point_of_no_return(1).is_some() => " until the last step has ended".to_owned(),
+        None if !plan.items.iter().all(|item| is_reversible(&item)) => {
+            " until the last step has ended".to_owned()
+        }
+        None if !plan.forecast.without_undo_copies.is_empty() => {
+            " until the run succeeds".to_owned()
+        }
         None => String::new(),
     };
     let on_failure = match plan.on_failure {

@@ -20,6 +20,7 @@ mod restarts;
 mod rollback;
 mod rounds;
 mod secret_inputs;
+mod set_aside;
 mod snapshot_origin;
 mod step;
 mod undo;
@@ -371,6 +372,7 @@ impl<W: World> Executor<W> {
         };
         Box::pin(self.clean_up_after(&end)).await?;
         self.run_failure_steps(&end).await?;
+        Box::pin(self.delete_set_aside(&end)).await?;
         self.finish(end).await
     }
 

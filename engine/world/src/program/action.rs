@@ -19,7 +19,12 @@ use super::patch;
 use super::rehearse::rehearse;
 use crate::quote::{script_with, words};
 
-pub(super) const FILES: &str = concat!(include_str!("sh/files.sh"), include_str!("sh/labels.sh"));
+pub(super) const FILES: &str = concat!(
+    include_str!("sh/files.sh"),
+    include_str!("sh/keep.sh"),
+    include_str!("sh/room.sh"),
+    include_str!("sh/labels.sh")
+);
 const SYSTEM: &str = include_str!("sh/system.sh");
 const PACKAGE: &str = concat!(
     include_str!("sh/package_lists.sh"),
@@ -257,7 +262,13 @@ pub(super) fn compile_file_action(action: &Action) -> Result<String, BadValue> {
             let paths = [normalize_path(source)?, normalize_path(dest)?];
             call("copy_over", paths.into_iter().chain(change_words(access)?))
         }
-        Action::RemoveFile { path: file } => call("remove_file", [normalize_path(file)?]),
+        Action::RemoveFile {
+            path,
+            keeps_nothing,
+        } => {
+            let keep = if *keeps_nothing { "" } else { "keep" };
+            call("remove_file", [normalize_path(path)?, keep.to_owned()])
+        }
         Action::RemoveUpload { path: file } => call("remove_upload", [normalize_path(file)?]),
         Action::RemoveCreated { path, directory } => match directory {
             true => call("remove_created", [normalize_path(path)?]),
@@ -287,7 +298,8 @@ fn change_words(change: &AccessChange) -> Result<[String; 3], BadValue> {
 fn compile_tree(path: &str, change: &TreeChange) -> Result<String, BadValue> {
     let path = normalize_path(path)?;
     match change {
-        TreeChange::Remove => call("remove_tree", [path]),
+        TreeChange::Remove => call("remove_tree", [path, "keep".to_owned()]),
+        TreeChange::RemoveWithoutUndo => call("remove_tree", [path, String::new()]),
         TreeChange::PutBack => call("put_tree_back", [path]),
         TreeChange::SetAccess(access) => {
             let [mode, owner, group] = change_words(access)?;

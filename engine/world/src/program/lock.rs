@@ -4,6 +4,7 @@ use super::{LOCK, MEMBER, ProgramContext, wrap_program};
 use crate::quote::{NulByte, words};
 
 const LOCKING: &str = include_str!("sh/locking.sh");
+const RUN_DIR: &str = r#""$S/runs/$RUN""#;
 
 /// What a program does. Any of them may answer `newer` with the format of the host's records, or
 /// `error`. `fenced` comes with the lock that is in the way.
@@ -23,6 +24,10 @@ pub enum LockCommand<'a> {
     ShowHistory,
     /// Notes the member's container, as taking the lock does. Answers `unlocked`.
     NoteContainer,
+    /// Answers `left` for each file that the run has set aside.
+    ShowSetAside,
+    /// Deletes those files first.
+    DeleteSetAside,
 }
 
 pub fn lock(context: &ProgramContext<'_>, command: LockCommand<'_>) -> Result<String, NulByte> {
@@ -31,6 +36,10 @@ pub fn lock(context: &ProgramContext<'_>, command: LockCommand<'_>) -> Result<St
         LockCommand::Touch => "touch_lock".to_owned(),
         LockCommand::Release => "release_lock".to_owned(),
         LockCommand::Break(paths) => format!("break_lock {}", words(paths)?),
+        LockCommand::ShowSetAside => format!("show_set_aside {RUN_DIR}"),
+        LockCommand::DeleteSetAside => {
+            format!("delete_set_aside {RUN_DIR}\nshow_set_aside {RUN_DIR}")
+        }
         LockCommand::ShowRun => "show_run".to_owned(),
         LockCommand::ShowHistory => "show_history".to_owned(),
         LockCommand::NoteContainer => "check_format\nnote_container && frame unlocked".to_owned(),

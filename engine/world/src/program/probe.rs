@@ -1,6 +1,6 @@
 //! Compiles the program that reads a host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_etcd::IMAGE_TOOL;
 use runbook_model::data::{CopyQuery, CopySearch};
@@ -10,6 +10,7 @@ use runbook_model::facts::{
 };
 use runbook_model::host::{MemberSpec, ServiceManager};
 use runbook_model::program::{OUTPUT_LIMIT, TIME_LIMIT_S};
+use runbook_model::room;
 use runbook_model::systemd::unit_name;
 
 use super::api_server::MANIFEST_LIMIT;
@@ -23,6 +24,7 @@ pub(super) const PROBE: &str = concat!(
     include_str!("sh/dependencies.sh"),
     include_str!("sh/logs.sh"),
     include_str!("sh/tree_facts.sh"),
+    include_str!("sh/room.sh"),
     include_str!("sh/mounts.sh"),
     include_str!("sh/moved.sh"),
     include_str!("sh/search.sh"),
@@ -199,11 +201,28 @@ fn compile_files(calls: &mut String, request: &ProbeRequest) -> Result<(), NulBy
     for (at, path) in request.trees.iter().enumerate() {
         calls.push_str(&format!("tree_facts {at} {}\n", word(path)?));
     }
+    call(calls, "rooms", &room_dirs(request))?;
     if !request.files.is_empty() {
         calls.push_str("written\n");
         call(calls, "unlisted", &files)?;
     }
     Ok(())
+}
+
+/// The directories whose free space is read, in the order of the answer.
+pub(super) fn room_dirs(request: &ProbeRequest) -> Vec<String> {
+    if !request.room {
+        return Vec::new();
+    }
+    let paths = request
+        .files
+        .iter()
+        .map(|file| &file.path)
+        .chain(&request.unread_files)
+        .chain(&request.trees);
+    let usable = paths.filter(|path| normalize_path(path).is_ok());
+    let dirs: BTreeSet<_> = usable.map(|path| room::directory_of(path)).collect();
+    dirs.into_iter().map(str::to_owned).collect()
 }
 
 /// Reads the running etcds, the member's container, and its logs.

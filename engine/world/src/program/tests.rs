@@ -38,7 +38,7 @@ fn reports_each_of_several_renamed_files() {
     let mut script = [
         super::PRELUDE,
         include_str!("sh/action.sh"),
-        include_str!("sh/files.sh"),
+        super::action::FILES,
     ]
     .concat();
     script.push_str(&format!(

@@ -7,7 +7,7 @@ use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::program_values::{LateValues, ProgramReport};
-use runbook_run::world::{JournalUpdate, Order, Progress, World, WriteError};
+use runbook_run::world::{JournalUpdate, Order, Progress, SetAside, World, WriteError};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
@@ -107,6 +107,18 @@ impl World for RealWorld {
         // The order may have ended only now.
         self.members.routes().close_kept();
         receipt
+    }
+
+    async fn set_aside_files(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+        request: SetAside,
+    ) -> Result<Vec<String>, HostError> {
+        let target = LockTarget { host, cluster, run };
+        let access = self.state.access(host)?;
+        access.set_aside_files(self, target, request).await
     }
 
     async fn lock(

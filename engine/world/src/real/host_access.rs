@@ -8,7 +8,7 @@ use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::MemberSpec;
-use runbook_run::world::{JournalUpdate, KeptHistory, KeptRun};
+use runbook_run::world::{JournalUpdate, KeptHistory, KeptRun, SetAside};
 
 use super::client_certificate::ClientCertificateError;
 use super::lock::{BrokenLock, LockTarget};
@@ -124,6 +124,23 @@ impl HostAccess {
                     .await
             }
             Self::Pod(pod) => Box::pin(world.unlock_pod(pod, target, &journal)).await,
+        }
+    }
+
+    pub async fn set_aside_files(
+        &self,
+        world: &RealWorld,
+        target: LockTarget<'_>,
+        request: SetAside,
+    ) -> Result<Vec<String>, HostError> {
+        let command = match request {
+            SetAside::List => LockCommand::ShowSetAside,
+            SetAside::Delete => LockCommand::DeleteSetAside,
+        };
+        match self {
+            Self::Shell(_) => world.files_left(target, command).await,
+            // No verb replaces or removes a pod's files.
+            Self::Pod(_) => Ok(Vec::new()),
         }
     }
 

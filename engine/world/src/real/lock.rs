@@ -110,6 +110,18 @@ impl RealWorld {
         Ok(broken)
     }
 
+    /// Returns the paths of the `left` frames, escaped.
+    pub(super) async fn files_left(
+        &self,
+        target: LockTarget<'_>,
+        command: LockCommand<'_>,
+    ) -> Result<Vec<String>, HostError> {
+        let journal = JournalUpdate::default();
+        let frames = self.run_lock_program(target, command, &journal).await?;
+        let left = frames.iter().filter(|frame| frame.tag() == "left");
+        Ok(left.map(|frame| escape_line(&frame.payload)).collect())
+    }
+
     pub(super) async fn read_run(
         &self,
         host: &HostName,

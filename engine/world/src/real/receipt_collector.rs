@@ -28,7 +28,7 @@ pub(super) struct ReceiptCollector<'a> {
     line_number: usize,
     /// Lines that were reported.
     reported: usize,
-    has_warned: bool,
+    warnings: BTreeSet<&'static str>,
     actions: &'a [Action],
     filter: LogFilter,
     /// Whether the current action may quote the host's logs. A runbook's own programs print what
@@ -60,7 +60,7 @@ impl<'a> ReceiptCollector<'a> {
             line: Vec::new(),
             line_number: 0,
             reported: 0,
-            has_warned: false,
+            warnings: BTreeSet::new(),
             actions,
             filter,
             is_filtered: false,
@@ -71,9 +71,8 @@ impl<'a> ReceiptCollector<'a> {
     pub fn head(&mut self, head: &[String]) {
         self.filter_line();
         self.flush();
-        if head == ["stale-trial"] {
-            if !std::mem::replace(&mut self.has_warned, true) {
-                let text = "files have changed since the trial restore, so its result was removed and the snapshot is restored again";
+        if let Some(text) = warning(head) {
+            if self.warnings.insert(text) {
                 let _ = self.progress.send(Progress::Warning(text.to_owned()));
             }
             return;
@@ -139,6 +138,18 @@ impl<'a> ReceiptCollector<'a> {
             let _ = self.progress.send(Progress::Line(line));
         }
         self.line.clear();
+    }
+}
+
+fn warning(head: &[String]) -> Option<&'static str> {
+    match head.first()?.as_str() {
+        "stale-trial" => Some(
+            "files have changed since the trial restore, so its result was removed and the snapshot is restored again",
+        ),
+        "little-room" => Some(
+            "a large file leaves too little free space on etcd's disk: etcd exits if it can't allocate its next WAL file",
+        ),
+        _ => None,
     }
 }
 

@@ -91,7 +91,7 @@ fn changed_item(action: &Action) -> Option<&str> {
         Action::WriteFile { path, .. }
         | Action::Directory { path, .. }
         | Action::Line { path, .. }
-        | Action::RemoveFile { path }
+        | Action::RemoveFile { path, .. }
         | Action::SetAccess { path, .. }
         | Action::Tree { path, .. }
         | Action::RemoveUpload { path }

@@ -15,6 +15,7 @@ mod paths;
 mod ports;
 mod programs;
 mod redaction;
+mod room;
 mod services;
 mod static_pods;
 mod tree;
@@ -158,6 +159,7 @@ impl<'a> ProbeAnswers<'a> {
             "disks" => self.read_disks(&frame.text()),
             "media" => self.read_media(frame),
             "card" => self.read_card(frame),
+            "rooms" => self.facts.rooms = room::parse(&frame.text(), self.request),
             "tree" => self.read_tree(frame),
             "route" => self.read_route(frame),
             "connect" => self.read_connect(frame),

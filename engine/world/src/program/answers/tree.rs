@@ -9,6 +9,7 @@ pub(super) fn parse(text: &str) -> Option<TreeFacts> {
         match line.split(':').map(str::trim).collect::<Vec<_>>()[..] {
             [""] => {}
             ["data"] => tree.has_etcd_data = true,
+            ["bytes", bytes] => tree.bytes = bytes.parse().ok()?,
             ["mount"] => tree.has_mount = true,
             [count, kind, mode, user, uid, group, gid] => tree.entries.push(AlikeEntries {
                 count: count.parse().ok()?,

@@ -1,6 +1,8 @@
 # Common parts of actions. D is the receipt's directory, I the index of the current action, and C is
 # 1 once the action has changed something.
 
+UNFINISHED=
+
 # Syncs the directories noted by settle_later.
 settle() {
   [ -s "$D/settle" ] || return 0
@@ -61,9 +63,24 @@ changed() { C=1; }
 
 # fail REASON [STATUS]: ends the action. STATUS is the exit status of the command that failed.
 fail() {
+  remove_unfinished
   printf '%s' "$1" >"$D/$I.reason"
   printf '%s\n' "${2:-}" >"$D/$I.status"
   exit 3
+}
+
+# remove_on_failure PATH: for a temporary file, which the action renames once it is complete. TERM means
+# that the step's time is up.
+remove_on_failure() {
+  UNFINISHED="$1$NL$UNFINISHED"
+  trap 'remove_unfinished; exit 143' TERM
+}
+
+remove_unfinished() {
+  while [ -n "$UNFINISHED" ]; do
+    rm -rf -- "${UNFINISHED%%"$NL"*}"
+    UNFINISHED=${UNFINISHED#*"$NL"}
+  done
 }
 
 must() { "$@" || fail "\`$1\` failed on this host" $?; }

@@ -1,70 +1,4 @@
-# Changes files, and keeps copies of what a step replaces, so that its undo can restore them.
-#
-# An action calls `keep FILE` before it replaces, changes or creates a file. An existing file is
-# copied to the run's directory with its owner, mode and times; a new one is noted. `put_back FILE`
-# restores the state before the step. Only the first attempt of a step keeps a file: later ones
-# would find what that one wrote. Only this shell's user can enter the directory with the copies, so
-# keys stay secret. The copies are deleted with the run's receipts (see `prune`), or when they are
-# restored.
-#
-# A file with secrets from a template never gets into the run's directory. Its copy is next to it,
-# until another run replaces the file; the run's directory has only a note.
-
-# Sets KEPT to the copy of a file, and MADE to the list of files that the step created.
-kept_as() {
-  step=${D##*/}
-  MADE=${D%/*}/kept/${step%%-*}.made
-  KEPT=${D%/*}/kept/${step%%-*}$1
-  NOTE=$KEPT.runbook-secret
-  NEARBY=${1%/*}/.${1##*/}.before-run-
-  [ ! -e "$NOTE" ] || KEPT=$NEARBY$RUN.${step%%-*}
-}
-
-is_secret() { [ -e "${S%/*/*}/secret-files" ] && grep -qxF -- "$1" "${S%/*/*}/secret-files"; }
-
-# note_secret FILE: records its path, so that no later plan shows its content. Other users must not
-# see its digest.
-note_secret() {
-  is_secret "$1" || printf '%s\n' "$1" >>"${S%/*/*}/secret-files" || fail "\`${S%/*/*}\` cannot be written"
-  must touch -- "${S%/*/*}/written"
-  must chmod 600 -- "${S%/*/*}/written"
-}
-
-keep_secret() {
-  for older in "$NEARBY"*; do
-    case $older in "$NEARBY$RUN".*) ;; *) rm -f -- "$older" ;; esac
-  done
-  copy_to "$1" "$NEARBY$RUN.${step%%-*}"
-  (umask 077 && mkdir -p -- "${NOTE%/*}" && : >"$NOTE") || fail "\`$NOTE\` cannot be written"
-  must sync -- "$NOTE"
-}
-
-is_kept() { [ -e "$KEPT" ] || [ -L "$KEPT" ]; }
-is_made() { [ -e "$MADE" ] && grep -qxF -- "$1" "$MADE"; }
-
-keep() {
-  kept_as "$1"
-  ! is_kept || return 0
-  [ -d "${MADE%/*}" ] || must mkdir -m 700 -- "${MADE%/*}"
-  if [ -e "$1" ] || [ -L "$1" ]; then
-    ! is_made "$1" || return 0
-    if is_secret "$1"; then
-      keep_secret "$1"
-      return
-    fi
-    copy_to "$1" "$D/kept"
-    (umask 077 && mkdir -p -- "${KEPT%/*}") && mv -T -- "$D/kept" "$KEPT" || fail "\`$1\` cannot be kept in \`${MADE%/*}\`"
-  else
-    printf '%s\n' "$1" >>"$MADE" || fail "\`$MADE\` cannot be written"
-  fi
-}
-
-# copy_to FILE COPY: copies a file with its owner, mode and times, and syncs the copy to disk.
-copy_to() {
-  rm -f -- "$2"
-  cp -a -- "$1" "$2" || fail "\`$1\` cannot be copied to \`$2\` (is the disk full?)" $?
-  [ -L "$2" ] || must sync -- "$2"
-}
+# Changes files. keep.sh keeps what a step replaces, so that its undo can restore it.
 
 # flushing FILE BYTES COMMAND...: syncs a large file while the command writes it. Otherwise the disk
 # would only begin when the processor is done. The kernel reports a write error only once, so the
@@ -82,38 +16,6 @@ flushing() {
   f_status=$?
   rm -f -- "$f_mark"
   wait "$f_pid" && return "$f_status"
-}
-
-put_back() {
-  # An interrupted upload leaves this for `resume`.
-  for part in "${1%/*}/.runbook-$RUN.${1##*/}".*part; do
-    [ ! -e "$part" ] || must rm -f -- "$part"
-  done
-  kept_as "$1"
-  if is_kept; then
-    [ ! -d "$1" ] || fail "\`$1\` is a directory"
-    copy_to "$KEPT" "${1%/*}/.runbook-$RUN.${1##*/}"
-    must mv -fT -- "${1%/*}/.runbook-$RUN.${1##*/}" "$1"
-    must sync -- "${1%/*}/"
-    rm -f -- "$NOTE" "$KEPT"
-    changed
-  elif is_made "$1"; then
-    [ -e "$1" ] || [ -L "$1" ] || return 0
-    must rm -f -- "$1"
-    changed
-  else
-    # If the step's receipts still exist, so would a copy: the step never touched the file.
-    [ ! -e "$NOTE" ] && has_receipts || fail "this host no longer has a copy of \`$1\` from before run $RUN"
-  fi
-}
-
-# Whether the host still has the receipts of the step that is being undone.
-has_receipts() {
-  step=${D##*/}
-  for receipt in "${D%/*}/${step%%-*}"-*; do
-    case $receipt in *-undo*) ;; *) [ ! -d "$receipt" ] || return 0 ;; esac
-  done
-  return 1
 }
 
 # ids_of OWNER PATH...: sets IDS to `UID:GID`. An owner that is a number without a name gets the group
@@ -140,14 +42,14 @@ access() {
   a_now=${have#* } a_group=$4
   if [ "$a_now" != "${3:-${a_now%:*}}:${4:-${a_now#*:}}" ]; then
     [ -n "$a_group" ] || { ids_of "$3" "$1".* "${1%/*}/" && a_group=${IDS#*:}; }
-    [ -z "${5-}" ] || keep "$1"
+    [ -z "${5-}" ] || keep "$1" access
     must chown -- "$3:$a_group" "$1"
     changed
     # Changing the owner may clear permission bits.
     have=
   fi
   if [ "${have%% *}" != "$2" ]; then
-    [ -z "${5-}" ] || keep "$1"
+    [ -z "${5-}" ] || keep "$1" access
     must chmod -- "$2" "$1"
     changed
   fi
@@ -212,7 +114,9 @@ wrote() { printf '%s %s\n' "$1" "$2" >>"${S%/*/*}/written" || fail "\`${S%/*/*}/
 copy_file() {
   [ ! -e "$2" ] || return 0
   keep "$2"
-  copy_to "$1" "$2"
+  copy_to "$1" "${2%/*}/.runbook-$RUN.${2##*/}"
+  must mv -T -- "${2%/*}/.runbook-$RUN.${2##*/}" "$2"
+  settle_later "${2%/*}/"
   changed
 }
 
@@ -316,11 +220,12 @@ keep_files() {
   set --
   for next in $list; do
     "f$next" file_words
-    eval "sum=\${sum_$next:-} kind=\${kind_$next:-}"
-    case $kind in "regular"*) [ "$sum" = "$SUM" ] || is_secret "$P" || set -- "$@" "$P" ;; esac
+    eval "sum=\${sum_$next:-} kind=\${kind_$next:-} size=\${size_$next:-}"
+    case $kind in "regular"*) [ "$sum" = "$SUM" ] || is_large "$size" || is_secret "$P" || set -- "$@" "$P" ;; esac
   done
   [ $# -gt 1 ] || return 0
   copies=$D/kept
+  remove_on_failure "$copies"
   [ ! -e "$copies" ] || must rm -rf -- "$copies"
   must mkdir -p -m 700 -- "${KEPT%/*}" "$copies"
   # Elsewhere, cp of coreutils 9.1 doesn't find the parents.
@@ -350,7 +255,9 @@ prepare_file() {
   fi
   [ -e "$1" ] || [ -L "$1" ] || make_dir_above "$1"
   keep "$1"
+  check_room "$3" "$1"
   aside_of "$1"
+  remove_on_failure "$ASIDE"
   [ -d "${ASIDE%/*}" ] || must mkdir -m 700 -- "${ASIDE%/*}"
   [ ! -e "$ASIDE" ] && [ ! -L "$ASIDE" ] || rm -f -- "$ASIDE"
   # Creating a file with its final mode saves a chmod.
@@ -360,6 +267,8 @@ prepare_file() {
   label_like "$1" "$ASIDE"
   [ "$8" = edited ] || wrote "$2" "$1"
   printf '%s new\n' "$I" >>"$D/files"
+  # The file is complete, and is renamed even if a later one fails.
+  UNFINISHED=
 }
 
 rename_files() {
@@ -453,10 +362,11 @@ fresh_access() {
 # share it.
 settle_later() { printf '%s\n' "$1" >>"$D/settle"; }
 
+# remove_file FILE KEEP: an empty KEEP means that there is no undo.
 remove_file() {
   [ -e "$1" ] || [ -L "$1" ] || return 0
   [ -L "$1" ] || [ -f "$1" ] || fail "\`$1\` is not a regular file"
-  keep "$1"
+  [ -z "$2" ] || keep "$1" removal
   must rm -f -- "$1"
   settle_later "${1%/*}/"
   changed

@@ -84,6 +84,7 @@ prune() {
     if may_be_unlisted "$old"; then
       [ ! -e "$old/made-files" ] && ! grep -qs ' new$' "$old"/*/files || continue
     fi
+    delete_set_aside "$old"
     rm -rf -- "$old"
   done
 }

@@ -7,13 +7,11 @@ set_line() {
     same=$AT
     [ -z "$3" ] || last_match -P "$3" "$1"
     [ "$same" = 0 ] || [ "$same" -lt "$AT" ] || return 0
-    keep "$1"
     # The copy has the file's owner, mode and extended attributes.
     copy_to "$1" "$new"
     with_line "$1" "$2" >"$new"
   else
     make_dir_above "$1"
-    keep "$1"
     rm -f -- "$new"
     (umask 077 && printf '%s\n' "$2" >"$new" && access "$new" "$4" "$5" "$6")
   fi
@@ -25,7 +23,6 @@ remove_lines() {
   begin_edit "$1" || return 0
   last_match -P "$2" "$1"
   [ "$AT" != 0 ] || return 0
-  keep "$1"
   copy_to "$1" "$new"
   grep -avP -e "$2" -- "$1" >"$new"
   # 1 means that no line is left.
@@ -41,11 +38,10 @@ begin_edit() {
 
 # finish_edit FILE STATUS: replaces the file, unless writing the edited one has failed.
 finish_edit() {
-  [ "$2" = 0 ] || {
-    rm -f -- "$new"
-    fail "\`$new\` cannot be written"
-  }
+  remove_on_failure "$new"
+  [ "$2" = 0 ] || fail "\`$new\` cannot be written"
   must sync -- "$new"
+  keep "$1"
   must mv -fT -- "$new" "$1"
   settle_later "${1%/*}/"
   changed

@@ -69,3 +69,10 @@ check_format() {
   frame end
   exit 0
 }
+
+# delete_set_aside RUN_DIR: deletes the files that a run has renamed because their undo copies didn't fit.
+delete_set_aside() {
+  [ ! -f "$1/set-aside" ] || while IFS= read -r aside; do
+    case ${aside##*/} in .*".before-run-${1##*/}."*) rm -rf --one-file-system -- "$aside" ;; esac
+  done <"$1/set-aside"
+}

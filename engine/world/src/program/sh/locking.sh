@@ -80,6 +80,15 @@ release_lock() {
   frame unlocked
 }
 
+# show_set_aside RUN_DIR
+show_set_aside() {
+  [ ! -f "$1/set-aside" ] || while IFS= read -r aside; do
+    [ -e "$aside" ] || continue
+    frame left
+    printf '%s' "$aside"
+  done <"$1/set-aside"
+}
+
 # is_of_host DIR: on the control host, other inventory hosts have directories, too.
 is_of_host() {
   [ -z "$IS_LOCAL" ] || [ "${1##*/}" = "$HOST" ] || is_same_member "$1"
@@ -91,6 +100,7 @@ break_lock() {
   check_format
   for dir in "$BOOKS"/*/*; do
     is_of_host "$dir" || continue
+    show_set_aside "$dir/runs/$RUN"
     if holds_lock "$dir"; then
       rm -f -- "$dir/lock" || cannot_write "$dir"
       frame unlocked

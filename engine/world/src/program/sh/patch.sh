@@ -14,7 +14,6 @@ patch_file() {
     [ -z "$7" ] || fail "$7"
     return 0
   fi
-  keep "$1"
   rm -f -- "$new"
   (
     umask 077

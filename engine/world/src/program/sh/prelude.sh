@@ -5,6 +5,8 @@ PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export LC_ALL PATH
 unset ENV BASH_ENV CDPATH LANGUAGE
 umask 022
+NL='
+'
 
 # Starts a frame with a tag and arguments, which must be our own words and never data.
 frame() { printf '\n%s %s\n' "$N" "$*"; }

@@ -2,9 +2,6 @@
 # files, no redirections except to /dev/null, no changes to services. Only a runbook's own programs
 # (own_program.sh) can't be vouched for.
 
-NL='
-'
-
 base() {
   frame clock "$(date +%s%N)"
   machine= boot= name= memory= kernel=

@@ -102,6 +102,10 @@ install_archive() {
       fail "the archive contains no \`$name\`"
     }
     aside=$3/.runbook-$RUN.$name
+    # One unpacked binary is about as large as the whole archive.
+    size_of "$1"
+    check_room "$BYTES" "$3/$name"
+    remove_on_failure "$aside"
     tar -xzOf "$1" -- "$member" >"$aside" || fail "\`$name\` cannot be extracted from the archive" $?
     if [ -f "$3/$name" ] && [ "$(sha256 "$3/$name")" = "$(sha256 "$aside")" ]; then
       rm -f -- "$aside"
@@ -110,7 +114,6 @@ install_archive() {
       case $name in etcd) ask=--version ;; *) ask=version ;; esac
       error=$("$aside" "$ask" 2>&1 >/dev/null </dev/null) || {
         status=$?
-        rm -f -- "$aside"
         printf '%s\n' "$error"
         case $error in
           *GLIBC_*) why="needs a newer glibc than this host has: use one of etcd's own releases, which need none" ;;

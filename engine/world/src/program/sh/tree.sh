@@ -2,24 +2,17 @@
 # Changes a directory with everything in it, and copies files within the host. What an undo needs
 # lies next to the step's other copies.
 
-# Sets TREE to the place of a removed directory, and HIDDEN to its name while it comes or goes.
+# Sets TREE to the undo copy of a removed directory, SET_ASIDE to its name if there is no room for that
+# copy, and HIDDEN to its name while it comes or goes.
 tree_kept_as() {
   kept_as "$1"
   TREE=${MADE%.made}.tree-$(printf %s "$1" | sha256sum | cut -c1-32)
+  SET_ASIDE=$NEARBY.d
   HIDDEN=${1%/*}/.runbook-$RUN.${1##*/}
   [ -d "${TREE%/*}" ] || must mkdir -m 700 -- "${TREE%/*}"
 }
 
-# copy_tree FROM TO: uses hard links where the file system allows it.
-copy_tree() {
-  must rm -rf -- "$2"
-  if ! cp -al -- "$1" "$2" 2>/dev/null && ! { rm -rf -- "$2" && cp -a -- "$1" "$2"; }; then
-    rm -rf -- "$2"
-    fail "\`$1\` cannot be copied to \`${2%/*}\` (is the disk full?)"
-  fi
-  must sync -f -- "$2"
-}
-
+# remove_tree DIR KEEP: an empty KEEP means that there is no undo.
 remove_tree() {
   tree_kept_as "$1"
   must rm -rf -- "$HIDDEN"
@@ -28,12 +21,17 @@ remove_tree() {
   ! has_etcd_data "$1" || fail "\`$1\` has etcd's data"
   ! has_mount "$1" || fail "a file system is mounted at or within \`$1\`"
   case $(readlink -f -- "$D")/ in "$(readlink -f -- "$1")"/*) fail "\`$1\` has the records of this run" ;; esac
-  if [ ! -e "$TREE" ]; then
-    copy_tree "$1" "$TREE.part"
+  if [ -z "$2" ] || [ -e "$TREE" ] || [ -e "$SET_ASIDE" ]; then
+    must mv -T -- "$1" "$HIDDEN"
+  elif make_undo_copy "$1" "$TREE.part" removal; then
+    must sync -f -- "$TREE.part"
     must mv -T -- "$TREE.part" "$TREE"
     must sync -- "${TREE%/*}"
+    must mv -T -- "$1" "$HIDDEN"
+  else
+    note_set_aside "$SET_ASIDE"
+    must mv -T -- "$1" "$SET_ASIDE"
   fi
-  must mv -T -- "$1" "$HIDDEN"
   changed
   must rm -rf -- "$HIDDEN"
   settle_later "${1%/*}/"
@@ -64,9 +62,14 @@ set_tree_access() {
 put_tree_back() {
   tree_kept_as "$1"
   has_receipts || fail "this host no longer has \`$1\` from before run $RUN"
-  if [ -d "$TREE" ]; then
+  if [ -d "$SET_ASIDE" ]; then
+    mv -T -- "$SET_ASIDE" "$1" || fail "\`$1\` exists again: move it away, so that \`$SET_ASIDE\` can take its place"
+    must sync -- "${1%/*}/"
+    changed
+  elif [ -d "$TREE" ]; then
     if [ ! -e "$1" ] || rmdir -- "$1" 2>/dev/null; then
-      copy_tree "$TREE" "$HIDDEN"
+      link_or_copy "$TREE" "$HIDDEN"
+      must sync -f -- "$HIDDEN"
       must mv -T -- "$HIDDEN" "$1"
       must sync -- "${1%/*}/"
       changed
@@ -97,12 +100,14 @@ copy_over() {
     access "$2" "$c_mode" "$4" "$5" keep
     return
   fi
-  keep "$2"
   must rm -f -- "$c_new"
-  (umask 077 && set -C && cat -- "$1" >"$c_new") || { rm -f -- "$c_new"; fail "\`$2\` cannot be written (is the disk full?)"; }
+  check_room "$(stat -L -c %s -- "$1")" "$2"
+  remove_on_failure "$c_new"
+  (umask 077 && set -C && cat -- "$1" >"$c_new") || fail "\`$2\` cannot be written (is the disk full?)"
   access "$c_new" "$c_mode" "$4" "$5"
   label_like "$2" "$c_new"
   must sync -- "$c_new"
+  keep "$2"
   wrote "${c_sum%% *}" "$2"
   must mv -fT -- "$c_new" "$2"
   settle_later "${2%/*}/"

@@ -14,5 +14,7 @@ tree_facts() {
   frame tree "$1"
   ! has_etcd_data "$2" || echo data
   ! has_mount "$2" || echo mount
+  used=$(du -sx -B1 -- "$2")
+  echo "bytes:${used%%[!0-9]*}"
   { find "$2" -xdev -ignore_readdir_race ! -type l -printf ':%y:%m:%u:%U:%g:%G\n' || echo unread; } | sort | uniq -c
 }

@@ -46,6 +46,7 @@ part_of() {
 
 # put PART DEST MODE OWNER GROUP: moves a complete file to its final name.
 put() {
+  remove_on_failure "$1"
   access "$1" "$3" "$4" "$5"
   label_like "$2" "$1"
   keep "$2"
@@ -86,7 +87,8 @@ take_small() {
     return
   fi
   part_of "$1"
-  rm -f -- "$PART"
+  remove_on_failure "$PART"
+  if [ -e "$PART" ] || [ -L "$PART" ]; then rm -f -- "$PART"; fi
   (umask 077 && head -c "$3" >"$PART") || fail "\`$PART\` cannot be written"
   [ "$(stat -c %s -- "$PART")" = "$3" ] || fail "the connection ended inside \`$1\`"
   [ "$(sha256 "$PART")" = "$2" ] || fail "\`$1\` arrived damaged"
@@ -108,8 +110,10 @@ own_part() {
   PART=$stem.$$.part
   for earlier in "$stem".*part; do
     [ -e "$earlier" ] && [ "$earlier" != "$PART" ] || continue
-    # If the disk has no room for the whole copy, the upload resumes after what fits.
-    [ -L "$earlier" ] || [ ! -f "$earlier" ] || (umask 077 && set -C && cat -- "$earlier" >"$PART") 2>/dev/null
+    # Without room for a copy, the upload starts over.
+    if [ -f "$earlier" ] && [ ! -L "$earlier" ] && size_of "$earlier" && leaves_room "$BYTES" "${PART%/*}"; then
+      (umask 077 && set -C && cat -- "$earlier" >"$PART") 2>/dev/null
+    fi
     rm -f -- "$earlier"
   done
 }
@@ -183,6 +187,9 @@ take_large() {
   fi
   part_of "$1"
   own_part
+  BYTES=0
+  [ ! -f "$PART" ] || size_of "$PART"
+  check_room $(($3 - BYTES)) "$1"
   if [ $# -gt 6 ] && (size=$3 && shift 6 && copy_own "$size" "$@"); then
     read_changes || { rm -f -- "$PART"; fail "\`$1\` arrived incomplete, or cannot be written (is the disk full?)"; }
     if has_digest "$2"; then

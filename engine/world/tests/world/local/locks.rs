@@ -83,6 +83,7 @@ async fn a_later_turn_shuts_out_the_earlier_one_for_good() {
         ..order(
             "r1",
             vec![Action::RemoveFile {
+                keeps_nothing: false,
                 path: lab.path("x"),
             }],
         )
