@@ -32,6 +32,9 @@ pub struct Needs {
     /// The members to fill [`View::inspection`] for.
     #[serde(skip)]
     pub inspected: BTreeSet<HostName>,
+    /// Whether the inspection repeats tests that have passed with the same inputs.
+    #[serde(skip)]
+    pub ignores_test_cache: bool,
     /// Hosts to probe, each with what to ask.
     pub hosts: BTreeMap<HostName, ProbeRequest>,
     /// Members to query, by host.
@@ -100,6 +103,7 @@ impl Needs {
         self.auth = self.auth.take().or(other.auth);
         self.disks = self.disks.max(other.disks);
         self.copies = self.copies.max(other.copies);
+        self.ignores_test_cache |= other.ignores_test_cache;
         self.leases |= other.leases;
         self.compared_bytes = self.compared_bytes.max(other.compared_bytes);
         self.users |= other.users;

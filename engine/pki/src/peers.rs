@@ -8,7 +8,7 @@ use crate::trust::{Trust, certificates};
 
 /// None if the certificate is accepted, or has only expired.
 pub fn peer_refusal(check: &PeerCheck<'_>, now: i64) -> Option<RefusedCertificate> {
-    let fault = verify(check, &Trust::from_pem(check.trusted).ok()?, now)
+    let fault = verify(check, now)
         .err()
         .filter(|fault| !fault.is_expired())?;
     Some(RefusedCertificate {
@@ -23,8 +23,14 @@ pub fn peer_refusal(check: &PeerCheck<'_>, now: i64) -> Option<RefusedCertificat
     })
 }
 
-fn verify(check: &PeerCheck<'_>, trust: &Trust, now: i64) -> Result<(), CertificateFault> {
+fn verify(check: &PeerCheck<'_>, now: i64) -> Result<(), CertificateFault> {
     let chain = certificates(check.certificate)?;
+    let trust = Trust::from_readable_blocks(check.trusted).ok_or_else(|| {
+        CertificateFault::Refused(format!(
+            "the CA file on `{}` has no certificate that etcd can read",
+            check.verifier
+        ))
+    })?;
     trust.verify_server(&chain, &check.dialed, now)?;
     if !check.is_for_dialing {
         return Ok(());

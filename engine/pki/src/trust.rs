@@ -42,6 +42,18 @@ impl Trust {
         })
     }
 
+    /// Skips malformed blocks, as Go does. None if no certificate is left.
+    pub(crate) fn from_readable_blocks(pem: &str) -> Option<Self> {
+        let blocks = pem.split_inclusive("-----END CERTIFICATE-----");
+        blocks
+            .filter_map(|block| Self::from_pem(block).ok())
+            .reduce(|mut all, next| {
+                all.roots.extend(next.roots);
+                all.ca_certificates.extend(next.ca_certificates);
+                all
+            })
+    }
+
     /// The certificates in the CA file.
     pub fn ca_certificates(&self) -> &[CertificateInfo] {
         &self.ca_certificates

@@ -29,7 +29,7 @@ pub async fn gather_evidence<W: Observe>(world: &Arc<W>, view: &mut View, is_dee
     let led = view.specs.keys().filter(|host| view.is_led(host));
     // Nothing can be tried in a pod, so every status would say the same.
     let on_hosts = led.filter(|host| view.pod(host).is_none());
-    let inspection = PendingInspection::start(world, view, on_hosts.cloned().collect());
+    let inspection = PendingInspection::start(world, view, on_hosts.cloned().collect(), is_deep);
     second_samples(world, view, is_deep).await;
     let mut tasks = JoinSet::new();
     for (host, request) in evidence_requests(view, is_deep) {

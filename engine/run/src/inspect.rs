@@ -18,11 +18,17 @@ pub(crate) struct PendingInspection {
 
 impl PendingInspection {
     /// The view has to show how these members are installed.
-    pub(crate) fn start<W: Observe>(world: &Arc<W>, view: &View, mut hosts: Vec<HostName>) -> Self {
+    pub(crate) fn start<W: Observe>(
+        world: &Arc<W>,
+        view: &View,
+        mut hosts: Vec<HostName>,
+        ignores_cache: bool,
+    ) -> Self {
         hosts.retain(|_| world.can_test_members());
         let mut tasks = JoinSet::new();
         for host in &hosts {
-            if let Some(request) = view.test_request(host, &hosts) {
+            if let Some(mut request) = view.test_request(host, &hosts) {
+                request.ignores_cache = ignores_cache;
                 let (world, host) = (world.clone(), host.clone());
                 tasks.spawn(async move {
                     let answers = world.test_member(&host, &request).await;

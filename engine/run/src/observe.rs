@@ -110,7 +110,7 @@ pub async fn observe<W: Observe>(
     Box::pin(read_copies(world, &mut view, needs)).await;
     if !needs.inspected.is_empty() {
         let hosts = needs.inspected.iter().cloned().collect();
-        PendingInspection::start(world, &view, hosts)
+        PendingInspection::start(world, &view, hosts, needs.ignores_test_cache)
             .finish(&**world, &mut view)
             .await;
     }

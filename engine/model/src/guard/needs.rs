@@ -119,6 +119,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         }
         Guard::Restartable { members } => Needs {
             inspected: members.iter().cloned().collect(),
+            ignores_test_cache: true,
             ..of_members(members, specs, None)
         },
         Guard::SameHash { members } => of_members(members, specs, Some(0)),

@@ -17,8 +17,6 @@ use crate::view::View;
 
 /// Its parent changes at each reload of systemd, which may bring changes of units that etcd requires.
 const RUNTIME_UNITS: &str = "/run/systemd/system";
-/// They decide whom the next start runs as.
-const ACCOUNT_FILES: [&str; 2] = ["/etc/passwd", "/etc/group"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TestRequest {
@@ -32,6 +30,8 @@ pub struct TestRequest {
     pub endpoints: Vec<Endpoint>,
     pub certificates: Vec<String>,
     pub tests: Vec<HostTest>,
+    /// Whether tests are repeated even if they have passed with the same inputs.
+    pub ignores_cache: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,8 +45,7 @@ pub struct TestAnswers {
 pub struct HostTest {
     pub subject: Subject,
     pub test: Test,
-    /// The test is skipped if none of these files has changed since the process started, or since the
-    /// test last passed. Empty if the test always runs.
+    /// The files that its result depends on. Empty if the test is never skipped.
     pub inputs: Vec<String>,
 }
 
@@ -203,15 +202,6 @@ impl<'a> Installation<'a> {
         if !pairs.is_empty() {
             add(Subject::Keys, Test::Keys(pairs), &readable);
         }
-        if !self.is_confined() {
-            readable.extend(absolute(next.get(CONFIG_FILE)));
-            let files = MemberFiles {
-                readable: readable.clone(),
-                ..MemberFiles::with_data(self.process.and(next.get("data-dir")), &next)
-            };
-            readable.extend(ACCOUNT_FILES.map(str::to_owned));
-            add(Subject::StartFiles, Test::StartFiles(files), &readable);
-        }
         if let Some(path) = self.unit_program().filter(|_| self.is_started_by_unit()) {
             let flags = testable_flags(&next);
             add(
@@ -236,6 +226,18 @@ impl<'a> Installation<'a> {
                 };
                 add(Subject::HandshakeWith(peer.host.clone()), test, &pair);
             }
+        }
+        if !self.is_confined() {
+            readable.extend(absolute(next.get(CONFIG_FILE)));
+            tests.push(HostTest {
+                subject: Subject::StartFiles,
+                test: Test::StartFiles(MemberFiles {
+                    readable,
+                    ..MemberFiles::with_data(self.process.and(next.get("data-dir")), &next)
+                }),
+                // It depends on the host's accounts, and on every file in the data directory.
+                inputs: Vec::new(),
+            });
         }
         tests.extend(
             self.service()
@@ -345,6 +347,7 @@ impl View {
         let has_named_user = installation.is_started_by_unit() && !installation.has_dynamic_user();
         Some(TestRequest {
             pid: Some(installation.process?.pid),
+            ignores_cache: false,
             unit: installation.spec.unit.clone(),
             is_confined: installation.is_confined(),
             next_user: installation

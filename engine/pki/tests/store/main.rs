@@ -5,6 +5,7 @@
 mod issue;
 mod other_names;
 mod own_certificates;
+mod peers;
 mod renewal;
 mod rotation;
 

@@ -50,6 +50,7 @@ impl<W: World> Executor<W> {
         }
         // The first look usually comes while members are still starting.
         all.inspected.clear();
+        all.ignores_test_cache = false;
         all
     }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use runbook_model::facts::{ProbeRequest, sha256};
-use runbook_model::inspection::{Answer, HostTest, MemberFiles, Test, TestAnswers, TestRequest};
+use runbook_model::inspection::{
+    Answer, HostTest, MemberFiles, Subject, Test, TestAnswers, TestRequest,
+};
 use runbook_model::systemd::unit_name;
 use serde::{Deserialize, Serialize};
 
@@ -14,40 +16,41 @@ use crate::frame::Frame;
 use crate::quote::{NulByte, word, words};
 use crate::text::escape_line;
 
-pub(super) const INSPECT: &str = include_str!("sh/inspect.sh");
+pub(super) const INSPECT: &str = concat!(
+    include_str!("sh/inspect.sh"),
+    include_str!("sh/tls_files.sh")
+);
 
-/// When a member last passed its tests. The host only repeats a test whose files have changed since.
+/// The tests that a member has passed. The host skips them while all of their inputs are identical.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PassedTests {
     digest: String,
-    /// Made by `find_unchanged` in `inspect.sh`.
+    /// Made by `take_stamp` in `inspect.sh`, before the tests ran.
     stamp: String,
+    subjects: BTreeSet<Subject>,
 }
 
 impl PassedTests {
-    /// None if no test had to be repeated, or if one hasn't passed.
-    pub fn from_answers(
-        request: &TestRequest,
-        answers: &TestAnswers,
-        frames: &[Frame],
-    ) -> Option<Self> {
-        let stamped = frames.iter().find(|frame| frame.tag() == "stamp")?;
-        let stamp = stamped.head.get(1)?.clone();
-        let are_good = answers.tests.values().all(|answer| *answer == Answer::Good);
-        are_good.then(|| Self {
+    pub fn from_answers(request: &TestRequest, answers: &TestAnswers, frames: &[Frame]) -> Self {
+        let stamped = frames.iter().find(|frame| frame.tag() == "stamp");
+        let good = answers
+            .tests
+            .iter()
+            .filter(|(_, answer)| **answer == Answer::Good);
+        Self {
             digest: digest(request),
-            stamp,
-        })
+            stamp: stamped.map(Frame::text).unwrap_or_default(),
+            subjects: good.map(|(subject, _)| subject.clone()).collect(),
+        }
     }
 
-    fn stamp_for(&self, request: &TestRequest) -> Option<&str> {
-        // The host computes with the stamp's last part.
-        let (_, time) = self.stamp.rsplit_once(':')?;
-        (time.parse::<u64>().is_ok() && self.digest == digest(request)).then_some(&self.stamp)
+    fn applies_to(&self, request: &TestRequest) -> bool {
+        !request.ignores_cache && self.digest == digest(request) && !self.stamp.contains('\0')
     }
 }
 
-/// Covers everything that a test's result depends on, other than its files.
+/// Covers everything that a test's result depends on, other than its files. Another release may
+/// have stricter tests.
 fn digest(request: &TestRequest) -> String {
     let TestRequest {
         pid,
@@ -57,8 +60,9 @@ fn digest(request: &TestRequest) -> String {
         tests,
         endpoints: _,
         certificates: _,
+        ignores_cache: _,
     } = request;
-    sha256(format!("{pid:?} {is_confined} {next_user:?} {unit:?} {tests:?}").as_bytes())
+    sha256(format!("{pid:?} {is_confined} {next_user:?} {unit:?} {tests:?} {INSPECT}").as_bytes())
 }
 
 pub fn member_tests(
@@ -66,7 +70,7 @@ pub fn member_tests(
     request: &TestRequest,
     passed: Option<&PassedTests>,
 ) -> Result<String, NulByte> {
-    let stamp = passed.and_then(|passed| passed.stamp_for(request));
+    let passed = passed.filter(|passed| passed.applies_to(request));
     let mut calls = format!(
         "{}PID={}\nCONFINED={}\nNEXT_USER={}\nUNIT={}\nPASSED={}\n",
         context.assignments()?,
@@ -74,20 +78,21 @@ pub fn member_tests(
         if request.is_confined { "1" } else { "" },
         word(request.next_user.as_deref().unwrap_or_default())?,
         word(&unit_name(&request.unit))?,
-        word(stamp.unwrap_or_default())?
+        word(passed.map_or("", |passed| &passed.stamp))?
     );
     call_indexed(&mut calls, "certificate", &request.certificates)?;
     let all: BTreeSet<_> = request.tests.iter().flat_map(watched_paths).collect();
-    calls += &format!("if read_account; then\nfind_unchanged {}\n", words(all)?);
+    calls += &format!(
+        "if read_account; then\ntake_stamp {} 2>/dev/null\n",
+        words(all)?
+    );
     for (at, test) in request.tests.iter().enumerate() {
         let call = format!("answer {at} {} &", compile_test(&test.test)?);
-        calls += &if test.inputs.is_empty() {
-            call + "\n"
+        let has_passed = passed.is_some_and(|passed| passed.subjects.contains(&test.subject));
+        calls += &if has_passed && !test.inputs.is_empty() {
+            format!("if is_as_passed; then frame tested {at} 0; else {call} fi\n")
         } else {
-            format!(
-                "if are_unchanged {}; then frame tested {at} 0; else frame stamp \"$STAMP\"; {call} fi\n",
-                words(watched_paths(test))?
-            )
+            call + "\n"
         };
     }
     calls += &format!(
@@ -97,8 +102,8 @@ pub fn member_tests(
     Ok(wrap_program(&[PROBE, INSPECT], &calls))
 }
 
-/// A file is also another one if a directory above it was replaced. Directories such as /etc change
-/// all the time, but aren't replaced.
+/// A directory above a file may deny access to it, or get a new drop-in. Directories such as /etc
+/// change all the time, so they are left out.
 fn watched_paths(test: &HostTest) -> BTreeSet<&str> {
     let above = test
         .inputs

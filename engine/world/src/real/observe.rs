@@ -69,9 +69,8 @@ impl Observe for RealWorld {
         };
         let frames = self.exchange(host, &compile).await?;
         let answers = program::test_answers(request, &frames);
-        if let Some(passed) = PassedTests::from_answers(request, &answers, &frames) {
-            self.state.passed_tests.set(host, passed);
-        }
+        let passed = PassedTests::from_answers(request, &answers, &frames);
+        self.state.passed_tests.set(host, passed);
         Ok(answers)
     }
 

@@ -65,7 +65,7 @@ impl ProbeAnswers<'_> {
         let needs_environment = MEMBER_FLAGS.iter().any(|flag| settings.get(flag).is_none());
         let has_hidden_settings = reads_file || needs_environment && frame.number(1) == Some(1);
         let data_dir = data_dir(&settings, directory).filter(|_| !reads_file);
-        // The host's uptime and the process's start, in hundredths of a second.
+        // The current time and the process's start, in hundredths of a second.
         let age = || {
             i64::try_from(frame.number(3)?.checked_sub(frame.number(4)?)?)
                 .ok()?

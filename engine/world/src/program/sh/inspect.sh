@@ -19,35 +19,28 @@ read_account() {
   [ -n "$uid" ]
 }
 
-# find_unchanged PATH...: lists in UNCHANGED the paths that haven't changed since the process started, or
-# since the tests last passed. PASSED is the STAMP from that time, if there is one. A link is listed twice:
-# as itself, and with `L` for its target. Times are in hundredths of a second.
-find_unchanged() {
-  UNCHANGED=$NL STAMP=
-  start_of "$PID" || return 0
-  now=$(date +%s%2N)
-  IFS='. ' read -r seconds hundredths _ </proc/uptime
-  uptime=$seconds$hundredths known=$START
-  if read -r boot 2>/dev/null </proc/sys/kernel/random/boot_id; then
-    # A second early, because the two clocks aren't read at the same time.
-    STAMP=$boot:$START:$((uptime - 100))
-    case $PASSED in "$boot:$START:"*) known=${PASSED##*:} ;; esac
-  fi
-  since=$((now - uptime + known))
-  UNCHANGED=$NL$({
-    stat -c '%.2Z %n' -- "$@"
-    for path; do [ ! -L "$path" ] || stat -L -c '%.2Z L%n' -- "$path"; done
-  } 2>/dev/null | while read -r time path; do
-    [ "${time%.*}${time#*.}" -gt "$since" ] || printf '%s\n' "$path"
-  done)$NL
+# take_stamp PATH...: sets STAMP to a text that changes with the process, and with each of these paths.
+# It is only ever compared for equality, and is empty if the host can't provide it.
+take_stamp() {
+  STAMP='' format='%d %i %s %f %u %g %Z %z'
+  start_of "$PID" && read -r boot 2>/dev/null </proc/sys/kernel/random/boot_id || return 0
+  found=$boot:$START: has_link=
+  for path; do
+    shift
+    locate_file "$path"
+    [ ! -L "$AT" ] || has_link=1
+    if [ -e "$AT" ]; then found=$found+ && set -- "$@" "$AT"; else found=$found-; fi
+  done
+  files=$(stat -L -c "$format" -- "$@" && { [ -z "$has_link" ] || stat -c %i:%Z -- "$@"; }) || return 0
+  # A question mark stands for a field that this `stat` doesn't know.
+  case $files in '' | *'?'*) return 0 ;; esac
+  STAMP=$found$NL$files
+  frame stamp
+  printf %s "$STAMP"
 }
 
-are_unchanged() {
-  for path; do
-    case $UNCHANGED in *"$NL$path$NL"*) ;; *) return 1 ;; esac
-    [ ! -L "$path" ] || case $UNCHANGED in *"${NL}L$path$NL"*) ;; *) return 1 ;; esac
-  done
-}
+# PASSED is the STAMP from when some tests have passed.
+is_as_passed() { [ -n "$STAMP" ] && [ "$STAMP" = "$PASSED" ]; }
 
 # answer INDEX TEST...: prints the result with a single write, because tests run at the same time.
 answer() {
@@ -184,23 +177,6 @@ test_program() {
     done
     [ $# != "$count" ] || fails "$program doesn't run as etcd: $said"
     case $(systemctl show -p ExecStart -- "$UNIT") in *[-\ ]"$unknown"[=\ ]*) fails "$program has no flag -$unknown" ;; esac
-  done
-}
-
-# test_keys CERTIFICATE KEY...: a CA has no key. Nothing of a key leaves the host.
-test_keys() {
-  needs_program openssl
-  while [ $# -gt 0 ]; do
-    locate_file "$1"
-    [ -r "$AT" ] || untestable "$1 can't be read"
-    # Otherwise openssl reads all of the system's CAs first, which takes most of its time.
-    public=$(SSL_CERT_FILE=/dev/null openssl x509 -noout -pubkey -in "$AT" 2>/dev/null) || fails "$1 has no certificate"
-    if [ -n "$2" ]; then
-      locate_file "$2"
-      [ -r "$AT" ] || untestable "$2 can't be read"
-      [ "$(openssl pkey -pubout -passin pass: -in "$AT" 2>/dev/null)" = "$public" ] || fails "$2 isn't the key of $1"
-    fi
-    shift 2
   done
 }
 

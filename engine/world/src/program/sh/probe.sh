@@ -559,7 +559,7 @@ certificate() {
   tell_denied "$2"
   if [ -f "$2" ] && [ -r "$2" ]; then
     frame certificate "$1"
-    sed -n '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -- "$2" | head -c 262144
+    sed -n -e '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p' -e 20000q -- "$2"
   fi
 }
 
@@ -647,8 +647,9 @@ etcds() {
     hidden=0
     [ -r "$dir/environ" ] || hidden=1
     start_of "${dir#/proc/}" 2>/dev/null
-    IFS='. ' read -r seconds hundredths _ 2>/dev/null </proc/uptime || seconds=0 hundredths=
-    frame etcd "${dir#/proc/}" "$hidden" "$rootless" "$seconds$hundredths" "${START:--}"
+    # A new process starts now, by the same clock. In LXC, /proc/uptime counts from another time.
+    now=$(start_of self && echo "$START")
+    frame etcd "${dir#/proc/}" "$hidden" "$rootless" "${now:--}" "${START:--}"
     printf '%s\n' "$cwd" "$group" "$variables" = "$words"
     if [ -n "$apart" ]; then
       frame etcd-network

@@ -1,0 +1,100 @@
+# shellcheck shell=sh disable=SC2154
+# Tests certificates and keys as Go reads them, for inspect.sh. openssl accepts more, such as DER and a
+# byte order mark, so it only gets the PEM blocks that Go would find. Nothing of a key leaves the host.
+
+# read_pem PATH: sets BLOCKS to the file's PEM blocks without their headers. A line `?` stands for each
+# block that Go skips.
+read_pem() {
+  locate_file "$1"
+  [ -r "$AT" ] || untestable "$1 can't be read"
+  BLOCKS=$(sed -nE -e 's/[ \t\r]+$//' -e '/^-----BEGIN .*-----$/{h;d;}' -e '/^-----END /!{/:/d;s/[ \t]//g;H;d;}' -e 'H;s/.*//;x' \
+    -e '\,^-----BEGIN [ -~]*-----\n[A-Za-z0-9+/=\n]*-----END [ -~]*-----$,!s/.*/?/' -e p -- "$AT") || untestable "$1 can't be read"
+  HAS_SKIPPED=
+  case $NL$BLOCKS$NL in *"$NL?$NL"*) HAS_SKIPPED=1 ;; esac
+}
+
+# Moves the first of BLOCKS to BLOCK, and sets TYPE and BODY. Fails if there is none.
+next_block() {
+  case $BLOCKS in *'-----BEGIN '*) ;; *) return 1 ;; esac
+  BLOCKS=${BLOCKS#*-----BEGIN }
+  TYPE=${BLOCKS%%-----*} BLOCKS=${BLOCKS#*-----}
+  BODY=${BLOCKS%%-----END *}
+  BLOCK="-----BEGIN $TYPE-----$BODY-----END $TYPE-----"
+  case $BLOCKS$NL in "$BODY-----END $TYPE-----$NL"*) return 0 ;; esac
+  HAS_SKIPPED=1
+  next_block
+}
+
+# first_block PATH PATTERN WHAT: sets BLOCK to the first block whose type matches.
+first_block() {
+  read_pem "$1"
+  while next_block; do
+    # shellcheck disable=SC2254
+    case $TYPE in $2) return 0 ;; esac
+  done
+  lacks_block "$1" "$3"
+}
+
+lacks_block() { fails "$1 has no $2 that etcd can read: it must be PEM text without a byte order mark"; }
+
+# Otherwise openssl reads all of the system's CAs first, which takes most of its time.
+bare_openssl() { SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/dev/null openssl "$@" 2>/dev/null; }
+
+# test_pair CERTIFICATE KEY
+test_pair() {
+  first_block "$1" CERTIFICATE certificate
+  leaf=$BLOCK own_files=$own_files$NL$AT
+  first_block "$2" '*PRIVATE KEY' 'private key'
+  [ "$TYPE" != 'ENCRYPTED PRIVATE KEY' ] || fails "$2 is encrypted, and etcd has no passphrase"
+  [ -n "$has_openssl" ] || return 0
+  described=$(printf '%s\n' "$leaf" | bare_openssl x509 -noout -pubkey -text) || lacks_block "$1" certificate
+  case $described in
+    *'Key Algorithm: rsaEncryption'* | *'Key Algorithm: ED25519'* | *'OID: prime256v1'* | *'OID: secp384r1'* | *'OID: secp521r1'*) ;;
+    *) fails "$1 has a kind of key that etcd can't use: use RSA, Ed25519, or the named curve P-256, P-384 or P-521" ;;
+  esac
+  # Go tries each encoding of a key, whatever the block's type says.
+  for type in "$TYPE" 'PRIVATE KEY' 'RSA PRIVATE KEY' 'EC PRIVATE KEY' ''; do
+    [ -n "$type" ] || fails "$2 is encrypted or corrupt, so etcd can't read it"
+    ! public=$(printf '%s\n' "-----BEGIN $type-----$BODY-----END $type-----" | bare_openssl pkey -pubout -passin pass:) || break
+  done
+  case $described in *"$public"*) ;; *) fails "$2 isn't the key of $1" ;; esac
+}
+
+# test_ca PATH: etcd parses every block as a certificate, whatever its type is.
+test_ca() {
+  read_pem "$1"
+  bundle=
+  while next_block; do
+    case $TYPE in *KEY | *CRL | *PARAMETERS | *REQUEST | PKCS7) fails "$1 also contains a block \`$TYPE\`, but etcd only accepts certificates there" ;; esac
+    BLOCK="-----BEGIN CERTIFICATE-----$BODY-----END CERTIFICATE-----"
+    if [ "$TYPE" = 'TRUSTED CERTIFICATE' ] && [ -n "$has_openssl" ] && [ "$(printf '%s\n' "$BLOCK" | bare_openssl x509)" != "$BLOCK" ]; then
+      fails "$1 has OpenSSL's trust settings, which etcd can't read"
+    fi
+    bundle=$bundle$BLOCK$NL
+  done
+  [ -n "$bundle" ] || lacks_block "$1" certificate
+  [ -n "$has_openssl" ] || return 0
+  printf %s "$bundle" | bare_openssl crl2pkcs7 -nocrl -certfile /dev/stdin >/dev/null || fails "$1 has a corrupt certificate"
+  [ -n "$HAS_SKIPPED" ] || return 0
+  # Whether clients need the skipped CA is unknown. The member's own certificates show the usual case.
+  doubt="etcd skips a certificate in $1, because of a byte order mark or a malformed line"
+  (
+    set -f
+    IFS=$NL
+    for file in $own_files; do
+      ! printf %s "$bundle" | bare_openssl verify -partial_chain -CAfile /dev/stdin -untrusted "$file" "$file" >/dev/null || exit 0
+    done
+    exit 1
+  ) || fails "$doubt"
+}
+
+# test_keys CERTIFICATE KEY...: a CA has no key. The CAs come last.
+test_keys() {
+  has_openssl=$(command -v openssl) own_files='' doubt=''
+  while [ $# -gt 0 ]; do
+    if [ -n "$2" ]; then test_pair "$1" "$2"; else test_ca "$1"; fi
+    shift 2
+  done
+  needs_program openssl
+  [ -z "$doubt" ] || untestable "$doubt"
+}
