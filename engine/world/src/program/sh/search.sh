@@ -75,13 +75,13 @@ roots_in() {
 }
 
 # walk DEPTH SIZE: prints `DEPTH LINKS BYTES PATH` for each directory, and doesn't enter one that is larger
-# than SIZE. A directory with two links has no others in it. What a run has moved away has the run's ID
-# in its name, and was given up with that run.
+# than SIZE. LINKS is only a hint: on SMB and Btrfs, it doesn't count the subdirectories. What a run has
+# moved away has the run's ID in its name, and was given up with that run.
 walk() {
   # shellcheck disable=SC2086 # One path per line.
-  within 4 find $roots -maxdepth "$1" -type d \( \
+  within 4 find $roots -noleaf -maxdepth "$1" -type d \( \
     \( -name "*$NL*" -o -name .git -o -name '*.runbook-*' -o -name '*[0-9]T??????Z-*-[0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f]*' \) -prune -o \
-    -printf '%d %n %s %p\n' \( -links 2 -o -size "+$2" \) -prune \)
+    -printf '%d %n %s %p\n' -size "+$2" -prune \)
 }
 
 # within SECONDS COMMAND...: its last line is `.` if the command got to its end.
@@ -97,9 +97,14 @@ note_stop() {
 }
 
 search_everything() {
-  all=$(walk 12 1G | head -n 100000)
+  # Huge directories take long to read, so they must not use up the time of the others.
+  all=$(walk 13 999999c | head -n 100000)
+  if printf '%s\n' "$all" | grep -qE '^[0-9]+ [0-9]+ [0-9]{7}'; then
+    dirs=$dirs$NL$all
+    all=$(walk 13 9999999G | head -n 100000)
+  fi
   note_stop directories "$all"
-  printf '%s\n' "$all" | sed -nE '/^12 ([3-9]|[0-9]{2,}) /{s#^[^/]*#stopped depth #p;q}'
+  printf '%s\n' "$all" | sed -n '/^13 /{s#^[^/]*\(.*\)/.*#stopped depth \1#p;q}'
   dirs=$dirs$NL$all
   has_programs awk xargs || return 0
   # shellcheck disable=SC2086
