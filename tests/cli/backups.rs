@@ -276,6 +276,7 @@ fn leaves_a_store_alone_that_cannot_be_used() {
         .runbook(&["exec", "backup.etcdrb", "-i", "missing.inv"]);
     refused.assert_stderr(10, &["there is no backup store", "mnt/backups"]);
     assert!(!root.join("mnt").exists());
+    assert_eq!(stored(&cluster), before);
 
     // Files can't grow beyond half a megabyte, as on a full disk.
     for n in 0..8 {
@@ -283,7 +284,11 @@ fn leaves_a_store_alone_that_cannot_be_used() {
     }
     let full = backup_with_small_files(&cluster);
     full.assert_stderr(2, &["cannot write", "File too large"]);
-    assert_eq!(stored(&cluster), before);
+    let (note, others): (Vec<_>, Vec<_>) = stored(&cluster)
+        .into_iter()
+        .partition(|(path, _)| path.contains("/.failed-"));
+    assert!(!note.is_empty());
+    assert_eq!(others, before);
     // The next scheduled one needs no one's help.
     cluster.succeeds(&backup);
 }
@@ -350,4 +355,34 @@ fn status_reports_old_failed_and_missing_backups() {
     fs::write(&manifest, content.to_string()).unwrap();
     fs::rename(manifest.parent().unwrap(), store.join(id)).unwrap();
     assert!(status().contains("the newest backup is 3 days old"));
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn status_reports_the_failed_backup_of_another_user() {
+    let cluster = LocalCluster::new(1, 1);
+    let run_as = |user: &str, words: &[&str]| {
+        let state = cluster.sandbox.path().join(user);
+        let environment = [("RUNBOOK_STATE_DIR", state.to_str().unwrap())];
+        cluster
+            .sandbox
+            .runbook_with(&environment, &[words, &["-i", "1.inv"]].concat())
+    };
+    let failed = || {
+        ["first", "second", "third"].map(|user| {
+            let metrics = run_as(user, &["status", "--format", "prometheus"]).stdout;
+            let line = metrics
+                .lines()
+                .find(|line| line.starts_with("runbook_etcd_backup_failed"));
+            line.map(|line| line.ends_with(" 1"))
+        })
+    };
+    assert_eq!(run_as("first", &["backup"]).code, 0);
+    assert_eq!(failed(), [Some(false), None, None]);
+    cluster.kill(1);
+    assert_ne!(run_as("second", &["backup"]).code, 0);
+    assert_eq!(failed(), [Some(true); 3]);
+    cluster.succeeds(&["exec", "start", "-i", "1.inv", "--yes"]);
+    assert_eq!(run_as("second", &["backup"]).code, 0);
+    assert_eq!(failed()[1..], [Some(false), None]);
 }

@@ -88,7 +88,7 @@ impl Directory {
         let dir = path.parent().unwrap_or(&self.path);
         fs::create_dir_all(dir).map_err(failed)?;
         let created = (|| {
-            ignore_in_git(&self.path, &["/*Z-r*/", "/pruned-*/"])?;
+            ignore_in_git(&self.path, &["/*Z-r*/", "/pruned-*/", "/.failed-*/"])?;
             let mut part = NamedTempFile::with_suffix_in(".part", dir)?;
             let written = write(part.as_file_mut())?;
             part.as_file().sync_all()?;

@@ -30,6 +30,7 @@ mod directory;
 mod download;
 mod encryption;
 mod error;
+mod failures;
 mod frames;
 mod hashing_copy;
 mod hashing_writer;

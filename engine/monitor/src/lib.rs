@@ -27,5 +27,5 @@ pub use files::{
     generate_all, is_generated,
 };
 pub use remediation::{AlertRunbook, RUNBOOKS, Remediation};
-pub use status_metrics::{BackupStatus, Metric, StatusSamples, status_metrics};
+pub use status_metrics::{BackupStatus, LastAttempt, Metric, StatusSamples, status_metrics};
 pub use target::TlsFiles;

@@ -111,7 +111,7 @@ impl Metric {
             ),
             Metric::BackupFailed => (
                 "runbook_etcd_backup_failed",
-                "Whether the last backup from this machine failed, and there is no newer one.",
+                "Whether the last backup failed, and there is no newer one; missing if that is unknown.",
             ),
             Metric::BackupStoreReadable => (
                 "runbook_etcd_backup_store_readable",
@@ -142,17 +142,30 @@ pub struct BackupStatus {
     /// 0 if the store that the inventory names is empty. None if there may be backups elsewhere, or
     /// the store can't be read.
     pub newest_at: Option<i64>,
-    /// The last attempt, if it failed and there is no newer backup.
-    pub failed_at: Option<i64>,
+    pub last_attempt: LastAttempt,
     /// The last successful rehearsal.
     pub proven_at: Option<i64>,
     /// That rehearsal's estimate for a restore.
     pub restore_ms: Option<u64>,
 }
 
+/// How the last attempt to take a backup has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LastAttempt {
+    #[default]
+    Unknown,
+    Succeeded,
+    FailedAt(i64),
+}
+
 impl BackupStatus {
     fn samples(&self) -> impl Iterator<Item = (Metric, i128)> + use<> {
-        let is_known = self.newest_at.or(self.failed_at).is_some();
+        let failed = match self.last_attempt {
+            LastAttempt::Unknown => None,
+            LastAttempt::Succeeded => Some(0),
+            LastAttempt::FailedAt(_) => Some(1),
+        };
+        let is_known = self.newest_at.is_some() || failed.is_some();
         let never = (self.newest_at > Some(0)).then_some(0);
         let samples = [
             (
@@ -160,10 +173,7 @@ impl BackupStatus {
                 (is_known || self.unreadable.is_some()).then(|| self.unreadable.is_none().into()),
             ),
             (Metric::BackupTimestamp, self.newest_at.map(i128::from)),
-            (
-                Metric::BackupFailed,
-                is_known.then(|| self.failed_at.is_some().into()),
-            ),
+            (Metric::BackupFailed, failed),
             (
                 Metric::BackupProven,
                 self.proven_at.or(never).map(i128::from),

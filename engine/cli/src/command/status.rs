@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use runbook_model::diagnosis::{Cause, Finding};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::units::age;
-use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, StatusSamples};
+use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, LastAttempt, StatusSamples};
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::advise;
 use runbook_operations::health::examination::{Depth, Examination, examine};
@@ -189,7 +189,7 @@ fn backup_problems(status: &BackupStatus, now: i64) -> String {
         }
         _ => String::new(),
     };
-    if let Some(at) = status.failed_at {
+    if let LastAttempt::FailedAt(at) = status.last_attempt {
         what += &format!(
             "the last attempt to take a backup failed {} ago\n",
             age(now - at)

@@ -168,7 +168,7 @@ fn reads_certificates_of_silent_members_from_files() {
     let status = runbook_monitor::BackupStatus {
         unreadable: None,
         newest_at: Some(NOW - DAY),
-        failed_at: Some(NOW),
+        last_attempt: runbook_monitor::LastAttempt::FailedAt(NOW),
         proven_at: Some(1000),
         restore_ms: Some(2100),
     };

@@ -1,8 +1,5 @@
 //! Whether a cluster's backups are recent, succeed, and were rehearsed.
 
-use std::fs;
-use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
@@ -11,10 +8,9 @@ use runbook_backups::{BackupError, BackupKeys, Backups, Listing, answered_reques
 use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::stored::DiskReading;
-use runbook_monitor::BackupStatus;
-use runbook_text::file::{dir_of, replace};
-use sha2::{Digest as _, Sha256};
+use runbook_monitor::{BackupStatus, LastAttempt};
 
+use super::backup_attempts::last_attempt;
 use crate::context::{Context, Failure, summary_of};
 use crate::inputs::rehearsals::{last_in_store, proven_restores};
 
@@ -39,7 +35,7 @@ pub fn read(
 ) -> (BackupStatus, Vec<KnownBackup>) {
     let store = backups.store().place().to_owned();
     let keys = backups.keys().clone();
-    let listing = list(
+    let (listing, failures) = list(
         backups,
         if is_patient {
             Duration::MAX
@@ -55,14 +51,17 @@ pub fn read(
     let listing = listing.ok().filter(|_| unreadable.is_none());
     let newest_at = listing.as_ref().map(newest);
     let newest_at = newest_at.filter(|at| *at > 0 || settings.store.is_some());
-    let failure = fs::read_to_string(failure_file(&store, context));
-    let failed_at = failure.ok().and_then(|text| text.parse().ok());
+    let limit = Timestamp::now().as_second() + CLOCK_TOLERANCE_S;
+    let noted = failures
+        .into_iter()
+        .filter(|at| at.as_second() <= limit)
+        .max();
     let proven = proven_restores(context);
     let proof = last_in_store(&proven, &store).map(|(_, proof)| proof);
     let status = BackupStatus {
         unreadable,
         newest_at,
-        failed_at: failed_at.filter(|at| Some(*at) >= newest_at),
+        last_attempt: last_attempt(&store, noted, newest_at, context),
         proven_at: proof.map(|proof| proof.at),
         restore_ms: proof.and_then(|proof| proof.estimate_ms),
     };
@@ -79,28 +78,36 @@ pub fn unreadable(failure: &Failure) -> BackupStatus {
     BackupStatus {
         unreadable: Some(summary_of(failure)),
         newest_at: None,
-        failed_at: None,
+        last_attempt: LastAttempt::Unknown,
         proven_at: None,
         restore_ms: None,
     }
 }
 
-/// The error says why the store can't be read.
-fn list(backups: Backups, limit: Duration) -> Result<Listing, String> {
+/// The error says why the store can't be read. The times of failed attempts are known even to a user
+/// who may not read the backups.
+fn list(backups: Backups, limit: Duration) -> (Result<Listing, String>, Vec<Timestamp>) {
     let (sender, receiver) = sync_channel(1);
     let place = backups.store().place().display().to_string();
     // `status` must not wait for a server that is down.
-    std::thread::spawn(move || drop(sender.send(backups.list_recent())));
+    std::thread::spawn(move || {
+        let answer = match backups.failures() {
+            Ok(failures) => (backups.list_recent(), failures),
+            Err(error) => (Err(error), Vec::new()),
+        };
+        drop(sender.send(answer));
+    });
     loop {
         let answered = answered_requests();
         match receiver.recv_timeout(limit) {
-            Ok(listing) => return listing.map_err(|error| explain(&error)),
+            Ok((listing, failures)) => return (listing.map_err(|error| explain(&error)), failures),
             Err(RecvTimeoutError::Timeout) if answered_requests() > answered => {}
             Err(_) => {
-                return Err(format!(
+                let why = format!(
                     "`{place}` gave no answer within {} s; `status --deep` waits for the reason",
                     limit.as_secs()
-                ));
+                );
+                return (Err(why), Vec::new());
             }
         }
     }
@@ -129,26 +136,4 @@ fn to_compare(
         manifest.revision > seen.revision
             && (is_patient || manifest.size <= DiskReading::QUICK_BYTES)
     })
-}
-
-/// Journals don't show all failures: a run has none if it's refused, or can't reach the store.
-pub fn record_attempt(store: &Path, has_succeeded: bool, context: &Context) {
-    let file = failure_file(store, context);
-    let now = Timestamp::now().as_second().to_string();
-    // The run's own result is the one to report.
-    let _ = match has_succeeded {
-        true => fs::remove_file(&file),
-        false => {
-            fs::create_dir_all(dir_of(&file)).and_then(|()| replace(&file, now.as_bytes(), 0o600))
-        }
-    };
-}
-
-fn failure_file(store: &Path, context: &Context) -> PathBuf {
-    let name = hex::encode(Sha256::digest(store.as_os_str().as_bytes()));
-    context
-        .environment
-        .state_dir
-        .join("failed-backups")
-        .join(name)
 }

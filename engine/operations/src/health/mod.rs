@@ -1,6 +1,7 @@
 //! What is wrong with a cluster or its backups, and what would help.
 
 pub mod advice;
+pub(crate) mod backup_attempts;
 pub(crate) mod backup_status;
 pub mod examination;
 mod next_step;

@@ -65,13 +65,12 @@ impl LocalFiles {
     }
 
     /// The store, if the run was asked to save a backup in it.
-    pub fn store_of_new_backup(&self) -> Option<&Path> {
+    pub fn store_of_new_backup(&self) -> Option<&Backups> {
         let known = self
             .found_backups
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let store = self.backups.as_ref()?.store();
-        known.contains_key(&Wanted::New).then(|| store.place())
+        known.get(&Wanted::New).and(self.backups.as_ref())
     }
 
     /// Whether the store has the run's new backup.

@@ -13,7 +13,7 @@ use super::late_hosts::plan_with_late_hosts;
 use super::start_at;
 use super::supervise::{Questions, Supervision, Work};
 use crate::context::{Context, Failure, Notice, RunStart, exit};
-use crate::health::backup_status::record_attempt;
+use crate::health::backup_attempts::record_attempt;
 use crate::inputs::command_line::continuation_flags;
 use crate::inputs::command_line::unstored_flags;
 use crate::inputs::request::RunbookRequest;

@@ -1,0 +1,57 @@
+//! Notes a failed attempt in the store, where other users and machines see it.
+//!
+//! The note's name has its time, so reading it costs no request beyond the listing.
+
+use jiff::Timestamp;
+
+use crate::backups::Backups;
+use crate::error::BackupError;
+use crate::listing::Purpose;
+
+const PREFIX: &str = ".failed-";
+
+fn note_name(at: Timestamp) -> String {
+    format!("{PREFIX}{}/attempt", at.as_millisecond())
+}
+
+impl Backups {
+    /// When attempts have failed. There may be newer backups.
+    ///
+    /// # Errors
+    /// If the store can't be listed.
+    pub fn failures(&self) -> Result<Vec<Timestamp>, BackupError> {
+        let time = |name: &String| {
+            Timestamp::from_millisecond(name.strip_prefix(PREFIX)?.parse().ok()?).ok()
+        };
+        let names = self.keys().memory.prefixes(self.store())?;
+        Ok(names.iter().filter_map(time).collect())
+    }
+
+    /// Replaces the earlier notes. A store without backups gets no note: it may be the empty directory
+    /// of a file system that isn't mounted.
+    ///
+    /// # Errors
+    /// If the store can't be written, or belongs to another cluster.
+    pub fn note_failure(&self, at: Timestamp) -> Result<(), BackupError> {
+        if self
+            .recent(&self.names()?, Purpose::Adding)?
+            .backups
+            .is_empty()
+        {
+            return Ok(());
+        }
+        self.store()
+            .create(&note_name(at), self.keys(), |note| writeln!(note, "{at}"))?;
+        self.forget_failures_before(at)
+    }
+
+    /// # Errors
+    /// If the store doesn't allow deletions.
+    pub fn forget_failures_before(&self, time: Timestamp) -> Result<(), BackupError> {
+        let mut earlier = self.failures()?;
+        earlier.retain(|at| at.as_millisecond() < time.as_millisecond());
+        earlier
+            .into_iter()
+            .try_for_each(|at| self.store().remove(&note_name(at)))
+    }
+}

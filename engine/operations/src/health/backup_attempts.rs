@@ -1,0 +1,114 @@
+//! How the last attempt to take a backup has ended. Journals don't show all failures: a run has none
+//! if it's refused, or can't reach the store.
+//!
+//! A failure is noted in the store for other users, and in the state directory in case the store is
+//! what has failed. So a store without a note proves nothing.
+
+use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::sync_channel;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use runbook_backups::Backups;
+use runbook_monitor::LastAttempt;
+use runbook_text::file::{dir_of, replace};
+use sha2::{Digest as _, Sha256};
+
+use crate::context::Context;
+
+/// Its files have seconds since the epoch.
+const FAILED: &str = "failed-backups";
+/// Its files have a time in the format of RFC 3339.
+const SUCCEEDED: &str = "succeeded-backups";
+/// A store that is down must not delay the run's own error.
+const STORE_LIMIT: Duration = Duration::from_secs(3);
+
+/// Errors are ignored, because the run's own result is the one to report.
+pub fn record_attempt(backups: &Backups, has_succeeded: bool, context: &Context) {
+    let now = Timestamp::now();
+    let file = |kind| record_file(kind, backups.store().place(), context);
+    let write = |kind, text: String| {
+        fs::create_dir_all(dir_of(&file(kind)))?;
+        replace(&file(kind), text.as_bytes(), 0o600)
+    };
+    let backups = backups.clone();
+    if has_succeeded {
+        let _ = write(SUCCEEDED, now.to_string());
+        if fs::remove_file(file(FAILED)).is_ok() {
+            within_limit(move || drop(backups.forget_failures_before(now)));
+        }
+    } else {
+        let _ = fs::remove_file(file(SUCCEEDED));
+        let _ = write(FAILED, now.as_second().to_string());
+        within_limit(move || drop(backups.note_failure(now)));
+    }
+}
+
+fn within_limit(work: impl FnOnce() + Send + 'static) {
+    let (sender, receiver) = sync_channel(1);
+    std::thread::spawn(move || {
+        work();
+        sender.send(())
+    });
+    let _ = receiver.recv_timeout(STORE_LIMIT);
+}
+
+/// `noted` is the last failure that the store shows, and `newest_s` the time of its newest backup.
+pub(super) fn last_attempt(
+    store: &Path,
+    noted: Option<Timestamp>,
+    newest_s: Option<i64>,
+    context: &Context,
+) -> LastAttempt {
+    let read = |kind| fs::read_to_string(record_file(kind, store, context)).ok();
+    let own_failure = read(FAILED).and_then(|text| Timestamp::from_second(text.parse().ok()?).ok());
+    let own_success = read(SUCCEEDED).and_then(|text| text.parse().ok());
+    judge(own_failure.max(noted), own_success, newest_s)
+}
+
+fn judge(
+    failure: Option<Timestamp>,
+    own_success: Option<Timestamp>,
+    newest_s: Option<i64>,
+) -> LastAttempt {
+    let is_after_newest = |at: Timestamp| Some(at.as_second()) >= newest_s;
+    if let Some(at) = failure
+        && is_after_newest(at)
+        && failure > own_success
+    {
+        LastAttempt::FailedAt(at.as_second())
+    } else if newest_s.is_some() && own_success.is_some_and(is_after_newest) {
+        LastAttempt::Succeeded
+    } else {
+        LastAttempt::Unknown
+    }
+}
+
+fn record_file(kind: &str, store: &Path, context: &Context) -> PathBuf {
+    let name = hex::encode(Sha256::digest(store.as_os_str().as_bytes()));
+    context.environment.state_dir.join(kind).join(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::LastAttempt::{FailedAt, Succeeded, Unknown};
+    use super::*;
+
+    #[test]
+    fn only_the_user_who_took_the_newest_backup_knows_of_a_success() {
+        let time = |second: Option<i64>| second.map(|at| Timestamp::from_second(at).unwrap());
+        for (failure, own_success, newest, expected) in [
+            (None, Some(11), Some(10), Succeeded),
+            (Some(5), Some(11), Some(10), Succeeded),
+            (Some(12), Some(11), Some(10), FailedAt(12)),
+            (Some(12), None, None, FailedAt(12)),
+            (None, None, Some(10), Unknown),
+            (Some(5), Some(4), Some(10), Unknown),
+            (None, Some(11), None, Unknown),
+        ] {
+            assert_eq!(judge(time(failure), time(own_success), newest), expected);
+        }
+    }
+}
