@@ -328,7 +328,7 @@ complete_part() {
   # The lab builds its hosts with this machine's apt, so it needs Debian's own packages.
   lab)
     install_with_apt systemd-container mmdebstrap debian-archive-keyring e2fsprogs iproute2 nftables util-linux procps curl jq \
-      openssh-client openssh-server vde-wirefilter vdeplug
+      openssh-client openssh-server vde-wirefilter vdeplug libpam0g-dev
     ;;
   manual)
     install_manual_tools

@@ -266,7 +266,7 @@ fn a_guarded_local_program_needs_a_spare_member_unless_it_leaves_etcd() {
 #[test]
 fn a_local_program_may_turn_members_off_unless_a_guard_asks_for_quorum() {
     for (guard, claim, voters, waits) in [
-        ("", "", 0, false),
+        ("", "", 0, true),
         (GUARD, "", 2, true),
         (GUARD, "leaves etcd", 3, false),
     ] {
@@ -282,6 +282,26 @@ fn a_local_program_may_turn_members_off_unless_a_guard_asks_for_quorum() {
             (voters, waits),
             "{step}"
         );
+    }
+}
+
+#[test]
+fn an_unguarded_loop_only_waits_between_its_rounds() {
+    let one = format!("for m in members {{\n{}\n}}", local_step("", ""));
+    let nested = format!(
+        "for n in [1, 2] {{\n{}\n}}",
+        one.replace("Cloud", "Cloud {n}")
+    );
+    for (lines, expected) in [
+        (one, "etcd1 etcd2"),
+        (nested, "etcd1 etcd2 etcd3 etcd1 etcd2"),
+    ] {
+        let plan = planned_on(&lines, |_| ()).unwrap();
+        let waits = plan.guards().filter(|guard| guard.begins_optional_wait());
+        let members: Vec<_> = waits
+            .map(|guard| guard.awaited_members()[0].to_string())
+            .collect();
+        assert_eq!(members.join(" "), expected);
     }
 }
 
