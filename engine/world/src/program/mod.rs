@@ -46,7 +46,7 @@ pub use order::{
     FileUpload, ForwardOrder, OrderPart, OwnFiles, PartKey, RebootMode, SMALL_UPLOAD, UploadStep,
     check, detached, parts, reboot, receipt, uploaded_file, uploads,
 };
-pub use probe::{ProbedMember, probe};
+pub use probe::{KnownSystem, ProbedMember, probe};
 #[cfg(test)]
 mod tests;
 

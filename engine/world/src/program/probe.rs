@@ -6,7 +6,7 @@ use runbook_etcd::IMAGE_TOOL;
 use runbook_model::data::{CopyQuery, CopySearch};
 use runbook_model::diagnosis::log_patterns;
 use runbook_model::facts::{
-    Endpoint, EvidenceQuery, HELPERS, PATH_DIRS, ProbeRequest, ServiceQuery,
+    Endpoint, EvidenceQuery, HELPERS, HostFacts, PATH_DIRS, ProbeRequest, ServiceQuery,
 };
 use runbook_model::host::{MemberSpec, ServiceManager};
 use runbook_model::program::{OUTPUT_LIMIT, TIME_LIMIT_S};
@@ -21,6 +21,7 @@ use crate::quote::{NulByte, script_with, word, words};
 
 pub(super) const PROBE: &str = concat!(
     include_str!("sh/probe.sh"),
+    include_str!("sh/processes.sh"),
     include_str!("sh/dependencies.sh"),
     include_str!("sh/logs.sh"),
     include_str!("sh/tree_facts.sh"),
@@ -84,6 +85,39 @@ impl ProbedMember<'_> {
     }
 }
 
+/// Facts that each cost a program, so a command only reads them again after a reboot. Unknown ones are
+/// empty.
+#[derive(Clone, Debug, Default)]
+pub struct KnownSystem {
+    boot_id: String,
+    cores: String,
+    coreutils: String,
+    systemd: String,
+}
+
+impl KnownSystem {
+    pub fn learn(&mut self, facts: &HostFacts) {
+        if self.boot_id != facts.boot_id {
+            *self = Self {
+                boot_id: facts.boot_id.clone(),
+                cores: facts.cores.to_string(),
+                ..Self::default()
+            };
+        }
+        if let Some(line) = &facts.coreutils {
+            self.coreutils.clone_from(line);
+        }
+        if let Some(version) = facts.systemd_version {
+            self.systemd = format!("systemd {version}");
+        }
+    }
+
+    fn compile(&self) -> Result<String, NulByte> {
+        let known = words([&self.boot_id, &self.cores, &self.coreutils, &self.systemd])?;
+        Ok(format!("base {known}\n"))
+    }
+}
+
 /// Compiles a probe. `known_tools` are tools from an earlier probe, which aren't run again unless
 /// their files have changed. Unusable paths are skipped, and reported as missing.
 pub fn probe(
@@ -91,8 +125,9 @@ pub fn probe(
     request: &ProbeRequest,
     member: Option<ProbedMember<'_>>,
     known_tools: &KnownTools,
+    system: &KnownSystem,
 ) -> Result<String, NulByte> {
-    let mut calls = String::from("base\n");
+    let mut calls = system.compile()?;
     if let Some(image) = member
         .and_then(|member| member.containers?.member.as_ref())
         .filter(|_| request.tools)
@@ -352,7 +387,7 @@ fn compile_tools(request: &ProbeRequest, known_tools: &KnownTools) -> Result<Str
     let can_restore = if can_restore { "yes" } else { "''" };
     let helpers = words(HELPERS)?;
     let mut calls = format!(
-        "server_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n\
+        "stat_tools {dirs}\nserver_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n\
          missing_programs {helpers}\netcd_files {dirs}\n"
     );
     if request.etcdutl_version {

@@ -310,6 +310,8 @@ impl RealWorld {
                 asked = needed;
                 continue;
             }
+            let mut systems = self.state.systems.lock().await;
+            systems.entry(host.clone()).or_default().learn(&facts);
             if request.tools {
                 self.state.tools.set(host, tools);
             }
@@ -336,7 +338,15 @@ impl RealWorld {
         let nonce = frame::nonce().map_err(|e| garbled(e.to_string()))?;
         let cluster = request.cluster.as_deref().unwrap_or("");
         let context = self.context(&nonce, host, cluster, "");
-        let program = program::probe(&context, request, member, &known_tools)
+        let system = self
+            .state
+            .systems
+            .lock()
+            .await
+            .get(host)
+            .cloned()
+            .unwrap_or_default();
+        let program = program::probe(&context, request, member, &known_tools, &system)
             .map_err(|e| garbled(e.to_string()))?;
         // Connect first, so that connecting doesn't count as a clock difference.
         link.connect().await?;

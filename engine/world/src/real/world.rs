@@ -18,7 +18,7 @@ use super::snapshot::UnpackedSnapshots;
 use super::source_cluster::SeenMembers;
 use crate::etcd::Members;
 use crate::pod::Pod;
-use crate::program::{ContainerQuery, KnownTools, PassedTests, ProgramContext};
+use crate::program::{ContainerQuery, KnownSystem, KnownTools, PassedTests, ProgramContext};
 use crate::settings::WorldSettings;
 use crate::transport::Link;
 
@@ -38,6 +38,7 @@ pub(super) struct RealWorldState {
     /// etcd tools found by earlier probes, including those of earlier commands.
     pub tools: HostCache<KnownTools>,
     pub passed_tests: HostCache<PassedTests>,
+    pub systems: Mutex<BTreeMap<HostName, KnownSystem>>,
     /// What the last probe of each host had to read about containers.
     pub containers: Mutex<BTreeMap<HostName, Option<ContainerQuery>>>,
     /// Held while a client certificate is read from a host.
@@ -104,6 +105,7 @@ impl RealWorld {
             hosts,
             tools: HostCache::load(tools_file),
             passed_tests: HostCache::load(tests_file),
+            systems: Mutex::default(),
             containers: Mutex::default(),
             reading_certificate: Mutex::default(),
             snapshots: UnpackedSnapshots::default(),

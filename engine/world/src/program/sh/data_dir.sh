@@ -1,7 +1,10 @@
+homes=
+
 # protected DIR: fails if the directory must never be renamed, emptied or removed. Sets REAL to its
 # path with all links resolved.
 protected() {
-  REAL=$(readlink -m -- "$1") || fail "\`$1\` cannot be resolved"
+  real_path "$1" || fail "\`$1\` cannot be resolved"
+  REAL=$REAL_PATH
   case $REAL in
     / | /[!/]*) ;;
     *) fail "\`$1\` is not an absolute path" ;;
@@ -16,7 +19,7 @@ protected() {
   esac
   # Home directories of people. A service's home may be its data directory (etcd's is
   # /var/lib/etcd).
-  homes=$(getent passwd 2>/dev/null || cat /etc/passwd)
+  [ -n "$homes" ] || homes=$(getent passwd 2>/dev/null || cat /etc/passwd)
   while IFS=: read -r _ _ uid _ _ home _; do
     { [ "$uid" = 0 ] || [ "$uid" -ge 1000 ]; } 2>/dev/null || continue
     case $home in / | '') continue ;; esac
@@ -48,21 +51,26 @@ is_bare() {
   done
 }
 
+# uses_directory PID DIR
+uses_directory() {
+  ud_pid=$1 ud_dir=$2
+  set --
+  # An etcd may have thousands of clients.
+  for fd in "/proc/$ud_pid"/fd/*; do [ -S "$fd" ] || set -- "$@" "$fd"; done
+  # A file that was closed meanwhile must not hide the others.
+  ud_open=$NL$(readlink -- "$@" 2>/dev/null || for fd; do readlink -- "$fd" 2>/dev/null; done)
+  while :; do
+    case $ud_open in *"$NL$ud_dir/"*) ud_open=${ud_open#*"$NL$ud_dir/"} ;; *) return 1 ;; esac
+    # The copy of a rehearsal may be within the directory.
+    case $ud_open in .runbook-rehearsal-*) ;; *) return 0 ;; esac
+  done
+}
+
 # Fails if a running etcd has a file in the directory open.
 unused() {
-  for comm in /proc/[0-9]*/comm; do
-    read -r name 2>/dev/null <"$comm" || continue
-    [ "$name" = etcd ] || continue
-    for fd in "${comm%/comm}"/fd/*; do
-      # Another cluster's etcd may have thousands of clients, and each would cost a process.
-      [ ! -S "$fd" ] || continue
-      # The copy of a rehearsal may be within the directory.
-      case $(readlink -- "$fd" 2>/dev/null) in "$1"/.runbook-rehearsal-*) ;; "$1"/*)
-        pid=${comm#/proc/}
-        fail "an etcd (process ${pid%/comm}) still uses \`$1\`"
-        ;;
-      esac
-    done
+  find_etcds
+  for pid in $FOUND_PIDS; do
+    ! uses_directory "$pid" "$1" || fail "an etcd (process $pid) still uses \`$1\`"
   done
   is_locked "$1" || return 0
   [ -z "$VOLUME" ] || fail "the member's container was started, and uses \`$1\`: stop it again"

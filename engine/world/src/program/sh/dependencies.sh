@@ -8,8 +8,18 @@ real_paths() {
   (
     set -f
     IFS=$NL
-    # shellcheck disable=SC2046,SC2086 # One path per line.
-    set -- "$@" $({ printf '%s\n' "$etcd_words"; cat -- /dev/null $etcd_configs; } | grep -o "/[^ =,\"']*")
+    # shellcheck disable=SC2086 # One path per line.
+    [ -z "$etcd_configs" ] || etcd_words=$etcd_words$NL$(cat -- $etcd_configs)
+    for path; do
+      shift
+      is_real "$path" || set -- "$@" "$path"
+    done
+    IFS="$NL =,\"'"
+    for word in $etcd_words; do
+      case $word in *://*) ;; */*) is_real "/${word#*/}" || set -- "$@" "/${word#*/}" ;; esac
+    done
+    [ $# -gt 0 ] || exit 0
+    IFS=' '
     frame real-paths "$#"
     printf '%s\0' "$@"
     readlink -mz -- "$@"
@@ -18,9 +28,12 @@ real_paths() {
 
 # Prints the programs of the etcds, and the programs and files that their units name.
 start_files() {
+  last_exe=
   for pid in $etcd_pids; do
     frame start-files
-    readlink -- "/proc/$pid/exe"
+    # shellcheck disable=SC3013 # dash, bash and BusyBox all have it.
+    [ "/proc/$pid/exe" -ef "$last_exe" ] || readlink -- "/proc/$pid/exe"
+    last_exe=/proc/$pid/exe
     unit=
     while IFS= read -r line; do
       case $line in *.service) unit=${line##*/} ;; esac
@@ -32,6 +45,7 @@ start_files() {
 
 # For each etcd, prints its user's name and number on one line, and those of its groups on the next.
 accounts() {
+  last_ids=
   for pid in $etcd_pids; do
     uid='' gids='' capabilities=''
     while read -r key first rest; do
@@ -44,10 +58,14 @@ accounts() {
     done 2>/dev/null <"/proc/$pid/status"
     [ -n "$uid" ] || continue
     frame account "$pid" "$capabilities"
-    printf '%s %s\n' "$(id -nu -- "$uid" 2>/dev/null)" "$uid"
-    # shellcheck disable=SC2086 # Numbers of the kernel's.
-    getent group $gids 2>/dev/null | while IFS=: read -r name _; do printf '%s ' "$name"; done
-    printf '%s\n' "$gids"
+    [ "$uid $gids" = "$last_ids" ] || account=$(
+      printf '%s %s\n' "$(id -nu -- "$uid" 2>/dev/null)" "$uid"
+      # shellcheck disable=SC2086 # Numbers of the kernel's.
+      getent group $gids 2>/dev/null | while IFS=: read -r name _; do printf '%s ' "$name"; done
+      printf '%s\n' "$gids"
+    )
+    last_ids="$uid $gids"
+    printf '%s\n' "$account"
   done
 }
 

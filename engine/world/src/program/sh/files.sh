@@ -77,7 +77,8 @@ make_dir() {
     must mkdir -- "$1"
   fi
   label_dir "$1"
-  printf '%s\n' "$(readlink -f -- "$1")" >>"$S/runs/$RUN/made"
+  real_path "$1"
+  printf '%s\n' "$REAL_PATH" >>"$S/runs/$RUN/made"
   changed
 }
 

@@ -12,9 +12,9 @@ logs() {
   frame unit-starts "$(date +%s%N)"
   printf '%s' "$starts"
   for pid in $etcd_pids; do
-    line=$(log_of "$pid" 2>/dev/null | grep -aE "$ELECTIONS" | tail -n 1 | head -c 65536)
+    line=$(log_of "$pid" 2>/dev/null | grep -aE "$ELECTIONS" | tail -n 1)
     frame election "$(date +%s%N)" "$pid"
-    printf '%s' "$line"
+    printf '%.65536s' "$line"
   done
 }
 

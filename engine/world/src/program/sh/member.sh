@@ -3,7 +3,7 @@
 # the data directory of this program's member, or empty if it knows of none.
 
 resolve_data_dir() {
-  [ -n "$RESOLVED" ] || RESOLVED=$(readlink -m -- "$DATA_DIR")
+  [ -n "$RESOLVED" ] || { real_path "$DATA_DIR" && RESOLVED=$REAL_PATH; }
 }
 
 # is_same_member DIR. A run that knows of no member may affect any member on its host, and earlier

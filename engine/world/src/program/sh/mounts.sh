@@ -4,7 +4,8 @@
 # unit names, and that aren't mounted. Where there is data, only those count that a boot would mount.
 # Also reports what is mounted within PATH, or will be after a boot.
 missing_mounts() {
-  m_index=$1 m_path=$2 m_real=$(readlink -m -- "$2")
+  real_path "$2"
+  m_index=$1 m_path=$2 m_real=$REAL_PATH
   frame mounts-within "$1"
   mounts_within "$m_real"
   if [ -r /etc/fstab ]; then

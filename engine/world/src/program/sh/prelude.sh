@@ -11,11 +11,34 @@ NL='
 # Starts a frame with a tag and arguments, which must be our own words and never data.
 frame() { printf '\n%s %s\n' "$N" "$*"; }
 
+# is_real PATH: whether it is absolute and normalized, and has no symbolic link in it. Most paths are, and
+# this test starts no program.
+is_real() {
+  case $1 in [!/]* | '' | */ | *//* | */. | */.. | */./* | */../*) return 1 ;; esac
+  while [ -n "$1" ]; do
+    [ ! -L "$1" ] || return 1
+    set -- "${1%/*}"
+  done
+}
+
+# real_path PATH: sets REAL_PATH to the path with all links resolved. The path needn't exist.
+real_path() { if is_real "$1"; then REAL_PATH=$1; else REAL_PATH=$(readlink -m -- "$1"); fi; }
+
+# Sets FOUND_PIDS to the processes that may run etcd.
+find_etcds() {
+  FOUND_PIDS=
+  for fe_dir in /proc/[0-9]*; do
+    read -r fe_name <"$fe_dir/comm" || continue
+    case $fe_name in etcd | k3s-server) FOUND_PIDS="$FOUND_PIDS ${fe_dir#/proc/}" ;; esac
+  done 2>/dev/null
+}
+
 # mounts_within DIR: prints `/` if DIR is a mount point, and `/a/b/` for a mount at DIR/a/b. DIR has no
 # links. Only the kernel's table shows a bind mount from the same file system.
 mounts_within() {
   mw_dir=$1
   case $1 in *[\ \\]*) mw_dir=$(printf '%s\n' "$1" | sed 's/\\/\\134/g; s/ /\\040/g') ;; esac
+  [ -e "$1" ] || [ "$WHO" != 0 ] || return 0
   grep -aF -- " $mw_dir" /proc/self/mountinfo | while read -r _ _ _ _ mw_point _; do
     case $mw_point/ in "$mw_dir"/*) printf '%s/\n' "${mw_point#"$mw_dir"}" ;; esac
   done

@@ -2,6 +2,7 @@
 # files, no redirections except to /dev/null, no changes to services. Only a runbook's own programs
 # (own_program.sh) can't be vouched for.
 
+# base BOOT_ID CORES COREUTILS SYSTEMD: what an earlier probe of this command has read, or empty words.
 base() {
   frame clock "$(date +%s%N)"
   machine= boot= name= memory= kernel=
@@ -16,8 +17,10 @@ base() {
   [ "$WHO" = 0 ] || user=$(id -un)
   systemd=0
   [ ! -d /run/systemd/system ] || systemd=1
+  [ -n "$boot" ] && [ "$boot" = "$1" ] || set -- '' '' '' ''
+  known_coreutils=$3 known_systemd=$4 tool_prints=
   frame base
-  printf '%s\n' "$machine" "$boot" "$name" "${arch:-$(uname -m)}" "$(nproc)" "$memory" "$user" "$systemd" "$kernel"
+  printf '%s\n' "$machine" "$boot" "$name" "${arch:-$(uname -m)}" "${2:-$(nproc)}" "$memory" "$user" "$systemd" "$kernel"
   frame os
   [ ! -r /etc/os-release ] || while IFS= read -r os_line; do
     case $os_line in ID=* | VERSION_ID=*) printf '%s\n' "$os_line" ;; esac
@@ -367,10 +370,10 @@ one_file_per_line() {
 # versions: of the programs whose age decides whether a host can be changed.
 versions() {
   frame coreutils
-  stat --version 2>/dev/null
+  printf '%s\n' "${known_coreutils:-$(stat --version 2>/dev/null)}"
   [ "$systemd" = 1 ] || return 0
   frame systemd
-  systemctl --version
+  printf '%s\n' "${known_systemd:-$(systemctl --version)}"
 }
 
 # Prints the unit files and programs that systemd knows, but that no longer exist.
@@ -478,7 +481,22 @@ find_in_images() {
   is_tool
 }
 
-is_tool() { [ -f "$at" ] && [ -x "$at" ] && print=$(stat -L -c '%i %s %Y' -- "$at"); }
+is_tool() {
+  [ -f "$at" ] && [ -x "$at" ] || return
+  case $tool_prints in
+    *"$NL$at	"*) print=${tool_prints#*"$NL$at	"} && print=${print%%"$NL"*} ;;
+    *) print=$(stat -L -c '%i %s %Y' -- "$at") ;;
+  esac
+}
+
+# stat_tools DIR...: reads the fingerprints for `is_tool` with one program.
+stat_tools() {
+  for dir; do
+    shift
+    for tool in etcd etcdctl etcdutl; do [ ! -x "$dir/$tool" ] || set -- "$@" "$dir/$tool"; done
+  done
+  [ $# = 0 ] || tool_prints=$NL$(stat -L -c '%n	%i %s %Y' -- "$@")
+}
 
 # tell_tool ABILITIES VERSION: reports a tool. ABILITIES is empty if the tool wasn't run because its
 # file hasn't changed; otherwise it's `f`, with `r` if it can restore and `b` if it can bump
@@ -531,7 +549,15 @@ missing_programs() {
 etcd_files() {
   frame etcd-files
   for dir; do
-    [ ! -x "$dir/etcd" ] || printf '%s\n' "$dir/etcd" "$(readlink -f -- "$dir/etcd")"
+    shift
+    [ -x "$dir/etcd" ] || continue
+    if is_real "$dir/etcd"; then printf '%s\n' "$dir/etcd" "$dir/etcd"; else set -- "$@" "$dir/etcd"; fi
+  done
+  [ $# -gt 0 ] || return 0
+  reals=$(readlink -m -- "$@")
+  for file; do
+    printf '%s\n' "$file" "${reals%%"$NL"*}"
+    reals=${reals#*"$NL"}
   done
 }
 
@@ -576,7 +602,8 @@ data_dir() {
     done
     frame data-dir "$1" "$member" "$bare"
     stat -L -c %U -- "$2"
-    readlink -f -- "$2"
+    real_path "$2"
+    printf '%s\n' "$REAL_PATH"
     [ "$member" = 1 ] || { [ -x "$2" ] && ls -- "$2" >/dev/null 2>&1; } || frame unreadable-dir "$1"
     ! is_locked "$2" || frame locked-dir "$1"
   elif is_hidden "$2"; then
@@ -604,80 +631,6 @@ data_dir() {
     frame aside "$index"
     stat --printf='%Y %n\0' -- "$@"
   fi
-}
-
-# Reports every running etcd: its working directory, control group, variables and command line.
-etcds() {
-  etcd_pids= etcd_words= etcd_configs=
-  for comm in /proc/[0-9]*/comm; do
-    read -r name 2>/dev/null <"$comm" || continue
-    case $name in etcd | k3s-server) ;; *) continue ;; esac
-    dir=${comm%/comm}
-    links=$(readlink /proc/self/ns/net "$dir/ns/net" "$dir/cwd" 2>/dev/null)
-    mine=${links%%"$NL"*} theirs=${links#*"$NL"} cwd=
-    case $theirs in *"$NL"*) cwd=${theirs#*"$NL"} theirs=${theirs%%"$NL"*} ;; esac
-    # The links of another user's process can't be read.
-    case $theirs in "$mine") apart= ;; net:*) apart=1 ;; *) apart= ;; esac
-    words=$(tr '\0\n' '\n ' 2>/dev/null <"$dir/cmdline" | head -c 65536)
-    if [ "$name" = k3s-server ]; then
-      # k3s runs etcd in its own process, unless it uses another database. It works in its server
-      # directory.
-      [ -n "$cwd" ] || tell_denied "$dir/cwd"
-      [ -r "$cwd/db/etcd/config" ] || continue
-      words="k3s$NL--config-file=$cwd/db/etcd/config"
-    fi
-    # An etcd that only prints its version or flags, perhaps for another probe, has no data. One that
-    # has just exited has no command line.
-    case $NL$words$NL in "$NL$NL" | *"$NL--version$NL"* | *"$NL--help$NL"*) continue ;; esac
-    variables=$(tr '\0\n' '\n ' 2>/dev/null <"$dir/environ" | sed -n -e '/PASSWORD/d' -e '/^ETCD_/p')
-    group=
-    [ ! -r "$dir/cgroup" ] || while IFS= read -r line; do
-      case $line in 0::* | *:name=systemd:*) group=${line#*:*:} ;; esac
-    done <"$dir/cgroup"
-    # A pod with a network of its own is no member of this host.
-    case $apart:$group in 1:*kubepods*) continue ;; esac
-    rootless=0 root_here= root_there=
-    { read -r _ root_here _ </proc/self/uid_map && read -r _ root_there _ <"$dir/uid_map"; } 2>/dev/null
-    case $root_there in '' | 0 | "$root_here") ;; *) [ "$dir/root" -ef / ] || rootless=1 ;; esac
-    # If it exited while it was examined, what was read of it may be incomplete.
-    still=
-    read -r still 2>/dev/null <"$dir/cmdline"
-    [ -n "$still" ] || continue
-    etcd_pids="$etcd_pids ${dir#/proc/}" etcd_words=$etcd_words$NL$words$NL$variables
-    hidden=0
-    [ -r "$dir/environ" ] || hidden=1
-    start_of "${dir#/proc/}" 2>/dev/null
-    # A new process starts now, by the same clock. In LXC, /proc/uptime counts from another time.
-    now=$(start_of self && echo "$START")
-    frame etcd "${dir#/proc/}" "$hidden" "$rootless" "${now:--}" "${START:--}"
-    printf '%s\n' "$cwd" "$group" "$variables" = "$words"
-    if [ -n "$apart" ]; then
-      frame etcd-network
-      grep -hs ' 0A ' "$dir/net/tcp" "$dir/net/tcp6"
-    fi
-    case $apart$rootless$group in
-      *kubepods*) ;;
-      1* | *docker* | *containerd* | *libpod* | *crio* | *lxc* | *machine.slice*)
-        frame etcd-mounts "${dir#/proc/}"
-        cat -- "$dir/mountinfo"
-        echo =
-        cat /proc/self/mountinfo
-        ;;
-    esac
-    config=
-    case $words$variables in
-      *-config-file* | *ETCD_CONFIG_FILE=*)
-        config=$(printf '%s\n' "$words" "$variables" |
-          sed -n -e 's/^--\{0,1\}config-file=//p' -e '/^--\{0,1\}config-file$/{n;p;}' -e 's/^ETCD_CONFIG_FILE=//p' | head -n 1)
-        ;;
-    esac
-    case $config in '') continue ;; /*) ;; *) config=$cwd/$config ;; esac
-    # Read the file as the process sees it, which may have another root directory.
-    [ -r "$dir/root$config" ] || continue
-    etcd_configs=$etcd_configs$NL$dir/root$config
-    frame etcd-config "${dir#/proc/}"
-    head -c 65536 -- "$dir/root$config"
-  done
 }
 
 engines() {
@@ -728,7 +681,8 @@ held_lock() {
   state
   if find_other_lock; then
     frame lock
-    head -c 65536 -- "$OTHER"
+    # Every probe of a run finds that run's lock. It has two short lines, so no program is started for it.
+    while IFS= read -r line || [ -n "$line" ]; do printf '%.65536s\n' "$line"; done <"$OTHER"
   fi
   for last in "$BOOKS"/*/*/last; do
     if [ -f "$last" ] && [ -r "$last" ] && is_same_member "${last%/last}"; then

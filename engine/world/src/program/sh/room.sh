@@ -5,10 +5,8 @@
 # Prints `DEVICE:SIZE` for each database that a running etcd has open, and `DEVICE:0` for each WAL file.
 open_etcd_files() {
   set --
-  for comm in /proc/[0-9]*/comm; do
-    read -r name 2>/dev/null <"$comm" || continue
-    case $name in etcd | k3s-server) set -- "$@" "${comm%/comm}/fd" ;; esac
-  done
+  find_etcds
+  for pid in $FOUND_PIDS; do set -- "$@" "/proc/$pid/fd"; done
   [ $# = 0 ] || find "$@" -lname '*/member/snap/db' -exec stat -L -c %d:%s {} + -o -lname '*.wal' -exec stat -L -c %d:0 {} + 2>/dev/null
 }
 

@@ -194,15 +194,11 @@ process_start() {
   printf '%s %s\n' "$PID" "$PSTART" >"$6/.$1.pid" && mv -fT -- "$6/.$1.pid" "$6/$1.pid" || fail "\`$6/$1.pid\` cannot be written"
   changed
   # With invalid settings, etcd exits within a few hundredths of a second.
-  looks=6
-  while [ "$looks" -gt 0 ]; do
-    sleep 0.05
-    looks=$((looks - 1))
-    alive "$PID" "$PSTART" && continue
-    tail -n 20 -- "$log"
-    rm -f -- "$6/$1.pid"
-    fail "\`$1\` exited right after it started"
-  done
+  sleep 0.3
+  ! alive "$PID" "$PSTART" || return 0
+  tail -n 20 -- "$log"
+  rm -f -- "$6/$1.pid"
+  fail "\`$1\` exited right after it started"
 }
 
 # Reads a file like systemd's EnvironmentFile: KEY=VALUE lines, comments, and quotes around values.

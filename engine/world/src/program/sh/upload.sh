@@ -47,7 +47,8 @@ part_of() {
 # put PART DEST MODE OWNER GROUP: moves a complete file to its final name.
 put() {
   remove_on_failure "$1"
-  access "$1" "$3" "$4" "$5"
+  # Some file systems refuse even a chmod that changes nothing.
+  { [ -z "$4$5" ] && chmod -- "$3" "$1" 2>/dev/null; } || access "$1" "$3" "$4" "$5"
   label_like "$2" "$1"
   keep "$2"
   [ -e "$MADE" ] || MADE=$1
@@ -68,7 +69,8 @@ found() { [ ! -e "$D/$I.put" ] || changed; }
 # earlier connection.
 sent_directory() {
   directory "$@"
-  [ ! -e "$S/runs/$RUN/made" ] || ! grep -qxF -- "$(readlink -f -- "$1")" "$S/runs/$RUN/made" || changed
+  real_path "$1"
+  [ "$C" = 1 ] || [ ! -e "$S/runs/$RUN/made" ] || ! grep -qxF -- "$REAL_PATH" "$S/runs/$RUN/made" || changed
 }
 
 # is_there DEST SHA256 SIZE: whether the file exists with this content. If so, nothing is written
@@ -90,8 +92,11 @@ take_small() {
   remove_on_failure "$PART"
   if [ -e "$PART" ] || [ -L "$PART" ]; then rm -f -- "$PART"; fi
   (umask 077 && head -c "$3" >"$PART") || fail "\`$PART\` cannot be written"
-  [ "$(stat -c %s -- "$PART")" = "$3" ] || fail "the connection ended inside \`$1\`"
-  [ "$(sha256 "$PART")" = "$2" ] || fail "\`$1\` arrived damaged"
+  sum=$(sha256sum <"$PART")
+  if [ "${sum%% *}" != "$2" ]; then
+    [ "$(stat -c %s -- "$PART")" = "$3" ] || fail "the connection ended inside \`$1\`"
+    fail "\`$1\` arrived damaged"
+  fi
   wrote "$2" "$1"
   put "$PART" "$1" "$4" "$5" "$6"
 }
