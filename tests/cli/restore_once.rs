@@ -135,7 +135,7 @@ fn stops_nothing_if_the_upload_has_changed() {
     tamper(&restore.upload());
     let output = sandbox.runbook(&RESUME);
     assert!(
-        output.code != 0 && output.stderr.contains("cannot be restored"),
+        output.code != 0 && output.stderr.contains("was changed on this host"),
         "{}",
         output.stderr
     );

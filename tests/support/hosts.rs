@@ -117,6 +117,7 @@ pub fn order(run: &str, actions: Vec<Action>) -> Order {
         undo: false,
         actions,
         timeout_ms: 20_000,
+        verified_next: None,
         journal: Default::default(),
     }
 }

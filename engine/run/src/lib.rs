@@ -76,5 +76,5 @@ pub use stop::{Stop, StopSender, StopSignal, stop_channel};
 pub use summary::summarize;
 pub use survey::{CopyError, JournalCopy, Survey, keepers, unfinished_run};
 pub use takeover::{Takeover, TakeoverError, await_silence};
-pub use trials::trials_to_repeat;
+pub use trials::{trials_to_repeat, verified_next};
 pub use undo::undo_actions;

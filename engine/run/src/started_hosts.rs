@@ -37,6 +37,7 @@ pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) 
             undo: false,
             actions: work.actions.iter().map(|a| a.action.clone()).collect(),
             timeout_ms: step.timeout_ms,
+            verified_next: None,
             journal: JournalUpdate::default(),
         };
         let (world, semaphore, host) = (world.clone(), semaphore.clone(), host.clone());
@@ -105,6 +106,7 @@ mod tests {
                 Action::DaemonReload,
             ],
             timeout_ms: 1,
+            verified_next: None,
             journal: JournalUpdate::default(),
         }
     }

@@ -1,11 +1,14 @@
-//! Which trial restores a resumed run repeats. Anything may have happened to their results, and to
-//! the uploaded snapshot, while the run stood still.
+//! What a run can conclude from its trial restores.
 
 use runbook_model::action::{Action, ServiceState};
-use runbook_model::plan::{Plan, PlanStep};
+use runbook_model::host::HostName;
+use runbook_model::plan::{OnFailure, OnUnreachable, Plan, PlanItem, PlanStep};
 
 use crate::state::RunState;
 
+/// The trials that a resumed run repeats. Anything may have happened to their results, and to the
+/// uploaded snapshot, while the run stood still.
+///
 /// None once something has been stopped after the trial. Then time counts, and the restore itself
 /// notices a result that has changed.
 pub fn trials_to_repeat<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
@@ -46,4 +49,50 @@ fn actions(step: &PlanStep) -> impl Iterator<Item = &Action> {
         .iter()
         .flat_map(|work| &work.actions)
         .map(|planned| &planned.action)
+}
+
+/// The snapshot that this step uploads, if the next step begins by having etcd's tool verify it.
+///
+/// Nothing may use the file or stop a member in between. The trial's failure also has to roll the
+/// run back, because `resume` wouldn't upload the file again.
+pub fn verified_next<'p>(plan: &'p Plan, step: &PlanStep, host: &HostName) -> Option<&'p str> {
+    let mut later = plan
+        .steps()
+        .filter(|other| other.number > step.number && other.skipped.is_none());
+    let trial_step = later.next()?;
+    let upload = step
+        .work
+        .iter()
+        .find(|work| work.host == *host)?
+        .actions
+        .last()?;
+    let trial = trial_step
+        .work
+        .iter()
+        .find(|work| work.host == *host)?
+        .actions
+        .first()?;
+    let Action::TrialRestore {
+        snapshot,
+        skip_hash_check: false,
+        ..
+    } = &trial.action
+    else {
+        return None;
+    };
+    let is_uploaded = matches!(&upload.action, Action::Upload { dest, .. } if dest == snapshot);
+    let must_pass =
+        trial_step.role.is_ordinary() && trial_step.on_unreachable != OnUnreachable::Skip;
+    let mut reversible = plan
+        .items
+        .iter()
+        .take_while(|item| !matches!(item, PlanItem::Irreversible { .. }));
+    let rolls_back = plan.on_failure != OnFailure::Pause
+        && reversible
+            .any(|item| matches!(item, PlanItem::Step(one) if one.number == trial_step.number));
+    let stops_member = trial_step
+        .work
+        .iter()
+        .any(|work| plan.planned_member_change(work).is_some());
+    (is_uploaded && must_pass && rolls_back && !stops_member).then_some(snapshot)
 }

@@ -135,6 +135,7 @@ impl Copies {
             undo: false,
             actions,
             timeout_ms: step.timeout_ms,
+            verified_next: None,
             journal: JournalUpdate::default(),
         };
         let (sender, mut progress) = tokio::sync::mpsc::unbounded_channel();

@@ -14,6 +14,7 @@ use super::deliver::{Mode, OrderEnd, OrderResult, deliver, unknown_outcomes};
 use super::{Executor, RunError};
 use crate::state::{Impact, WorkPhase};
 use crate::stop::Stop;
+use crate::trials::verified_next;
 use crate::undo::undo_actions;
 use crate::world::{JournalUpdate, Order, World};
 
@@ -81,6 +82,7 @@ impl<W: World> Executor<W> {
             undo,
             actions,
             timeout_ms,
+            verified_next: verified_next(&self.plan, step, host).map(str::to_owned),
             journal: JournalUpdate::default(),
         };
         Some(Task {

@@ -110,6 +110,7 @@ impl<W: World> Executor<W> {
             actions: vec![action],
             timeout_ms: step.timeout_ms,
             journal: self.copies.update_for(host),
+            verified_next: None,
         };
         let (events, mut stop) = (
             tokio::sync::mpsc::unbounded_channel().0,

@@ -33,4 +33,5 @@ mod shared_views;
 mod stale_leader;
 mod stop;
 mod takeover;
+mod trials;
 mod undo_on_failure;

@@ -283,6 +283,8 @@ pub struct FileUpload<'a> {
     /// It is rendered from a template with secrets.
     pub is_secret: bool,
     pub own: Option<&'a OwnFiles>,
+    /// If set, the host compares the file's last 32 bytes with this hex text instead of hashing the file.
+    pub trailing_hash: Option<&'a str>,
 }
 
 /// Files on the host that may have most of an upload's content.
@@ -350,6 +352,7 @@ fn upload_arguments(file: &FileUpload<'_>) -> Result<String, BadValue> {
         file.size.to_string(),
     ];
     arguments.extend(access_words(file.access, "644")?);
+    arguments.push(file.trailing_hash.unwrap_or_default().to_owned());
     if let Some(own) = file.own {
         arguments.push(own.head_sha256.clone());
         arguments.extend(

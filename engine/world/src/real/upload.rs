@@ -36,6 +36,8 @@ pub(super) struct UploadSource {
     /// The content of a small file; none for a large one, which is streamed.
     content: Option<Vec<u8>>,
     own: Option<OwnFiles>,
+    /// The last 32 bytes of a verified snapshot, in hex.
+    trailing_hash: Option<String>,
 }
 
 impl UploadSource {
@@ -103,6 +105,7 @@ impl OrderExecutor<'_> {
                     size: bytes.len() as u64,
                     content: Some(bytes.to_vec()),
                     own: None,
+                    trailing_hash: None,
                 });
             }
             let Action::Upload {
@@ -137,12 +140,16 @@ impl OrderExecutor<'_> {
                 let sent = snapshots
                     .to_restore(&source, sha256.as_deref(), &removal, keys, warn)
                     .map_err(UploadSourceError::Snapshot)?;
-                open_source(
+                let mut opened = open_source(
                     index,
                     sent.path().display().to_string(),
                     Some(sent.sha256().to_owned()),
                     Some(sent.report().size),
-                )
+                )?;
+                if sent.has_trailing_hash() {
+                    opened.trailing_hash = Some(sent.report().image_sha256.clone());
+                }
+                Ok(opened)
             };
             let with_own = move || open().map(|source| source.with_own(candidates));
             let reason = match tokio::task::spawn_blocking(with_own).await {
@@ -174,6 +181,7 @@ impl OrderExecutor<'_> {
                     return Some(UploadStep::Directory(index, action));
                 };
                 let source = remaining.next()?;
+                let is_verified_next = self.order.verified_next.as_deref() == Some(dest);
                 Some(UploadStep::File(FileUpload {
                     index,
                     dest,
@@ -182,6 +190,11 @@ impl OrderExecutor<'_> {
                     access,
                     is_secret: matches!(action, Action::WriteFile { .. }),
                     own: source.own.as_ref(),
+                    trailing_hash: if is_verified_next {
+                        source.trailing_hash.as_deref()
+                    } else {
+                        None
+                    },
                 }))
             })
             .collect();
@@ -458,6 +471,7 @@ fn open_source(
         size,
         content,
         own: None,
+        trailing_hash: None,
     })
 }
 

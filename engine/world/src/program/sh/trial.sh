@@ -10,6 +10,13 @@ remove_scratch() {
   fi
 }
 
+# differs_from_upload FILE: an upload isn't hashed if the tool verifies it. If the tool then fails, the
+# operator has to know whether the backup or the transfer is at fault.
+differs_from_upload() {
+  sent=$(grep -sF -- " $1" "${S%/*/*}/written") && [ -r "$1" ] || return 1
+  case $sent in *"$(digest <"$1") $1"*) return 1 ;; esac
+}
+
 # trial_restore TOOL SNAPSHOT SCRATCH ARGUMENTS...
 trial_restore() {
   t_tool=$1 t_snapshot=$2 scratch=$3
@@ -26,7 +33,9 @@ trial_restore() {
   flushing "$scratch/data/member/snap/db" "$t_bytes" restore_tool "$t_tool" "$t_snapshot" "$scratch/data" "$@" ||
     fail "\`$scratch\` cannot be synced to disk"
   [ "$RESTORED" != 254 ] || fail "the trial restore created no \`member/snap/db\`" 0
-  [ "$RESTORED" = 0 ] || fail "the snapshot \`$t_snapshot\` cannot be restored on this host" "$RESTORED"
+  [ "$RESTORED" != 0 ] || return 0
+  ! differs_from_upload "$t_snapshot" || fail "\`$t_snapshot\` arrived damaged, or was changed on this host" "$RESTORED"
+  fail "the snapshot \`$t_snapshot\` cannot be restored on this host" "$RESTORED"
 }
 
 # find_trial SCRATCH: sets TRIAL to where the result is, BESIDE to the data directory, and WITHIN to

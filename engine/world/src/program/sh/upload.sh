@@ -181,8 +181,16 @@ has_digest() {
   return 1
 }
 
-# take_large DEST SHA256 SIZE MODE OWNER GROUP [HEAD FILE...]: requests the missing part of a large file,
-# or only how it differs from one of the FILEs.
+# ends_with HASH: also syncs PART. etcd's tool compares a snapshot with its last 32 bytes, so those
+# identify its content.
+ends_with() {
+  sync -- "$PART" || fail "\`$PART\` cannot be synced to disk" $?
+  [ "$(tail -c 32 -- "$PART" | od -An -v -tx1 | tr -d ' \n')" = "$1" ]
+}
+
+# take_large DEST SHA256 SIZE MODE OWNER GROUP TRAILING_HASH [HEAD FILE...]: requests the missing part of
+# a large file, or only how it differs from one of the FILEs. TRAILING_HASH is empty unless etcd's tool
+# verifies the file next.
 take_large() {
   if is_there "$@"; then
     frame have "$I"
@@ -195,7 +203,7 @@ take_large() {
   BYTES=0
   [ ! -f "$PART" ] || size_of "$PART"
   check_room $(($3 - BYTES)) "$1"
-  if [ $# -gt 6 ] && (size=$3 && shift 6 && copy_own "$size" "$@"); then
+  if [ $# -gt 7 ] && (size=$3 && shift 7 && copy_own "$size" "$@"); then
     read_changes || { rm -f -- "$PART"; fail "\`$1\` arrived incomplete, or cannot be written (is the disk full?)"; }
     if has_digest "$2"; then
       frame have "$I"
@@ -226,7 +234,8 @@ take_large() {
   umask 022
   size=$(stat -c %s -- "$PART")
   [ "$size" = "$3" ] || fail "\`$1\` arrived incomplete: $size of $3 bytes"
-  has_digest "$2" || fail "\`$1\` arrived damaged, or the file changed while it was sent"
+  remove_on_failure "$PART"
+  if [ -n "$7" ]; then ends_with "$7"; else has_digest "$2"; fi || fail "\`$1\` arrived damaged, or the file changed while it was sent"
   wrote "$2" "$1"
   put "$PART" "$1" "$4" "$5" "$6"
 }

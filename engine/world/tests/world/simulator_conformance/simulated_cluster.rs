@@ -301,6 +301,7 @@ impl SimulatedCluster {
             undo: false,
             actions: vec![action],
             timeout_ms: 20_000,
+            verified_next: None,
             journal: Default::default(),
         };
         let host = self.host(i);
