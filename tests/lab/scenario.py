@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 import zlib
 
 from hosts import machine, names, network
@@ -16,7 +17,7 @@ from hosts.base import etcd_archive
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
-RUNBOOK = os.environ.get("RUNBOOK", str(TOP / "target/debug/runbook"))
+RUNBOOK = os.environ.get("RUNBOOK", str(TOP / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/runbook"))
 PROBES = "runbook/probe"
 DATA = "/var/lib/etcd"
 
@@ -282,8 +283,8 @@ def main(scenarios, usage):
         started = time.monotonic()
         try:
             scenarios[name]()
-        except Exception as error:  # an exception counts as a failure, and the next scenario still runs
-            fact(f"{name} ran to its end", False, repr(error))
+        except Exception:  # an exception counts as a failure, and the next scenario still runs
+            fact(f"{name} ran to its end", False, traceback.format_exc())
         print(f"      {name} took {time.monotonic() - started:.0f} s", flush=True)
     print(f"\n{passed} passed, {len(failed)} failed")
     return 1 if failed else 0

@@ -114,7 +114,7 @@ def main() -> int:
     if options.print:
         print("\n".join(f"# seed-{seed}\n{draw(seed)}" for seed in options.seeds), end="")
         return 0
-    binary = Path(os.environ.get("RUNBOOK", TOP / "target/debug/runbook")).resolve()
+    binary = Path(os.environ.get("RUNBOOK", TOP / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/runbook")).resolve()
     check_machine(binary)
     os.environ["RUNBOOK"] = str(binary)
     options.out.mkdir(parents=True, exist_ok=True)
