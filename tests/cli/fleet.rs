@@ -10,6 +10,7 @@ mod waves;
 use std::fs;
 
 use crate::local_cluster::LocalCluster;
+use crate::pinned_etcd;
 use crate::support::{CommandOutput, Sandbox};
 
 pub const FLEET: [&str; 2] = ["--fleet", "inventory/*"];
@@ -28,7 +29,7 @@ impl LocalFleet {
 
     /// Names end with a port, because locks are stored outside of the sandbox.
     pub fn with_size(names: &[&str], size: usize, variables: &str) -> Self {
-        let members = LocalCluster::prepare(names.len() * size, "");
+        let members = LocalCluster::without_inventories(names.len() * size);
         let root = members.sandbox.path().display().to_string();
         fs::create_dir(members.sandbox.path().join("inventory")).unwrap();
         let mut all = Vec::new();
@@ -46,6 +47,7 @@ impl LocalFleet {
                 text.push('\n');
             }
             text += "[etcd:vars]\nansible_connection=local\netcd_address=127.0.0.1\netcd_service_manager=process\n";
+            text += &pinned_etcd::inventory_line(variables);
             let file = format!("inventory/{name}.inv");
             members.sandbox.write(&file, (text + variables).as_bytes());
             all.push(name);

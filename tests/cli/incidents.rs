@@ -9,6 +9,7 @@ use runbook_pki::layout::{Layout, Pair};
 use runbook_pki::{CertificateAuthority, CertificateUsage, Leaf, PrivateKey};
 
 use crate::local_cluster::LocalCluster;
+use crate::pinned_etcd;
 
 const DAY: i64 = 86_400;
 
@@ -58,8 +59,9 @@ fn expire_all(cluster: &LocalCluster) {
 /// Starts a member with the settings of its environment file, without runbook.
 pub fn start(cluster: &LocalCluster, n: usize) {
     let root = cluster.sandbox.path();
+    let pinned = pinned_etcd::bin_dir().display();
     let script = format!(
-        "set -a; . e{n}/etcd.conf; set +a; PATH=$PWD/e{n}/bin:$PATH; setsid etcd >>e{n}/etcd.log 2>&1 </dev/null & \
+        "set -a; . e{n}/etcd.conf; set +a; PATH=$PWD/e{n}/bin:{pinned}:$PATH; setsid etcd >>e{n}/etcd.log 2>&1 </dev/null & \
          echo \"$! $(cut -d' ' -f22 /proc/$!/stat)\" >e{n}/etcd.pid"
     );
     let mut shell = Command::new("sh");

@@ -3,11 +3,12 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
 use crate::local_cluster::LocalCluster;
+use crate::pinned_etcd;
 use crate::support::{CommandOutput, Sandbox};
 
 /// Deploys one member without TLS.
@@ -19,7 +20,7 @@ pub fn plain_member(variables: &str) -> LocalCluster {
 
 /// Runs etcdctl on that member, with this standard input.
 pub fn etcdctl<W: AsRef<OsStr>>(cluster: &LocalCluster, words: &[W], input: &[u8]) -> String {
-    let mut command = Command::new("etcdctl");
+    let mut command = pinned_etcd::etcdctl();
     command.arg(format!("--endpoints=127.0.0.1:{}", cluster.ports[0].0));
     let piped = command
         .args(words)

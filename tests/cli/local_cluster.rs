@@ -5,6 +5,7 @@ use std::fs;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
+use crate::pinned_etcd;
 use crate::ports::free_port;
 use crate::support::{CommandOutput, Sandbox, remove_receipts};
 
@@ -26,16 +27,20 @@ impl LocalCluster {
 
     /// The same, with more variables for all members. Deploys nothing.
     pub fn prepare(max: usize, variables: &str) -> Self {
-        let sandbox = Sandbox::new();
-        let ports = (0..max)
-            .map(|_| (free_port("127.0.0.1"), free_port("127.0.0.1")))
-            .collect();
-        let cluster = Self { sandbox, ports };
+        let cluster = Self::without_inventories(max);
         for count in 1..=max {
             let hosts: Vec<_> = (1..=count).collect();
             cluster.write_inventory(&format!("{count}.inv"), &hosts, variables);
         }
         cluster
+    }
+
+    pub fn without_inventories(hosts: usize) -> Self {
+        let sandbox = Sandbox::new();
+        let ports = (0..hosts)
+            .map(|_| (free_port("127.0.0.1"), free_port("127.0.0.1")))
+            .collect();
+        Self { sandbox, ports }
     }
 
     pub fn write_inventory(&self, name: &str, hosts: &[usize], variables: &str) {
@@ -53,6 +58,7 @@ impl LocalCluster {
         }
         // The lock on this machine is per cluster, so each test's cluster has its own name.
         let _ = write!(text, "\n[etcd:vars]\netcd_cluster={}\n", self.name());
+        text += &pinned_etcd::inventory_line(variables);
         text += variables;
         text += "ansible_connection=local\netcd_address=127.0.0.1\netcd_service_manager=process\npki_dir=pki\n";
         self.sandbox.write(name, text.as_bytes());
@@ -111,7 +117,7 @@ impl LocalCluster {
 
     fn etcdctl_command(&self, words: &[&str]) -> Command {
         let pki = self.sandbox.path().join("pki");
-        let mut command = Command::new("etcdctl");
+        let mut command = pinned_etcd::etcdctl();
         command
             .env("ETCDCTL_API", "3")
             .arg(format!("--endpoints=https://127.0.0.1:{}", self.ports[0].0))
@@ -129,12 +135,14 @@ impl LocalCluster {
             .iter()
             .map(|(port, _)| format!("https://127.0.0.1:{port}"));
         let all = format!("--endpoints={}", urls.collect::<Vec<_>>().join(","));
-        let statuses = self.etcdctl(&[&all, "endpoint", "status"]);
-        let mut rows = statuses
-            .lines()
-            .map(|line| line.split(", ").collect::<Vec<_>>());
-        let follower = rows.find(|row| row[4] == "false").unwrap();
-        self.etcdctl(&[&all, "move-leader", follower[1]]);
+        let statuses = self.etcdctl(&[&all, "endpoint", "status", "-w", "json"]);
+        let statuses: Vec<serde_json::Value> = serde_json::from_str(&statuses).unwrap();
+        let leader = &statuses[0]["Status"]["leader"];
+        let mut ids = statuses
+            .iter()
+            .map(|one| &one["Status"]["header"]["member_id"]);
+        let follower = ids.find(|id| *id != leader).unwrap().as_u64().unwrap();
+        self.etcdctl(&[&all, "move-leader", &format!("{follower:x}")]);
     }
 
     /// The names of all started voters.

@@ -42,6 +42,7 @@ mod opaque_programs;
 mod options;
 mod other_repositories;
 mod overtaken;
+mod pinned_etcd;
 mod pods;
 #[path = "../support/ports.rs"]
 mod ports;
@@ -67,6 +68,7 @@ mod secret_markers;
 mod secrets;
 mod show;
 mod simulate;
+mod smoke;
 mod stalling_proxy;
 mod step;
 mod support;

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use crate::local_cluster::LocalCluster;
+use crate::pinned_etcd;
 
 const OVER_LIVE: [&str; 4] = ["--override", "restore-over-live", "--reason", "test"];
 
@@ -29,7 +30,7 @@ fn set(cluster: &LocalCluster, inventory: &str, line: &str) {
 
 /// Runs etcdctl on the first member of a cluster without TLS. Returns whether it succeeded.
 fn plain_etcdctl(cluster: &LocalCluster, words: &[&str]) -> bool {
-    let mut command = Command::new("etcdctl");
+    let mut command = pinned_etcd::etcdctl();
     command.arg(format!("--endpoints=127.0.0.1:{}", cluster.ports[0].0));
     command.args(words).output().unwrap().status.success()
 }
@@ -132,7 +133,7 @@ fn clears_the_alarm_of_a_full_snapshot_once_the_quota_is_large_enough() {
     let large = "v".repeat(100_000);
     // A write may also fail because of an election, long before the database is full.
     let is_full = |n| {
-        let put = Command::new("etcdctl")
+        let put = pinned_etcd::etcdctl()
             .arg(format!("--endpoints=127.0.0.1:{}", cluster.ports[0].0))
             .args(["put", &format!("key{n}"), &large])
             .output();

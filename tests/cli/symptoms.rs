@@ -5,6 +5,7 @@ use std::process::Command;
 use serde_json::Value as Json;
 
 use crate::local_cluster::LocalCluster;
+use crate::pinned_etcd;
 
 const STATUS: [&str; 5] = ["status", "-i", "1.inv", "--format", "json"];
 
@@ -55,7 +56,7 @@ fn says_what_fills_the_quota_and_bundles_no_secret() {
     );
     let value = "canary".repeat(8_000);
     let endpoint = format!("--endpoints=127.0.0.1:{}", cluster.ports[0].0);
-    while Command::new("etcdctl")
+    while pinned_etcd::etcdctl()
         .args([&endpoint, "put", "/app/logs/1", &value])
         .output()
         .unwrap()

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::local_cluster::LocalCluster;
+use crate::pinned_etcd;
 
 const WAIT: &str = r#"runbook wait {
   about   "Waits until a file exists."
@@ -95,7 +96,7 @@ fn write_cluster(cluster: &LocalCluster, file: &str, n: usize) {
     let text = format!(
         "[etcd]\n{host} etcd_client_port={client} etcd_peer_port={peer} etcd_data_dir={dir}/data etcd_config={dir}/etcd.conf etcd_pki_dir={dir}/pki
 [etcd:vars]\nansible_connection=local\netcd_address=127.0.0.1\netcd_service_manager=process\n"
-    );
+    ) + &pinned_etcd::inventory_line("");
     fs::create_dir_all(cluster.sandbox.path().join(file).parent().unwrap()).unwrap();
     cluster.sandbox.write(file, text.as_bytes());
 }

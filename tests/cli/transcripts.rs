@@ -18,7 +18,7 @@ struct Recorder {
 
 impl Recorder {
     fn deploy() -> Self {
-        // The machine's own etcd may have known faults, which plans warn about.
+        // The etcd of the other tests has known faults, which plans warn about.
         let mut versions = Command::new(format!("{ROOT}/tests/lab/etcd-versions"));
         let found = versions.args(["path", "3.5.36"]).output().unwrap();
         assert!(found.status.success(), "{found:?}");

@@ -1,8 +1,7 @@
 //! Each cluster of a fleet has its own etcd password.
 
-use std::process::Command;
-
 use super::{FLEET, LocalFleet, row};
+use crate::pinned_etcd;
 
 const PROMPT: &str = "password of the etcd user root in ";
 
@@ -24,7 +23,7 @@ fn fleet_with_passwords() -> LocalFleet {
             "user grant-role root root",
             "auth enable",
         ] {
-            let output = Command::new("etcdctl")
+            let output = pinned_etcd::etcdctl()
                 .arg(format!(
                     "--endpoints=127.0.0.1:{}",
                     fleet.members.ports[at].0

@@ -9,6 +9,7 @@ use runbook_inventory::parse_yaml;
 use super::LocalFleet;
 use super::waves::MARK;
 use crate::environment::isolated;
+use crate::pinned_etcd;
 use crate::support::{PATH, Sandbox};
 
 struct Member(Child);
@@ -32,7 +33,7 @@ fn sites_with_the_same_cluster_id_are_both_backed_up() {
             "--name etcd1 --data-dir e{}/data --listen-client-urls {client} --advertise-client-urls {client} --listen-peer-urls {peer} --initial-advertise-peer-urls {advertised} --initial-cluster etcd1={advertised}",
             at + 1
         );
-        let mut etcd = isolated("etcd");
+        let mut etcd = isolated(pinned_etcd::bin_dir().join("etcd"));
         etcd.env("PATH", PATH).current_dir(fleet.sandbox().path());
         let member = Member(
             etcd.args(flags.split(' '))
@@ -43,7 +44,7 @@ fn sites_with_the_same_cluster_id_are_both_backed_up() {
         let put = format!(
             "--endpoints {client} --dial-timeout 60s --command-timeout 60s -w json put k v"
         );
-        let answer = isolated("etcdctl")
+        let answer = isolated(pinned_etcd::bin_dir().join("etcdctl"))
             .env("PATH", PATH)
             .args(put.split(' '))
             .output()

@@ -6,10 +6,11 @@ use syn::punctuated::Punctuated;
 use syn::{Attribute, Error, Ident, ItemFn, Token, parse_macro_input};
 
 /// `./test` and `.config/nextest.toml` select tests by these words.
-const NEEDS: [&str; 6] = [
+const NEEDS: [&str; 7] = [
     "tools",
     "time",
     "server",
+    "smoke",
     "etcd_3_4",
     "all_cores",
     "full_run",
