@@ -1,4 +1,4 @@
-# Runs `./test` for every change, and before a release.
+# Runs `.ci/run` for every change, and before a release.
 name: test
 
 on:
@@ -37,7 +37,6 @@ jobs:
       - run: tests/setup/install.sh build
       - run: cargo test --locked --workspace
         env:
-          CARGO_PROFILE_DEV_DEBUG: "false"
           PROPTEST_RNG_SEED: "1"
 
   macos:

@@ -91,11 +91,16 @@ fn the_demo_and_the_tests_name_missing_tools_before_they_build() {
     let machine = Machine::new(1000);
     machine
         .run("./demo")
-        .assert_stderr(1, &["missing:", "protoc", "setsid"]);
+        .assert_stderr(1, &["missing:", "python3", "setsid"]);
     machine
         .run("RUNBOOK=/nonexistent ./demo")
         .assert_stderr(1, &["/nonexistent"]);
-    let tests = machine.run("./test");
+    let short = machine.run("./test");
+    short.assert_stderr(1, &["left out: linters", "missing:", "python3"]);
+    for tool in ["protoc", "go.", "prometheus", "nvim", "root"] {
+        assert!(!short.stderr.contains(tool), "{}", short.stderr);
+    }
+    let tests = machine.run("./test gate");
     tests.assert_stderr(
         1,
         &[
@@ -110,9 +115,6 @@ fn the_demo_and_the_tests_name_missing_tools_before_they_build() {
 #[test]
 fn ci_and_named_parts_leave_nothing_out() {
     let machine = Machine::new(0);
-    machine.add("mktemp", "echo ~/log");
-    machine.add("tee", "sed '' >&2");
-    machine.add("rm", "");
     machine.add("python3", "");
     for (unshare, need) in [("exit 1", "needs namespaces"), ("", "needs Debian")] {
         machine.add("unshare", unshare);

@@ -8,6 +8,25 @@ skip_python_shim() {
   [ "$real" = "$(type -P python3)" ] || PATH=${real%/*}:$PATH
 }
 
+# install.sh fetches protoc into this directory's `bin` if the machine has none.
+FETCHED_PROTOC=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/runbook-protoc
+use_fetched_protoc() { PATH=$FETCHED_PROTOC/bin:$PATH; }
+
+# download URL FILE SHA256: the checksum may be `any`.
+download() {
+  python3 - "$@" <<'END'
+import hashlib, pathlib, sys, urllib.request
+url, file, expected = sys.argv[1:]
+try:
+    content = urllib.request.urlopen(url, timeout=60).read()
+except OSError as error:
+    sys.exit(f"{url} can't be downloaded: {error}")
+if expected != "any" and hashlib.sha256(content).hexdigest() != expected:
+    sys.exit(f"{url} doesn't have the SHA-256 {expected}")
+pathlib.Path(file).write_bytes(content)
+END
+}
+
 has_program() { type -P "$1" >/dev/null; }
 
 # Whether apt can fetch from Debian's archive. On Ubuntu, it needs to be given a mirror.

@@ -18,7 +18,7 @@ runs:
     - run: sudo apt-get update && sudo apt-get install -y debian-archive-keyring
       shell: bash
     - run: >
-        sudo env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
+        sudo env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0
         RUNBOOK_LAB_MIRROR=http://deb.debian.org/debian $COMMAND
       shell: bash
       env:
