@@ -15,7 +15,7 @@ use crate::context::{Context, Failure, exit};
 /// For each release, newest first: the steps that it has inserted into shipped runbooks. A script
 /// that was written before that release counts without them.
 const INSERTED_STEPS: &[&[(&str, &str)]] = &[
-    // 0.4.0
+    // 28bf3f71
     &[
         ("recover-majority", "Stop the survivor to read its disk"),
         (
@@ -161,7 +161,12 @@ mod tests {
             read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
         };
         // With the number of entries in `INSERTED_STEPS` that the release already had.
-        for (release, known) in [("0f41864", 2), ("9ea03302", 3), ("620a72b5", 4)] {
+        for (release, known) in [
+            ("0f41864", 2),
+            ("9ea03302", 3),
+            ("620a72b5", 4),
+            ("28bf3f71", 5),
+        ] {
             let inserted = INSERTED_STEPS[..INSERTED_STEPS.len() - known].concat();
             let stored = read(&format!("tests/releases/{release}/steps"));
             let steps: Vec<_> = stored
