@@ -30,7 +30,6 @@ MARKERS = {
     "markers::kubeadm": "kubernetes",
     "tasks::api-server": "kubernetes",
     "install": "release",
-    "releases": "gate",
     "fleet": "alone",
 }
 # These also run with EVERY=1, as `NAME[every]`: whole programs, or single scenarios.
@@ -43,6 +42,8 @@ FAILURES = HERE.parents[1] / "target/test-logs"
 TIMEOUT_SECONDS = 3600
 # What a scenario without a saved time adds to its share.
 USUAL_SECONDS = 150
+# The limit for the sum of the gate's saved times. To add a scenario beyond it, make the gate faster, or move another one out.
+GATE_SECONDS = 1800
 
 passed_in_seconds = {}
 
@@ -131,6 +132,14 @@ def pytest_configure():
     for (name,) in rows(HERE / "gate.txt"):
         if not is_test(HERE / "scenarios" / name.partition("::")[0]):
             raise pytest.UsageError(f"gate.txt names `{name}`, but tests/lab/scenarios has no such test")
+    check_budget([name for (name,) in rows(HERE / "gate.txt")], dict(rows(SAVED_TIMES)))
+
+
+def check_budget(gate, times):
+    if missing := [name for name in gate if name not in times]:
+        raise pytest.UsageError(f"times.txt lacks {', '.join(missing)}: run a scenario before you add it to gate.txt, and copy its line from {LOCAL_TIMES}")
+    if (total := sum(int(times[name]) for name in gate)) > GATE_SECONDS:
+        raise pytest.UsageError(f"the scenarios in gate.txt take {total} s together, but the budget is {GATE_SECONDS} s: shorten or remove one")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
