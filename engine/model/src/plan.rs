@@ -105,8 +105,18 @@ impl Plan {
     pub fn locks_by_host(&self) -> BTreeMap<&HostName, BTreeSet<&str>> {
         let mut all: BTreeMap<&HostName, BTreeSet<&str>> = BTreeMap::new();
         let changed = self.all_steps().flat_map(|s| &s.work).map(|w| &w.host);
+        // A loop may only watch members in order to wait for them. If it turns their hosts off, it
+        // couldn't release a lock there.
+        let may_turn_off = self
+            .items
+            .iter()
+            .any(|item| matches!(item, PlanItem::Ensure(guard) if guard.begins_optional_wait()));
+        let members = self
+            .members
+            .values()
+            .filter(|spec| !may_turn_off || spec.cluster == self.cluster);
         for host in changed
-            .chain(self.members.keys())
+            .chain(members.map(|spec| &spec.host))
             .filter(|host| !host.is_here())
         {
             all.entry(host).or_default().insert(&self.cluster);
