@@ -1,13 +1,13 @@
 //! What a plan shows of the files on hosts.
 //!
 //! Neither a file's mode nor its writer shows that it has no password. So a plan only stores the
-//! runbook's own text, the names of settings, and the values of etcd's known settings. Other text is
-//! only in the diff that `--diff` shows.
+//! runbook's own text, the names of a service's settings, and the values of etcd's known settings.
+//! Other text is only in the diff that `--diff` shows.
 
 use std::collections::BTreeSet;
 
 use runbook_etcd::Settings;
-use runbook_etcd::redaction::{configures_service, redact_file};
+use runbook_etcd::redaction::{MASK, configures_service, redact_file};
 use runbook_model::facts::{FileFacts, FileKind};
 use runbook_model::plan::Change;
 use runbook_model::secret::SecretText;
@@ -23,7 +23,7 @@ impl FileDiff {
     /// `new` is the file's new text, and that text as it may be stored.
     fn new(path: &str, found: &FileFacts, new: (&str, &str)) -> Self {
         let old = text(found);
-        let stored = masked_diff(path, (old, &redact_file(old, None)), new);
+        let stored = masked_diff(path, (old, &stored_text(old)), new);
         let requested = masked_diff(path, (old, &requested_text(found)), new);
         Self {
             unstored: (requested != stored).then(|| SecretText::new(requested)),
@@ -111,7 +111,7 @@ pub(crate) fn line_diff(path: &str, found: &FileFacts, new: &str, line: Option<&
     if found.kind != FileKind::Absent && (found.content.is_none() || !is_world_readable(found)) {
         return FileDiff::default();
     }
-    let redacted = redact_file(new, None);
+    let redacted = stored_text(new);
     let lines = new
         .split_inclusive('\n')
         .zip(redacted.split_inclusive('\n'));
@@ -130,7 +130,7 @@ pub(crate) fn line_diff(path: &str, found: &FileFacts, new: &str, line: Option<&
 /// The lines of a file that `new` lacks.
 pub(crate) fn lost_lines(found: &FileFacts, new: &str) -> Vec<String> {
     let kept: BTreeSet<_> = new.lines().collect();
-    let shown = redact_file(text(found), None);
+    let shown = stored_text(text(found));
     let lines = text(found).lines().zip(shown.lines());
     let lost = lines.filter(|(line, _)| !line.trim().is_empty() && !kept.contains(line));
     lost.map(|(_, shown)| shown.to_owned()).collect()
@@ -142,6 +142,18 @@ fn text(found: &FileFacts) -> &str {
 
 const fn is_world_readable(found: &FileFacts) -> bool {
     found.mode & 0o004 != 0
+}
+
+/// A file's lines as a plan stores them. In a list of tokens, even what looks like a name is a secret.
+fn stored_text(text: &str) -> String {
+    if configures_service(text) {
+        return redact_file(text, None);
+    }
+    let mask = |line: &str| match line.trim() {
+        "" => line.to_owned(),
+        content => line.replacen(content, MASK, 1),
+    };
+    text.split_inclusive(['\n', '\r']).map(mask).collect()
 }
 
 /// A file's lines as `--diff` shows them.
@@ -203,7 +215,10 @@ mod tests {
         for (text, mode, stored, requested) in [
             ("10.0.0.1 db", 0o644, "********", "10.0.0.1 db"),
             ("10.0.0.1 db", 0o640, "********", "********"),
-            ("word: tiger", 0o644, "word: ********", "word: tiger"),
+            ("tiger: admin", 0o644, "********", "tiger: admin"),
+            ("dGlnZXI=,admin", 0o644, "********", "dGlnZXI=,admin"),
+            ("ORUWOZI=,admin", 0o644, "********", "********"),
+            ("ORUWO=== # key", 0o644, "********", "********"),
             ("COLOR=tiger", 0o644, "COLOR=********", "COLOR=********"),
             ("ETCD_NAME=a", 0o600, "ETCD_NAME=a", "ETCD_NAME=a"),
         ] {
@@ -221,6 +236,6 @@ mod tests {
         let found = file("a: tiger\nb: 1\n", 0o644);
         let diff = line_diff("/f", &found, "a: tiger\nb: 2\n", Some("b: 2"));
         let diff = diff.unstored.as_ref().unwrap().expose();
-        assert!(diff.ends_with("@@\n a: ********\n-b: 1\n+b: 2\n"), "{diff}");
+        assert!(diff.ends_with("@@\n ********\n-b: 1\n+b: 2\n"), "{diff}");
     }
 }

@@ -143,9 +143,9 @@ fn leading_name(line: &str) -> Option<usize> {
     let name = name.strip_prefix("export ").unwrap_or(name);
     let rest = name.trim_start_matches(|c| is_name_char(c) || c == '.');
     let rest = rest.trim_start_matches(['"', ' ']);
-    // A line of Base64 may end in `=`, and `user:password` has no space.
+    // Base64 may end in `=`, also in a CSV file, and `user:password` has no space.
     let value = match rest.split_at_checked(1)? {
-        ("=", value) if !value.chars().all(is_syntax) => value,
+        ("=", value) if !value.chars().all(is_syntax) && !value.starts_with(['=', ',']) => value,
         (":", value) if value.is_empty() || value.starts_with(' ') => value,
         _ => return None,
     };

@@ -198,6 +198,8 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
         }
         for line in lines {
             match rows.iter_mut().find(|r| (&r[1], &r[2]) == (path, &line)) {
+                // Masked lines of one file look alike.
+                Some(row) if row[0].split(',').any(|listed| listed == host.as_str()) => {}
                 Some(row) => row[0] += &format!(",{host}"),
                 None => rows.push([host.to_string(), path.clone(), line]),
             }
