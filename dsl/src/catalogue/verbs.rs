@@ -27,7 +27,7 @@ const KEEP: Argument = optional(labeled(
     "keep",
     "keep",
     ArgumentType::Word(&["nothing"]),
-    "with `absent`: deletes at once and without an undo, for a full disk or a secret",
+    "`absent keep nothing` deletes at once and without an undo, for a full disk or a secret",
 ));
 const DATA_DIR: Argument = positional(
     "what",

@@ -140,8 +140,8 @@ fn failure(error: RunError) -> Failure {
         RunError::AlreadyEnded { .. } | RunError::Unchanged { .. } | RunError::Empty => {
             Failure::with_message(exit::REFUSED, error, None)
         }
-        RunError::Irreversible { .. } => {
-            let help = "`runbook resume` continues the run".to_owned();
+        RunError::Irreversible { has_succeeded, .. } => {
+            let help = (!has_succeeded).then(|| "`runbook resume` continues the run".to_owned());
             Failure::with_message(exit::REFUSED, error, help)
         }
         RunError::Journal(error) => Failure::journal(&error),

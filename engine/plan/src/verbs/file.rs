@@ -446,7 +446,10 @@ pub(super) fn editable(context: &VerbContext<'_>, path: &str) -> PlanResult<File
         .iter()
         .any(|dir| Path::new(path).starts_with(dir))
     {
-        return refuse(format!("{place} is etcd's data"), "use `archive data-dir`");
+        return refuse(
+            format!("{place} is etcd's data"),
+            "runbook changes no single file there; `archive data-dir` moves the whole data directory of a stopped member away",
+        );
     }
     let installation = context.call.member.map(|spec| context.installation(spec));
     if installation.as_ref().and_then(runtime::watched_file) == Some(path) {

@@ -126,7 +126,11 @@ pub enum RunError {
     Unchanged { run: String },
     /// The run has passed a point of no return.
     #[error("run `{run}` can't be rolled back past this point: {reason}")]
-    Irreversible { run: String, reason: String },
+    Irreversible {
+        run: String,
+        reason: String,
+        has_succeeded: bool,
+    },
     /// The journal has no plan.
     #[error("the journal has no plan: the run never started")]
     Empty,
@@ -219,6 +223,7 @@ pub async fn rollback<W: World>(
     if let Some(reason) = plan.point_of_no_return(state.points_of_no_return) {
         return Err(RunError::Irreversible {
             reason: reason.to_owned(),
+            has_succeeded: matches!(state.ended, Some(RunEnd::Done { .. })),
             run: plan.run,
         });
     }

@@ -11,12 +11,7 @@ launch() {
     umask 077
     fresh=
     [ -d "$S/runs/$RUN" ] || fresh=1
-    mkdir -p "$D" && printf '%s' "$PROGRAM" >"$D/program.$$" && : >>"$D/live" || {
-      frame error
-      printf '%s' "cannot write in $D"
-      frame end
-      exit 0
-    }
+    mkdir -p "$D" && printf '%s' "$PROGRAM" >"$D/program.$$" && : >>"$D/live" || cannot_write "$D"
     [ -z "$fresh" ] || prune
     open_pipe
     setsid /bin/sh "$D/program.$$" outer "$S" "$D" </dev/null >/dev/null 2>&1 9>&- &

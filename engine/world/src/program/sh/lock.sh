@@ -15,6 +15,9 @@ refuse_for() {
 cannot_write() {
   frame error
   printf '%s' "cannot write in $1"
+  existing=$1
+  while [ -n "$existing" ] && [ ! -d "$existing" ]; do existing=${existing%/*}; done
+  [ "$(stat -f -c %a -- "$existing/")" != 0 ] || printf ', because that disk is full: free a megabyte there by hand'
   frame end
   exit 0
 }

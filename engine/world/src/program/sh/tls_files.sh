@@ -35,7 +35,7 @@ first_block() {
   lacks_block "$1" "$3"
 }
 
-lacks_block() { fails "$1 has no $2 that etcd can read: it must be PEM text without a byte order mark"; }
+lacks_block() { fails "$1 has no $2 that etcd can read: it must be complete PEM text, without indentation or a byte order mark"; }
 
 # Otherwise openssl reads all of the system's CAs first, which takes most of its time.
 bare_openssl() { SSL_CERT_FILE=/dev/null SSL_CERT_DIR=/dev/null openssl "$@" 2>/dev/null; }

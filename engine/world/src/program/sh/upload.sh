@@ -6,7 +6,7 @@ begin_uploads() {
   fence
   D=$S/runs/$RUN/$KEY
   [ -z "$STEP" ] || await_forward
-  (umask 077 && mkdir -p "$D") || { frame error; printf '%s' "cannot write in $D"; frame end; exit 0; }
+  (umask 077 && mkdir -p "$D") || cannot_write "$D"
   # If a power cut has torn the receipt, the files are compared again.
   if [ -s "$D/exit" ] && [ -s "$D/live" ] && read -r _ _ _ nonce <"$D/started"; then
     frame nonce "$nonce"
