@@ -37,6 +37,7 @@ fn each_runbook_keeps_its_own_names() {
     assert_eq!(fixture.text_of("log"), "outer\nfixed h2 y\nouter-2 h2 y\n");
 }
 
+#[runbook_test::needs(time)]
 #[test]
 fn a_called_runbook_checks_its_guards_after_the_earlier_steps() {
     let lines = r#"param make: bool

@@ -234,8 +234,9 @@ install_tools() {
 unpack_wheel() {
   local pip=(-m pip)
   if ! has_tool pip; then
-    download "$PIP_WHEEL" "$2/pip.zip" "$PIP_SHA256" || return
-    pip=("$2/pip.zip/pip")
+    mkdir -p "$2/pip"
+    download "$PIP_WHEEL" "$2/pip/pip.whl" "$PIP_SHA256" || return
+    pip=("$2/pip/pip.whl/pip")
   fi
   python3 "${pip[@]}" download --quiet --disable-pip-version-check --no-deps --only-binary :all: --dest "$2" "$1" >&2 &&
     python3 -m zipfile -e "$2"/*.whl "$2/files"

@@ -163,6 +163,7 @@ fn alerts_name_the_inventory_of_their_cluster() {
     assert!(checked.unwrap().status.success());
 }
 
+#[runbook_test::needs(tools)]
 #[test]
 fn scheduled_backups_are_spread_over_half_of_the_interval() {
     let fleet = without_etcd(&["eu"], "");

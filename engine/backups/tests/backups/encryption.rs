@@ -202,6 +202,7 @@ fn unlocks_keys_with_a_passphrase() {
     assert!(matches!(error, BackupError::NotARecipient(_)), "{error}");
 }
 
+#[runbook_test::needs(tools)]
 #[test]
 fn keeps_a_plain_and_an_encrypted_backup_of_the_same_second() {
     let dir = tempfile::tempdir().unwrap();
