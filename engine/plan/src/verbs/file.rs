@@ -448,7 +448,7 @@ pub(super) fn editable(context: &VerbContext<'_>, path: &str) -> PlanResult<File
     {
         return refuse(
             format!("{place} is etcd's data"),
-            "runbook changes no single file there; `archive data-dir` moves the whole data directory of a stopped member away",
+            "single files there can't be changed; `archive data-dir` moves the whole data directory of a stopped member away",
         );
     }
     let installation = context.call.member.map(|spec| context.installation(spec));
