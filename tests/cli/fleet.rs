@@ -27,6 +27,11 @@ impl LocalFleet {
         Self::with_size(names, 1, variables)
     }
 
+    /// The same for tests that never deploy, so the pinned etcd isn't fetched for them.
+    pub fn without_etcd(names: &[&str], variables: &str) -> Self {
+        Self::prepare(names, &format!("etcd_bin_dir=/nowhere\n{variables}"))
+    }
+
     /// Names end with a port, because locks are stored outside of the sandbox.
     pub fn with_size(names: &[&str], size: usize, variables: &str) -> Self {
         let members = LocalCluster::without_inventories(names.len() * size);

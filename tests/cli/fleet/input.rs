@@ -6,14 +6,9 @@ use super::{FLEET, LocalFleet, row};
 use crate::environment::isolated;
 use crate::support::PATH;
 
-/// These tests deploy nothing, so the pinned etcd isn't fetched for them.
-fn without_etcd(names: &[&str], variables: &str) -> LocalFleet {
-    LocalFleet::prepare(names, &format!("etcd_bin_dir=/nowhere\n{variables}"))
-}
-
 #[test]
 fn refuses_options_that_select_nothing_or_contradict_each_other() {
-    let fleet = without_etcd(&["eu", "us"], "");
+    let fleet = LocalFleet::without_etcd(&["eu", "us"], "");
     let (first, second) = (fleet.inventory(0), fleet.inventory(1));
     for (line, code, message) in [
         ("status --fleet inventroy/*", 10, "matches no inventory"),
@@ -77,7 +72,7 @@ fn refuses_two_clusters_with_one_name_or_store() {
         ("etcd_cluster=prod\n", "two clusters are called `prod`"),
         ("backup_store=store\n", "two clusters keep their backups in"),
     ] {
-        let fleet = without_etcd(&["eu", "us"], line);
+        let fleet = LocalFleet::without_etcd(&["eu", "us"], line);
         let texts = [message, &fleet.inventory(0), &fleet.inventory(1)];
         fleet.all(&["status"]).assert_stderr(10, &texts);
         fleet.all(&["exec", "backup"]).assert_stderr(10, &texts);
@@ -86,7 +81,7 @@ fn refuses_two_clusters_with_one_name_or_store() {
 
 #[test]
 fn a_broken_inventory_is_a_row_and_other_files_are_passed_over() {
-    let fleet = without_etcd(&["eu", "us", "ap"], "");
+    let fleet = LocalFleet::without_etcd(&["eu", "us", "ap"], "");
     let sandbox = fleet.sandbox();
     fleet.append(1, "[etcd\n");
     fs::create_dir(sandbox.path().join("inventory/group_vars")).unwrap();
@@ -120,7 +115,7 @@ fn a_broken_inventory_is_a_row_and_other_files_are_passed_over() {
 
 #[test]
 fn each_group_can_be_a_cluster() {
-    let fleet = without_etcd(&["eu", "us"], "");
+    let fleet = LocalFleet::without_etcd(&["eu", "us"], "");
     let text = |at, group| {
         let text = fs::read_to_string(fleet.sandbox().path().join(fleet.inventory(at))).unwrap();
         text.replace("[etcd", &format!("[{group}"))
@@ -145,7 +140,7 @@ fn each_group_can_be_a_cluster() {
 #[runbook_test::needs(tools)]
 #[test]
 fn alerts_name_the_inventory_of_their_cluster() {
-    let fleet = without_etcd(&["eu", "us"], "");
+    let fleet = LocalFleet::without_etcd(&["eu", "us"], "");
     assert_eq!(fleet.all(&["monitor", "-o", "out"]).code, 0);
     let rules = fleet.sandbox().path().join("out/etcd.rules.yml");
     let text = fs::read_to_string(&rules).unwrap();
@@ -166,7 +161,7 @@ fn alerts_name_the_inventory_of_their_cluster() {
 #[runbook_test::needs(tools)]
 #[test]
 fn scheduled_backups_are_spread_over_half_of_the_interval() {
-    let fleet = without_etcd(&["eu"], "");
+    let fleet = LocalFleet::without_etcd(&["eu"], "");
     for (time, command, end) in [
         (
             "*:0/10",
@@ -193,7 +188,7 @@ fn scheduled_backups_are_spread_over_half_of_the_interval() {
 
 #[test]
 fn works_within_the_limit_on_open_files() {
-    let fleet = without_etcd(&["a", "b", "c", "d", "e", "f"], "");
+    let fleet = LocalFleet::without_etcd(&["a", "b", "c", "d", "e", "f"], "");
     let status = |limit: &str| {
         let script = format!("ulimit {limit} && exec \"$0\" status --fleet 'inventory/*'");
         let output = isolated("sh")

@@ -17,7 +17,7 @@ const CONFIGURE: &str = r#"runbook configure {
 "#;
 
 fn prepared(names: &[&str]) -> LocalFleet {
-    let fleet = LocalFleet::prepare(names, "");
+    let fleet = LocalFleet::without_etcd(names, "");
     fleet.sandbox().write("own.etcdrb", CONFIGURE.as_bytes());
     fleet.sandbox().write("own.j2", b"level={{ level }}\n");
     fleet
