@@ -40,7 +40,7 @@ pub fn entry(heading: &str, meaning: &str) -> String {
 pub fn overview() -> String {
     let topics = TOPICS.map(|(topic, _)| topic);
     format!(
-        "It also has these lists:\n  {}\nIt explains the findings of `status` by name, and a pasted line of etcd's log.\n",
+        "It also has these lists:\n  {}\nIt explains the findings of `status` by name, and etcd's log, pasted or piped.\n",
         topics.join(", ")
     )
 }

@@ -1,11 +1,14 @@
 //! `runbook explain`.
 
+mod log;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use runbook_diagnosis::explain::{finding, log_line};
 use runbook_dsl::explain;
 use runbook_dsl::explain::{did_you_mean, explain_own_guard, overview};
+use runbook_model::shell::quote;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_report::text::escape;
 use runbook_text::suggest;
@@ -15,17 +18,30 @@ use crate::topics;
 use crate::ui::output::print;
 
 #[derive(Args, Clone, Debug)]
+#[command(after_help = "\
+Examples:
+  runbook explain 'database space exceeded'
+  journalctl -u etcd | runbook explain -    # each distinct error once, the fatal ones first")]
 pub struct ExplainArgs {
-    /// An error message of etcd in quotes, a finding, a word of the language or of Ansible, a variable, or an error code
+    /// An error message or a log of etcd in quotes, `-` for a log on standard input, a finding, a word of the language or of Ansible, a variable, or an error code
     pub word: Vec<String>,
 }
 
 pub fn run(args: &ExplainArgs, context: &Context) -> CommandResult {
     if args.word.is_empty() {
+        if log::is_piped() {
+            return log::explain(&log::read_stdin()?);
+        }
         print(&(overview() + &topics::overview()))?;
         return Ok(exit::OK);
     }
     let word = args.word.join(" ");
+    if word == "-" {
+        return log::explain(&log::read_stdin()?);
+    }
+    if let Some(summary) = log::read_pasted(&word) {
+        return log::explain(&summary);
+    }
     let mut text = explain(&word)
         .or_else(|| topics::explain(&word))
         .unwrap_or_default();
@@ -71,8 +87,14 @@ fn own_guards(name: &str, runbook_path: &[PathBuf]) -> String {
 
 fn unknown(word: &str) -> Failure {
     if word.contains(char::is_whitespace) {
-        let help = "`runbook status` reads the members' logs and data, and also finds causes whose messages it doesn't know";
-        return Failure::input("this line has no known error message", help.to_owned());
+        return Failure::input("this line has no known error message", log::HELP.to_owned());
+    }
+    if Path::new(word).is_file() {
+        let help = format!(
+            "to explain a log, run `runbook explain - < {}`",
+            quote(word)
+        );
+        return Failure::input(format!("nothing is named `{word}`"), help);
     }
     if word.starts_with("runbook::") && !word.starts_with("runbook::check::") {
         let help =

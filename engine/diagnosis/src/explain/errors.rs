@@ -1,5 +1,6 @@
 //! Common error messages that the diagnosis doesn't need, but that people search for.
 
+#[derive(Debug, PartialEq, Eq)]
 pub struct KnownError {
     /// The parts of the messages that are the same in every cluster.
     pub messages: &'static [&'static str],

@@ -1,14 +1,15 @@
 //! Explains findings and etcd's error messages, for `runbook explain` and the manual.
 
+mod catalog;
 mod causes;
 mod errors;
+mod log;
 
-use runbook_model::etcd_log::FAULTS;
-
+use self::catalog::{Catalog, Message};
 pub use self::causes::{FINDINGS, WARNINGS};
 pub use self::errors::{ERRORS, KnownError, VAGUE_ERRORS};
+pub use self::log::{LogError, LogReader, LogSummary, Severity};
 use crate::Cause;
-use crate::log::OF_CLIENTS;
 
 /// A heading, and its text.
 pub type Explanation = (String, String);
@@ -39,38 +40,15 @@ pub fn describe(cause: Cause) -> String {
 /// The known messages in a pasted line.
 pub fn log_line(line: &str) -> Vec<Explanation> {
     // A terminal may have wrapped the line.
-    let line = line
-        .split_whitespace()
-        .collect::<Vec<_>>()
-        .join(" ")
-        .to_lowercase();
+    let line = line.split_whitespace().collect::<Vec<_>>().join(" ");
+    let catalog = Catalog::new();
+    let mut found = catalog.messages_in(&line);
     // People also type only a part of a message.
-    let has = |message: &str| {
-        let message = message.to_lowercase();
-        line.contains(&message) || (line.contains(' ') && message.contains(&line))
-    };
-    let explain = |error: &KnownError| {
-        let message = error.messages.iter().find(|message| has(message))?;
-        Some((
-            (*message).to_owned(),
-            format!("{} {}", error.meaning, error.advice),
-        ))
-    };
-    if !OF_CLIENTS.iter().any(|text| line.contains(text))
-        && let Some((message, fault)) = FAULTS.iter().find(|(message, _)| has(message))
-    {
-        return vec![((*message).to_owned(), describe(Cause::from(*fault)))];
+    if found.is_empty() && line.contains(' ') {
+        found = catalog.messages_with(&line);
     }
-    let specific: Vec<_> = ERRORS
-        .iter()
-        .flat_map(|(_, errors)| *errors)
-        .filter_map(explain)
-        .collect();
-    if specific.is_empty() {
-        VAGUE_ERRORS.iter().filter_map(explain).collect()
-    } else {
-        specific
-    }
+    let explain = |message: &Message| (message.text.to_owned(), message.meaning.explain());
+    found.into_iter().map(explain).collect()
 }
 
 #[cfg(test)]
@@ -105,6 +83,10 @@ mod tests {
             (
                 "Error: context deadline exceeded",
                 "context deadline exceeded",
+            ),
+            (
+                "auth: permission denied write 0.wal: no space left on device",
+                "no space left on device",
             ),
             ("space exceeded", "database space exceeded"),
         ] {
