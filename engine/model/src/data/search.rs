@@ -1,7 +1,7 @@
 //! The search for copies on the members' hosts: what it asks, what it finds, and what is read of that.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ impl CopyQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchResult {
     pub found: Vec<FoundPath>,
-    /// One sentence for each place where the search stopped early.
+    /// One sentence for each reason why the search is incomplete.
     pub stops: Vec<String>,
 }
 
@@ -319,20 +319,29 @@ pub(super) fn is_likely_copy(view: &View, host: &HostName, file: &FoundPath) -> 
             .any(|other| is_plain(other) && other.is_next_to(file))
 }
 
-/// Where the searches stopped early.
-pub fn search_stops(view: &View) -> Vec<String> {
+/// Why the searches are incomplete, in one sentence for all hosts. None if they are complete.
+pub fn search_stops(view: &View) -> Option<String> {
     if view.copy_search != CopySearch::Complete {
-        return Vec::new();
+        return None;
     }
-    let hosts = view.specs.keys();
-    let stops = hosts.filter_map(|host| Some((host, &view.facts(host)?.copies.stops)));
-    stops
-        .filter(|(_, stops)| !stops.is_empty())
-        .map(|(host, stops)| {
-            format!(
-                "the search for copies on {host} is incomplete: {}",
-                stops.join("; ")
-            )
-        })
-        .collect()
+    let mut hosts: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for host in view.specs.keys() {
+        for stop in view
+            .facts(host)
+            .iter()
+            .flat_map(|facts| &facts.copies.stops)
+        {
+            hosts.entry(stop).or_default().push(host.as_str());
+        }
+    }
+    let reasons: Vec<_> = hosts
+        .iter()
+        .map(|(stop, hosts)| format!("on {}, {stop}", hosts.join(", ")))
+        .collect();
+    (!reasons.is_empty()).then(|| {
+        format!(
+            "the search for copies of the data is incomplete: {}. If you know of a newer copy, name it with `-e snapshot=HOST:/PATH`",
+            reasons.join("; ")
+        )
+    })
 }

@@ -23,8 +23,8 @@ pub(crate) async fn add_figures(
         .any(|planned| matches!(planned.action, Action::RestoreDataDir { .. }))
     {
         world.count_losses(plan, view).await;
-        for stop in search_stops(view) {
-            context.warn_once(&stop);
+        if let Some(stops) = search_stops(view) {
+            context.warn_once(&stops);
         }
         plan.forecast.rehearsal = last_rehearsal(plan, context);
     }

@@ -50,8 +50,8 @@ fn describe_stop(text: &str) -> Option<String> {
     Some(match why {
         "program" => format!("the host has no `{place}`"),
         "mount" => format!("the mount {place} doesn't respond"),
-        "depth" => format!("it went no deeper than {place}"),
-        things => format!("it reached its limit for {things} at {place}"),
+        // Where a search happens to reach a limit says nothing about where a copy may be.
+        _ => "there are too many files and directories to search them all".to_owned(),
     })
 }
 

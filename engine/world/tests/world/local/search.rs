@@ -67,12 +67,12 @@ async fn content_decides_and_links_are_not_followed() {
 }
 
 #[tokio::test]
-async fn it_says_where_it_stopped_and_who_can_write() {
+async fn it_says_why_it_stopped_and_who_can_write() {
     let script = "mkdir -p $(seq -s/ 14); cp $db '{{ x }}'; cp $db open; chmod 666 open";
     let (_lab, result) = search(script, CopySearch::Complete).await;
     let stops = result.stops.concat();
     assert!(
-        stops.contains("/11/12") && stops.contains("{{ x }}"),
+        stops.contains("too many files") && !stops.contains("/11/12") && stops.contains("{{ x }}"),
         "{stops}"
     );
     assert!(matches!(&result.found[..], [only] if only.writers.contains("anyone")));
