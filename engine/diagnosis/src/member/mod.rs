@@ -111,7 +111,12 @@ impl<'a> Member<'a> {
     /// Adds what has become of the member's manifest or unit.
     fn with_installation(&self, mut finding: Finding) -> Finding {
         let (host, view) = (&self.spec.host, self.view);
-        if finding.task.is_none() && hosts_without_etcd(view).contains(&host) {
+        let without_etcd = hosts_without_etcd(view);
+        // A live cluster may be on hosts that weren't named, so the only task is to name one of them.
+        let may_miss_cluster = view.lacks_voters()
+            && without_etcd.len() == view.specs.len()
+            && self.has_data() != Some(true);
+        if finding.task.is_none() && without_etcd.contains(&host) && !may_miss_cluster {
             finding.task = setup_task(view, host);
         }
         let trace = view.installation(host).and_then(|found| found.trace());

@@ -57,7 +57,12 @@ pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
             .filter_map(|other| view.installation(other))
     };
     let has_data = view.data_dir(host).is_some_and(|dir| dir.has_member);
-    let tool = others().find_map(|other| other.tool());
+    let is_kubeadm = own.trace().is_some_and(Installer::is_trace_of_kubeadm);
+    // A host that is unreachable, or whose settings are unreadable, may still have a member.
+    let may_have_peers = hosts_without_etcd(view).len() < view.specs.len();
+    let tool = others()
+        .find_map(|other| other.tool())
+        .or((is_kubeadm && may_have_peers).then_some(Installer::Kubeadm));
     Some(match (tool, own.trace()) {
         (Some(tool), trace) if !has_data || trace.is_none() => {
             if view.quorum().holds() && view.entry_of(host).is_none() {
@@ -66,8 +71,15 @@ pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
                 format!("once the cluster serves without {host}, {}", tool.joining())
             }
         }
-        (_, Some(trace)) if Installer::is_trace_of_kubeadm(trace) => format!(
-            "put the static pod's manifest back on {host}; if it is lost, `kubeadm init phase etcd local --config FILE` writes it again, and after `kubeadm reset`, run `kubeadm init` first"
+        (_, Some(_)) if is_kubeadm && has_data => format!(
+            "put the static pod's manifest back on {host}; if it is lost, `kubeadm init phase etcd local --config FILE` writes it again"
+        ),
+        // Without data, a manifest from `kubeadm init` starts a new cluster.
+        (_, Some(_)) if is_kubeadm && view.lacks_voters() => format!(
+            "if the cluster has other control plane nodes, pass one of their addresses with `-i`: set up alone, {host} would start a second cluster. Only if no other node is left, put its manifest back, or after `kubeadm reset`, run `kubeadm init` first"
+        ),
+        (_, Some(_)) if is_kubeadm => format!(
+            "no member is left: put the static pod's manifest back on {host}; if it is lost, `kubeadm init phase etcd local --config FILE` writes it again, and after `kubeadm reset`, run `kubeadm init` first, on one node only"
         ),
         (_, Some(trace)) => format!(
             "put etcd's unit back on {host}, or set `etcd_unit` to its name; to set the host up from scratch instead, move {trace} away"

@@ -193,7 +193,7 @@ fn blind_spot(examination: &Examination) -> Option<String> {
         ));
     }
     (view.lacks_voters() && hosts_without_etcd(view).len() == view.specs.len()).then(|| {
-        "no etcd was found here: pass another member's address with `-i`; if all hosts were reinstalled or reset, `runbook exec restore.etcdrb` sets up blank hosts, and with kubeadm, run `kubeadm init` first".to_owned()
+        "no etcd was found here: pass another member's address with `-i`, because a host that is set up alone starts a second cluster. Only if all hosts were reinstalled or reset, `runbook exec restore.etcdrb` sets up blank hosts, and with kubeadm, run `kubeadm init` first".to_owned()
     })
 }
 
