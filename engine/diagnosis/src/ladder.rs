@@ -11,6 +11,7 @@ use runbook_model::installation::missing::hosts_without_etcd;
 use runbook_model::pod::START_TIME_S;
 use runbook_model::quorum::quorum;
 use runbook_model::restored_alone::is_scattered;
+use runbook_model::skipped_writes::skipped_writes;
 use runbook_model::view::View;
 
 use crate::by_hand::start_control_plane;
@@ -71,7 +72,12 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
     if view.other_cluster.is_some() {
         return separate(view);
     }
-    if (is_scattered(view) || situation.has(Cause::UnusedCopy)) && view.quorum().holds() {
+    // A database that is ahead of the leader's log has writes that a replacement wouldn't get.
+    let skips_writes = |host| skipped_writes(view, host).is_some();
+    let has_lost_entries =
+        view.specs.keys().any(skips_writes) && !situation.has(Cause::DataDiffers);
+    let needs_rebuild = is_scattered(view) || situation.has(Cause::UnusedCopy) || has_lost_entries;
+    if needs_rebuild && view.quorum().holds() {
         let mut out = Remedies::default();
         rebuild(view, &mut out);
         return out;

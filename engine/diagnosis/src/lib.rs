@@ -182,6 +182,9 @@ pub fn not_checked(view: &View) -> Vec<String> {
                 add("metrics", why);
             }
         }
+        if let Some(Err(why)) = view.indexes.get(host) {
+            add("whether the WAL has lost its end", why);
+        }
         if view
             .facts(host)
             .is_some_and(|facts| facts.log.lacks_journal)

@@ -71,6 +71,7 @@ pub mod settling;
 pub mod shell;
 pub mod silence;
 pub mod sizing;
+pub mod skipped_writes;
 pub mod snapshot;
 pub mod snapshot_name;
 pub mod step_quorum;

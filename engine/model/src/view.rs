@@ -19,6 +19,7 @@ use crate::leases::{LeaseEvidence, LeaseRemoval, Leases};
 use crate::peer_tls::RefusedCertificate;
 use crate::program::Program;
 use crate::secret::KnownSecrets;
+use crate::skipped_writes::Indexes;
 use crate::snapshot::KnownBackup;
 pub use crate::snapshot::SnapshotFacts;
 use crate::snapshot_name::SnapshotName;
@@ -176,6 +177,9 @@ pub struct View {
     /// How well the members work, if that was asked.
     #[serde(skip)]
     pub vitals: BTreeMap<HostName, Vitals>,
+    /// For members that may skip writes: how far their databases are, or why that is unknown.
+    #[serde(skip)]
+    pub indexes: BTreeMap<HostName, Result<Indexes, String>>,
     /// Whether the members can start again, if that was asked.
     #[serde(skip)]
     pub inspection: Option<Inspection>,

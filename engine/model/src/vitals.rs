@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::host::HostName;
 use crate::quorum::Quorum;
+use crate::skipped_writes::skipped_writes;
 use crate::thresholds;
 use crate::view::View;
 
@@ -81,6 +82,9 @@ pub struct Metrics {
     pub new_leases: Option<f64>,
     pub watchers: Option<f64>,
     pub keys: Option<f64>,
+    /// The puts that it has applied since it started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub puts: Option<f64>,
     /// Seconds since the epoch, by the host's clock.
     pub started_s: Option<f64>,
     /// How often it has lost its connection to any peer.
@@ -131,6 +135,7 @@ impl Metrics {
                 thresholds::COMMIT_S,
             ),
             keys: get("etcd_debugging_mvcc_keys_total"),
+            puts: get("etcd_mvcc_put_total"),
             leader_changes: get("etcd_server_leader_changes_seen_total"),
             pending_proposals: get("etcd_server_proposals_pending"),
             apply_lag: difference(
@@ -243,13 +248,14 @@ impl View {
             .is_some_and(|status| status.leader != 0)
     }
 
-    /// Whether the member knows a leader, but requests through it time out.
+    /// Whether the member knows a leader, but reads or writes through it time out.
     pub fn is_stalled(&self, host: &HostName) -> bool {
         let second = self
             .vitals
             .get(host)
             .and_then(|vitals| vitals.second.as_ref());
         second.is_some_and(|sample| matches!(sample.read, RaftRead::TimedOut { .. }))
+            || skipped_writes(self, host).is_some()
     }
 
     /// Like [`View::quorum`], but a stalled member isn't healthy. Remedies don't use this: a cluster

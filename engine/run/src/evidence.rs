@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use crate::inspect::{PendingInspection, test_failed_members};
 use crate::observe::read_votes;
-use crate::observe_again::align_indexes;
+use crate::observe_again::{align_indexes, read_indexes};
 use crate::observe_data::read_copies;
 use crate::world::Observe;
 
@@ -50,6 +50,7 @@ pub async fn gather_evidence<W: Observe>(
     let on_hosts = led.filter(|host| view.pod(host).is_none());
     let inspection = PendingInspection::start(world, view, on_hosts.cloned().collect(), is_deep);
     second_samples(world, view, is_deep).await;
+    Box::pin(read_indexes(world, view)).await;
     let probes = start_probes(world, (questions.for_hosts)(view, is_deep));
     // With quorum, a large database isn't worth copying: the log says why a member doesn't start.
     let disks = match is_deep && may_need_rebuild(view) {

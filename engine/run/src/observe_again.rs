@@ -10,6 +10,8 @@ use runbook_model::data::moments::{
 };
 use runbook_model::guard::MEMBER_TIMEOUT_MS;
 use runbook_model::host::HostName;
+use runbook_model::skipped_writes::{Indexes, members_in_doubt};
+use runbook_model::stored::DiskQuery;
 use runbook_model::view::View;
 use tokio::task::JoinSet;
 
@@ -52,6 +54,42 @@ pub(crate) async fn read_positions<W: Observe>(world: &Arc<W>, view: &mut View) 
         answers.retain(|host, _| !applying.contains(&host));
         answers.extend(ask_again(world, view, applying).await);
         view.later = later_readings(&view.cluster, &committed, &answers);
+    }
+}
+
+/// Fills [`View::indexes`]. The leaders are asked after the disks, so a write in between can't put a
+/// database ahead of them.
+pub(crate) async fn read_indexes<W: Observe>(world: &Arc<W>, view: &mut View) {
+    let mut tasks = JoinSet::new();
+    for host in members_in_doubt(view) {
+        let (world, spec) = (world.clone(), view.specs[host].clone());
+        tasks.spawn(async move {
+            let stored = world.stored_data(&spec, DiskQuery::DatabaseHeader).await;
+            (spec.host, stored)
+        });
+    }
+    let disks = tasks.join_all().await;
+    if disks.is_empty() {
+        return;
+    }
+
+    let answers = ask_again(world, view, view.cluster.serving().map(|(host, _)| host)).await;
+    for (host, stored) in disks {
+        let compared = stored.map(|stored| {
+            let database = stored.sound_database()?;
+            let own = answers.get(&host)?;
+            let leader = answers.values().find(|other| {
+                (other.cluster_id, other.member_id) == (own.cluster_id, own.leader)
+                    && other.leader == other.member_id
+            })?;
+            // Otherwise the member has just applied a write, or this isn't the file that it serves.
+            (database.revision == own.revision).then_some(Indexes {
+                database: database.applied_index,
+                committed: leader.raft_index,
+            })
+        });
+        view.indexes
+            .extend(compared.transpose().map(|indexes| (host, indexes)));
     }
 }
 

@@ -16,8 +16,8 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
     ),
     (
         Cause::DamagedLog,
-        "The member's WAL is corrupt or missing, or doesn't belong to its database.",
-        "`replace`",
+        "The member's WAL is corrupt or missing, or doesn't belong to its database. If the WAL has lost its end, the member may serve reads while all writes time out.",
+        "`replace`; `recover-majority` if the database has entries that no WAL has",
     ),
     (
         Cause::DamagedDatabase,

@@ -1,5 +1,6 @@
 //! What a member's data directory shows.
 
+use runbook_model::skipped_writes::{Indexes, skipped_writes};
 use runbook_model::stored::{StoredDatabase, StoredLog};
 
 use super::Member;
@@ -32,6 +33,19 @@ impl Member<'_> {
             (Some(Ok(database)), None) => mismatch(database, log)?,
         };
         Some(cannot_start(cause).shown_by([evidence]))
+    }
+
+    /// The same fault as a [`mismatch`], in a member that has a leader.
+    pub(super) fn skips_writes(&self) -> Option<Finding> {
+        let Indexes {
+            database,
+            committed,
+        } = skipped_writes(self.view, &self.spec.host)?;
+        let summary = "it serves reads, but writes time out: its WAL has lost its end";
+        let evidence = format!(
+            "its database is at entry {database}, but Raft is only at entry {committed}; etcd skips every write in between"
+        );
+        Some(Finding::new(Cause::DamagedLog, summary).shown_by([evidence]))
     }
 
     pub(super) fn data_left(&self) -> Option<String> {

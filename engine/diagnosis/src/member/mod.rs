@@ -169,6 +169,9 @@ impl<'a> Member<'a> {
         {
             return Some(finding);
         }
+        if let Some(finding) = self.skips_writes() {
+            return Some(finding);
+        }
         let (cause, detail) = match probe {
             MemberProbe::Serving(status) if status.leader == 0 => return Some(self.leaderless()),
             MemberProbe::Serving(_) if self.view.is_stalled(&self.spec.host) => {
