@@ -43,6 +43,7 @@ use runbook_model::facts::{EvidenceQuery, ProbeRequest, ServiceQuery};
 use runbook_model::guard::{peers, service};
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
 use runbook_model::inspection::Inspection;
+use runbook_model::installation::Runtime;
 use runbook_model::peer_tls::PEER_FILES;
 use runbook_model::view::{EvidenceQuestions, View};
 use runbook_model::vitals::RaftRead;
@@ -303,6 +304,8 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
             log_of: (!is_healthy).then(|| spec.unit.clone()),
             evidence: Some(EvidenceQuery {
                 service: service(spec),
+                is_static_pod: installation
+                    .is_some_and(|found| matches!(found.runtime, Runtime::StaticPod(_))),
                 // A volume may hold other users' files next to etcd's.
                 data_dir: match spec.container {
                     Some(_) => format!("{}/member", spec.data_dir),

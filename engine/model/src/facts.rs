@@ -1,11 +1,13 @@
 //! What a read-only probe of a host reports, in one round trip.
 
+mod api_client;
 mod binaries;
 mod dependents;
 mod host_error;
 mod log;
 mod probe_request;
 mod static_pod;
+mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,12 +27,14 @@ use crate::program::{Program, ProgramEnd};
 use crate::room::Rooms;
 use crate::tree::TreeFacts;
 
+pub use api_client::ApiClient;
 pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS};
 pub use dependents::{Account, Dependents};
 pub use host_error::HostError;
 pub use log::{LogFacts, LogLine, ProcessState, Speaker, StartEnd, UnitStart};
 pub use probe_request::{Endpoint, EvidenceQuery, FileQuery, ProbeRequest, ServiceQuery, V2Query};
 pub use static_pod::{MovedManifest, StaticPodFacts};
+pub use volumes::{DataOutsideVolumes, Volume};
 
 /// The state of a host at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -90,6 +94,8 @@ pub struct HostFacts {
     /// By path of a certificate file: when it expires, seconds since the epoch; if it has several
     /// CAs, the last one counts.
     pub certificate_ends: BTreeMap<String, i64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub api_clients: Vec<ApiClient>,
     /// By path.
     pub data_dirs: BTreeMap<String, DataDirFacts>,
     #[serde(skip_serializing_if = "SearchResult::is_empty")]
@@ -414,6 +420,9 @@ pub struct ServiceFacts {
     /// Set if it isn't a unit but a static pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub static_pod: Option<StaticPodFacts>,
+    /// Set if it is a static pod or a container, and no volume holds etcd's data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_outside_volumes: Option<DataOutsideVolumes>,
 }
 
 impl ServiceFacts {

@@ -421,6 +421,7 @@ impl SimHost {
                 ..ServiceFacts::default()
             },
             Some(service) => ServiceFacts {
+                data_outside_volumes: None,
                 has_dynamic_user: false,
                 exists: true,
                 enabled: service.enabled,

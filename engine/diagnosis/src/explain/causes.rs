@@ -76,7 +76,7 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
     ),
     (
         Cause::NotMounted,
-        "The member's data volume is defined in fstab or a mount unit, but isn't mounted.",
+        "The member's data volume is defined in fstab or a mount unit, but isn't mounted. Or its pod or container doesn't mount the data where etcd looks for it, so etcd starts empty.",
         "mount the volume, then `start`",
     ),
     (

@@ -6,6 +6,7 @@ mod host;
 mod leaderless;
 mod membership;
 mod silent;
+mod volumes;
 
 pub(crate) use down::cannot_start;
 
@@ -161,7 +162,8 @@ impl<'a> Member<'a> {
     fn state(&self) -> Option<Finding> {
         let probe = self.view.cluster.members.get(&self.spec.host)?;
         if let Some(finding) = self
-            .unreadable(probe)
+            .misplaced_volume()
+            .or_else(|| self.unreadable(probe))
             .or_else(|| distribution::without_etcd(&self.spec.host, self.view))
             .or_else(|| self.unmounted())
             .or_else(|| self.restored_alone())

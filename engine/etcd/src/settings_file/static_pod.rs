@@ -17,7 +17,7 @@ pub struct StaticPod {
     /// The numeric id of the user that runs etcd, unless the image decides.
     pub user: Option<String>,
     /// Directories or files in the container, and what they are on the host.
-    mounts: Vec<(String, String)>,
+    pub mounts: Vec<(String, String)>,
 }
 
 impl StaticPod {

@@ -38,6 +38,9 @@ pub struct LogFacts {
     /// The member's settings, certificates and program, with the seconds since each was changed.
     pub file_ages: Vec<(i64, String)>,
     pub processes: Vec<ProcessState>,
+    /// For a static pod: the unit of the kubelet or of the container runtime, if its process is paused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_supervisor: Option<String>,
     /// Whether the data's file system has no inode left.
     pub lacks_inodes: bool,
     /// The addresses that are connected to the member's peer port. Empty on a host without `ss`.

@@ -52,6 +52,9 @@ pub struct ProbeRequest {
     pub groups: Vec<String>,
     /// Certificate files to report as PEM (public material only).
     pub certificates: Vec<String>,
+    /// Whether to fill [`super::HostFacts::api_clients`] for the host's member.
+    #[serde(skip)]
+    pub api_clients: bool,
     /// Members' data dirs: fills [`super::HostFacts::data_dirs`].
     pub data_dirs: Vec<String>,
     /// Fills [`super::HostFacts::copies`].
@@ -153,6 +156,7 @@ impl ProbeRequest {
         add(&mut self.services, &other.services);
         add(&mut self.dependents_of, &other.dependents_of);
         self.room |= other.room;
+        self.api_clients |= other.api_clients;
         self.tools |= other.tools;
         self.pod_obstacles |= other.pod_obstacles;
         add(&mut self.bin_dirs, &other.bin_dirs);
@@ -238,6 +242,8 @@ impl V2Query {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EvidenceQuery {
     pub service: ServiceQuery,
+    /// A host may have both a unit and a static pod of that name, and only one is the member.
+    pub is_static_pod: bool,
     pub data_dir: String,
     /// The member's process, if it runs.
     pub pid: Option<u32>,

@@ -61,8 +61,11 @@ fn candidates<'a>(spec: &MemberSpec, facts: &'a HostFacts, view: &View) -> Vec<&
     }
     let systemd = spec.manager == ServiceManager::Systemd;
     let same_address = |p: &&EtcdProcess| address_difference(spec, &p.settings).is_none();
+    // A second etcd with the member's directory only waits for its lock, or is about to exit.
     let found = all()
-        .find(same_dir)
+        .filter(same_dir)
+        .find(same_service)
+        .or_else(|| all().find(same_dir))
         .or_else(|| all().find(same_service).filter(|_| systemd))
         .or_else(|| all().filter(same_port).find(same_address))
         .or_else(|| all().find(same_port));

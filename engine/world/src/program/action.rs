@@ -52,7 +52,10 @@ static DATA_DIR: LazyLock<String> = LazyLock::new(|| {
 const TRIAL: &str = include_str!("sh/trial.sh");
 const REHEARSE: &str = include_str!("sh/rehearse.sh");
 const MOVE_DATA: &str = include_str!("sh/move_data.sh");
-const STATIC_POD: &str = include_str!("sh/static_pod.sh");
+const STATIC_POD: &str = concat!(
+    include_str!("sh/static_pod.sh"),
+    include_str!("sh/pod_identity.sh")
+);
 const POD: &str = include_str!("sh/pod.sh");
 const MEASURE: &str = include_str!("sh/measure.sh");
 const SHELL: &str = include_str!("sh/shell.sh");

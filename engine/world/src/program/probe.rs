@@ -25,6 +25,8 @@ pub(super) const PROBE: &str = concat!(
     include_str!("sh/distribution.sh"),
     include_str!("sh/dependencies.sh"),
     include_str!("sh/logs.sh"),
+    include_str!("sh/pod_identity.sh"),
+    include_str!("sh/api_clients.sh"),
     include_str!("sh/tree_facts.sh"),
     include_str!("sh/room.sh"),
     include_str!("sh/mounts.sh"),
@@ -57,6 +59,9 @@ pub(super) const CONNECT_LIMIT_S: u32 = 2;
 
 /// Maximum size of the files in one frame, which is below the limit for payloads.
 const CONTENTS_LIMIT: u64 = 6 * 1024 * 1024;
+
+/// Stands for the unit of a member that has none.
+const NO_UNIT: &str = "runbook-none";
 
 pub(super) const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
@@ -182,6 +187,11 @@ pub fn probe(
     if let Some(manifest) = &request.api_server {
         calls.push_str(&compile_api_server(manifest)?);
     }
+    if let Some(ProbedMember { spec, .. }) = member
+        && request.api_clients
+    {
+        calls.push_str(&compile_api_clients(spec)?);
+    }
     compile_member(&mut calls, request, member)?;
     compile_dependencies(&mut calls, request)?;
     if request.cluster.is_some() {
@@ -203,6 +213,15 @@ pub fn probe(
     ];
     libraries.extend(request.fresh_packages.then_some(FRESH_LISTS));
     Ok(wrap_program(&libraries, &(context.assignments()? + &calls)))
+}
+
+fn compile_api_clients(spec: &MemberSpec) -> Result<String, NulByte> {
+    let files = [
+        spec.pki_file("ca.crt"),
+        spec.ca_key_file().unwrap_or_default(),
+        spec.pki_file("server.crt"),
+    ];
+    Ok(format!("api_clients {}\n", words(files)?))
 }
 
 fn compile_search(query: &CopyQuery, context: &ProgramContext<'_>) -> Result<String, NulByte> {
@@ -283,13 +302,16 @@ fn compile_member(
         let pid = query.pid.map(|pid| pid.to_string()).unwrap_or_default();
         calls.push_str(&format!("find_log {}\n", words([&pid, &query.log_output])?));
     }
-    // The journal of a unit that doesn't start the container is about another etcd.
-    let owner = image.map(|image| image.container.unit.as_deref().unwrap_or("runbook-none"));
+    // The journal of a unit that doesn't start the container or pod is about another etcd.
+    let owner = image.map(|image| image.container.unit.as_deref().unwrap_or(NO_UNIT));
+    let evidence = request.evidence.as_ref();
+    let is_static_pod = evidence.is_some_and(|query| query.is_static_pod);
     if let Some(Ok(unit)) = request
         .log_of
         .as_ref()
         .map(|unit| check_name("unit", owner.unwrap_or(unit)))
     {
+        let unit = if is_static_pod { NO_UNIT } else { unit };
         calls.push_str(&format!("logs {}\n", word(&unit_name(unit))?));
     }
     if let Some(query) = &request.evidence {
@@ -354,13 +376,19 @@ fn compile_evidence(query: &EvidenceQuery, unit: &str) -> Result<String, NulByte
     let run_dir = query.service.run_dir.as_ref();
     let log_file = run_dir.map_or_else(String::new, |dir| format!("{dir}/{name}.log"));
     let patterns = log_patterns().collect::<Vec<_>>().join("\n");
+    let (journal, is_pod) = if query.is_static_pod {
+        (NO_UNIT, "1")
+    } else {
+        (name, "")
+    };
     let arguments = [
         name,
-        &unit_name(name),
+        &unit_name(journal),
         &log_file,
         &data_dir,
         user,
         &patterns,
+        is_pod,
     ];
     let mut calls = format!("evidence {}\n", words(arguments)?);
     calls.push_str(&format!("peer_callers {}\n", query.peer_port));

@@ -26,9 +26,10 @@ pub use logs::is_leaderless;
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_etcd::redaction::LogFilter;
-use runbook_model::facts::{HostFacts, Obstacle, ProbeRequest, ServiceFacts, Tool};
+use runbook_model::facts::{ApiClient, HostFacts, Obstacle, ProbeRequest, ServiceFacts, Tool};
 use runbook_pki::file_not_after;
 
+use super::names::normalize_path;
 use super::{ContainerQuery, ProbedMember};
 use crate::frame::Frame;
 use containers::ContainerFrames;
@@ -115,6 +116,19 @@ impl<'a> ProbeAnswers<'a> {
         }
     }
 
+    fn read_api_client(&mut self, frame: &Frame) {
+        let text = frame.text();
+        let (path, pem) = text.split_once('\n').unwrap_or_default();
+        if let (Ok(path), Some(not_after)) = (normalize_path(path), file_not_after(pem)) {
+            self.facts.api_clients.push(ApiClient {
+                path,
+                not_after,
+                is_used_here: frame.number(0) == Some(1),
+                has_ca_key: frame.number(1) == Some(1),
+            });
+        }
+    }
+
     fn read_tree(&mut self, frame: &Frame) {
         let path = frame.number(0).and_then(|at| self.request.trees.get(at));
         self.facts
@@ -144,6 +158,8 @@ impl<'a> ProbeAnswers<'a> {
             "said" | "file-ages" | "process-state" | "no-journal" | "inodes" | "peer-callers" => {
                 self.read_surroundings(frame)
             }
+            "paused-supervisor" => self.facts.log.paused_supervisor = Some(frame.text()),
+            "api-client" => self.read_api_client(frame),
             "unlisted" => self.unlisted = frame.text().lines().map(str::to_owned).collect(),
             "contents" => self.read_contents(frame),
             "secret-files" => self.read_secret_files(&frame.text()),
@@ -219,11 +235,12 @@ impl<'a> ProbeAnswers<'a> {
         if let Some(host_ms) = self.host_ms {
             self.facts.clock_offset_ms = super::clock::offset(host_ms, started_ms, ended_ms);
         }
+        self.add_next_starts();
+        self.add_static_pods();
         self.add_files();
         self.add_dirs();
         self.add_mount_points();
         self.add_missing();
-        self.add_next_starts();
         self.add_moved_pods();
         let containers = self.add_container();
         self.add_paths_on_host();

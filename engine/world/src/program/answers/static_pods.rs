@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use runbook_etcd::{CONFIG_FILE, Format, NextStart, SettingsError, SettingsFile, StaticPod};
 use runbook_model::facts::{
-    FileFacts, FileKind, Launcher, MovedManifest, ServiceFacts, StaticPodFacts, sha256,
+    DataOutsideVolumes, EtcdProcess, FileFacts, FileKind, Launcher, MovedManifest, ServiceFacts,
+    StaticPodFacts, Volume, sha256,
 };
 use runbook_model::installation::has_member_settings;
 
@@ -23,7 +24,16 @@ pub(super) struct FoundManifest {
     file: SettingsFile,
 }
 
+/// An etcd that can't get its ports or its database has exited after this time.
+const STEADY_MS: i64 = 15_000;
+
 impl FoundManifest {
+    /// Only valid while the process still has the pod's own paths.
+    fn has_started(&self, process: &EtcdProcess) -> bool {
+        let in_pod = self.file.settings().map(|settings| settings.data_dir("/"));
+        process.launcher == Launcher::Pod && in_pod.is_ok_and(|dir| process.data_dir == Some(dir))
+    }
+
     /// `modified_s` is given if a person has moved the manifest.
     fn parse(name: &str, text: &str, modified_s: Option<i64>) -> Option<Self> {
         let mut parts = text.splitn(4, '\n');
@@ -60,21 +70,46 @@ impl FoundManifest {
 }
 
 impl ProbeAnswers<'_> {
-    /// A unit of the same name is used only if it's running: next to a static pod, it is usually
-    /// left over from a package.
     pub(super) fn read_static_pod(&mut self, frame: &Frame) {
         let units = systemd_units(&self.request.services);
         let name = frame.number(0).and_then(|at| units.get(at));
-        if let Some(found) = name.and_then(|name| FoundManifest::parse(name, &frame.text(), None))
-            && !self
-                .facts
-                .services
-                .get(&found.name)
-                .is_some_and(ServiceFacts::is_running)
-        {
-            self.add_pod(&found);
+        self.manifests
+            .extend(name.and_then(|name| FoundManifest::parse(name, &frame.text(), None)));
+    }
+
+    /// Chooses between each manifest and a unit of the same name, once units and processes are known.
+    pub(super) fn add_static_pods(&mut self) {
+        for found in std::mem::take(&mut self.manifests) {
+            if found.pod.moved_by_hand.is_empty() {
+                if self.is_unit_in_charge(&found) {
+                    continue;
+                }
+                self.facts.unreadable_settings.remove(&found.name);
+                self.add_pod(&found);
+            }
             self.manifests.push(found);
         }
+    }
+
+    /// Next to a static pod, a unit is usually left over from a package. It only counts if it runs,
+    /// and systemd also says that of a unit that exits at each start because the pod has its ports.
+    fn is_unit_in_charge(&self, found: &FoundManifest) -> bool {
+        let unit = self.facts.services.get(&found.name);
+        let Some(unit) = unit.filter(|unit| unit.is_running()) else {
+            return false;
+        };
+        let age_ms = self.facts.process_ages_ms.get(&unit.pid);
+        let is_starting = unit.active == "activating";
+        let is_young = age_ms.is_none_or(|ms| *ms < STEADY_MS);
+        let is_between_starts = is_starting && unit.pid == 0;
+        let keeps_failing = is_between_starts || (unit.restarts > 0 && (is_starting || is_young));
+        let is_from_package = unit
+            .next_start
+            .as_ref()
+            .is_some_and(|next| !has_member_settings(&next.settings));
+        let mut processes = self.facts.etcd_processes.iter();
+        let pod_runs = processes.any(|process| found.has_started(process));
+        !(keeps_failing && (pod_runs || is_from_package))
     }
 
     pub(super) fn read_moved_manifest(&mut self, frame: &Frame) {
@@ -142,9 +177,9 @@ impl ProbeAnswers<'_> {
             problem: next_start.as_ref().err().map(ToString::to_string),
             next_start: next_start.ok(),
             static_pod: Some(found.pod.clone()),
+            data_outside_volumes: data_outside_volumes(&found.file),
             ..ServiceFacts::default()
         };
-        self.etcd.units.remove(&found.name);
         self.facts.services.insert(found.name.clone(), service);
         self.facts.files.insert(found.pod.path(), file);
     }
@@ -154,26 +189,25 @@ impl ProbeAnswers<'_> {
         let text = frame.text();
         let (path, content) = text.split_once('\n').unwrap_or_default();
         let other = SettingsFile::new(path, Format::Manifest, content);
-        let is_copy = self
-            .manifests
-            .last()
-            .is_some_and(|found| found.file.is_same_pod(&other));
-        let service = self.service_of(frame).filter(|_| is_copy);
-        if let Some(pod) = service.and_then(|service| service.static_pod.as_mut()) {
-            pod.copies.push(path.to_owned());
+        let units = systemd_units(&self.request.services);
+        let name = frame.number(0).and_then(|at| units.get(at));
+        if let Some(found) = self.manifests.last_mut()
+            && name.is_some_and(|name| *name == found.name)
+            && found.file.is_same_pod(&other)
+        {
+            found.pod.copies.push(path.to_owned());
         }
     }
 
     /// Finds the process of each static pod, and gives it the host's paths.
     pub(super) fn add_pod_processes(&mut self) {
-        for FoundManifest { name, file, .. } in &self.manifests {
+        for found in &self.manifests {
+            let FoundManifest { name, file, .. } = found;
             let (Ok(pod), Ok(settings)) = (StaticPod::read(file), file.settings()) else {
                 continue;
             };
-            let in_pod = Some(settings.data_dir("/"));
             let mut processes = self.facts.etcd_processes.iter_mut();
-            if let Some(process) =
-                processes.find(|p| p.launcher == Launcher::Pod && p.data_dir == in_pod)
+            if let Some(process) = processes.find(|process| found.has_started(process))
                 && let Some(service) = self.facts.services.get_mut(name)
                 && service.static_pod.is_some()
             {
@@ -195,6 +229,24 @@ pub(super) fn node_name(text: &str) -> Option<String> {
     is_valid.then_some(name)
 }
 
+fn data_outside_volumes(manifest: &SettingsFile) -> Option<DataOutsideVolumes> {
+    let pod = StaticPod::read(manifest).ok()?;
+    let settings = manifest.settings().ok()?;
+    let data_dir = settings.data_dir("/");
+    // With a configuration file, the flags don't say where the data is.
+    if settings.get(CONFIG_FILE).is_some() || pod.host_path(&data_dir).is_some() {
+        return None;
+    }
+    let volumes = pod.mounts.into_iter().map(|(mounted_at, on_host)| Volume {
+        on_host: on_host.trim_end_matches('/').to_owned(),
+        mounted_at,
+    });
+    Some(DataOutsideVolumes {
+        data_dir,
+        volumes: volumes.collect(),
+    })
+}
+
 /// How a static pod starts etcd.
 fn next_start(manifest: &SettingsFile) -> Result<NextStart, SettingsError> {
     let next = NextStart::from_manifest(manifest, &BTreeMap::new())?;
@@ -206,4 +258,76 @@ fn next_start(manifest: &SettingsFile) -> Result<NextStart, SettingsError> {
     }
     StaticPod::read(manifest)?.check_paths(&manifest.settings()?)?;
     Ok(next)
+}
+
+#[cfg(test)]
+mod tests {
+    use runbook_model::facts::{ProbeRequest, ServiceQuery};
+    use runbook_model::host::ServiceManager;
+
+    use super::*;
+    use crate::program::KnownTools;
+
+    const MANIFEST: &str = "/m\n/m/etcd.yaml\n600 root root
+kind: Pod
+spec:
+  containers:
+  - name: etcd
+    command: [etcd, --data-dir=/data]
+    volumeMounts:
+    - {name: data, mountPath: /dat}
+  volumes:
+  - {name: data, hostPath: {path: /data/}}
+";
+
+    /// The member's service on a host where that pod runs, next to a unit in this state.
+    fn service(unit: &str) -> ServiceFacts {
+        let request = ProbeRequest {
+            services: vec![ServiceQuery {
+                unit: "etcd".to_owned(),
+                manager: ServiceManager::Systemd,
+                run_dir: None,
+            }],
+            ..ProbeRequest::default()
+        };
+        let mut answers = ProbeAnswers::new(&request, None);
+        for (head, text) in [
+            ("units", format!("LoadState=loaded\n{unit}\n").as_str()),
+            ("static-pod 0", MANIFEST),
+            ("etcd 7 0 0", "/\n/kubepods/a\n=\netcd\n--data-dir=/data\n"),
+        ] {
+            let frame = Frame {
+                head: head.split(' ').map(str::to_owned).collect(),
+                payload: text.into(),
+            };
+            answers.read(&frame, &KnownTools::new());
+        }
+        answers.finish(0, 0).0.services["etcd"].clone()
+    }
+
+    #[test]
+    fn a_unit_that_keeps_failing_next_to_the_pod_is_not_the_member() {
+        for (unit, is_pod) in [
+            ("ActiveState=inactive", true),
+            ("ActiveState=activating\nMainPID=0", true),
+            ("ActiveState=active\nMainPID=9\nNRestarts=4", true),
+            ("ActiveState=activating\nMainPID=9\nNRestarts=0", false),
+            ("ActiveState=active\nMainPID=9\nNRestarts=0", false),
+        ] {
+            assert_eq!(service(unit).static_pod.is_some(), is_pod, "{unit}");
+        }
+    }
+
+    #[test]
+    fn data_that_no_volume_holds_is_reported_with_the_volumes() {
+        let outside = service("ActiveState=inactive").data_outside_volumes;
+        let expected = DataOutsideVolumes {
+            data_dir: "/data".to_owned(),
+            volumes: vec![Volume {
+                on_host: "/data".to_owned(),
+                mounted_at: "/dat".to_owned(),
+            }],
+        };
+        assert_eq!(outside, Some(expected));
+    }
 }

@@ -49,29 +49,36 @@ log_of() {
   elif [ -f "/proc/$1/fd/2" ]; then
     tail -c 262144 -- "/proc/$1/fd/2"
   elif grep -q kubepods "/proc/$1/cgroup"; then
+    uid=$(sed -n 's/.*[/-]pod\([0-9a-f_-]*\)[/.].*/\1/p' "/proc/$1/cgroup" | head -n 1 | tr _ -)
     # shellcheck disable=SC2012 # The kubelet chooses these names.
-    log=$(ls -t -- /var/log/pods/*/etcd/*.log | head -n 1)
+    log=$(ls -t -- /var/log/pods/*_"$uid"/etcd/*.log | head -n 1)
     [ -z "$log" ] || tail -c 262144 -- "$log"
   else
     journalctl --quiet --no-pager --boot --lines=500 --all --output=json _PID="$1"
   fi
 }
 
-# pod_log NAME: the end of a static pod's log, with the time of each line. The newest start may not have got
-# far yet, so it includes the one before.
+# pod_log: the end of the log of the pod that `identify_pod` has found, with the time of each line. The
+# newest start may not have got far yet, so it includes the one before.
 pod_log() {
-  # shellcheck disable=SC2012 # The kubelet chooses these names.
-  ls -tr -- /var/log/pods/*_"$1"-*/etcd/*.log | tail -n 2 | while IFS= read -r log; do
+  pod_logs etcd | sed -n '1{$p;h;};2{G;p;}' | while IFS= read -r log; do
     tail -n 3000 -- "$log" | cut -d ' ' -f 1,4-
   done
 }
 
-# evidence NAME UNIT OUTPUT_FILE DATA_DIR USER PATTERNS: the last lines of a member's log that have one
-# of the patterns, which are on a line each; its very last lines; a file of another user; and what
-# the programs around it say. OUTPUT_FILE has the output of a plain process. `find_log` has run.
+# evidence NAME UNIT OUTPUT_FILE DATA_DIR USER PATTERNS IS_POD: the last lines of a member's log that have
+# one of the patterns, which are on a line each; its very last lines; a file of another user; and what
+# the programs around it say. OUTPUT_FILE has the output of a plain process. IS_POD is empty unless the
+# member is a static pod. `find_log` has run.
 evidence() {
-  timed=$container_log
-  if [ -z "$3$timed" ] && find_manifest "$1"; then timed=$(pod_log "$1" 2>/dev/null); fi
+  timed=$container_log is_pod=''
+  if [ -n "$7" ] && find_manifest "$1"; then
+    is_pod=1
+    identify_pod "$1" "$manifest"
+    timed=$(pod_log 2>/dev/null)
+  elif [ "$1" = rke2-server ]; then
+    identify_pod etcd /dev/null
+  fi
   recent=$(
     {
       # shellcheck disable=SC3013 # dash and BusyBox have it.
@@ -79,12 +86,11 @@ evidence() {
       # Even an etcd with a log file prints its panics.
       if [ -n "$3" ]; then
         tail -n 3000 -- "$3"
-      elif [ -n "$timed" ] || find_manifest "$1"; then
+      elif [ -n "$timed$is_pod" ]; then
         printf '%s\n' "$timed" | cut -d ' ' -f 2-
       else
         journalctl --quiet --no-pager --lines=3000 --all --output=cat --unit="$2" ${log_file:+"--since=@$(stat -L -c %Y -- "$log_file")"}
-        # shellcheck disable=SC2012 # The kubelet chooses these names.
-        [ "$1" != rke2-server ] || tail -n 3000 -- "$(ls -t -- /var/log/pods/kube-system_etcd-*/etcd/*.log | head -n 1)" | cut -d ' ' -f 4-
+        [ "$1" != rke2-server ] || tail -n 3000 -- "$(pod_logs etcd | head -n 1)" | cut -d ' ' -f 4-
       fi
     } 2>/dev/null | cut -c 1-4000
   )
@@ -99,23 +105,56 @@ evidence() {
   for pid in $etcd_pids; do process_state "$pid" 2>/dev/null; done
   etcd_complaints "$1" "$2" "$3" 2>/dev/null
   [ -z "$3" ] || return 0
-  if [ -z "$container_log" ] && find_manifest "$1"; then
-    recent=$(timed_journal 3000 --unit=kubelet)
-    printf '%s\n' "$recent" | said kubelet "(Error syncing pod|Probe failed|admit pod).*/$1-|process manifest file.*/${manifest##*/}|container runtime is down"
-    printf '%s\n' "$recent" | said kubelet-exit 'ain process exited|command failed|Failed at step|\]: (F[0-9]{4} |Error: )'
+  if [ -n "$is_pod" ]; then
+    kubelet_complaints
+    paused_supervisor 2>/dev/null
+    own_group=$(pod_logs etcd | sed 's/.*_\([0-9a-f]*\)\/etcd\/.*/pod\1/' | sort -u)
   else
     timed_journal 200 --unit="$2" | said systemd "$BY_SYSTEMD"
+    own_group=/$2
+    [ -z "$container_log" ] || own_group=$own_group${NL}docker${NL}libpod
+    [ "$1" != rke2-server ] || own_group=kubepods
   fi
-  timed_journal 2000 --dmesg | said kernel \
-    '[ ("]etcd[ :)"[]|I/O error|EXT4-fs error|XFS.*([Cc]orrupt|[Ss]hut)|filesystem read-only|table full|Link is Down|soft lockup'
+  kernel_complaints "${own_group:-kubepods}"
   [ -n "$(timed_journal 1 _PID=1)" ] || frame no-journal
+}
+
+# kubelet_complaints: what the kubelet says about the member's pod, about the container runtime, and as
+# it exits. `identify_pod` has run.
+kubelet_complaints() {
+  pod=$(printf %s "$POD_NAMESPACE/$POD_NAME" | sed 's/\*/[a-z0-9.-]*/g')
+  runtime='container runtime is down|pleg was last seen active'
+  recent=$(timed_journal 3000 --unit=kubelet)
+  printf '%s\n' "$recent" | said kubelet "(Error syncing pod|Probe failed|admit pod).*[\" =]$pod(\"| |\$)|process manifest file.*/${manifest##*/}|$runtime"
+  printf '%s\n' "$recent" | said kubelet-exit 'ain process exited|command failed|Failed at step|\]: (F[0-9]{4} |Error: )'
+}
+
+# paused_supervisor: the first unit that static pods depend on and whose process is paused.
+paused_supervisor() {
+  for unit in kubelet containerd crio; do
+    pid=$(systemctl show -p MainPID "$unit")
+    is_paused "${pid#*=}" || continue
+    frame paused-supervisor
+    printf %s "$unit"
+    return 0
+  done
+}
+
+# kernel_complaints GROUPS: GROUPS has a part of the member's control group on each line. An etcd that was
+# killed in another unit, pod or container is left out.
+kernel_complaints() {
+  recent=$(timed_journal 2000 --dmesg)
+  others=$(printf '%s\n' "$recent" | sed -nE 's/.*task_memcg=([^,]*(\.service|\.scope|kubepods|docker)[^,]*),task=etcd,pid=([0-9]+).*/\3 \1/p' |
+    grep -vF -e "$1" | sed 's/\([0-9]*\) .*/process \1 (etcd)/')
+  printf '%s\n' "$recent" | grep -avF -e "${others:-$N}" | said kernel \
+    '[ ("]etcd[ :)"[]|I/O error|EXT4-fs error|XFS.*([Cc]orrupt|[Ss]hut)|filesystem read-only|table full|Link is Down|soft lockup'
 }
 
 # etcd_complaints NAME UNIT OUTPUT_FILE: etcd's last warnings and errors, or why those of a running member
 # can't be read. `evidence` has set `timed`.
 etcd_complaints() {
   file=${log_file:-$3}
-  if [ -z "$file$timed" ] && [ "$1" = rke2-server ]; then timed=$(pod_log etcd); fi
+  if [ -z "$file$timed" ] && [ "$1" = rke2-server ]; then timed=$(pod_log); fi
   if [ -n "$file" ]; then
     tail -n 3000 -- "$file" | said etcd "$COMPLAINTS"
     [ -r "$file" ] || : "${unread:="its file $file can't be read"}"
@@ -154,10 +193,15 @@ said() {
 # process_state PID: whether it is paused, its open files, and its limit on them.
 process_state() {
   paused=0
-  ! grep -q '^State:.T' "/proc/$1/status" || paused=1
-  ! grep -q '^frozen 1' "/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$1/cgroup")/cgroup.events" || paused=1
+  ! is_paused "$1" || paused=1
   frame process-state "$1" "$paused" "$(find "/proc/$1/fd/" -mindepth 1 | grep -c .)" \
     "$(sed -n 's/^Max open files *\([0-9]*\).*/\1/p' "/proc/$1/limits")"
+}
+
+# is_paused PID: by a signal, or with its control group.
+is_paused() {
+  grep -q '^State:.T' "/proc/$1/status" ||
+    grep -q '^frozen 1' "/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$1/cgroup")/cgroup.events"
 }
 
 # file_ages PATH...: when the content, owner or mode of each file was last changed.

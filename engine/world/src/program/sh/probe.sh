@@ -479,12 +479,9 @@ static_pods() {
 
 # Prints the name under which the kubelet registers, if its command line can be read.
 node_name() {
-  kubelet=$(systemctl show -p MainPID kubelet) && flags=$(tr '\0' ' ' 2>/dev/null <"/proc/${kubelet#*=}/cmdline") || return 0
+  node=$(kubelet_node) || return 0
   frame node-name
-  case $flags in
-    *' --hostname-override'[=\ ]*) flags=${flags#* --hostname-override?} && printf %s "${flags%% *}" ;;
-    *) cat /proc/sys/kernel/hostname ;;
-  esac
+  printf %s "$node"
 }
 
 # Prints the units, their drop-ins, and the files from which they read settings.

@@ -84,12 +84,15 @@ pod_running() {
   # With WAIT 0, don't wait: the pod may have been crashing before it was stopped.
   [ "$4" != 0 ] || return 0
   pod_port "$1" "$2"
+  identify_pod "$1" "$2"
   looks=$(($4 * 5))
   until pod_is_up "$1"; do
     [ "$looks" -gt 0 ] || fail "\`$1\` is not running $4 s after its manifest was put back: is the kubelet running?"
     looks=$((looks - 1))
     sleep 0.2
-    newest_log "$1"
+    # The kubelet may only now have started its first pod.
+    case $POD_NAME in *\*) identify_pod "$1" "$2" ;; esac
+    LOG=$(pod_logs "$1" | head -n 1)
     # The kubelet removes the logs of earlier pods one by one, so an old one may be the newest.
     case $counted in *" $LOG "*) continue ;; esac
     is_written_since "$LOG" "$began" || continue
@@ -137,9 +140,6 @@ is_starting() {
   case $?:$answer in 124:* | *:HTTP/1.?' 5'* | *:HTTP/1.?' 403'*) return 0 ;; esac
   return 1
 }
-
-# newest_log NAME: sets LOG to the log of a container's last start. Each start has its own.
-newest_log() { LOG=$(ls -t -- /var/log/pods/*/"$1"/*.log 2>/dev/null | head -n 1); }
 
 # is_written_since FILE NANOSECONDS
 is_written_since() {

@@ -170,6 +170,7 @@ impl Candidate {
                 settings: self.definition.settings_on_host(settings),
                 ..NextStart::default()
             }),
+            data_outside_volumes: self.data_outside_volumes(),
             ..ServiceFacts::default()
         }
     }

@@ -2,6 +2,7 @@
 
 use runbook_etcd::Storage;
 use runbook_model::container::ContainerProblem;
+use runbook_model::facts::{DataOutsideVolumes, Volume};
 
 use super::candidate::Candidate;
 
@@ -14,6 +15,23 @@ impl Candidate {
         let flags = ["data-dir", "wal-dir"].into_iter();
         let mut dirs = flags.filter(|flag| settings.is_on(flag));
         dirs.find_map(|flag| self.risk_of(settings.value(flag)))
+    }
+
+    pub fn data_outside_volumes(&self) -> Option<DataOutsideVolumes> {
+        let data_dir = self.settings.as_ref().ok()?.get("data-dir")?;
+        if self.definition.storage_of(data_dir) != Storage::Layer {
+            return None;
+        }
+        let volumes = self.definition.mounts.iter().filter_map(|mount| {
+            Some(Volume {
+                on_host: mount.source.clone().ok()?,
+                mounted_at: mount.target.clone(),
+            })
+        });
+        Some(DataOutsideVolumes {
+            data_dir: data_dir.to_owned(),
+            volumes: volumes.collect(),
+        })
     }
 
     fn risk_of(&self, dir: &str) -> Option<ContainerProblem> {
