@@ -311,6 +311,6 @@ pub const WARNINGS: &[(Cause, &str)] = &[
     ),
     (
         Cause::ApiServerCertificate,
-        "The certificate with which Kubernetes' API server connects to etcd has expired. `repair` prints the command that renews it.",
+        "The certificate with which Kubernetes' API server connects to etcd has expired. `repair` prints the command that renews it, or names the tool that does.",
     ),
 ];

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runbook_backups::BackupKeys;
-use runbook_diagnosis::kubernetes::client_certificate;
+use runbook_diagnosis::kubernetes::kubeadm_certificate;
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::Inventory;
@@ -13,7 +13,7 @@ use runbook_model::confirmation::{OtherCluster, is_cluster_of_one};
 use runbook_model::data::{CopyQuery, CopySearch};
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
-use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::member_list::{member_sources, other_members};
 use runbook_model::view::{Coverage, Needs, View};
 use runbook_plan::restores_data;
@@ -374,8 +374,9 @@ fn needs(specs: &BTreeMap<HostName, MemberSpec>, inquiry: Inquiry) -> Needs {
         ProbeRequest {
             certificates: files
                 .map(|(_, path)| path)
-                .chain(client_certificate(spec).map(str::to_owned))
+                .chain(kubeadm_certificate(spec).map(str::to_owned))
                 .collect(),
+            api_clients: !spec.is_pod && spec.scheme == Scheme::Https,
             files: installation_probe(spec).files,
             copies: (!spec.is_pod).then(|| CopyQuery::new(spec, CopySearch::Quick)),
             ..member_probe(spec)

@@ -7,6 +7,8 @@ say() {
   exit 0
 }
 
+[ -e "$manifest" ] || [ ! -e /etc/systemd/system/kube-apiserver.service ] || say 'only API servers in static pods are checked'
+if [ ! -e "${manifest%/*}" ] && { [ ! -e /etc/kubernetes ] || [ -x /etc/kubernetes ]; }; then say absent; fi
 [ -x "${manifest%/*}" ] || say "${manifest%/*} can't be read"
 [ -e "$manifest" ] || say absent
 [ -r "$manifest" ] || say "$manifest can't be read"

@@ -1,9 +1,9 @@
-//! Whether Kubernetes works, once the etcd that kubeadm has set up is healthy.
+//! Whether Kubernetes works, once its etcd is healthy.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use runbook_diagnosis::kubernetes::{client_certificate, end_back_off, expired_certificates};
+use runbook_diagnosis::kubernetes::{end_back_off, expired_certificates, serves_kubernetes};
 use runbook_model::facts::ProbeRequest;
 use runbook_model::host::HostName;
 use runbook_model::program::{Program, ProgramEnd};
@@ -33,7 +33,7 @@ enum ApiServer {
     Unknown(String),
 }
 
-/// None unless kubeadm has set the members up.
+/// None unless the members' hosts show that API servers use them.
 pub fn check(
     examination: &Examination,
     was_repaired: bool,
@@ -131,7 +131,7 @@ fn ask_hosts(
     context.block_on(async {
         let mut servers = BTreeMap::new();
         for (host, spec) in &view.specs {
-            if client_certificate(spec).is_none() || view.facts(host).is_none() {
+            if !serves_kubernetes(spec, view) {
                 continue;
             }
             let server = match examination.world.probe(host, &request).await {
