@@ -25,6 +25,7 @@ mod remedy;
 mod situation;
 mod split_brain;
 mod supervisors;
+mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +36,7 @@ pub use pod::is_starting;
 pub use rebuild::DISCARD;
 pub use remedy::{Doubt, Override, Remedies, Remedy, Rival};
 pub use split_brain::{SplitBrain, split_brain};
+pub use waiting::obstacles;
 
 use runbook_model::cluster::MemberProbe;
 use runbook_model::data::copy_list::unchecked_copies;

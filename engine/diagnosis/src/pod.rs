@@ -13,6 +13,8 @@ use crate::member::cannot_start;
 use crate::peers::refusal;
 use crate::{Cause, Finding};
 
+pub(crate) const HAS_FINALIZER: &str = "its pod has runbook's finalizer";
+
 /// `of_api` is the finding that etcd's own answers support, and `of_claim` the damage of its data.
 pub(crate) fn findings(
     spec: &MemberSpec,
@@ -40,7 +42,7 @@ pub(crate) fn findings(
         all.splice(..0, of_claim);
     }
     let pod = view.pod(&spec.host).filter(|pod| !pod.is_stopped());
-    all.extend(pod.and_then(|pod| held(pod, Cause::PodFails, "its pod has runbook's finalizer")));
+    all.extend(pod.and_then(|pod| held(pod, Cause::PodFails, HAS_FINALIZER)));
     all.extend(refusal(spec, view).filter(|_| !view.is_led(&spec.host)));
     all.into_iter().map(|found| found.on(&spec.host)).collect()
 }

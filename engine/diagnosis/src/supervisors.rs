@@ -52,6 +52,19 @@ pub fn failed_members(view: &View) -> Vec<HostName> {
     down.map(|(host, _)| host.clone()).collect()
 }
 
+/// `unit` is the kubelet or the container runtime. systemd still calls it active.
+fn paused(unit: &str) -> Finding {
+    let unit = runbook_model::shell::quote(unit);
+    let summary = format!("the process of `{unit}` is paused, so nothing starts or stops its pod");
+    Finding::new(Cause::KubeletStopped, summary)
+        .with_task(format!(
+            "let it continue with `systemctl kill -s CONT {unit}`, or `systemctl thaw {unit}` if it is frozen"
+        ))
+        .done_by(format!(
+            r#"sh -c "systemctl thaw {unit}; systemctl kill -s CONT {unit}""#
+        ))
+}
+
 pub(crate) struct Supervisors<'a> {
     pub spec: &'a MemberSpec,
     pub facts: &'a HostFacts,
@@ -120,6 +133,9 @@ impl<'a> Supervisors<'a> {
             .services
             .get(KUBELET)
             .filter(|kubelet| kubelet.exists)?;
+        if let Some(unit) = &self.facts.log.paused_supervisor {
+            return Some(paused(unit));
+        }
         let exits = || {
             self.lines(Speaker::KubeletExit, REPEATED_S)
                 .filter(|line| line.text.contains("process exited"))
@@ -139,6 +155,18 @@ impl<'a> Supervisors<'a> {
                 .with_task("start the kubelet; if it fails, `journalctl -u kubelet` shows why")
                 .done_by((!is_looping).then(|| format!("systemctl start {KUBELET}"))),
         )
+    }
+
+    /// For a member that is still down long after its manifest was put in place.
+    pub fn idle_kubelet(&self) -> Option<Finding> {
+        let is_silent = self.lines(Speaker::Kubelet, REPEATED_S).next().is_none();
+        (self.is_wanted_pod() && is_silent && !self.facts.log.lacks_journal).then(|| {
+            Finding::new(
+                Cause::PodFails,
+                "its pod doesn't run, and the kubelet reports no error for it",
+            )
+            .with_task("unless the kubelet is still pulling the image, restart it; `journalctl -u kubelet` shows what it does")
+        })
     }
 
     /// Why a member that is down doesn't get as far as running etcd.

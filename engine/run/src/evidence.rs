@@ -80,6 +80,18 @@ pub async fn gather_evidence<W: Observe>(
     confirm_complaints(world, view, questions, is_deep).await;
 }
 
+/// Adds to a view what the hosts' logs and the paths between members show. Unlike [`gather_evidence`],
+/// it reads no data and tests no start, so a run may be changing the hosts meanwhile.
+pub async fn gather_logs<W: Observe>(
+    world: &Arc<W>,
+    view: &mut View,
+    questions: EvidenceQuestions,
+) {
+    add_answers(start_probes(world, (questions.for_hosts)(view, true)), view).await;
+    check_peer_certificates(&**world, view, true);
+    confirm_complaints(world, view, questions, true).await;
+}
+
 /// Reads the logs again, until etcd has repeated its complaints about peers, or they are too old to
 /// count. A line from a few seconds ago may describe a fault that a run has just ended. For example,
 /// a member that is stopping for a restore logs that it doesn't know its own peers.

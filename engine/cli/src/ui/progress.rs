@@ -2,13 +2,14 @@
 
 use std::sync::Mutex;
 
+use runbook_diagnosis::Finding;
 use runbook_model::event::Event;
 use runbook_model::plan::{PlanItem, PlanStep};
 use runbook_operations::context::{RunStart, RunUi};
 use runbook_report::impact::Impact;
 use runbook_report::run::{
     Details, LiveView, Tracker, Verbosity, finished_step, folded_steps, json_line, plain_line,
-    step_question, summary, waiting_lines,
+    step_question, still_waiting, summary, waiting_lines,
 };
 use runbook_report::text::{escape, wrap};
 
@@ -166,6 +167,15 @@ impl RunUi for ProgressView {
             for line in state.details.lines(at_ms, event, &state.tracker) {
                 state.sink.line(&line);
             }
+        });
+    }
+
+    fn still_waiting(&self, findings: &[Finding]) {
+        let text = still_waiting(findings, stderr_style());
+        self.with(|state| match &state.renderer {
+            _ if state.asking => {}
+            Renderer::Live(live) => live.print_above(&text),
+            Renderer::Plain | Renderer::Steps | Renderer::Jsonl => state.sink.write(&text),
         });
     }
 

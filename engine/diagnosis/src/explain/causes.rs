@@ -206,7 +206,7 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
     ),
     (
         Cause::KubeletStopped,
-        "The kubelet is stopped, or keeps failing.",
+        "The kubelet is stopped or keeps failing, or the kubelet or the container runtime is paused.",
         "start or repair the kubelet",
     ),
     (

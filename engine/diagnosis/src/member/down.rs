@@ -26,6 +26,11 @@ impl Member<'_> {
                 moved.map(|dir| format!("{dir} may hold earlier data; to use it, move it back")),
             );
         }
+        self.failed_start(facts)
+    }
+
+    /// Why it doesn't start, apart from the lack of data.
+    pub(super) fn failed_start(&self, facts: &HostFacts) -> Finding {
         let logged = self.complaint(facts);
         let quoted = logged.as_ref().map(|(_, text)| quote(text));
         let cause = logged.as_ref().map(|(cause, _)| *cause);

@@ -83,6 +83,24 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     all.into_iter().map(|found| found.on(&spec.host)).collect()
 }
 
+/// Why a member that a run has started is still down. A member that joins has no data and no vote
+/// yet, and [`findings`] would only say that.
+pub(crate) fn failed_start(spec: &MemberSpec, view: &View) -> Option<Finding> {
+    let facts = view.facts(&spec.host)?;
+    if spec.is_pod || !view.cluster.members.get(&spec.host)?.is_down() {
+        return None;
+    }
+    let member = Member { spec, view };
+    let finding = member.failed_start(facts);
+    // The log may still be about the data that the run has replaced.
+    let finding = if finding.cause == Cause::Stopped || finding.cause.needs_new_data() {
+        member.supervisors(facts).idle_kubelet()?
+    } else {
+        finding
+    };
+    Some(finding.on(&spec.host))
+}
+
 pub(crate) fn missing_vote(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let listed = listed_member(&spec.host, view)?;
     if spec.is_learner || !view.votes.voteless.contains(&listed.id) {

@@ -368,7 +368,7 @@ async fn observe_members(
     }
 }
 
-fn needs(specs: &BTreeMap<HostName, MemberSpec>, inquiry: Inquiry) -> Needs {
+pub(crate) fn needs(specs: &BTreeMap<HostName, MemberSpec>, inquiry: Inquiry) -> Needs {
     let probe = |spec: &MemberSpec| {
         let files = spec.certificate_files().into_iter();
         ProbeRequest {

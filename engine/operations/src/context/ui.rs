@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use miette::Diagnostic;
+use runbook_diagnosis::Finding;
 use runbook_fleet::Progress;
 use runbook_model::event::{Event, Record};
 use runbook_model::history::UnfinishedRun;
@@ -102,6 +103,9 @@ pub struct RunStart<'a> {
 /// Follows one run. Its questions may block, and come from another thread than its events.
 pub trait RunUi: Send + Sync {
     fn event(&self, at_ms: i64, event: &Event);
+
+    /// The run has been waiting for members, and the diagnosis has found these causes.
+    fn still_waiting(&self, findings: &[Finding]);
 
     /// Whether the run may pass a `confirm` line.
     fn confirm(&self, prompt: &str, cluster: &str) -> bool;

@@ -20,3 +20,4 @@ mod start_at;
 pub mod supervise;
 mod takeover;
 pub mod unlock;
+mod waiting;

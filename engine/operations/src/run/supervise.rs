@@ -10,6 +10,7 @@ use runbook_model::saved_plan::RunConnections;
 use runbook_run::{AskStep, Confirm, Journal, RunError, RunOptions, stop_channel};
 use tokio::sync::mpsc::unbounded_channel;
 
+use super::waiting::WaitWatch;
 use crate::cluster::RealWorld;
 use crate::context::{Context, Failure, RunStart, RunUi, exit};
 use crate::inputs::stored_runs::runs_dir;
@@ -67,10 +68,16 @@ impl Supervision<'_> {
             stop.request();
         })?;
         context.cluster.silent_hosts.begin_run();
+        let world = match &work {
+            Work::Start { plan, .. } => Arc::new(self.world.with_maintenance_pods(plan)),
+            Work::Resume { .. } | Work::Rollback(_) => self.world,
+        };
+        let watch = WaitWatch::new(Arc::clone(&world), self.forks, self.start.earlier);
         let ui = context.ui.follow_run(self.start);
         let (events, received) = unbounded_channel();
         let reader = tokio::spawn(pass_on(
             received,
+            watch,
             Arc::clone(&ui),
             Arc::clone(&context.cluster.has_locked),
         ));
@@ -95,7 +102,7 @@ impl Supervision<'_> {
             ask_step: self.questions.before_each_step.then_some(ask_step),
             overrides: self.overrides,
         };
-        let (world, journal) = (self.world, Box::new(self.journal));
+        let journal = Box::new(self.journal);
         let finished = match work {
             Work::Start {
                 plan,
@@ -103,7 +110,6 @@ impl Supervision<'_> {
                 connections,
             } => {
                 (options.plan_digest, options.connections) = (digest, Some(connections));
-                let world = Arc::new(world.with_maintenance_pods(&plan));
                 runbook_run::execute(world, journal, *plan, options).await
             }
             Work::Resume {
@@ -126,12 +132,22 @@ impl Supervision<'_> {
 
 async fn pass_on(
     mut events: tokio::sync::mpsc::UnboundedReceiver<(i64, Event)>,
+    mut watch: WaitWatch,
     ui: Arc<dyn RunUi>,
     has_locked: Arc<AtomicBool>,
 ) {
-    while let Some((at_ms, event)) = events.recv().await {
-        has_locked.fetch_or(matches!(event, Event::Locked { .. }), Ordering::Relaxed);
-        ui.event(at_ms, &event);
+    loop {
+        tokio::select! {
+            // An event may show that the findings are out of date.
+            biased;
+            received = events.recv() => {
+                let Some((at_ms, event)) = received else { return };
+                has_locked.fetch_or(matches!(event, Event::Locked { .. }), Ordering::Relaxed);
+                watch.apply(&event);
+                ui.event(at_ms, &event);
+            }
+            findings = watch.new_findings() => ui.still_waiting(&findings),
+        }
     }
 }
 

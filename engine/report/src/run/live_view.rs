@@ -147,6 +147,11 @@ impl LiveView {
         self.bars.set_draw_target(ProgressDrawTarget::stderr());
     }
 
+    /// Prints lines that are already wrapped.
+    pub fn print_above(&self, text: &str) {
+        let _ = self.bars.println(text.trim_end());
+    }
+
     fn print(&self, line: &str) {
         let _ = self.bars.println(wrap(line, self.style.width, "     "));
     }

@@ -14,6 +14,7 @@ mod sizes;
 mod step_status;
 mod summary;
 mod tracker;
+mod waiting;
 
 pub use availability::Availability;
 pub use details::{Details, Verbosity};
@@ -29,6 +30,7 @@ pub use sizes::{frees_space, sizes};
 pub(crate) use step_status::{StepStatus, host_results, host_status};
 pub use summary::summary;
 pub use tracker::{FailedGuard, GuardTable, HostView, StepView, Tracker};
+pub use waiting::still_waiting;
 
 use runbook_model::event::{Event, Record};
 
