@@ -4,6 +4,7 @@
 
 mod findings;
 mod found_copies;
+mod hidden;
 mod ladder;
 mod rescue;
 #[allow(dead_code, reason = "the guards' tests use the rest")]
