@@ -69,7 +69,11 @@ fn expired_of_others(spec: &MemberSpec, view: &View) -> Option<Finding> {
                     tool.renewal()
                 ))
                 .done_by(command),
-            None => finding.with_task(tool.renewal()),
+            None if first.is_used_here => finding.with_task(tool.renewal()),
+            None => finding.with_task(format!(
+                "{}; if a node no longer exists, delete its certificate instead",
+                tool.renewal()
+            )),
         },
         Some(Installer::Kubeasz) => finding.with_task(Installer::Kubeasz.renewal()),
         Some(Installer::Kubeadm) | None => finding.with_task(

@@ -68,11 +68,7 @@ impl Supervision<'_> {
             stop.request();
         })?;
         context.cluster.silent_hosts.begin_run();
-        let world = match &work {
-            Work::Start { plan, .. } => Arc::new(self.world.with_maintenance_pods(plan)),
-            Work::Resume { .. } | Work::Rollback(_) => self.world,
-        };
-        let watch = WaitWatch::new(Arc::clone(&world), self.forks, self.start.earlier);
+        let watch = WaitWatch::new(Arc::clone(&self.world), self.forks, self.start.earlier);
         let ui = context.ui.follow_run(self.start);
         let (events, received) = unbounded_channel();
         let reader = tokio::spawn(pass_on(
@@ -102,7 +98,7 @@ impl Supervision<'_> {
             ask_step: self.questions.before_each_step.then_some(ask_step),
             overrides: self.overrides,
         };
-        let journal = Box::new(self.journal);
+        let (world, journal) = (self.world, Box::new(self.journal));
         let finished = match work {
             Work::Start {
                 plan,
@@ -110,6 +106,7 @@ impl Supervision<'_> {
                 connections,
             } => {
                 (options.plan_digest, options.connections) = (digest, Some(connections));
+                let world = Arc::new(world.with_maintenance_pods(&plan));
                 runbook_run::execute(world, journal, *plan, options).await
             }
             Work::Resume {

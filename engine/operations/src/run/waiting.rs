@@ -8,7 +8,7 @@ use runbook_diagnosis::{Cause, Finding, QUESTIONS, obstacles};
 use runbook_model::action::Action;
 use runbook_model::change::ClusterChange;
 use runbook_model::event::{Event, Record};
-use runbook_model::host::HostName;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
 use runbook_run::{gather_logs, observe};
 use tokio::task::JoinSet;
@@ -20,47 +20,110 @@ use crate::cluster::observe::{Inquiry, needs};
 /// A member usually starts or stops well within this time.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A host's order that has been sent, and hasn't ended.
-#[derive(Clone, Copy)]
-enum Order {
-    Forward { step: usize, action: usize },
-    Undo { step: usize },
+/// Whom an action may wait for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Awaits {
+    /// It takes long by itself, as an upload or a reboot does.
+    Nobody,
+    OwnMember,
+    Cluster,
+}
+
+impl From<&Action> for Awaits {
+    fn from(action: &Action) -> Self {
+        match action {
+            Action::ChangeCluster {
+                change: ClusterChange::AddMember { .. } | ClusterChange::PromoteMember { .. },
+                ..
+            } => Self::Cluster,
+            _ if action.service_state().is_some() => Self::OwnMember,
+            _ => Self::Nobody,
+        }
+    }
+}
+
+/// A host's part of a step.
+struct Work {
+    actions: Vec<Awaits>,
+    /// Whether the host's member runs afterward. None if the work doesn't start or stop it.
+    leaves_running: Option<bool>,
+}
+
+/// A host's work that has been sent, and hasn't ended.
+struct Order {
+    step: usize,
+    /// The index of the running action. None in an undo, whose actions aren't in the plan.
+    action: Option<usize>,
 }
 
 /// What the run is waiting for, according to its events.
 #[derive(Default)]
 struct Wait {
-    plan: Option<Arc<Plan>>,
+    members: BTreeMap<HostName, MemberSpec>,
+    work: BTreeMap<(usize, HostName), Work>,
+    /// The members that should run now. The run is replacing the others, or has given them up.
+    running: BTreeSet<HostName>,
     orders: BTreeMap<HostName, Order>,
     /// The run checks the members, or repeats a guard that doesn't hold yet.
     is_checking: bool,
 }
 
 impl Wait {
+    fn begin(&mut self, plan: &Plan) {
+        self.members.clone_from(&plan.members);
+        if plan.quorum_before.healthy == plan.quorum_before.voters {
+            self.running = plan.members.keys().cloned().collect();
+        }
+        for step in plan.all_steps() {
+            for work in &step.work {
+                let actions = || work.actions.iter().map(|planned| &planned.action);
+                let change = plan.member_change(&work.host, actions());
+                let outline = Work {
+                    actions: actions().map(Awaits::from).collect(),
+                    leaves_running: change.map(|change| change.runs_afterwards),
+                };
+                self.work.insert((step.number, work.host.clone()), outline);
+            }
+        }
+    }
+
+    fn end_work(&mut self, step: usize, host: &HostName, is_undo: bool) {
+        self.orders.remove(host);
+        self.is_checking = true;
+        let work = self.work.get(&(step, host.clone()));
+        let Some(leaves_running) = work.and_then(|work| work.leaves_running) else {
+            return;
+        };
+        // An undo may return a member to the broken state that the run has found.
+        if leaves_running && !is_undo {
+            self.running.insert(host.clone());
+        } else {
+            self.running.remove(host);
+        }
+    }
+
     /// Returns whether the event shows progress, so that any wait begins again.
     fn apply(&mut self, event: &Event) -> bool {
         match event {
-            Event::RunStarted { plan, .. } => self.plan = Some(Arc::new((**plan).clone())),
+            Event::RunStarted { plan, .. } => self.begin(plan),
             Event::WorkIntended {
                 step, host, undo, ..
             } => {
-                let step = *step;
-                let order = if *undo {
-                    Order::Undo { step }
-                } else {
-                    Order::Forward { step, action: 0 }
+                let order = Order {
+                    step: *step,
+                    action: (!undo).then_some(0),
                 };
                 self.orders.insert(host.clone(), order);
             }
             Event::ActionStarted { host, action, .. } => {
-                if let Some(Order::Forward { action: own, .. }) = self.orders.get_mut(host) {
-                    *own = *action;
+                let order = self.orders.get_mut(host);
+                if let Some(index) = order.and_then(|order| order.action.as_mut()) {
+                    *index = *action;
                 }
             }
-            Event::WorkEnded { host, .. } => {
-                self.orders.remove(host);
-                self.is_checking = true;
-            }
+            Event::WorkEnded {
+                step, host, undo, ..
+            } => self.end_work(*step, host, *undo),
             Event::GuardChecked {
                 step,
                 verdict,
@@ -96,48 +159,25 @@ impl Wait {
         true
     }
 
-    /// Empty while the run does something that takes long by itself, such as an upload or a reboot.
     fn awaited(&self) -> BTreeSet<HostName> {
-        let Some(plan) = &self.plan else {
-            return BTreeSet::new();
-        };
         let mut awaited = BTreeSet::new();
-        let mut needs_all = self.orders.is_empty() && self.is_checking;
+        let mut needs_cluster = self.orders.is_empty() && self.is_checking;
         for (host, order) in &self.orders {
-            for action in current_actions(plan, host, *order) {
-                needs_all |= matches!(
-                    action,
-                    Action::ChangeCluster {
-                        change: ClusterChange::AddMember { .. }
-                            | ClusterChange::PromoteMember { .. },
-                        ..
-                    }
-                );
-                if action.service_state().is_some() {
-                    awaited.insert(host);
+            let work = self.work.get(&(order.step, host.clone()));
+            let actions = work.iter().flat_map(|work| work.actions.iter().enumerate());
+            let current = actions.filter(|(at, _)| order.action.is_none_or(|own| own == *at));
+            for (_, awaits) in current {
+                needs_cluster |= *awaits == Awaits::Cluster;
+                if *awaits != Awaits::Nobody {
+                    awaited.insert(host.clone());
                 }
             }
         }
-        let members = plan.members.keys();
-        members
-            .filter(|host| needs_all || awaited.contains(host))
-            .cloned()
-            .collect()
-    }
-}
-
-/// The action that a host is carrying out. For an undo, all actions that it reverts.
-fn current_actions<'p>(plan: &'p Plan, host: &HostName, order: Order) -> Vec<&'p Action> {
-    let (Order::Forward { step: number, .. } | Order::Undo { step: number }) = order;
-    let step = plan.all_steps().find(|step| step.number == number);
-    let work = step.and_then(|step| step.work.iter().find(|work| work.host == *host));
-    let mut actions = work
-        .into_iter()
-        .flat_map(|work| &work.actions)
-        .map(|planned| &planned.action);
-    match order {
-        Order::Forward { action, .. } => actions.nth(action).into_iter().collect(),
-        Order::Undo { .. } => actions.collect(),
+        if needs_cluster {
+            awaited.extend(self.running.iter().cloned());
+        }
+        awaited.retain(|host| self.members.contains_key(host));
+        awaited
     }
 }
 
@@ -201,19 +241,84 @@ impl WaitWatch {
 
     fn start_diagnosis(&mut self) {
         let awaited = self.wait.awaited();
-        let Some(plan) = self.wait.plan.clone() else {
-            return;
-        };
         if awaited.is_empty() {
             return;
         }
         let world = Arc::clone(&self.world);
+        let members = self.wait.members.clone();
         let forks = self.forks;
         self.running.spawn(async move {
-            let needs = needs(&plan.members, Inquiry::default());
-            let mut view = Box::pin(observe(&world, &needs, &plan.members, forks)).await;
+            let needs = needs(&members, Inquiry::default());
+            let mut view = Box::pin(observe(&world, &needs, &members, forks)).await;
             Box::pin(gather_logs(&world, &mut view, QUESTIONS)).await;
             obstacles(&view, &awaited)
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use runbook_model::event::StepEnd;
+
+    use super::*;
+
+    /// Step 1 stops `a`. Step 2 uploads a file to it, and starts it. `c` was given up.
+    fn wait() -> Wait {
+        let [a, b, c] = ["a", "b", "c"].map(HostName::new);
+        let stop = Work {
+            actions: vec![Awaits::OwnMember],
+            leaves_running: Some(false),
+        };
+        let start = Work {
+            actions: vec![Awaits::Nobody, Awaits::OwnMember],
+            leaves_running: Some(true),
+        };
+        Wait {
+            running: [a.clone(), b.clone()].into(),
+            work: [((1, a.clone()), stop), ((2, a.clone()), start)].into(),
+            members: [a, b, c].map(|host| (host, MemberSpec::default())).into(),
+            ..Wait::default()
+        }
+    }
+
+    #[test]
+    fn a_run_only_waits_for_the_members_that_should_run() {
+        let host = || HostName::new("a");
+        let sent = |step| Event::WorkIntended {
+            step,
+            host: host(),
+            attempt: 1,
+            undo: false,
+        };
+        let ended = |step| Event::WorkEnded {
+            step,
+            host: host(),
+            attempt: 1,
+            undo: false,
+            outcomes: Vec::new(),
+            took_ms: 0,
+        };
+        let starts_member = Event::ActionStarted {
+            step: 2,
+            host: host(),
+            action: 1,
+        };
+        let step_ended = Event::StepEnded {
+            step: 2,
+            end: StepEnd::Changed,
+        };
+        let mut wait = wait();
+        for (event, expected) in [
+            (sent(1), "a"),
+            (ended(1), "b"),
+            (sent(2), ""),
+            (starts_member, "a"),
+            (ended(2), "ab"),
+            (step_ended, ""),
+        ] {
+            assert!(wait.apply(&event), "{event:?} is progress");
+            let awaited: String = wait.awaited().iter().map(HostName::as_str).collect();
+            assert_eq!(awaited, expected, "after {event:?}");
+        }
     }
 }

@@ -6,9 +6,9 @@ api_clients() {
   has_ca_key=0
   [ ! -f "$2" ] || has_ca_key=1
   for definition in /etc/kubernetes/manifests/kube-apiserver.yaml /etc/systemd/system/kube-apiserver.service; do
-    [ -f "$definition" ] && [ -r "$definition" ] && [ -r "$1" ] || continue
+    if [ ! -f "$definition" ] || [ ! -r "$definition" ] || [ ! -r "$1" ]; then continue; fi
     trusted=$(api_flag etcd-cafile)
-    [ -f "$trusted" ] && [ "$(cat -- "$trusted" 2>/dev/null)" = "$(cat -- "$1")" ] || continue
+    if [ ! -f "$trusted" ] || [ "$(cat -- "$trusted" 2>/dev/null)" != "$(cat -- "$1")" ]; then continue; fi
     tell_api_client 1 "$(api_flag etcd-certfile)"
     return 0
   done

@@ -22,7 +22,7 @@ identify_pod() {
     return 0
   done
   # The node has another name, or no static pod has started yet.
-  POD_NAME=$POD_NAME-*
+  POD_NAME="$POD_NAME-*"
 }
 
 # metadata_of KEY MANIFEST

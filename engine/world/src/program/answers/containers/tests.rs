@@ -165,6 +165,18 @@ fn names_every_variable_that_a_script_hides() {
 }
 
 #[test]
+fn reports_the_volumes_of_a_container_whose_data_is_on_none() {
+    let outside = |command| {
+        let facts = Host::with([container("app", command, &[])]).facts(&[]);
+        facts.services["etcd"].data_outside_volumes.clone()
+    };
+    assert_eq!(outside("etcd --data-dir /data/etcd"), None);
+    let found = outside("etcd --data-dir /date").unwrap();
+    assert_eq!(found.data_dir, "/date");
+    assert_eq!(found.volumes[0].on_host, "/srv/app");
+}
+
+#[test]
 fn says_how_the_data_would_be_lost() {
     let risk = |host: &Host| {
         host.facts(&[])
