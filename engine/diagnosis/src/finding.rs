@@ -241,3 +241,11 @@ impl Finding {
         self
     }
 }
+
+/// Whether a path from a host needs no quoting in a command, even inside another command or a pattern.
+pub(crate) fn is_plain_path(path: &str) -> bool {
+    path.starts_with('/')
+        && path
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
+}

@@ -6,6 +6,7 @@ use runbook_model::installation::Installer;
 use runbook_model::units::day;
 use runbook_model::view::View;
 
+use crate::finding::is_plain_path;
 use crate::{Cause, Finding};
 
 const ETCD_CA: &str = "/etc/kubernetes/pki/etcd/ca.crt";
@@ -97,13 +98,9 @@ fn sign_again(client: &ApiClient, spec: &MemberSpec) -> Option<String> {
     let key = format!("{}-key.pem", path.strip_suffix(".pem")?);
     let ca = spec.pki_file("ca.crt");
     let ca_key = spec.ca_key_file()?;
-    let is_plain = |path: &String| {
-        path.chars()
-            .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
-    };
     // Another certificate may also be the one that the API server serves, and needs its extensions.
     let is_for_etcd = path.rsplit('/').next()?.starts_with("node-");
-    let can_sign = client.has_ca_key && is_plain(path) && is_plain(&ca);
+    let can_sign = client.has_ca_key && is_plain_path(path) && is_plain_path(&ca);
     (client.is_used_here && is_for_etcd && can_sign).then(|| {
         format!(
             "openssl x509 -x509toreq -in {path} -signkey {key} -out {path}.csr && \

@@ -5,9 +5,17 @@ use runbook_model::facts::HostError;
 use runbook_model::installation::BECOME_HELP;
 
 use super::Member;
+use crate::log::RECENT_S;
 use crate::{Cause, Finding};
 
 const BRING_BACK: &str = "check that the host is up and that the control node can reach it";
+/// What Go says about files that are empty, cut off, or of different pairs.
+const BAD_KEY_PAIR: [&str; 4] = [
+    "failed to find any PEM data",
+    "failed to parse private key",
+    "private key does not match public key",
+    "private key type does not match",
+];
 
 impl Member<'_> {
     /// Without its settings, any other finding would rest on a default address and data directory.
@@ -52,12 +60,39 @@ impl Member<'_> {
                 .shown_by([evidence])
                 .with_task(BRING_BACK);
         }
+        if cause == SilentCause::Error && self.cannot_load_key() {
+            let task = format!(
+                "put a matching certificate and key back into {} and {}; etcd reads them for each connection, and wouldn't survive a restart without them",
+                self.spec.pki_file("server.crt"),
+                self.spec.pki_file("server.key")
+            );
+            return Finding::new(Cause::NoAnswer, summary).with_task(task);
+        }
         let tasks = [error.map(HostError::help), cause.help()];
         let task = tasks.into_iter().flatten().collect::<Vec<_>>().join("; ");
         Finding {
             task: (!task.is_empty()).then_some(task),
             ..Finding::new(Cause::NoAnswer, summary).shown_by(error.map(ToString::to_string))
         }
+    }
+
+    /// Our own query has just made etcd log this.
+    fn cannot_load_key(&self) -> bool {
+        let Some(facts) = self.view.facts(&self.spec.host) else {
+            return false;
+        };
+        let opened =
+            ["server.crt", "server.key"].map(|name| format!("open {}", self.spec.pki_file(name)));
+        let complaints = || {
+            BAD_KEY_PAIR
+                .into_iter()
+                .chain(opened.iter().map(String::as_str))
+        };
+        facts
+            .log
+            .lines
+            .iter()
+            .any(|line| line.age_s <= RECENT_S && complaints().any(|text| line.text.contains(text)))
     }
 
     /// What the host says about the member's service.

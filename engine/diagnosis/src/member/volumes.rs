@@ -4,6 +4,7 @@ use runbook_model::facts::{DataOutsideVolumes, HostFacts, Volume};
 use runbook_model::shell::quote;
 
 use super::Member;
+use crate::finding::is_plain_path;
 use crate::{Cause, Finding};
 
 impl Member<'_> {
@@ -84,12 +85,8 @@ fn correction(manifest: &str, data_dir: &str, volume: &Volume) -> Option<String>
     } else {
         return None;
     };
-    let is_plain = |path: &str| {
-        path.chars()
-            .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
-    };
     let right = &volume.on_host;
-    (is_plain(wrong) && is_plain(right)).then(|| {
+    (is_plain_path(wrong) && is_plain_path(right)).then(|| {
         format!(
             r#"sed -i -E "s#({key}\W?){wrong}(\W?)\$#\1{right}\2#" {}"#,
             quote(manifest)

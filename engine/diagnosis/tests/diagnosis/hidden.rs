@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use runbook_diagnosis::{Cause, diagnose, obstacles, warnings};
+use runbook_model::cluster::SilentCause;
 use runbook_model::data::CopySearch;
 use runbook_model::data::search::search_stops;
 use runbook_model::facts::{
@@ -188,4 +189,18 @@ fn incomplete_searches_are_one_sentence() {
     let said = search_stops(&view).unwrap();
     assert_eq!(said.matches("it is full").count(), 1);
     assert!(said.contains("on etcd1, etcd2, etcd3") && said.contains("-e snapshot="));
+}
+
+#[test]
+fn a_member_with_an_empty_key_file_gets_a_task() {
+    let view = after(1, |view| {
+        silence(view, 1, SilentCause::Error);
+        facts(view, 1).log.lines.push(LogLine {
+            speaker: Speaker::Etcd,
+            age_s: 1,
+            text: "tls: failed to find any PEM data in key input".to_owned(),
+        });
+    });
+    let task = diagnose(&view).remove(0).task.unwrap();
+    assert!(task.contains(&spec(1).pki_file("server.key")), "{task}");
 }
