@@ -181,6 +181,7 @@ impl<'a> Member<'a> {
         let probe = self.view.cluster.members.get(&self.spec.host)?;
         if let Some(finding) = self
             .misplaced_volume()
+            .or_else(|| self.wrong_host_path())
             .or_else(|| self.unreadable(probe))
             .or_else(|| distribution::without_etcd(&self.spec.host, self.view))
             .or_else(|| self.unmounted())

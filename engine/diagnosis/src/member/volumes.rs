@@ -1,6 +1,9 @@
 //! A pod or a container whose data is on its host, but not mounted where etcd looks for it.
 
+use runbook_etcd::{Format, SettingsFile};
+use runbook_model::data::{CopyState, found};
 use runbook_model::facts::{DataOutsideVolumes, HostFacts, Volume};
+use runbook_model::host::MemberSpec;
 use runbook_model::shell::quote;
 
 use super::Member;
@@ -64,6 +67,41 @@ impl Member<'_> {
                 .shown_by(evidence)
                 .with_task(task)
                 .done_by(command),
+        )
+    }
+
+    /// The kubelet creates a `hostPath` that has a typo, and API servers soon write to the empty member.
+    /// Until they have, the old data is a finding by itself. A restore by hand also changes that path,
+    /// but its WAL doesn't begin with a new cluster's first entry.
+    pub(super) fn wrong_host_path(&self) -> Option<Finding> {
+        let MemberSpec { host, data_dir, .. } = self.spec;
+        let log = self.view.stored_data(host)?.log.as_ref()?;
+        if log.base_index != 0 || !self.view.is_led(host) || !self.view.serves_data() {
+            return None;
+        }
+        let facts = self.view.facts(host)?;
+        let service = facts.services.get(&self.spec.unit)?;
+        let manifest = service.static_pod.as_ref()?.path();
+        let text = facts.files.get(&manifest)?.content.as_deref()?;
+        let settings = SettingsFile::new(&manifest, Format::Manifest, text).settings();
+        let in_pod = settings.ok()?.data_dir("/");
+        let copies = found::in_state(self.view, CopyState::is_recoverable);
+        let place = Some((host.clone(), in_pod.clone()));
+        let real = copies.iter().find(|copy| copy.directory() == place)?;
+
+        let summary =
+            format!("it doesn't use its data in {in_pod}: it has started empty in {data_dir}");
+        let evidence = [
+            format!("{manifest} mounts {data_dir} at {in_pod}"),
+            format!("{in_pod} on the host is at {}", real.dated_position()),
+        ];
+        let task = format!(
+            "in {manifest}, set the volume's `hostPath` to {in_pod}; the keys written since stay behind in {data_dir}. If the cluster was meant to start empty, move {in_pod} off the host instead"
+        );
+        Some(
+            Finding::new(Cause::NotMounted, summary)
+                .shown_by(evidence)
+                .with_task(task),
         )
     }
 }
