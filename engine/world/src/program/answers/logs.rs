@@ -66,6 +66,7 @@ impl ProbeAnswers<'_> {
             }
             "file-ages" => log.file_ages = text.lines().filter_map(file_age).collect(),
             "peer-callers" => log.peer_callers = text.lines().filter_map(remote_address).collect(),
+            "paused-supervisor" => log.paused_supervisor = Some(text),
             "process-state" => log.processes.extend(process_state(frame)),
             // Some file systems have no fixed number of inodes, and report none at all.
             "inodes" => log.lacks_inodes = frame.number(0) > Some(0) && frame.number(1) == Some(0),

@@ -155,10 +155,8 @@ impl<'a> ProbeAnswers<'a> {
             "hashes" => self.read_hashes(&frame.payload),
             "written" => self.read_written(&frame.text()),
             "notable-lines" | "last-lines" | "no-log" | "foreign-file" => self.read_evidence(frame),
-            "said" | "file-ages" | "process-state" | "no-journal" | "inodes" | "peer-callers" => {
-                self.read_surroundings(frame)
-            }
-            "paused-supervisor" => self.facts.log.paused_supervisor = Some(frame.text()),
+            "said" | "file-ages" | "process-state" | "no-journal" | "inodes" | "peer-callers"
+            | "paused-supervisor" => self.read_surroundings(frame),
             "api-client" => self.read_api_client(frame),
             "unlisted" => self.unlisted = frame.text().lines().map(str::to_owned).collect(),
             "contents" => self.read_contents(frame),
