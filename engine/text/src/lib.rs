@@ -1,5 +1,6 @@
 //! Small helpers for text and files, which every other crate may use.
 //!
+//! - [`command`] prints the commands that messages suggest.
 //! - [`literal`] parses the literals of the runbook language.
 //! - [`invisible`] recognizes characters that a reader can't see.
 //! - [`mod@file`] replaces files atomically.
@@ -11,6 +12,7 @@
 //! - [`template`] limits the size of Jinja expressions.
 
 pub mod activity;
+pub mod command;
 pub mod file;
 pub mod invisible;
 pub mod limited;
