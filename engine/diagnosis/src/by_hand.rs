@@ -1,5 +1,6 @@
 //! What people leave behind when they try a repair by hand.
 
+use runbook_model::advice::{ControlPlane, Job};
 use runbook_model::data::search::is_routine_look;
 use runbook_model::data::{CopyState, DataCopy, Source, found};
 use runbook_model::facts::{Launcher, MovedManifest, StaticPodFacts};
@@ -9,15 +10,8 @@ use runbook_model::units::time;
 use runbook_model::view::View;
 
 use crate::rebuild::histories;
-use crate::remedy::Remedy;
+use crate::remedy::{Remedy, owned};
 use crate::{Cause, Finding};
-
-/// The other pods of a control plane, and the parameters of `start.etcdrb` that start them.
-const CONTROL_PLANE: [(&str, &str); 3] = [
-    ("kube-apiserver", "start_api_servers"),
-    ("kube-controller-manager", "start_controller_managers"),
-    ("kube-scheduler", "start_schedulers"),
-];
 
 /// Where a person has moved the member's own manifest.
 pub(crate) fn own_manifests(host: &HostName, view: &View) -> Vec<String> {
@@ -74,18 +68,30 @@ pub(crate) fn start_control_plane(view: &View) -> Option<Remedy> {
         .keys()
         .filter(|host| view.is_in_step(host))
         .collect();
-    let mut remedy = Remedy::new("start", "puts the control plane's manifests back");
-    for (name, parameter) in CONTROL_PLANE {
+    let moved = |name: &str| {
         let is_moved = |host: &&HostName| {
             let pod = view
                 .facts(host)
                 .and_then(|facts| facts.moved_pods.get(name));
             pod.is_some_and(|pod| pod.moved_by_hand.len() == 1)
         };
-        let hosts: Vec<_> = serving.iter().copied().filter(is_moved).collect();
-        remedy = remedy.with_hosts(parameter, &hosts);
+        serving.iter().copied().filter(is_moved).cloned().collect()
+    };
+    let control_plane = ControlPlane {
+        api_servers: moved("kube-apiserver"),
+        controller_managers: moved("kube-controller-manager"),
+        schedulers: moved("kube-scheduler"),
+    };
+    if control_plane == ControlPlane::default() {
+        return None;
     }
-    (!remedy.arguments.is_empty()).then(|| remedy.with_hosts("only", &serving))
+    let job = Job::Start {
+        only: owned(&serving),
+        chown: false,
+        patience_s: None,
+        control_plane,
+    };
+    Some(Remedy::new(job, "puts the control plane's manifests back"))
 }
 
 /// An etcd from a shell, next to a service that doesn't run. No run can stop it.

@@ -1,10 +1,11 @@
 //! The runs that remove one known cause. They come before anything that rebuilds a member.
 
+use runbook_model::advice::Job;
 use runbook_model::agreement::Agreement;
 use runbook_model::peer_tls::peer_checks;
 
 use crate::Cause;
-use crate::remedy::{Override, Remedy};
+use crate::remedy::{Override, Remedy, owned};
 use crate::situation::{MemberState, Situation};
 
 const REPLACE_FILES: Override = (
@@ -20,10 +21,10 @@ const BRIEF_OUTAGE: Override = (
 impl Situation<'_> {
     pub fn certificates(&self) -> Option<Remedy> {
         if self.has(Cause::CertificateExpired) {
-            return Some(Remedy::new("rotate-certs", "renews the certificates"));
+            return Some(Remedy::new(Job::RotateCerts, "renews the certificates"));
         }
         let mut remedy = Remedy::new(
-            "rotate-certs",
+            Job::RotateCerts,
             "gives each member its own certificates again",
         );
         remedy.may_override.push(REPLACE_FILES);
@@ -48,7 +49,7 @@ impl Situation<'_> {
             .filter(|_| self.has_refused_certificate() && !self.has_one_ca())?;
         let effect =
             format!("rebuilds {host} with the cluster's CA, and keeps its old data as a copy");
-        let mut remedy = Remedy::new("replace", effect).with_hosts("member", &[host]);
+        let mut remedy = Remedy::replace(host, &[], effect);
         remedy.may_override.push(REPLACE_FILES);
         Some(remedy)
     }
@@ -59,7 +60,7 @@ impl Situation<'_> {
             _ if self.view.quorum().voters == 1 => "there is no other member to compare with",
             _ => return None,
         };
-        let remedy = Remedy::new("recover-corrupt", format!("clears the alarm: {why}"));
+        let remedy = Remedy::new(Job::RecoverCorrupt, format!("clears the alarm: {why}"));
         self.has(Cause::Corrupt).then_some(remedy)
     }
 
@@ -74,7 +75,7 @@ impl Situation<'_> {
         });
         if is_raised && self.has(Cause::NearQuota) {
             all.push(Remedy::new(
-                "set-quota",
+                Job::SetQuota,
                 "gives the members the larger quota of `etcd_quota_bytes`",
             ));
         }
@@ -88,22 +89,21 @@ impl Situation<'_> {
         });
         let is_full_of_keys = self.has(Cause::NearQuota) && is_compacted && !has_gaps;
         if self.has(Cause::Nospace) && !is_full_of_keys {
-            let mut remedy = Remedy::new(
-                "recover-nospace",
-                "drops old revisions, frees their space, and clears the alarm",
-            );
-            remedy
-                .may_override
-                .extend((view.quorum().can_lose() == 0).then_some(BRIEF_OUTAGE));
             // No member can be replaced while the alarm is on.
             let mut failed = self.in_state(MemberState::Lost);
             failed.extend(
                 self.hosts(|cause| matches!(cause, Cause::AddressChanged | Cause::NotAMember)),
             );
             failed.retain(|host| view.cluster.status(host).is_none());
-            all.push(remedy.with_hosts("without", &failed));
+            let without = owned(&failed);
+            let effect = "drops old revisions, frees their space, and clears the alarm";
+            let mut remedy = Remedy::new(Job::RecoverNospace { without }, effect);
+            remedy
+                .may_override
+                .extend((view.quorum().can_lose() == 0).then_some(BRIEF_OUTAGE));
+            all.push(remedy);
         } else if self.has(Cause::NearQuota) && has_gaps {
-            all.push(Remedy::new("maintain", "defragments the databases"));
+            all.push(Remedy::new(Job::Maintain, "defragments the databases"));
         }
         all
     }

@@ -1,9 +1,10 @@
 //! Unreachable hosts. However a connection fails, only a person knows whether the host will come back.
 
+use runbook_model::advice::Job;
 use runbook_model::host::HostName;
 
 use crate::Cause;
-use crate::remedy::{Doubt, Override, Remedies, Remedy, names};
+use crate::remedy::{Doubt, Override, Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
 
 pub(crate) const ATTESTED_DEAD: Override = (
@@ -42,6 +43,7 @@ impl Situation<'_> {
         if !lost.is_empty() {
             effect += &format!(", and also {}, which a later run adds again", names(&lost));
         }
-        Remedy::new("scale-down", effect).with_hosts("member", &[dead, &lost].concat())
+        let members = owned(&[dead, &lost].concat());
+        Remedy::new(Job::ScaleDown { members }, effect)
     }
 }

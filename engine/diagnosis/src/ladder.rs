@@ -1,5 +1,6 @@
 //! Chooses the next run by the members' states: a person's task, a start, a replacement, or a rebuild.
 
+use runbook_model::advice::{ControlPlane, Job};
 use runbook_model::agreement::Agreement;
 use runbook_model::data::copies::newest_data;
 use runbook_model::data::loss::working_copies;
@@ -20,7 +21,7 @@ use crate::pod::is_starting;
 use crate::rebuild::{
     DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, rival, separate,
 };
-use crate::remedy::{Doubt, Remedies, Remedy, names};
+use crate::remedy::{Doubt, Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Need, Situation, is_only_unqueried};
 use crate::{Cause, Finding};
 
@@ -48,11 +49,11 @@ pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies
             .drain(..)
             .flat_map(|remedy| remedy.or_without_missing(view))
             .collect();
-        all.retain(|remedy| !tried.iter().any(|earlier| earlier.is_same_run(remedy)));
+        all.retain(|remedy| !tried.iter().any(|earlier| earlier.job == remedy.job));
     }
     out.choices.retain(|choice| !choice.is_empty());
     out.with_discard
-        .take_if(|remedy| tried.iter().any(|earlier| earlier.is_same_run(remedy)));
+        .take_if(|remedy| tried.iter().any(|earlier| earlier.job == remedy.job));
     out
 }
 
@@ -115,13 +116,13 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
         }
         if view.has_working_quorum() == Some(true) {
             let mut replacements = situation.replacements(&situation.unexplained());
-            replacements.retain(|remedy| remedy.runbook == "replace.etcdrb");
+            replacements.retain(|remedy| matches!(remedy.job, Job::Replace { .. }));
             out.offer_in_doubt([replacements], Doubt::MayBeSlow);
         }
         if out.rival.is_some() {
             let restores = out
                 .candidates
-                .extract_if(.., |remedy| remedy.runbook == "restore.etcdrb");
+                .extract_if(.., |remedy| matches!(remedy.job, Job::Restore { .. }));
             out.choices.extend(restores.map(|remedy| vec![remedy]));
         }
         return out;
@@ -167,14 +168,13 @@ impl<'a> Situation<'a> {
         } else {
             ""
         };
-        let mut remedy = Remedy::new("start", format!("{first}starts {}", names(&hosts)))
-            .with_hosts("only", &hosts);
-        remedy
-            .arguments
-            .extend(needs_owner.then(|| "chown=true".to_owned()));
-        if self.view.has_pods() {
-            remedy.arguments.push(format!("patience={START_TIME_S}s"));
-        }
+        let job = Job::Start {
+            only: owned(&hosts),
+            chown: needs_owner,
+            patience_s: self.view.has_pods().then_some(START_TIME_S),
+            control_plane: ControlPlane::default(),
+        };
+        let remedy = Remedy::new(job, format!("{first}starts {}", names(&hosts)));
         (!hosts.is_empty()).then_some(remedy)
     }
 
@@ -202,13 +202,17 @@ impl<'a> Situation<'a> {
         all.extend(self.space());
         if !running.is_empty() {
             let effect = format!("moves {} to the configured peer URL", names(&running));
-            all.push(Remedy::new("member-update", effect).with_hosts("member", &running));
+            let members = owned(&running);
+            all.push(Remedy::new(Job::MemberUpdate { members }, effect));
         }
         let mut new = self.hosts(|cause| cause == Cause::NotAMember);
         new.retain(|host| view.facts(host).is_some() && !self.is_blocked(host) && !view.has_pods());
         let scale_up = |new: &[&HostName]| {
             (!new.is_empty()).then(|| {
-                Remedy::new("scale-up", format!("adds {}", names(new))).with_hosts("new", new)
+                Remedy::new(
+                    Job::ScaleUp { new: owned(new) },
+                    format!("adds {}", names(new)),
+                )
             })
         };
         all.extend(scale_up(&new));
@@ -240,7 +244,7 @@ impl<'a> Situation<'a> {
         let host = *self.hosts(|cause| cause == Cause::NoVote).first()?;
         let effect =
             format!("adds {host} again as a member that votes, and keeps its old data as a copy");
-        Some(Remedy::new("replace", effect).with_hosts("member", &[host]))
+        Some(Remedy::replace(host, &[], effect))
     }
 
     /// The cluster works, but lacks writes that other members have.
@@ -304,11 +308,7 @@ impl<'a> Situation<'a> {
                 "rebuilds {first} from the other members, and keeps its old data as a copy"
             );
             let also = [others, &unfinished].concat();
-            all.push(
-                Remedy::new("replace", effect)
-                    .with_hosts("member", &[first])
-                    .with_hosts("also", &also),
-            );
+            all.push(Remedy::replace(first, &also, effect));
         }
         // Also if no member can be added yet, as in the middle of an upgrade.
         if !failed.is_empty() {
@@ -316,7 +316,8 @@ impl<'a> Situation<'a> {
                 "removes {}, and keeps the old data as a copy; a later run adds the hosts again",
                 names(&failed)
             );
-            all.push(Remedy::new("scale-down", effect).with_hosts("member", &failed));
+            let members = owned(&failed);
+            all.push(Remedy::new(Job::ScaleDown { members }, effect));
         }
         all
     }
@@ -399,7 +400,8 @@ impl<'a> Situation<'a> {
             start.leaves_behind = Some("the other data directory".to_owned());
             let why =
                 "the members lack writes of that copy; run it if you have restored them on purpose";
-            out.not_chosen.push((start.runbook.clone(), why.to_owned()));
+            out.not_chosen
+                .push((start.job.runbook().to_owned(), why.to_owned()));
             out.choices.push(vec![start]);
         }
         out
@@ -462,7 +464,7 @@ impl<'a> Situation<'a> {
                 .iter()
                 .flatten()
                 .chain(&out.candidates)
-                .all(|known| !known.is_same_run(&remedy))
+                .all(|known| known.job != remedy.job)
             {
                 out.choices.push(vec![remedy]);
             }
@@ -480,7 +482,7 @@ impl Remedies {
         };
         let why = "a member couldn't start until its manual task is done";
         self.not_chosen
-            .push((rebuild.runbook.clone(), why.to_owned()));
+            .push((rebuild.job.runbook().to_owned(), why.to_owned()));
         self.candidates.retain(|remedy| !remedy.is_rebuild());
         if self.choices.iter().flatten().any(Remedy::is_rebuild) {
             (self.choices, self.task, self.with_discard) = (Vec::new(), None, None);

@@ -1,6 +1,7 @@
 //! What pods need before the ladder can treat them like hosts: their PVCs have to be read, and their
 //! StatefulSet has to be able to create them again.
 
+use runbook_model::advice::Job;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
@@ -8,7 +9,7 @@ use runbook_model::pod::{KubectlFault, PodOrder, Readiness};
 
 use crate::Cause;
 use crate::pod::is_starting;
-use crate::remedy::{Remedy, names};
+use crate::remedy::{Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
 
 impl<'a> Situation<'a> {
@@ -34,7 +35,7 @@ impl<'a> Situation<'a> {
                 .specs
                 .keys()
                 .any(has_unread_pvc)
-                .then(|| Remedy::new("pods/read-claims", effect));
+                .then(|| Remedy::new(Job::ReadClaims, effect));
         }
         // These were read before their start, and the replacement compares their data again.
         failed.retain(|host| !self.was_started(host));
@@ -45,7 +46,8 @@ impl<'a> Situation<'a> {
             "stops {}, so that the PVC can be read; it changes no data",
             names(&failed)
         );
-        Some(Remedy::new("pods/read-failed", effect).with_hosts("member", &failed))
+        let members = owned(&failed);
+        Some(Remedy::new(Job::ReadFailed { members }, effect))
     }
 
     /// Whether their StatefulSet would create these pods again after a stop. True for hosts.
@@ -98,10 +100,6 @@ impl<'a> Situation<'a> {
             "keeps its old data as a copy"
         };
         let effect = format!("rebuilds {first} from the other members, and {old_data}");
-        Some(
-            Remedy::new("replace", effect)
-                .with_hosts("member", &[first])
-                .with_hosts("also", others),
-        )
+        Some(Remedy::replace(first, others, effect))
     }
 }

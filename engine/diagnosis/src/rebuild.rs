@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use runbook_model::advice::Job;
 use runbook_model::agreement::Agreement;
 use runbook_model::data::copies::newest_data;
 use runbook_model::data::copy_list::unread_copies;
-use runbook_model::data::salvage::{WAL_BASE, salvaged_copy};
+use runbook_model::data::salvage::salvaged_copy;
 use runbook_model::data::{CopyState, DISCARD_DATA, DataCopy, Gap, Source, found};
 use runbook_model::host::HostName;
 use runbook_model::pod::PodOrder;
@@ -129,7 +130,7 @@ fn explain_other_runbook(
     let (runbook, why) = match (chosen.and_then(DataCopy::disk_host), best_member) {
         (Some(_), _) => match view.backups.first() {
             Some(backup) => (
-                "restore",
+                Job::RESTORE,
                 format!("the backup is at revision {}", backup.revision),
             ),
             None => return,
@@ -141,16 +142,16 @@ fn explain_other_runbook(
             ));
             let (name, at) = (data.source, data.position());
             (
-                "recover-majority",
+                Job::RECOVER_MAJORITY,
                 format!("the newest data on a disk is older: {name} is at {at}"),
             )
         }
         (None, None) => (
-            "recover-majority",
+            Job::RECOVER_MAJORITY,
             "no intact database was found on a disk".to_owned(),
         ),
     };
-    out.not_chosen.push((format!("{runbook}.etcdrb"), why));
+    out.not_chosen.push((runbook.to_owned(), why));
 }
 
 fn is_locked_out(copy: &DataCopy<'_>, view: &View) -> bool {
@@ -342,20 +343,7 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
         effect += "; its last writes may be lost";
     }
     let if_running = risk_of_running("the cluster that serves now is stopped", view);
-    let mut remedy = Remedy::new("recover-majority", effect).with_hosts("survivor", &[host]);
-    let first_pod = PodOrder::from_view(view).and_then(|order| order.first());
-    if let Some(first) = first_pod.filter(|first| *first != host) {
-        remedy = remedy.with_hosts("first", &[first]);
-    }
-    if let Source::Directory(_, path) = data.source {
-        remedy.arguments.push(format!("etcd_data_copy={path}"));
-    }
-    let named = view.backups.iter().find(|backup| backup.is_named);
-    if let Some((named, base)) = named.zip(data.base.as_ref())
-        && base.backups().contains(&named.path)
-    {
-        remedy.arguments.push(format!("{WAL_BASE}={}", named.path));
-    }
+    let mut remedy = Remedy::new(recovery_job(host, data, view), effect);
     remedy.may_override.extend([
         ("attested-dead", if_running),
         CORRUPT_SNAPSHOT,
@@ -370,15 +358,37 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
     remedy
 }
 
+fn recovery_job(host: &HostName, data: &DataCopy<'_>, view: &View) -> Job {
+    let first_pod = PodOrder::from_view(view).and_then(|order| order.first());
+    let named = view.backups.iter().find(|backup| backup.is_named);
+    let is_base = |path: &String| {
+        data.base
+            .as_ref()
+            .is_some_and(|base| base.backups().contains(path))
+    };
+    Job::RecoverMajority {
+        survivor: host.clone(),
+        first: first_pod.filter(|first| *first != host).cloned(),
+        data_copy: match data.source {
+            Source::Directory(_, path) => Some(path.to_string()),
+            _ => None,
+        },
+        wal_base: named.map(|backup| backup.path.clone()).filter(is_base),
+        without: Vec::new(),
+    }
+}
+
 fn restore(backup: &KnownBackup, view: &View) -> Remedy {
     let effect = format!(
         "restores the backup {}; writes after revision {} are lost",
         backup.id, backup.revision
     );
     let if_running = risk_of_running("every write since the backup is lost", view);
-    let mut remedy = Remedy::new("restore", effect);
-    let name = (!backup.is_latest).then(|| format!("snapshot={}", backup.id));
-    remedy.arguments.extend(name);
+    let job = Job::Restore {
+        snapshot: (!backup.is_latest).then(|| backup.id.clone()),
+        without: Vec::new(),
+    };
+    let mut remedy = Remedy::new(job, effect);
     remedy.may_override.extend([
         ATTESTED_DEAD,
         ("restore-over-live", if_running),

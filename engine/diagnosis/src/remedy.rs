@@ -1,5 +1,6 @@
 //! A run of a shipped runbook that could repair what a diagnosis found.
 
+use runbook_model::advice::Job;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::OpenAccess;
 use runbook_model::host::HostName;
@@ -15,10 +16,8 @@ use crate::rebuild::DISCARD;
 /// A run that may help. Whether its guards allow it isn't known yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Remedy {
-    /// Such as `replace.etcdrb`.
-    pub runbook: String,
-    /// As for `-e`, such as `member=etcd2`.
-    pub arguments: Vec<String>,
+    #[serde(flatten)]
+    pub job: Job,
     /// What it does, and which data it keeps.
     pub effect: String,
     /// The overrides that it may be advised with.
@@ -108,10 +107,9 @@ const WITH_HOOKS: Override = (
 );
 
 impl Remedy {
-    pub(crate) fn new(runbook: &str, effect: impl Into<String>) -> Self {
+    pub(crate) fn new(job: Job, effect: impl Into<String>) -> Self {
         Self {
-            runbook: format!("{runbook}.etcdrb"),
-            arguments: Vec::new(),
+            job,
             effect: effect.into(),
             may_override: vec![WITH_HOOKS],
             gives_up_hosts: false,
@@ -120,24 +118,21 @@ impl Remedy {
         }
     }
 
-    /// Whether it makes the whole cluster anew.
-    pub(crate) fn is_rebuild(&self) -> bool {
-        ["restore.etcdrb", "recover-majority.etcdrb"].contains(&self.runbook.as_str())
+    pub(crate) fn replace(member: &HostName, also: &[&HostName], effect: String) -> Self {
+        let job = Job::Replace {
+            member: member.clone(),
+            also: owned(also),
+        };
+        Self::new(job, effect)
     }
 
-    pub fn is_same_run(&self, other: &Self) -> bool {
-        (&self.runbook, &self.arguments) == (&other.runbook, &other.arguments)
+    pub(crate) const fn is_rebuild(&self) -> bool {
+        self.job.is_rebuild()
     }
 
     /// Whether it starts this member with the data that the member has.
     pub(crate) fn starts(&self, host: &HostName) -> bool {
-        let lists = self
-            .arguments
-            .iter()
-            .filter_map(|argument| argument.strip_prefix("only="));
-        lists
-            .flat_map(|hosts| hosts.split(','))
-            .any(|name| name == host.as_str())
+        matches!(&self.job, Job::Start { only, .. } if only.contains(host))
     }
 
     /// The overrides that its plan needs.
@@ -187,20 +182,18 @@ impl Remedy {
     /// This remedy and, in case no run can set up the hosts that lack etcd, the same without them.
     pub(crate) fn or_without_missing(self, view: &View) -> Vec<Self> {
         let missing = hosts_to_leave_out(view);
-        if !self.is_rebuild() || missing.is_empty() {
+        if missing.is_empty() {
             return vec![self];
         }
-        let mut partial = self.clone().with_hosts("without", &missing);
+        let mut partial = self.clone();
+        let (Job::RecoverMajority { without, .. } | Job::Restore { without, .. }) =
+            &mut partial.job
+        else {
+            return vec![self];
+        };
+        *without = owned(&missing);
         partial.effect += &format!("; {} can join later", names(&missing));
         vec![self, partial]
-    }
-
-    /// Adds a parameter, unless there are no hosts.
-    pub(crate) fn with_hosts(mut self, name: &str, hosts: &[&HostName]) -> Self {
-        let hosts: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
-        self.arguments
-            .extend((!hosts.is_empty()).then(|| format!("{name}={}", hosts.join(","))));
-        self
     }
 }
 
@@ -216,4 +209,8 @@ fn refusal(guard: &PlannedGuard) -> String {
 pub(crate) fn names(hosts: &[&HostName]) -> String {
     let names: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
     names.join(", ")
+}
+
+pub(crate) fn owned(hosts: &[&HostName]) -> Vec<HostName> {
+    hosts.iter().copied().cloned().collect()
 }

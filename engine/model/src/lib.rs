@@ -14,6 +14,7 @@
 //!    the run will cost.
 //! 5. [`event`]: what happens in a run, and its exit code. [`history`] is what hosts remember of
 //!    it. [`format`] has the versions of what is stored.
+//! 6. [`advice`]: what the operator can do after a refusal, a failure or a diagnosis.
 //!
 //! The rest is arithmetic and text: [`quorum`], [`sizing`], [`units`], [`version`], [`shell`].
 //!
@@ -26,6 +27,7 @@
 //! [`Verdict`]: guard::Verdict
 
 pub mod action;
+pub mod advice;
 pub mod agreement;
 pub mod auth;
 pub mod backup_name;

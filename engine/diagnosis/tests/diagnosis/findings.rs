@@ -17,7 +17,14 @@ use crate::support::*;
 pub fn candidates(view: &View) -> Vec<String> {
     let found = remedies(view, &diagnose(view), &[]).candidates.into_iter();
     found
-        .map(|remedy| [vec![remedy.runbook], remedy.arguments].concat().join(" "))
+        .map(|remedy| {
+            [
+                vec![remedy.job.runbook().to_owned()],
+                remedy.job.arguments(),
+            ]
+            .concat()
+            .join(" ")
+        })
         .collect()
 }
 

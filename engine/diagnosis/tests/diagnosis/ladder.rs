@@ -163,7 +163,7 @@ fn a_run_that_has_just_failed_leads_to_the_next() {
         let next = remedies(&view, &diagnose(&view), &tried)
             .candidates
             .remove(0);
-        assert_eq!(next.runbook, expected);
+        assert_eq!(next.job.runbook(), expected);
         tried.push(next);
     }
     let last = remedies(&view, &diagnose(&view), &tried);
@@ -231,7 +231,7 @@ fn a_rebuild_without_a_dead_host_needs_an_answer() {
     ] {
         for view in with_dead_hosts(states) {
             let rebuild = &advice(&view).candidates[0];
-            assert_eq!(rebuild.runbook, "recover-majority.etcdrb");
+            assert_eq!(rebuild.job.runbook(), "recover-majority.etcdrb");
             assert!(rebuild.gives_up_hosts);
         }
     }

@@ -58,14 +58,7 @@ pub fn plan_remedy(
             }
             // All other runs would stop or change a member.
             let mut candidates = remedies(view, findings, tried).candidates;
-            candidates.retain(|remedy| {
-                [
-                    "maintain.etcdrb",
-                    "recover-corrupt.etcdrb",
-                    "recover-nospace.etcdrb",
-                ]
-                .contains(&remedy.runbook.as_str())
-            });
+            candidates.retain(|remedy| remedy.job.is_online());
             Remedies {
                 candidates,
                 ..Remedies::default()
@@ -105,7 +98,7 @@ fn plan_remedies(
                     let run = advised(examination, remedy, &planned, &needed, context);
                     return Some((run, planned));
                 }
-                Err(reason) => not_chosen.push((remedy.runbook, reason)),
+                Err(reason) => not_chosen.push((remedy.job.runbook().to_owned(), reason)),
             }
         }
         None
@@ -204,7 +197,7 @@ fn request_for(examination: &Examination, remedy: &Remedy, allowed: &Allowed) ->
         .map(|(name, _)| (*name).to_owned());
     let mut request = examination
         .cluster
-        .with_runbook(format!("{EMBEDDED}{}", remedy.runbook));
+        .with_runbook(format!("{EMBEDDED}{}", remedy.job.runbook()));
     request
         .inventory
         .variables
@@ -234,7 +227,7 @@ fn try_remedy(
     let (planned, mut needed) = plan_as_requested(&request, remedy, context)?;
     context.warn_once(&format!(
         "{} can't run with the inventory's hooks: {why}",
-        remedy.runbook
+        remedy.job.runbook()
     ));
     needed.push((WITHOUT_HOOKS, "the steps of the inventory's hooks"));
     Ok((planned, needed))
@@ -276,9 +269,9 @@ fn advised(
     if !needed.is_empty() {
         overrides += " --reason TEXT";
     }
-    let own = modified_copy(&remedy.runbook, &context.environment.runbook_path);
+    let own = modified_copy(remedy.job.runbook(), &context.environment.runbook_path);
     if let Some(own) = &own {
-        context.warn_once(&format!("`repair` uses the shipped {}, not {}; to add your own steps to it, name hooks in `etcd_hooks`", remedy.runbook, own.name));
+        context.warn_once(&format!("`repair` uses the shipped {}, not {}; to add your own steps to it, name hooks in `etcd_hooks`", remedy.job.runbook(), own.name));
     }
     let prefix = if own.is_some() { EMBEDDED } else { "" };
     let arguments: String = examination
@@ -293,7 +286,7 @@ fn advised(
         repair_command: format!("runbook repair{}{overrides}", examination.flags(context)),
         exec_command: format!(
             "runbook exec {prefix}{}{flags}{arguments}{overrides}",
-            remedy.runbook
+            remedy.job.runbook()
         ),
         keys: KeyOutcome::new(&remedy, &planned.plan, &planned.view, &examination.view),
         remedy,

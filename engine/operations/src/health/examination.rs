@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use runbook_diagnosis::{Cause, Finding, QUESTIONS, Remedy, diagnose};
+use runbook_model::advice::Job;
 use runbook_model::cluster::MemberQuery;
 use runbook_model::data::found;
 use runbook_model::history::UnfinishedRun;
@@ -119,16 +120,16 @@ impl Examination {
 
     /// The remedy's own values for `-e`, and the operator's.
     pub(super) fn arguments_for(&self, remedy: &Remedy) -> Vec<String> {
-        let leases = self
-            .given
-            .get(LEASES)
-            .filter(|_| remedy.runbook == "restore.etcdrb");
-        remedy
-            .arguments
+        let mut values: Vec<_> = remedy
+            .job
+            .arguments()
             .iter()
             .map(|pair| as_extra(pair))
-            .chain(leases.map(|value| format!("{LEASES}={value}")))
-            .collect()
+            .collect();
+        if let (Job::Restore { .. }, Some(value)) = (&remedy.job, self.given.get(LEASES)) {
+            values.push(format!("{LEASES}={value}"));
+        }
+        values
     }
 }
 

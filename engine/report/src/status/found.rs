@@ -127,8 +127,8 @@ fn worth_choosing<'a>(
     let has_choice = move |at: usize| {
         choices
             .iter()
-            .flat_map(|choice| &choice.remedy.arguments)
-            .any(|own| Some(own) == all[at].listed.argument.as_ref())
+            .flat_map(|choice| choice.remedy.job.arguments())
+            .any(|own| Some(&own) == all[at].listed.argument.as_ref())
     };
     shown(all)
         .into_iter()

@@ -256,8 +256,8 @@ impl OnCall<'_> {
             let (name, value) = text.split_once('=').unwrap();
             (name.to_owned(), Json::from(value))
         };
-        let mut arguments: BTreeMap<_, _> = remedy.arguments.iter().map(argument).collect();
-        let checked = &RUNBOOKS[&remedy.runbook];
+        let mut arguments: BTreeMap<_, _> = remedy.job.arguments().iter().map(argument).collect();
+        let checked = &RUNBOOKS[remedy.job.runbook()];
         // There is no store of backups here.
         if checked
             .parameters()
@@ -308,8 +308,8 @@ impl OnCall<'_> {
             self.story.push(seen.join("; "));
             let offered = remedies(&view, &findings, &[]);
             let mut all = offered.choices.iter().flatten().chain(&offered.candidates);
-            let rebuilds = ["recover-majority.etcdrb", "restore.etcdrb"];
-            if view.quorum().holds() && all.any(|remedy| rebuilds.contains(&&*remedy.runbook)) {
+
+            if view.quorum().holds() && all.any(|remedy| remedy.job.is_rebuild()) {
                 return Err("a rebuild was offered for a cluster that serves".to_owned());
             }
             // Nothing tells a slow disk from other reasons for a timeout, so it has no task.
@@ -320,8 +320,7 @@ impl OnCall<'_> {
                 continue;
             }
             for remedy in offered.candidates {
-                self.story
-                    .push(format!("{} {:?}", remedy.runbook, remedy.arguments));
+                self.story.push(format!("{:?}", remedy.job));
                 match self.planned(&remedy, &format!("r{round}")).await {
                     Ok(plan) => match execute_plan(&self.world, plan).await {
                         RunEnd::Done { .. } => break,

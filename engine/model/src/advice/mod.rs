@@ -1,0 +1,138 @@
+//! Ways forward. A check makes an [`Offer`], which is only advice once it has been planned. A screen
+//! ends with [`NextSteps`].
+
+mod job;
+
+use std::fmt;
+
+pub use job::{ControlPlane, Job};
+pub use runbook_text::command;
+
+use self::command::Command;
+
+/// What may get a refused request through.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Offer {
+    /// A shipped runbook does the work, or clears the way for it.
+    Job(Job),
+    /// The same request with this value for `-e`.
+    Variable {
+        name: &'static str,
+        value: String,
+        effect: &'static str,
+    },
+    /// The same request with this override.
+    Override(String),
+}
+
+/// A line that the operator can paste.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Suggestion {
+    /// A shell command that does a person's task. It runs first.
+    pub shell: Option<String>,
+    pub command: Option<Command>,
+    /// What the line does, or what the operator gives up with it.
+    pub effect: Option<String>,
+}
+
+impl Suggestion {
+    pub fn new(command: Command, effect: impl Into<String>) -> Self {
+        Self {
+            effect: Some(effect.into()),
+            ..command.into()
+        }
+    }
+
+    pub fn shell(line: String, then: Option<Command>) -> Self {
+        Self {
+            shell: Some(line),
+            command: then,
+            effect: None,
+        }
+    }
+
+    /// The same for an operator who can't be asked.
+    #[must_use]
+    pub fn confirmed(self) -> Self {
+        Self {
+            command: self.command.map(|command| command.flag("--yes")),
+            ..self
+        }
+    }
+}
+
+impl From<Command> for Suggestion {
+    fn from(command: Command) -> Self {
+        Self {
+            command: Some(command),
+            ..Self::default()
+        }
+    }
+}
+
+impl fmt::Display for Suggestion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let command = self.command.as_ref().map(Command::to_string);
+        let parts: Vec<_> = self.shell.iter().cloned().chain(command).collect();
+        f.write_str(&parts.join(" && "))
+    }
+}
+
+/// The end of a screen, in the order of its lines. The recommended way is the tasks, and then `next`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NextSteps {
+    /// What is wrong, if the screen hasn't said so yet.
+    pub causes: Vec<String>,
+    /// Ways that were planned and wouldn't work, each with its reason.
+    pub rejected: Vec<String>,
+    /// Ways that work, but aren't recommended.
+    pub alternatives: Vec<Suggestion>,
+    /// What a person has to do or wait for.
+    pub tasks: Vec<String>,
+    pub next: Option<Suggestion>,
+}
+
+impl NextSteps {
+    pub fn run(next: impl Into<Suggestion>) -> Self {
+        Self {
+            next: Some(next.into()),
+            ..Self::default()
+        }
+    }
+
+    pub fn task(task: impl Into<String>) -> Self {
+        Self {
+            tasks: vec![task.into()],
+            ..Self::default()
+        }
+    }
+
+    #[must_use]
+    pub fn or(mut self, alternative: Suggestion) -> Self {
+        self.alternatives.push(alternative);
+        self
+    }
+
+    /// Adds a task, unless it is there already.
+    pub fn add_task(&mut self, task: impl Into<String>) {
+        let task = task.into();
+        if !self.tasks.contains(&task) {
+            self.tasks.push(task);
+        }
+    }
+
+    /// Whether it recommends anything.
+    pub const fn has_way(&self) -> bool {
+        self.next.is_some() || !self.tasks.is_empty()
+    }
+
+    /// For the middle of a screen, and for JSON: the recommended way first.
+    pub fn sentence(&self) -> String {
+        let commands = self.next.iter().chain(&self.alternatives).map(|one| {
+            let effect = one.effect.as_deref().unwrap_or_default();
+            format!("`{one}` {effect}").trim_end().to_owned()
+        });
+        let parts: Vec<_> = self.tasks.iter().cloned().chain(commands).collect();
+        parts.join("; ")
+    }
+}
