@@ -180,7 +180,6 @@ impl PreparedRequest<'_> {
             now: self.request.now,
             replaces_files: self.request.overrides.contains_key(REPLACE_FILES_OVERRIDE),
             accepts_other_cluster: self.request.overrides.contains_key(guards::OTHER_CLUSTER),
-            accepts_clock_skew: self.request.overrides.contains_key("clock-skew"),
         }
     }
 

@@ -158,7 +158,7 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
     {
         notes.clear();
     } else {
-        check_clocks(context)?;
+        notes.extend(clock_notes(context));
     }
     if planned.iter().any(creates_ca) {
         continuity::check_no_ca_in_use(context, spec)?;
@@ -175,24 +175,16 @@ pub(super) fn issue(context: &VerbContext<'_>) -> PlanResult<Work> {
 }
 
 /// A member refuses a certificate that isn't valid yet by its own clock.
-fn check_clocks(context: &VerbContext<'_>) -> PlanResult<()> {
-    for spec in context.call.run.members {
-        let offset_ms = context
-            .observed
-            .facts(&spec.host)
-            .map_or(0, |facts| facts.clock_offset_ms);
-        if offset_ms < -runbook_pki::BACKDATE_S * 1000 && !context.call.run.accepts_clock_skew {
-            let behind = units::duration(offset_ms.unsigned_abs() / 1000 * 1000);
-            return refuse(
-                format!(
-                    "the clock of `{}` is {behind} behind the control node's, so new certificates wouldn't be valid there yet",
-                    spec.host
-                ),
-                "set the clock that is wrong",
-            );
-        }
-    }
-    Ok(())
+fn clock_notes(context: &VerbContext<'_>) -> Vec<String> {
+    let note = |spec: &MemberSpec| {
+        let offset_ms = context.observed.facts(&spec.host)?.clock_offset_ms;
+        let behind = units::duration(offset_ms.unsigned_abs() / 1000 * 1000);
+        (offset_ms < -runbook_pki::BACKDATE_S * 1000).then(|| format!(
+   "the clock of `{}` is {behind} behind the control node's, so its member will refuse new certificates until then: set the clock that is wrong first",
+   spec.host
+  ))
+    };
+    context.call.run.members.iter().filter_map(note).collect()
 }
 
 /// The step's first host issues the certificates of all its hosts.
