@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::advice::command::{RESUME, ROLLBACK, Subcommand, UNLOCK};
+use crate::advice::{NextSteps, Suggestion};
 use crate::event::RunEnd;
 use crate::facts::LockFacts;
-use crate::shell::quote;
+
 use crate::units::age;
 
 /// Seconds between two touches of a lock by the run that holds it.
@@ -129,38 +131,49 @@ impl UnfinishedRun {
     }
 
     /// What to do about it.
-    pub fn advice(&self) -> String {
-        // The ID comes from a host.
-        let run = quote(&self.run);
-        let command = |verb: &str| format!("`runbook {verb} {run}{}`", self.flags);
+    pub fn next_steps(&self) -> NextSteps {
+        let suggest = |subcommand: Subcommand, effect: &str| {
+            Suggestion::new(subcommand.on(&self.flags).operand(&self.run), effect)
+        };
+        let unlock = suggest(UNLOCK, "gives that run up; its changes stay");
         if let Some(why) = &self.overtaken {
-            let unlock = command("unlock");
-            return format!("that run is overtaken: {why}. Release its lock with {unlock}");
+            return NextSteps::run(suggest(
+                UNLOCK,
+                &format!("releases the lock of that run, which is overtaken: {why}"),
+            ));
         }
         let Some(summary) = &self.summary else {
-            return format!(
-                "wait for that run. If it has died, resume it or roll it back on the machine that started it, since the hosts have no journal of it; or give it up with {}",
-                command("unlock")
-            );
+            return NextSteps::task("wait for that run. If it has died, resume it or roll it back on the machine that started it, since the hosts have no journal of it").or(unlock);
         };
         if self.is_elsewhere {
-            return format!(
-                "resume it or roll it back on the machine that started it, which has its journal; or give it up with {}",
-                command("unlock")
-            );
+            return NextSteps::task(
+                "resume it or roll it back on the machine that started it, which has its journal",
+            )
+            .or(unlock);
         }
+
+        let way_out = if summary.can_roll_back {
+            suggest(ROLLBACK, "undoes that run")
+        } else {
+            unlock
+        };
         let is_silent = self.silent_s.is_some_and(|s| s >= SILENCE_LIMIT_S);
-        let mut text = match self.has_stopped() || is_silent {
-            true => String::new(),
-            false => "wait for that run; if it has died, ".to_owned(),
-        };
-        text += &match self.is_needless {
-            true => "the cluster has recovered, so don't continue that run".to_owned(),
-            false => format!("{} continues it", command("resume")),
-        };
-        if summary.can_roll_back {
-            text += &format!(", {} undoes it", command("rollback"));
+        let is_running = !self.has_stopped() && !is_silent;
+        if self.is_needless {
+            let steps = NextSteps::task("the cluster has recovered, so don't continue that run");
+            return if is_running {
+                steps.or(way_out)
+            } else {
+                NextSteps {
+                    next: Some(way_out),
+                    ..steps
+                }
+            };
         }
-        text + &format!(", {} gives it up", command("unlock"))
+        if is_running {
+            return NextSteps::task("wait for that run")
+                .or(suggest(RESUME, "continues it, if its process has died"));
+        }
+        NextSteps::run(suggest(RESUME, "continues that run")).or(way_out)
     }
 }

@@ -24,17 +24,23 @@ pub const RESUME: Subcommand = Subcommand("resume");
 pub const ROLLBACK: Subcommand = Subcommand("rollback");
 pub const RUNS: Subcommand = Subcommand("runs");
 pub const SHOW: Subcommand = Subcommand("show");
+pub const SIMULATE: Subcommand = Subcommand("simulate");
 pub const STATUS: Subcommand = Subcommand("status");
 pub const UNLOCK: Subcommand = Subcommand("unlock");
 
 impl Subcommand {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         ADOPT, BACKUPS, CSR, EXEC, INVENTORY, KEYS, PLAN, REHEARSE, REPAIR, RESUME, ROLLBACK, RUNS,
-        SHOW, STATUS, UNLOCK,
+        SHOW, SIMULATE, STATUS, UNLOCK,
     ];
 
     pub const fn name(self) -> &'static str {
         self.0
+    }
+
+    /// Whether it may ask a question, and so takes `--yes`.
+    pub fn may_ask(self) -> bool {
+        [EXEC, REPAIR, RESUME, ROLLBACK, STATUS].contains(&self)
     }
 
     /// The command for the cluster that `options` reach. They are quoted, each after a space.

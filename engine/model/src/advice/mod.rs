@@ -9,6 +9,7 @@ pub use job::{ControlPlane, Job};
 pub use runbook_text::command;
 
 use self::command::Command;
+use crate::shell::quote;
 
 /// What may get a refused request through.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +24,23 @@ pub enum Offer {
     },
     /// The same request with this override.
     Override(String),
+}
+
+/// The words that the operator would type.
+impl fmt::Display for Offer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Job(job) => {
+                let arguments = job
+                    .arguments()
+                    .into_iter()
+                    .map(|pair| format!(" -e {}", quote(&pair)));
+                write!(f, "`{}{}`", job.runbook(), arguments.collect::<String>())
+            }
+            Self::Variable { name, value, .. } => write!(f, "`-e {name}={}`", quote(value)),
+            Self::Override(name) => write!(f, "`--override {name} --reason TEXT`"),
+        }
+    }
 }
 
 /// A line that the operator can paste.
@@ -54,8 +72,15 @@ impl Suggestion {
     /// The same for an operator who can't be asked.
     #[must_use]
     pub fn confirmed(self) -> Self {
+        let confirm = |command: Command| {
+            if command.subcommand.may_ask() {
+                command.flag("--yes")
+            } else {
+                command
+            }
+        };
         Self {
-            command: self.command.map(|command| command.flag("--yes")),
+            command: self.command.map(confirm),
             ..self
         }
     }

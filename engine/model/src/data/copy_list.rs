@@ -6,6 +6,7 @@ use super::{
     Comparison, CopySearch, CopyState, DataCopy, FileContent, FoundKind, FoundPath, Source,
     compare, found,
 };
+use crate::advice::command::STATUS;
 use crate::data::search::{is_likely_copy, search_stops};
 use crate::host::HostName;
 use crate::view::View;
@@ -167,9 +168,12 @@ fn is_among_newest(view: &View, host: &HostName, file: &FoundPath) -> bool {
 /// What the search leaves open, for `not checked`.
 pub fn unchecked_copies(view: &View) -> Vec<String> {
     let hint = if view.copy_search == CopySearch::Quick {
-        "; `runbook status --deep` compares larger copies"
+        format!(
+            "; {status} compares larger copies",
+            status = STATUS.with("--deep")
+        )
     } else {
-        ""
+        String::new()
     };
     let open = found::judged(view)
         .into_iter()

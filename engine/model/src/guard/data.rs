@@ -114,17 +114,14 @@ pub(super) fn furthest_ahead(members: &[HostName], chosen: &[HostName], view: &V
 
 /// The verdict of `data-kept`.
 pub fn verdict_on_gaps(gaps: &[Gap]) -> Verdict {
-    const HELP: &str = "`runbook status` shows the command for each choice";
+    const HELP: &str = "decide which data stays";
     let mut gaps = gaps.iter().filter(|gap| gap.needs_consent);
     let mut texts: Vec<_> = gaps.clone().map(Gap::risk).collect();
     texts.dedup();
     if texts.is_empty() {
         holds("the data that stays has every write")
     } else if gaps.all(Gap::is_unknown) {
-        unknown_help(
-            list(&texts),
-            Some("`runbook status` shows what has to be done first"),
-        )
+        unknown_help(list(&texts), Some("make the data readable first"))
     } else {
         violated_help(list(&texts), HELP)
     }
@@ -159,7 +156,7 @@ pub(super) fn below_quota(members: &[HostName], view: &View) -> Verdict {
         ),
         Verdict::Violated { observed, .. } => violated_help(
             observed,
-            "delete keys that you don't need, or raise `etcd_quota_bytes`; `runbook status` then shows the next step",
+            "delete keys that you don't need, or raise `etcd_quota_bytes`",
         ),
         other => other,
     }

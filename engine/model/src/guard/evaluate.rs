@@ -509,7 +509,7 @@ fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
     {
         return violated_help(
             format!("run {run} has moved the data on `{host}` to {path}, and hasn't finished"),
-            "`runbook status` shows how to continue. If the data is no longer needed, delete it",
+            "finish or roll back that run. If the data is no longer needed, delete it",
         );
     }
     check_each(

@@ -1,22 +1,21 @@
 //! What to do about a violated guard or a member that doesn't answer, as far as several places say
-//! the same. Which runbook repairs a cluster depends on much more than one guard sees, so that is
-//! left to `runbook status`, which plans it first.
+//! the same. Which runbook repairs a cluster depends on much more than one guard sees, so no hint
+//! names one: the screen of a refusal ends with a command that was planned.
 
 use crate::cluster::SilentCause;
 use crate::host::MemberSpec;
 
 /// For a member that isn't in the inventory.
 pub const FOREIGN_MEMBER: &str = "if it runs on one of these hosts, set `etcd_name` there to its name; otherwise add its host to those of `-i`";
-pub(super) const LAGGING: &str = "wait until it has caught up: `runbook status` shows the lag";
+pub(super) const LAGGING: &str = "wait until it has caught up";
 pub(super) const MISSING_MEMBERS: &str =
-    "`runbook status` shows how to add them; or remove them from the inventory group";
+    "add them to the cluster first, or remove them from the inventory group";
 pub(super) const ALREADY_MEMBER: &str = "choose a host that isn't a member yet";
-pub(super) const CLUSTER_EXISTS: &str =
-    "the cluster already exists: `runbook status` shows how to add hosts to it";
+pub(super) const CLUSTER_EXISTS: &str = "the cluster already exists, so new hosts have to join it";
 pub(super) const SINGLE_MEMBER: &str =
     "a single member can't stop without an outage: add more members first";
 /// For members that are down, have no leader, or were never promoted.
-pub(super) const REPAIR: &str = "`runbook status` shows the cause, and how to repair it";
+pub const REPAIR: &str = "repair the cluster first";
 
 impl SilentCause {
     /// How to get an answer from the member, if there is one clear fix.
@@ -44,7 +43,7 @@ impl SilentCause {
                 "log in as an etcd user with the role `root`: set `etcd_username` and `etcd_password_file`, or \
                  ETCDCTL_USER and ETCDCTL_PASSWORD; or use a client certificate whose common name is such a user"
             }
-            SilentCause::NoLeader => REPAIR,
+
             SilentCause::NoForward => {
                 "`kubectl port-forward` to the pod must work from the control node: check the context, the namespace, the pod's node, and the verbs `get` and `create` on `pods/portforward`"
             }
@@ -52,6 +51,7 @@ impl SilentCause {
                 "let the control node reach `etcd_address` on `etcd_client_port`, allow port forwarding in the host's sshd, or install bash there"
             }
             SilentCause::Down
+            | SilentCause::NoLeader
             | SilentCause::Refused
             | SilentCause::Elsewhere
             | SilentCause::Tls
@@ -65,12 +65,10 @@ impl SilentCause {
 pub(super) fn alarm(kind: &str) -> &'static str {
     match kind {
         "NOSPACE" => {
-            "`runbook status` shows how to free space; if you only clear the alarm, the next write raises it again"
+            "free space first; if you only clear the alarm, the next write raises it again"
         }
-        "CORRUPT" => {
-            "don't clear it by hand: `runbook status` shows whose data differs, and how to repair it"
-        }
-        _ => "`runbook status` shows the member: find the cause before you clear the alarm",
+        "CORRUPT" => "don't clear it by hand: first repair the member whose data differs",
+        _ => "find the cause before you clear the alarm",
     }
 }
 

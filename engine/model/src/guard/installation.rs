@@ -3,6 +3,7 @@
 
 use super::check::{holds, table, unknown, violated, violated_help, why_unknown};
 use super::{ReplacedFile, Verdict};
+use crate::advice::command::REPAIR;
 use crate::facts::{FileKind, Launcher};
 use crate::host::HostName;
 use crate::installation::differences::differences;
@@ -11,9 +12,9 @@ use crate::installation::{
 };
 use crate::view::View;
 
-const OTHER_TOOL: &str = "runbook can't change etcd there yet: use the tool that installed it; `runbook status` and `backup.etcdrb` work";
+const OTHER_TOOL: &str = "runbook can't change etcd there yet: use the tool that installed it; `status` and `backup.etcdrb` work";
 const CONTAINER: &str = "a run only stops and starts the containers of root's Docker or Podman. If this is one, set `etcd_container` to its name; otherwise use its engine, one member at a time; \
-     `runbook status`, `backup.etcdrb` and `maintain.etcdrb` work";
+     `status`, `backup.etcdrb` and `maintain.etcdrb` work";
 
 /// Holds if etcd on every host is installed as the inventory describes it. On hosts in `installs`,
 /// the run writes the unit itself and may replace one that isn't running.
@@ -138,7 +139,7 @@ fn own_commands(distribution: Distribution) -> String {
     };
     let name = distribution.name();
     format!(
-        "use {name}: {commands}. `runbook repair` prints the commands that recover the cluster, and with `-e snapshot=FILE` those that restore it. `backup.etcdrb` and `maintain.etcdrb` work"
+        "use {name}: {commands}. {REPAIR} prints the commands that recover the cluster, and with `-e snapshot=FILE` those that restore it. `backup.etcdrb` and `maintain.etcdrb` work"
     )
 }
 
@@ -158,7 +159,7 @@ pub(super) fn definition_kept(host: &HostName, change: &str, view: &View) -> Ver
             format!(
                 "etcd on `{host}` runs in the container {name}, and runbook doesn't change {change}"
             ),
-            "make the change where the container is defined, such as its Compose file or its unit. Create the containers again one at a time, and wait in between until `runbook status` says healthy. If this container isn't the member, set `etcd_data_dir` to the member's own directory",
+            "make the change where the container is defined, such as its Compose file or its unit. Create the containers again one at a time, and wait in between until the cluster is healthy. If this container isn't the member, set `etcd_data_dir` to the member's own directory",
         ),
         None => holds("it isn't in a container"),
     }

@@ -157,7 +157,7 @@ pub(super) fn several_clusters(view: &View) -> Option<Verdict> {
                 "the members belong to different clusters: {}",
                 view.cluster.hosts_by_cluster()
             ),
-            "if they should be separate clusters, give each its own inventory group; otherwise, `runbook status` shows how to repair it",
+            "if they should be separate clusters, give each its own inventory group; otherwise, repair the cluster first",
         )
     })
 }

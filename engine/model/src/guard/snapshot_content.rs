@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::Verdict;
 use super::check::{holds, list, unknown, violated_help};
+use crate::advice::command::BACKUPS;
 use crate::host::HostName;
 use crate::snapshot::{RestoredSnapshot, SnapshotUsers};
 use crate::units::bytes;
@@ -25,7 +26,9 @@ pub(super) fn uncorrupted(snapshot: &RestoredSnapshot, view: &View) -> Verdict {
             format!(
                 "`{path}` was taken during a CORRUPT alarm: the members' data differed, and this may be the corrupt data"
             ),
-            "choose a backup from before the alarm with `-e snapshot=NAME`: `runbook backups` lists them",
+            format!(
+                "choose a backup from before the alarm with `-e snapshot=NAME`: {BACKUPS} lists them"
+            ),
         ),
         RestoredSnapshot::Member { host } => violated_help(
             format!(

@@ -7,6 +7,7 @@
 use super::Verdict;
 use super::check::{holds, unknown, violated_help};
 use super::membership::several_clusters;
+use crate::advice::command::BACKUPS;
 use crate::facts::DataDirOrigin;
 use crate::snapshot::{SnapshotFacts, SnapshotSource, machine_fingerprint};
 use crate::view::View;
@@ -103,7 +104,9 @@ pub(super) fn owned(path: &str, view: &View) -> Verdict {
     match snapshot_owner(found, view) {
         SnapshotOwner::OtherCluster(why) => violated_help(
             format!("`{path}` is a backup of another cluster: {why}"),
-            "give each cluster its own `backup_store` in its inventory; to restore another backup from `runbook backups`, add `-e snapshot=NAME`",
+            format!(
+                "give each cluster its own `backup_store` in its inventory; to restore another backup from {BACKUPS}, add `-e snapshot=NAME`"
+            ),
         ),
         _ => holds("nothing shows that it is of another cluster"),
     }

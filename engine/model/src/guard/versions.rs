@@ -136,7 +136,7 @@ pub(super) fn data_behind<'a>(
     (!behind.is_empty()).then(|| {
         violated_help(
             format!("etcd is still converting data: {}", list(&behind)),
-            "wait until `runbook status` no longer reports a storage version",
+            "wait until it has finished",
         )
     })
 }

@@ -157,7 +157,7 @@ impl Inspection {
             members.contains(defect.host) && before.is_none_or(|before| before.is_new(defect))
         });
         if let Some(observed) = describe(defects) {
-            let help = "correct that before a member restarts; `runbook status` checks it again";
+            let help = "correct that before a member restarts";
             return Verdict::Violated {
                 observed,
                 help: Some(help.to_owned()),

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::advice::command::REPAIR;
 use crate::cluster::MemberProbe;
 use crate::host::HostName;
 use crate::installation::Hazard;
@@ -116,7 +117,7 @@ impl<'a> PodOrder<'a> {
         if let Some(down) = earlier.find(|other| self.blocking.contains(other)) {
             let mut hazard = self.hazard(host, &format!("{down} is down at that point"));
             hazard.help = format!(
-                "use `runbook repair`, which starts the pods in order, or {}",
+                "use {REPAIR}, which starts the pods in order, or {}",
                 hazard.help
             );
             return Err(hazard);

@@ -11,7 +11,7 @@ use runbook_model::view::View;
 const CLUSTER: u64 = 0xc1;
 const FOREIGN: &str = "if it runs on one of these hosts, set `etcd_name` there to its name; \
                        otherwise add its host to those of `-i`";
-const REPAIR: &str = "`runbook status` shows the cause, and how to repair it";
+const REPAIR: &str = "repair the cluster first";
 
 fn host(n: usize) -> HostName {
     HostName::new(format!("etcd{n}"))
@@ -204,7 +204,7 @@ fn unhealthy_members_are_not_settled() {
     violated(
         settled(&view, &[]),
         "alarm NOSPACE is active on `etcd2`",
-        "`runbook status` shows how to free space; if you only clear the alarm, the next write raises it again",
+        "free space first; if you only clear the alarm, the next write raises it again",
     );
 
     // If the member that raised it doesn't answer, its name is in the member list. Once it has been
@@ -239,7 +239,7 @@ fn ignores_alarms_of_leaving_members() {
 
 #[test]
 fn members_that_lag_or_have_no_leader_are_not_settled() {
-    let lagging = "wait until it has caught up: `runbook status` shows the lag";
+    let lagging = "wait until it has caught up";
     let mut view = healthy_cluster(3);
     status(&mut view, 2).raft_applied_index = 4_000;
     holds(settled(&view, &[]), "3 of 3 listed members settled");
@@ -324,7 +324,7 @@ fn inventory_matches() {
     violated(
         matches(&view),
         "not in the cluster yet: `etcd4`, `etcd5`",
-        "`runbook status` shows how to add them; or remove them from the inventory group",
+        "add them to the cluster first, or remove them from the inventory group",
     );
 
     // A member that was added but never promoted isn't there yet.
