@@ -451,7 +451,7 @@ pub(crate) fn select(
             Verdict::Violated { .. } => {}
             Verdict::Unknown { why, help } => {
                 let help = help.unwrap_or_else(|| {
-                    "`runbook status` shows what is wrong; to leave such hosts out, begin the condition with `reachable and` or `member.role != \"unreachable\" and`".to_owned()
+                    "repair the cluster first; to leave such hosts out, begin the condition with `reachable and` or `member.role != \"unreachable\" and`".to_owned()
                 });
                 let host = host.to_string();
                 let unknown = PlanErrorKind::UnknownSelection { host, why, help };

@@ -1,11 +1,14 @@
 //! Planning errors: what is wrong, how to fix it, and where in the runbook if one line causes it.
 
+use crate::guards::REPLACE_FILES_OVERRIDE;
 use std::fmt;
 
 use miette::{Diagnostic, LabeledSpan, NamedSource, SourceCode};
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_dsl::span::Span;
 use runbook_etcd::version::Version;
+use runbook_model::advice::Offer;
+use runbook_model::guard::hints;
 use runbook_model::plan::EMBEDDED;
 use thiserror::Error;
 
@@ -302,15 +305,11 @@ fn how_to_download(version: Option<Version>, processor: &str) -> String {
 const fn how_to_get_hosts(by: HostSelection) -> &'static str {
     match by {
         HostSelection::Group => "add hosts to the group, or write `expect any` if it may be empty",
-        HostSelection::State => {
-            "no member matches right now: `runbook status` shows which members respond"
-        }
+        HostSelection::State => "no member matches right now",
         HostSelection::Condition => {
             "the condition after `where` holds for no host; write `expect any` if that may happen"
         }
-        HostSelection::Data => {
-            "`runbook repair` searches the hosts and the backups for other copies"
-        }
+        HostSelection::Data => "the cluster needs a backup, or another copy of its data",
         HostSelection::Name => {
             "at least one host must be left: choose other hosts, or fewer, with `-e`"
         }
@@ -326,6 +325,15 @@ impl PlanErrorKind {
     /// bad input.
     pub const fn is_refusal(&self) -> bool {
         matches!(self, Self::NeedsHost { .. } | Self::UnknownSelection { .. })
+    }
+
+    /// Whether a fault of the cluster can cause it, and not only the request.
+    pub fn may_be_fault(&self) -> bool {
+        match self {
+            Self::Verb { help, .. } => help.starts_with(hints::REPAIR),
+            Self::EmptyTarget { .. } | Self::TargetCount { .. } => true,
+            _ => self.is_refusal(),
+        }
     }
 
     const fn code(&self) -> &'static str {
@@ -455,9 +463,7 @@ impl PlanErrorKind {
                 "`etcd_pki_dir` is the directory with etcd's certificates, `etcd_user` its user; `rotate-certs.etcdrb` installs \
                  certificates"
             }
-            PlanErrorKind::Settings { .. } => {
-                "change it by hand, or let runbook write its own file: `--override replace-files`"
-            }
+            PlanErrorKind::Settings { .. } => "change it by hand",
             PlanErrorKind::WouldOverwrite { .. } => "name another file, or move this one away",
             _ => return None,
         })
@@ -469,9 +475,15 @@ impl PlanErrorKind {
 pub(crate) struct SpannedError {
     pub(crate) kind: Box<PlanErrorKind>,
     pub(crate) span: Option<Span>,
+    pub(crate) offer: Option<Box<Offer>>,
 }
 
 impl SpannedError {
+    pub(crate) fn offering(mut self, offer: Offer) -> Self {
+        self.offer = Some(Box::new(offer));
+        self
+    }
+
     /// Points at a place in the runbook, unless one is already set.
     pub(crate) fn at(mut self, span: Span) -> Self {
         self.span = self.span.or(Some(span));
@@ -481,9 +493,11 @@ impl SpannedError {
 
 impl From<PlanErrorKind> for SpannedError {
     fn from(kind: PlanErrorKind) -> Self {
+        let is_about_settings = matches!(kind, PlanErrorKind::Settings { .. });
         Self {
             kind: Box::new(kind),
             span: None,
+            offer: is_about_settings.then(|| Box::new(replace_files())),
         }
     }
 }
@@ -496,6 +510,7 @@ pub struct PlanError {
     kind: PlanErrorKind,
     source: Option<NamedSource<String>>,
     span: Option<Span>,
+    offer: Option<Box<Offer>>,
 }
 
 impl PlanError {
@@ -509,7 +524,17 @@ impl PlanError {
             kind: *problem.kind,
             source,
             span: problem.span,
+            offer: problem.offer,
         }
+    }
+
+    pub fn offer(&self) -> Option<&Offer> {
+        self.offer.as_deref()
+    }
+
+    /// For a caller that plans the offer, and then says itself whether it works.
+    pub fn hide_offer(&mut self) {
+        self.offer = None;
     }
 
     pub const fn kind(&self) -> &PlanErrorKind {
@@ -542,9 +567,11 @@ impl Diagnostic for PlanError {
         if let PlanErrorKind::Inventory(problem) = &self.kind {
             return problem.help();
         }
-        self.kind
-            .help()
-            .map(|text| Box::new(text) as Box<dyn fmt::Display>)
+        let offer = self
+            .offer()
+            .map(|offer| format!("{offer} may work instead"));
+        let parts: Vec<_> = self.kind.help().into_iter().chain(offer).collect();
+        (!parts.is_empty()).then(|| Box::new(parts.join("; ")) as Box<dyn fmt::Display>)
     }
 
     fn source_code(&self) -> Option<&dyn SourceCode> {
@@ -599,6 +626,20 @@ pub(crate) fn closest_match<'a>(
 pub(crate) fn refuse<T>(why: impl Into<String>, help: impl Into<String>) -> PlanResult<T> {
     let (why, help) = (why.into(), help.into());
     Err(PlanErrorKind::Verb { why, help }.into())
+}
+
+/// Like [`refuse`], with something that may get the request through.
+pub(crate) fn refuse_with_offer<T>(
+    why: impl Into<String>,
+    help: impl Into<String>,
+    offer: Offer,
+) -> PlanResult<T> {
+    refuse(why, help).map_err(|error| error.offering(offer))
+}
+
+/// Lets runbook replace what someone else has written, and keep a copy.
+pub(crate) fn replace_files() -> Offer {
+    Offer::Override(REPLACE_FILES_OVERRIDE.to_owned())
 }
 
 /// Converts a span to the plan's format.

@@ -1,5 +1,6 @@
 //! The function `key`.
 
+use runbook_model::advice::command::KEYS;
 use runbook_model::condition::Reading;
 use runbook_model::keys::KeyName;
 
@@ -15,7 +16,10 @@ pub(crate) fn name(written: &str) -> PlanResult<KeyName> {
         Ok(key) => Ok(key),
         Err(error) => refuse(
             error.to_string(),
-            "write the key as `runbook keys list` prints it",
+            format!(
+                "write the key as {keys} prints it",
+                keys = KEYS.with("list")
+            ),
         ),
     }
 }

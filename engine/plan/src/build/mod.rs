@@ -39,6 +39,7 @@ use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{GuardUse, Item, OnFailure};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::{Node, Span};
+use runbook_model::advice::command::STATUS;
 use runbook_model::format::plan_version;
 use runbook_model::guard::{CHECKED_LATER, Guard, Verdict};
 use runbook_model::host::HostName;
@@ -96,7 +97,7 @@ fn plan_for_hosts(prepared: &PreparedRequest<'_>, observed: &View) -> Result<Pla
                 return Ok(plan);
             }
             if !observed.quorum().holds() {
-                plan.warnings.push("etcd won't be checked after the run, because too few members respond now: `runbook status` shows why".to_owned());
+                plan.warnings.push(format!("etcd won't be checked after the run, because too few members respond now: {STATUS} shows why"));
                 return Ok(plan);
             }
         }

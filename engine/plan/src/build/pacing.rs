@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::checked::Step;
 use runbook_model::action::{Action, ServiceState};
+use runbook_model::advice::command::STATUS;
 use runbook_model::forecast::{Forecast, Reach, SideEffect};
+use runbook_model::guard::hints::REPAIR;
 use runbook_model::guard::{CHECKED_LATER, Guard, Verdict, evaluate};
 use runbook_model::host::HostName;
 use runbook_model::plan::{Place, PlanStep, PlannedGuard, Strategy};
@@ -165,11 +167,11 @@ impl PlanBuilder<'_> {
             );
             if exposure.stop.is_some() && is_too_many && !is_allowed {
                 let help = format!(
-                    "`runbook status` shows why; to continue without the check, make the step `rolling 1`, or add `--override {LOSE_QUORUM} --reason TEXT`"
+                    "{REPAIR}; to continue without the check, make the step `rolling 1`, or add `--override {LOSE_QUORUM} --reason TEXT`"
                 );
                 return Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(step.span));
             }
-            self.warn(format!("{why}: `runbook status` shows why"));
+            self.warn(format!("{why}: {STATUS} shows why"));
         }
         if is_urgent || !quorum.holds() {
             if is_likely && is_too_many {

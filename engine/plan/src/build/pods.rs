@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::action::{Action, RunsOn, ServiceState};
+use runbook_model::advice::command::STATUS;
 use runbook_model::guard::{CHECKED_LATER, Guard, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::installation::Hazard;
@@ -84,9 +85,8 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
     let left = left_stopped(plan);
     plan.warnings.extend((!left.is_empty()).then(|| {
         format!(
-            "{} will stay held by a finalizer, which blocks drains; `runbook status` then shows the next run",
-            join_names(&left)
-        )
+            "{} will stay held by a finalizer, which blocks drains; {STATUS} then shows the next run",
+            join_names(&left))
     }));
     ask_for_hooks(plan, view, overrides);
     pod_joins::choose_methods(plan, view);

@@ -5,6 +5,7 @@ use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{Item, Step};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::{Node, Span};
+use runbook_model::advice::command::STATUS;
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::plan::{HostWork, PlanItem, PlanStep, PlannedGuard};
@@ -71,7 +72,7 @@ impl PlanBuilder<'_> {
             return Ok(());
         }
         if !quorum.holds() {
-            self.warn("a loop over members runs programs that may stop them, and the cluster's health can't be checked between its rounds: `runbook status` shows why".to_owned());
+            self.warn(format!("a loop over members runs programs that may stop them, and the cluster's health can't be checked between its rounds: {STATUS} shows why"));
             return Ok(());
         }
         if !expects_return {

@@ -8,6 +8,7 @@ use runbook_dsl::expr::Expr;
 use runbook_model::action::Action;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostFacts;
+use runbook_model::guard::hints::REPAIR;
 use runbook_model::guard::{CHECKED_LATER, Guard, ReplacedFile, Verdict, needs};
 use runbook_model::host::HostName;
 use runbook_model::installation::hazards_of_work;
@@ -683,6 +684,8 @@ fn refuse_handover_without_leader(scope: &EvalScope<'_>, step: &Step) -> PlanRes
         return Ok(());
     }
     let why = "none of these hosts is the leader, so none can hand over".to_owned();
-    let help = "check the cluster with `runbook status`; to skip the step instead, declare its hosts as a target with `expect any`".to_owned();
+    let help = format!(
+        "{REPAIR}; to skip the step instead, declare its hosts as a target with `expect any`"
+    );
     Err(SpannedError::from(PlanErrorKind::Verb { why, help }).at(step.on.span))
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::GuardName;
 use runbook_model::action::Action;
+use runbook_model::advice::command::REPAIR;
 use runbook_model::guard::listed_member;
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
 use runbook_model::installation::missing::{hosts_without_etcd, setup_task};
@@ -81,10 +82,10 @@ fn incomplete_hosts(view: &View) -> Vec<String> {
             .is_some_and(|facts| !facts.moved_pods.is_empty())
     };
     let moved: Vec<_> = view.specs.keys().filter(has_moved_pods).cloned().collect();
-    let pods = (!moved.is_empty()).then(|| format!("manifests of the control plane were moved away on {}: `runbook repair` puts them back after this run", targets::join_names(&moved)));
+    let pods = (!moved.is_empty()).then(|| format!("manifests of the control plane were moved away on {}: {REPAIR} puts them back after this run", targets::join_names(&moved)));
     let missing = hosts_without_etcd(view);
     let hosts = missing.iter().filter(|_| missing.len() < view.specs.len()).filter_map(|host| {
-        Some(format!("etcd isn't set up on `{host}`, but `runbook repair` can bring the other members back without it; {}", setup_task(view, host)?))
+        Some(format!("etcd isn't set up on `{host}`, but {REPAIR} can bring the other members back without it; {}", setup_task(view, host)?))
     });
     pods.into_iter().chain(hosts).collect()
 }

@@ -1,6 +1,7 @@
 //! Keeps Kubernetes' API servers in when `auth enabled` requires logins. An API server has no password:
 //! etcd takes the common name of its client certificate for its user.
 
+use runbook_model::advice::{Job, Offer};
 use runbook_model::auth::{AuthChange, AuthState, Permission, ROOT};
 use runbook_model::endpoint_url::EndpointUrl;
 use runbook_model::facts::{EtcdServers, EtcdServersError, HostFacts, ProbeRequest};
@@ -13,6 +14,7 @@ use runbook_pki::inspect;
 
 use super::auth::ignores_certificates;
 use super::{VerbContext, refuse};
+use crate::error::refuse_with_offer;
 use crate::error::{PlanResult, quoted};
 
 /// Every Kubernetes cluster has this key, unless its API servers use another prefix.
@@ -65,11 +67,12 @@ pub(super) fn missing(context: &VerbContext<'_>, state: &AuthState) -> PlanResul
             .iter()
             .any(|spec| ignores_certificates(context, spec))
         {
-            return refuse(
+            return refuse_with_offer(
                 format!(
                     "this would lock the API server on `{host}` out: it can only log in with a certificate, and etcd doesn't ask for one"
                 ),
                 "run `enable-tls.etcdrb` first, or set `client-cert-auth` with `configure.etcdrb`",
+                Offer::Job(Job::EnableTls),
             );
         }
         match certificate_name(found, facts) {

@@ -2,6 +2,7 @@
 //! alarms.
 
 use runbook_model::action::Action;
+use runbook_model::advice::{Job, Offer};
 use runbook_model::change::ClusterChange;
 use runbook_model::cluster::{Member, MemberStatus};
 use runbook_model::facts::ProbeRequest;
@@ -12,6 +13,7 @@ use runbook_model::plan::Change;
 use runbook_model::units;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
+use crate::error::refuse_with_offer;
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::eval::to_hosts;
 use crate::predict::known_id;
@@ -361,12 +363,16 @@ pub(super) fn update(context: &VerbContext<'_>) -> PlanResult<Work> {
         (unchanged(wanted.join(",")), Vec::new())
     } else if member.is_learner {
         // The run refuses this too, but only after it has moved other members.
-        return refuse(
+        return refuse_with_offer(
             format!(
                 "`{}` is a learner: after a change of its peer URL, some versions of etcd list it as a voter without giving it a vote",
                 spec.name
             ),
-            "run `replace.etcdrb` for it, which adds it again with the new URL",
+            "it has to join again, with the new URL",
+            Offer::Job(Job::Replace {
+                member: spec.host.clone(),
+                also: Vec::new(),
+            }),
         );
     } else {
         let back = action(context, to(member.peer_urls.clone()), &[]);

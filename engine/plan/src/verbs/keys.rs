@@ -5,6 +5,7 @@ use std::path::Path;
 
 use runbook_dsl::catalogue::Verb;
 use runbook_model::action::Action;
+use runbook_model::advice::command::KEYS;
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::Guard;
@@ -76,7 +77,10 @@ pub(crate) fn query(call: &VerbCall<'_>) -> PlanResult<KeyQuery> {
     if snapshot == LIVE && revision.is_none() {
         return refuse(
             "`live` needs the revision to take the keys from",
-            "add `-e revision=N`; `runbook keys list --deleted --from live` shows when keys were deleted",
+            format!(
+                "add `-e revision=N`; {keys} shows when keys were deleted",
+                keys = KEYS.with("list --deleted --from live")
+            ),
         );
     }
     Ok(KeyQuery {
@@ -169,7 +173,10 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     if keys.saved.is_empty() {
         return refuse(
             format!("{origin} has no key under `{}`", query.prefix),
-            "`runbook keys list PREFIX --from SNAPSHOT` shows its keys, and `--deleted` those that an earlier revision has",
+            format!(
+                "{keys} shows its keys, and `--deleted` those that an earlier revision has",
+                keys = KEYS.with("list PREFIX --from SNAPSHOT")
+            ),
         );
     }
     let fates = Choices::read(call)?.fates(keys);
@@ -348,14 +355,20 @@ pub(super) fn without_keys(
             format!(
                 "`{key}` holds an object of Kubernetes, which must not be written behind the API server: its garbage collector may delete it again, and Services could share an address"
             ),
-            "`runbook keys export --namespace NAME --before-deletion --from live -o DIR` writes manifests for `kubectl create`",
+            format!(
+                "{keys} writes manifests for `kubectl create`",
+                keys = KEYS.with("export --namespace NAME --before-deletion --from live -o DIR")
+            ),
         ),
         KeysProblem::TooMany => refuse(
             format!(
                 "there are more than {MAX_KEYS} keys under `{}`",
                 query.prefix
             ),
-            "work in parts, with longer prefixes; `runbook keys top PREFIX --sort keys` shows the parts",
+            format!(
+                "work in parts, with longer prefixes; {keys} shows the parts",
+                keys = KEYS.with("top PREFIX --sort keys")
+            ),
         ),
         KeysProblem::Source { why, help } => refuse(why, help),
         KeysProblem::NoAnswer(why) => {

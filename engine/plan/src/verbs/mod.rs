@@ -40,6 +40,7 @@ use std::collections::BTreeMap;
 use runbook_dsl::catalogue::Verb;
 use runbook_dsl::checked::{Call, CheckedRunbook};
 use runbook_model::action::Action;
+use runbook_model::advice::command::KEYS;
 use runbook_model::facts::{FileKind, FileQuery, HostFacts, ProbeRequest};
 use runbook_model::guard::Guard;
 use runbook_model::host::{HostName, MemberSpec};
@@ -169,8 +170,6 @@ pub(crate) struct RunContext<'a> {
     pub(crate) replaces_files: bool,
     /// Whether the operator allows it to restore a backup of another cluster.
     pub(crate) accepts_other_cluster: bool,
-    /// Whether the operator accepts that the hosts' clocks are wrong.
-    pub(crate) accepts_clock_skew: bool,
 }
 
 /// A verb with its arguments on a host, before the host is observed.
@@ -294,7 +293,7 @@ impl VerbContext<'_> {
             },
             Guard::ClusterHealthy { members },
         ]) {
-            requires if requires.is_empty() => refuse(why, "`runbook status` shows what is wrong"),
+            requires if requires.is_empty() => refuse(why, runbook_model::guard::hints::REPAIR),
             requires => Ok(Work {
                 requires,
                 ..Work::skipped(why)
@@ -450,7 +449,10 @@ impl<'a> VerbCall<'a> {
         parsed.or_else(|error| {
             refuse(
                 error.to_string(),
-                "write the prefix as `runbook keys list` prints it",
+                format!(
+                    "write the prefix as {keys} prints it",
+                    keys = KEYS.with("list")
+                ),
             )
         })
     }

@@ -1,6 +1,7 @@
 //! The certificates that members have on their hosts, and whether this machine has their CA.
 
 use runbook_model::action::CertificateNames;
+use runbook_model::advice::command::CSR;
 use runbook_model::facts::FileKind;
 use runbook_model::guard::certificates;
 use runbook_model::host::MemberSpec;
@@ -143,21 +144,22 @@ fn missing_ca_help(context: &VerbContext<'_>, spec: &MemberSpec) -> String {
     let (by_tool, csr) = match context.call.seconds("renew") {
         None if !lacking.is_empty() => {
             return format!(
-                "the member needs certificates for {}: let that tool issue them; or {copy}; or copy only the CA's certificate, and have the requests signed that `runbook csr --renew` writes",
-                lacking.join(" and ")
+                "the member needs certificates for {}: let that tool issue them; or {copy}; or copy only the CA's certificate, and have the requests signed that {csr} writes",
+                lacking.join(" and "),
+                csr = CSR.with("--renew")
             );
         }
         Some(_) => (
             tool.map_or("let that tool renew it", Installer::renewal),
-            "csr --renew",
+            CSR.with("--renew"),
         ),
         None => (
             tool.map_or("let that tool add the host", Installer::joining),
-            "csr",
+            CSR.to_string(),
         ),
     };
     format!(
-        "{copy}; or {by_tool}; or copy only the CA's certificate, and have the requests signed that `runbook {csr}` writes"
+        "{copy}; or {by_tool}; or copy only the CA's certificate, and have the requests signed that {csr} writes"
     )
 }
 

@@ -16,6 +16,7 @@ use super::{
     DEFAULT_DAYS, Issuance, backup_dir, certificate_requests, is_created, issue_needs, reinstate,
 };
 use crate::error::PlanResult;
+use crate::error::{refuse_with_offer, replace_files};
 use crate::verbs::member::configure::CERTIFICATES;
 use crate::verbs::{
     ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged, with_content,
@@ -239,9 +240,10 @@ fn check_rotation(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Ve
     let names: Vec<_> = cas.iter().map(|ca| format!("`{}`", ca.subject)).collect();
     let names = names.join(" and ");
     if !context.call.run.replaces_files {
-        return refuse(
+        return refuse_with_offer(
             format!("runbook didn't create the CA {names}, and would replace it"),
-            "to allow that, add `--override replace-files --reason \"...\"`; `rotate-certs.etcdrb` renews the members' certificates and keeps the CA",
+            "`rotate-certs.etcdrb` renews the members' certificates and keeps the CA",
+            replace_files(),
         );
     }
     let installation = context.observed.installation(&spec.host);

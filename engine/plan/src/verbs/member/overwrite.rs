@@ -8,11 +8,11 @@ use runbook_model::host::MemberSpec;
 
 use super::configure::member_version;
 use super::own_file::further_variables;
-use crate::error::PlanResult;
+use crate::error::{PlanResult, refuse_with_offer, replace_files};
 use crate::predict::CommandEdit;
 use crate::template;
 use crate::verbs::file::keep_copy;
-use crate::verbs::{VerbContext, Work, refuse};
+use crate::verbs::{VerbContext, Work};
 
 /// Adds guards, notes and a copy of the old file to `work`, which replaces it with `new`.
 pub(super) fn protect(
@@ -35,12 +35,12 @@ pub(super) fn protect(
     let may_replace = context.call.run.replaces_files;
     if is_unknown && keeps_settings {
         if !may_replace {
-            return refuse(
+            return refuse_with_offer(
                 format!(
                     "{place} would be written again, and its settings would be lost: the plan can't read them"
                 ),
-                "make it a regular UTF-8 file that exists before the run and comes from no template with secrets, \
-                 or replace it and keep a copy next to it: `--override replace-files`",
+                "make it a regular UTF-8 file that exists before the run and comes from no template with secrets",
+                replace_files(),
             );
         }
     } else if lost.is_empty() {
@@ -48,12 +48,13 @@ pub(super) fn protect(
     } else if by_run {
         // A guard would judge the file as it is before the run.
         if !may_replace {
-            return refuse(
+            return refuse_with_offer(
                 format!(
                     "an earlier step changes {place}, but this one would write it again without {}",
                     lost.join(", ")
                 ),
-                "set them in `etcd_extra`, change the file after this step, or drop them with `--override replace-files`",
+                "set them in `etcd_extra`, or change the file after this step",
+                replace_files(),
             );
         }
     } else if found.edited {

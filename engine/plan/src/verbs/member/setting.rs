@@ -3,6 +3,7 @@
 use runbook_etcd::{
     CONFIG_FILE, Settings, check_value, flag_of, flags, spelling, value_text, variable_of,
 };
+use runbook_model::advice::{Job, Offer};
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::endpoint_url::EndpointUrl;
 use runbook_model::facts::ProbeRequest;
@@ -14,6 +15,7 @@ use runbook_text::literal;
 
 use super::configure::{QUOTA, member_version};
 use super::settings::{self, Edits};
+use crate::error::refuse_with_offer;
 use crate::error::{PlanResult, quoted};
 use crate::member_state::check_known_setting;
 use crate::template;
@@ -63,7 +65,11 @@ fn arguments(call: &VerbCall<'_>) -> PlanResult<(String, Option<String>)> {
 /// What can be checked without the host.
 fn check(flag: &str, value: Option<&str>) -> PlanResult<()> {
     if let Some(help) = other_way(flag).filter(|_| value.is_some() || flag != "force-new-cluster") {
-        return refuse(format!("`setting` can't change `{flag}` safely"), help);
+        let why = format!("`setting` can't change `{flag}` safely");
+        return match job_for(flag, value) {
+            Some(job) => refuse_with_offer(why, help, Offer::Job(job)),
+            None => refuse(why, help),
+        };
     }
     let Some(value) = value else { return Ok(()) };
     check_known_setting(flag)?;
@@ -78,17 +84,30 @@ fn check(flag: &str, value: Option<&str>) -> PlanResult<()> {
 /// What to do instead, if a change of the flag takes more than a restart.
 fn other_way(flag: &str) -> Option<&'static str> {
     Some(match flag {
-        "data-dir" => "write `move data-dir to PATH`, or run `move-data.etcdrb`",
+        "data-dir" => "the data has to move, too: in a runbook, write `move data-dir to PATH`",
         "name" | "wal-dir" => "set it in the inventory for a new member, and run `replace.etcdrb`",
-        "listen-peer-urls" | "initial-advertise-peer-urls" => "run `member-update.etcdrb`",
+        "listen-peer-urls" | "initial-advertise-peer-urls" => {
+            "set `etcd_address` or `etcd_peer_port` in the inventory, and then run `member-update.etcdrb`"
+        }
         "initial-cluster" | "initial-cluster-state" | "initial-cluster-token" => {
             "write `configure member state existing`"
         }
-        "force-new-cluster" => "run `recover-majority.etcdrb`",
+        "force-new-cluster" => {
+            "if the cluster has lost quorum, `recover-majority.etcdrb` rebuilds it from a survivor"
+        }
         "discovery-password" => "the plan would show it: write the file with `template`",
-        CONFIG_FILE => "`convert.etcdrb` moves all settings to one environment file",
+        CONFIG_FILE => "the settings have to move to another file, too",
         _ => return None,
     })
+}
+
+/// The shipped runbook that makes this change, if it needs nothing but the value.
+fn job_for(flag: &str, value: Option<&str>) -> Option<Job> {
+    match (flag, value) {
+        ("data-dir", Some(to)) => Some(Job::MoveData { to: to.to_owned() }),
+        (CONFIG_FILE, None) => Some(Job::Convert),
+        _ => None,
+    }
 }
 
 pub(in crate::verbs) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
