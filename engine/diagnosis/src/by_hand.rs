@@ -1,5 +1,6 @@
 //! What people leave behind when they try a repair by hand.
 
+use runbook_model::advice::command::{REPAIR, STATUS};
 use runbook_model::advice::{ControlPlane, Job};
 use runbook_model::data::search::is_routine_look;
 use runbook_model::data::{CopyState, DataCopy, Source, found};
@@ -107,7 +108,7 @@ pub(crate) fn unsupervised(host: &HostName, view: &View) -> Option<Finding> {
     Some(
         Finding::new(Cause::StartedByHand, summary)
             .with_task(format!(
-                "end it with `kill {pid}`; `runbook repair` then starts the service"
+                "end it with `kill {pid}`; {REPAIR} then starts the service"
             ))
             .done_by(format!(
                 "kill {pid} && timeout 60 tail --pid={pid} -f /dev/null"
@@ -144,7 +145,10 @@ fn unused_copy(copy: &DataCopy<'_>, view: &View) -> Option<Finding> {
         return None;
     };
     let summary = format!("{path} has writes that weren't found in the members' data");
-    let task = "if you miss keys, `runbook status --deep` shows how to go back to that copy; otherwise move it off the host";
+    let task = format!(
+        "if you miss keys, {status} shows how to go back to that copy; otherwise move it off the host",
+        status = STATUS.with("--deep")
+    );
     let evidence = [format!("it is at {}", copy.dated_position())];
     Some(Finding {
         task: is_routine_look(view, copy.time_s).then(|| task.to_owned()),

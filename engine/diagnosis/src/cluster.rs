@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use runbook_model::advice::command::KEYS;
 use runbook_model::agreement::Agreement;
 use runbook_model::data::copies::newest_data;
 use runbook_model::data::loss::{gaps, working_copies};
@@ -132,7 +133,7 @@ fn near_quota(view: &View) -> Option<Finding> {
     (!uses.is_empty()).then(|| {
         Finding::new(Cause::NearQuota, "the database is almost as large as its quota")
             .shown_by(uses)
-            .with_task("if compaction and defragmentation free too little, delete keys or raise `etcd_quota_bytes`; `runbook keys top --from live` shows the largest prefixes")
+            .with_task(format!("if compaction and defragmentation free too little, delete keys or raise `etcd_quota_bytes`; {keys} shows the largest prefixes", keys = KEYS.with("top --from live")))
     })
 }
 
@@ -322,5 +323,5 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
 
 fn lock(view: &View) -> Option<Finding> {
     let run = view.unfinished.as_ref().filter(|run| run.lock.is_some())?;
-    Some(Finding::new(Cause::Locked, run.describe()).with_task(run.advice()))
+    Some(Finding::new(Cause::Locked, run.describe()).with_task(run.next_steps().sentence()))
 }

@@ -207,18 +207,10 @@ impl<'a> Situation<'a> {
         }
         let mut new = self.hosts(|cause| cause == Cause::NotAMember);
         new.retain(|host| view.facts(host).is_some() && !self.is_blocked(host) && !view.has_pods());
-        let scale_up = |new: &[&HostName]| {
-            (!new.is_empty()).then(|| {
-                Remedy::new(
-                    Job::ScaleUp { new: owned(new) },
-                    format!("adds {}", names(new)),
-                )
-            })
-        };
-        all.extend(scale_up(&new));
+        all.extend(self.scale_up(&new));
         // A host that can't be set up must not keep the others out.
         new.retain(|host| !hosts_without_etcd(view).contains(host));
-        all.extend(scale_up(&new));
+        all.extend(self.scale_up(&new));
         all.dedup();
         all.extend(self.new_vote());
         all.extend(
@@ -236,6 +228,25 @@ impl<'a> Situation<'a> {
             all.extend(from_copy(&backup, view).filter(|_| !self.has(Cause::NotMounted)));
         }
         all
+    }
+
+    /// A run that removes a member sets its data aside, which tells a former member from a new host.
+    fn scale_up(&self, new: &[&HostName]) -> Option<Remedy> {
+        if new.is_empty() {
+            return None;
+        }
+        let mut former = new.to_vec();
+        former.retain(|host| {
+            self.view
+                .data_dir(host)
+                .is_some_and(|dir| !dir.aside.is_empty())
+        });
+        let mut remedy = Remedy::new(
+            Job::ScaleUp { new: owned(new) },
+            format!("adds {}", names(new)),
+        );
+        remedy.doubt = (!former.is_empty()).then(|| Doubt::MayHaveLeft(names(&former)));
+        Some(remedy)
     }
 
     /// etcd can't promote a member that it lists as a voter, so the member has to join again. One run
@@ -324,6 +335,10 @@ impl<'a> Situation<'a> {
 
     /// The members that don't serve, although nothing shows why.
     fn unexplained(&self) -> Vec<&'a HostName> {
+        // One member's disk, firewall or key also keeps the others from serving.
+        if self.has_cause_outside_data() {
+            return Vec::new();
+        }
         let mut hosts = [MemberState::Waits, MemberState::Unclear]
             .map(|state| self.in_state(state))
             .concat();

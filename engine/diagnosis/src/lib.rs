@@ -2,8 +2,10 @@
 //!
 //! [`evidence_requests`] says what to ask hosts beyond the usual view, [`diagnose`] names the causes,
 //! and [`remedies`] lists the runs that could repair them, the least harmful first. All are pure
-//! functions. A remedy isn't advice yet: the caller plans it first, and drops it if a guard refuses.
+//! functions. A remedy isn't advice yet: [`advice`] has it planned first, and drops it if a
+//! guard refuses.
 
+pub mod advice;
 mod by_hand;
 mod clues;
 mod cluster;

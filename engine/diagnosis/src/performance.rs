@@ -29,7 +29,7 @@ pub(crate) fn stalled(host: &HostName, view: &View) -> Option<Finding> {
         )
         .shown_by([read])
         .shown_by(load(host, view))
-        .with_task(LESS_LOAD),
+        .with_task(slow_disk(host, view).map_or(LESS_LOAD, |_| FASTER_DISK)),
     )
 }
 
@@ -104,7 +104,7 @@ fn load(host: &HostName, view: &View) -> Vec<String> {
 }
 
 /// Only what happened between the two samples counts.
-fn slow_disk(host: &HostName, view: &View) -> Option<Finding> {
+pub(crate) fn slow_disk(host: &HostName, view: &View) -> Option<Finding> {
     let [before, now] = both(host, view)?;
     let line = |what: &str, limit_s: f64, before: Durations, now: Durations| {
         let (slow, count) = (now.slow - before.slow, now.count - before.count);

@@ -1,5 +1,6 @@
 //! What is wrong with members in pods.
 
+use runbook_model::advice::command::{KEYS, REPAIR};
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::LogFacts;
 use runbook_model::host::{HostName, MemberSpec};
@@ -64,9 +65,9 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
             Cause::NoAnswer,
             "it doesn't respond yet, and its pod may still be starting",
         )
-        .with_task(
-            "wait two minutes, or run `runbook repair` without `-C`, which waits for the pod",
-        ),
+        .with_task(format!(
+            "wait two minutes, or run {REPAIR} without `-C`, which waits for the pod"
+        )),
         SilentCause::Down => down(pod, log, view.now),
         SilentCause::Timeout | SilentCause::Refused | SilentCause::Error => {
             finding.with_task(format!("if this lasts, {}", describe(pod)))
@@ -210,9 +211,10 @@ pub(crate) fn restarts(pod: &PodFacts, now: i64) -> Option<Finding> {
 pub(crate) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
     let task = match finding.cause {
         _ if !view.has_pods() => return finding,
-        Cause::NearQuota => {
-            "if compaction and defragmentation free too little, delete keys or raise `quota-backend-bytes` in the StatefulSet; `runbook keys top --from live` shows the largest prefixes"
-        }
+        Cause::NearQuota => &format!(
+            "if compaction and defragmentation free too little, delete keys or raise `quota-backend-bytes` in the StatefulSet; {keys} shows the largest prefixes",
+            keys = KEYS.with("top --from live")
+        ),
         Cause::FewFiles => {
             "etcd accepts no more clients once 150 are left: find the client that leaks connections"
         }

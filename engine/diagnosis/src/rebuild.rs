@@ -9,6 +9,7 @@ use runbook_model::data::copy_list::unread_copies;
 use runbook_model::data::salvage::salvaged_copy;
 use runbook_model::data::{CopyState, DISCARD_DATA, DataCopy, Gap, Source, found};
 use runbook_model::host::HostName;
+use runbook_model::installation::missing::hosts_without_etcd;
 use runbook_model::pod::PodOrder;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::View;
@@ -83,7 +84,13 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
     match sources.as_slice() {
         [] => {
             let task = "no host that responds has usable data, and no backup was found: pass a snapshot with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`";
-            out.task = Some(task.to_owned());
+            let is_blank = hosts_without_etcd(view).len() == view.specs.len();
+            let deploy = if is_blank {
+                "; if these hosts never had a cluster, `deploy.etcdrb` creates one"
+            } else {
+                ""
+            };
+            out.task = Some(format!("{task}{deploy}"));
         }
         [only] if is_locked_out(only, view) => {
             out.task = Some(format!(

@@ -3,6 +3,7 @@
 use runbook_model::advice::Job;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::OpenAccess;
+use runbook_model::guard::hints;
 use runbook_model::host::HostName;
 use runbook_model::installation::missing::hosts_to_leave_out;
 use runbook_model::plan::{Plan, PlannedGuard};
@@ -32,6 +33,9 @@ pub struct Remedy {
     /// A backup or directory with newer data, which the run neither uses nor touches.
     #[serde(skip)]
     pub leaves_behind: Option<String>,
+    /// Set if the operator may not want this run at all.
+    #[serde(skip)]
+    pub doubt: Option<Doubt>,
 }
 
 /// An override's name, and what the operator gives up with it.
@@ -56,13 +60,15 @@ pub struct Remedies {
     pub rival: Option<Rival>,
 }
 
-/// Why waiting may be better than a run.
+/// Why a person's task may be better than a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Doubt {
     /// Nothing shows why members don't serve.
     MayBeSlow,
     /// These hosts are unreachable.
     MayComeBack(String),
+    /// These hosts were members once, and someone may have removed them on purpose.
+    MayHaveLeft(String),
 }
 
 impl Doubt {
@@ -70,7 +76,17 @@ impl Doubt {
     pub fn task(&self) -> String {
         match self {
             Self::MayBeSlow => "members may only be slow, or the network may be at fault: look again in a minute, and if nothing has changed, run the command of the choice".to_owned(),
-            Self::MayComeBack(hosts) => format!("bring {hosts} back if you can (recommended), and run `runbook repair` again; the printed command is only for hosts that are gone for good"),
+            Self::MayComeBack(hosts) => format!("bring {hosts} back if you can (recommended), and run the same command again; otherwise, use one of the commands above"),
+Self::MayHaveLeft(hosts) => format!("if you have removed {hosts} on purpose, remove it from the inventory, too"),
+}
+    }
+
+    /// When the run is right after all.
+    pub fn condition(&self) -> String {
+        match self {
+            Self::MayBeSlow => "only if nothing has changed after a minute".to_owned(),
+            Self::MayComeBack(hosts) => format!("only if {hosts} will never come back"),
+            Self::MayHaveLeft(hosts) => format!("if {hosts} should be in the cluster"),
         }
     }
 
@@ -84,6 +100,7 @@ impl Doubt {
             Self::MayComeBack(hosts) => format!(
                 "Will {hosts} come back? If so, stop here, and repair again afterward (recommended). If not, choose:"
             ),
+            Self::MayHaveLeft(hosts) => format!("If {hosts} should be in the cluster, choose:"),
         }
     }
 }
@@ -114,6 +131,7 @@ impl Remedy {
             may_override: vec![WITH_HOOKS],
             gives_up_hosts: false,
             leaves_behind: None,
+            doubt: None,
             keeps_all: false,
         }
     }
@@ -200,8 +218,8 @@ impl Remedy {
 fn refusal(guard: &PlannedGuard) -> String {
     let refused = format!("refused by {}: {}", guard.text, guard.verdict.headline());
     match guard.verdict.help() {
-        // Help that leads back to `runbook status` would be a circle.
-        Some(help) if !help.contains("`runbook status`") => format!("{refused}; {help}"),
+        // This run is the repair, so that help would be a circle.
+        Some(help) if help != hints::REPAIR => format!("{refused}; {help}"),
         _ => refused,
     }
 }

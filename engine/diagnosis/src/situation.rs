@@ -1,11 +1,12 @@
 //! The state of each member, as far as it chooses a repair. A cause can only narrow that state: a
 //! member that fails for an unknown reason has one, too.
 
-use runbook_model::cluster::MemberProbe;
+use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::host::HostName;
 use runbook_model::inspection::{Inspection, Subject};
 use runbook_model::view::View;
 
+use crate::performance::slow_disk;
 use crate::remedy::Remedy;
 use crate::supervisors::keeps_failing;
 use crate::{Cause, Finding};
@@ -154,6 +155,44 @@ impl<'a> Situation<'a> {
             .keys()
             .filter(|host| self.state(host) == state)
             .collect()
+    }
+
+    /// Whether something that no new data would mend may explain why running members don't serve.
+    pub fn has_cause_outside_data(&self) -> bool {
+        let view = self.view;
+        let has_defect = view
+            .inspection
+            .iter()
+            .flat_map(Inspection::defects)
+            .next()
+            .is_some();
+        let has_slow_disk = view
+            .specs
+            .keys()
+            .any(|host| slow_disk(host, view).is_some());
+        // A member that replies with an error has said what it lacks, such as a usable key.
+        let reports_error = view.cluster.members.values().any(|probe| {
+            matches!(
+                probe,
+                MemberProbe::Silent {
+                    cause: SilentCause::Tls | SilentCause::Error,
+                    ..
+                }
+            )
+        });
+        let causes = [
+            Cause::SlowDisk,
+            Cause::DiskFault,
+            Cause::CutOff,
+            Cause::PeerRefused,
+            Cause::LowMemory,
+            Cause::Paused,
+            Cause::FewFiles,
+        ];
+        has_defect
+            || has_slow_disk
+            || reports_error
+            || causes.into_iter().any(|cause| self.has(cause))
     }
 
     /// Whether a run that starts this member would fail, whatever data it gives the member.

@@ -2,6 +2,7 @@
 
 mod commands;
 
+use runbook_model::advice::command::REPAIR;
 use runbook_model::data::copies::newest_data;
 use runbook_model::data::copy_list::unread_copies;
 use runbook_model::data::{DataCopy, Kept, Source, Stake, found};
@@ -84,7 +85,7 @@ pub fn recovery<'a>(view: &'a View, findings: &'a [Finding]) -> Option<Recovery<
     }
     if situation.has(Cause::UniqueData) || !has_quorum && situation.has(Cause::DataDiffers) {
         return Some(Recovery::Task(format!(
-            "the servers have different data, so decide whose data is right. On each other server, run {}. Then run `runbook repair` again, with all servers in `-i`",
+            "the servers have different data, so decide whose data is right. On each other server, run {}. Then run {REPAIR} again, with all servers in `-i`",
             commands::give_up_data(view)
         )));
     }

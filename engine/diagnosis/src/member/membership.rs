@@ -54,8 +54,6 @@ impl Member<'_> {
                         "bring unreachable hosts back one at a time, and repair again after each: old members that start together can form a second cluster. If a host is gone for good, remove it from the inventory or from `-i`"
                     )
                 }
-                _ if self.view.data_dir(host).is_some_and(|dir| !dir.aside.is_empty()) => Finding::new(Cause::NotAMember, "not a member of this cluster")
-                    .shown_by(["if you have removed it for good, also remove it from the inventory".to_owned()]),
                 _ => Finding::new(Cause::NotAMember, "not a member of this cluster"),
             };
             return Some(finding);

@@ -1,0 +1,130 @@
+//! What a refusal says about the way forward.
+
+use runbook_etcd::version::Version;
+use runbook_model::advice::{Job, Offer};
+use runbook_model::guard::Guard;
+use runbook_model::plan::{Plan, PlannedGuard};
+
+use runbook_model::view::View;
+
+/// A guard or an error that keeps a request from running.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Obstacle {
+    /// What refuses, and why, in one line.
+    pub reason: String,
+    /// Whether a fault of the cluster may be behind it, so that a diagnosis is worth its time.
+    pub may_be_fault: bool,
+    /// Whether its message says what a person can do.
+    pub has_help: bool,
+    pub offers: Vec<Offer>,
+}
+
+impl Obstacle {
+    /// The guards that refuse the plan. `view` is what it was made from.
+    pub fn from_plan(plan: &Plan, view: &View) -> Vec<Self> {
+        let refusing = plan.requires.iter().filter(|guard| guard.refuses());
+        refusing.map(|guard| Self::new(guard, view)).collect()
+    }
+
+    /// Whether there is more to find out than its own message says.
+    pub const fn has_lead(&self) -> bool {
+        self.may_be_fault || !self.offers.is_empty()
+    }
+
+    fn new(planned: &PlannedGuard, view: &View) -> Self {
+        let verdict = &planned.verdict;
+        let overrides = planned.override_name.clone().map(Offer::Override);
+        let jobs = planned.demanded().filter_map(|guard| job_for(guard, view));
+        let mut guards = planned.implied().into_iter().map(|(guard, _)| guard);
+        Self {
+            reason: format!("{}: {}", planned.text, verdict.headline()),
+            may_be_fault: is_about_health(&planned.guard) || guards.any(is_about_health),
+            has_help: verdict.help().is_some() || planned.otherwise_for(verdict).is_some(),
+            offers: jobs.map(Offer::Job).chain(overrides).collect(),
+        }
+    }
+}
+
+/// The run that makes a guard hold on a cluster which has no fault.
+fn job_for(guard: &Guard, view: &View) -> Option<Job> {
+    if !matches!(guard, Guard::SameVersion { .. }) {
+        return None;
+    }
+    let versions = view.cluster.serving().map(|(_, status)| &status.version);
+    let newest = versions.max_by_key(|text| Version::parse(text))?;
+    Some(Job::Upgrade {
+        version: newest.clone(),
+    })
+}
+
+/// Whether the guard's verdict depends on something that a diagnosis looks at.
+const fn is_about_health(guard: &Guard) -> bool {
+    match guard {
+        Guard::Reachable { .. }
+        | Guard::QuorumSafe { .. }
+        | Guard::QuorumLost { .. }
+        | Guard::OneCluster { .. }
+        | Guard::RoomToDefragment { .. }
+        | Guard::DiskFree { .. }
+        | Guard::ClusterHealthy { .. }
+        | Guard::SameHash { .. }
+        | Guard::DataDirEmpty { .. }
+        | Guard::NoAlarm { .. }
+        | Guard::ClusterFormed { .. }
+        | Guard::ClusterAbsent { .. }
+        | Guard::AccessGranted { .. }
+        | Guard::AnyServing { .. }
+        | Guard::CertsRenewable { .. }
+        | Guard::CertificatesUsable { .. }
+        | Guard::MembershipSettled { .. }
+        | Guard::RemovalSafe { .. }
+        | Guard::DataPresent { .. }
+        | Guard::DataReadable { .. }
+        | Guard::DataKept { .. }
+        | Guard::BelowQuota { .. }
+        | Guard::FurthestAhead { .. }
+        | Guard::InventoryMatches { .. }
+        | Guard::AllServing { .. }
+        | Guard::NoCorruption { .. }
+        | Guard::SameVersion { .. }
+        | Guard::Upgradable { .. }
+        | Guard::Downgradable { .. }
+        | Guard::Writable { .. }
+        | Guard::PeersReachable { .. }
+        | Guard::ClocksAgree { .. } => true,
+        Guard::SnapshotVerified { .. }
+        | Guard::SnapshotFits { .. }
+        | Guard::SnapshotHashed { .. }
+        | Guard::SnapshotOwned { .. }
+        | Guard::SnapshotUncorrupted { .. }
+        | Guard::SnapshotWithinQuota { .. }
+        | Guard::SnapshotGrantsAccess { .. }
+        | Guard::AllStopped { .. }
+        | Guard::PortsFree { .. }
+        | Guard::InstallationMatches { .. }
+        | Guard::SafeToRestart { .. }
+        | Guard::NoStopHook { .. }
+        | Guard::DefinitionKept { .. }
+        | Guard::FilesUsable { .. }
+        | Guard::ForeignFilesKept { .. }
+        | Guard::RestoredFrom { .. }
+        | Guard::ToolsPresent { .. }
+        | Guard::RevisionAtLeast { .. }
+        | Guard::CertsValid { .. }
+        | Guard::CertificatesServed { .. }
+        | Guard::Restartable { .. }
+        | Guard::AllUnlisted { .. }
+        | Guard::Chosen { .. }
+        | Guard::VersionRuns { .. }
+        | Guard::NoKnownFaults { .. }
+        | Guard::MembersStartable { .. }
+        | Guard::DataFits { .. }
+        | Guard::FitsSize { .. }
+        | Guard::FsyncWithin { .. }
+        | Guard::RevisionBumps { .. }
+        | Guard::Succeeds { .. }
+        | Guard::LatencyFits { .. }
+        | Guard::EtcdServersMatch { .. }
+        | Guard::Condition { .. } => false,
+    }
+}

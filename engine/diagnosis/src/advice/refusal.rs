@@ -1,0 +1,221 @@
+//! The way forward after a refusal.
+//!
+//! A fault of the cluster comes first, because it is often behind every other obstacle. Then come the
+//! runbooks that the checks offer. A variable or an override gives something up, so it is only ever
+//! an alternative.
+
+use runbook_model::advice::command::Command;
+use runbook_model::advice::{Job, NextSteps, Offer, Suggestion};
+
+use super::Obstacle;
+use crate::{Doubt, Finding};
+
+/// An override may uncover a further obstacle, but not without end.
+const MOST_PLANS: usize = 4;
+
+const FOLLOW_HELP: &str = "do what the refusal above says, and run the same command again";
+const DECIDE: &str = "remove the cause of the refusal above, or accept it and run the alternative";
+const NO_WAY: &str = "runbook knows no way past this refusal: change what it names, if you can";
+
+/// What a command would do now.
+pub enum Outcome {
+    Runs,
+    DoesNothing,
+    Refused(Vec<Obstacle>),
+}
+
+/// Questions about the cluster. None of them changes it.
+pub trait Trials {
+    /// The command that was refused.
+    fn request(&self) -> Command;
+
+    /// Plans that command again, with further values for `-e` and further overrides.
+    fn plan_again(&mut self, variables: &[String], overrides: &[String]) -> Outcome;
+
+    /// The command for this job on the same cluster, and its outcome.
+    fn plan_job(&mut self, job: &Job) -> (Command, Outcome);
+
+    /// None if the cluster can't be examined.
+    fn diagnose(&mut self) -> Option<Diagnosis>;
+}
+
+/// What `status` would say.
+pub struct Diagnosis {
+    pub findings: Vec<Finding>,
+    pub steps: NextSteps,
+    /// Whether its tasks refer to commands or options that only `status` and `repair` have.
+    pub needs_own_screen: bool,
+    pub doubt: Option<Doubt>,
+    /// `repair` for this cluster, without overrides.
+    pub repair: Command,
+}
+
+pub fn after_refusal(obstacles: &[Obstacle], trials: &mut impl Trials) -> NextSteps {
+    let mut steps = NextSteps::default();
+    if obstacles.iter().any(|obstacle| obstacle.may_be_fault)
+        && let Some(diagnosis) = trials.diagnose()
+        && !diagnosis.findings.is_empty()
+    {
+        steps = for_faults(diagnosis);
+    }
+    if !steps.has_way() {
+        add_job(obstacles, trials, &mut steps);
+    }
+    add_concessions(obstacles, trials, &mut steps);
+
+    if !steps.has_way() {
+        steps.add_task(if !steps.alternatives.is_empty() {
+            DECIDE
+        } else if obstacles.iter().any(|obstacle| obstacle.has_help) {
+            FOLLOW_HELP
+        } else {
+            NO_WAY
+        });
+    }
+    steps
+}
+
+/// The operator asked for something else, so losses are left to the screen and question of `repair`.
+fn for_faults(diagnosis: Diagnosis) -> NextSteps {
+    let Diagnosis {
+        findings,
+        mut steps,
+        needs_own_screen,
+        doubt,
+        repair,
+    } = diagnosis;
+    let gives_up = |next: &Suggestion| {
+        next.command
+            .as_ref()
+            .is_some_and(|command| !command.overrides.is_empty())
+    };
+    let needs_decision = steps.next.as_ref().map_or(needs_own_screen, gives_up);
+    match doubt {
+        Some(doubt) => steps.alternatives = vec![Suggestion::new(repair, doubt.condition())],
+        None if needs_decision => steps = NextSteps::run(repair),
+        None => {}
+    }
+    NextSteps {
+        causes: causes(&findings),
+        ..steps
+    }
+}
+
+/// Hosts with the same finding share a line.
+fn causes(findings: &[Finding]) -> Vec<String> {
+    let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
+    for finding in findings {
+        let host = finding.host.as_ref().map(|host| host.as_str());
+        match groups
+            .iter_mut()
+            .find(|(known, _)| *known == finding.summary)
+        {
+            Some((_, hosts)) => hosts.extend(host),
+            None => groups.push((&finding.summary, host.into_iter().collect())),
+        }
+    }
+    let line = |(summary, hosts): (&str, Vec<&str>)| match hosts.as_slice() {
+        [] => summary.to_owned(),
+        hosts => format!("{}: {summary}", hosts.join(", ")),
+    };
+    groups.into_iter().map(line).collect()
+}
+
+/// Recommends the first offered runbook that would run.
+fn add_job(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut NextSteps) {
+    for offer in obstacles.iter().flat_map(|obstacle| &obstacle.offers) {
+        let Offer::Job(job) = offer else { continue };
+        let why = match trials.plan_job(job) {
+            (command, Outcome::Runs) => {
+                steps.next = Some(command.into());
+                return;
+            }
+            (_, Outcome::DoesNothing) => "it would do nothing".to_owned(),
+            (_, Outcome::Refused(obstacles)) => refused_by(&obstacles),
+        };
+        steps.rejected.push(format!("{}: {why}", job.runbook()));
+    }
+}
+
+/// The variables and overrides that the checks offer, all in one command.
+#[derive(Default)]
+struct Concessions {
+    variables: Vec<String>,
+    overrides: Vec<String>,
+    effects: Vec<String>,
+}
+
+impl Concessions {
+    /// Returns whether any of the obstacles' offers is new.
+    fn take_from(&mut self, obstacles: &[Obstacle]) -> bool {
+        let before = self.effects.len();
+        for obstacle in obstacles {
+            for offer in &obstacle.offers {
+                let (all, word, effect) = match offer {
+                    Offer::Job(_) => continue,
+                    Offer::Variable {
+                        name,
+                        value,
+                        effect,
+                    } => (
+                        &mut self.variables,
+                        format!("{name}={value}"),
+                        (*effect).to_owned(),
+                    ),
+                    Offer::Override(name) => (
+                        &mut self.overrides,
+                        name.clone(),
+                        format!("continues despite {}", obstacle.reason),
+                    ),
+                };
+                if !all.contains(&word) {
+                    all.push(word);
+                    self.effects.push(effect);
+                }
+            }
+        }
+        self.effects.len() > before
+    }
+
+    fn words(&self) -> String {
+        let variables = self.variables.iter().map(|value| format!("-e {value}"));
+        let overrides = self
+            .overrides
+            .iter()
+            .map(|name| format!("--override {name}"));
+        variables.chain(overrides).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// Adds the same command with everything that it needs to get through, or says why there is none.
+fn add_concessions(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut NextSteps) {
+    let mut concessions = Concessions::default();
+    let mut remaining = obstacles.to_vec();
+    for _ in 0..MOST_PLANS {
+        if !concessions.take_from(&remaining) {
+            break;
+        }
+        match trials.plan_again(&concessions.variables, &concessions.overrides) {
+            Outcome::Refused(obstacles) => remaining = obstacles,
+            Outcome::Runs | Outcome::DoesNothing => {
+                let command = (trials.request())
+                    .variables(concessions.variables)
+                    .overrides(concessions.overrides);
+                let effect = concessions.effects.join("; ");
+                steps.alternatives.push(Suggestion::new(command, effect));
+                return;
+            }
+        }
+    }
+    if !concessions.effects.is_empty() {
+        let why = refused_by(&remaining);
+        steps
+            .rejected
+            .push(format!("{}: {why}", concessions.words()));
+    }
+}
+
+fn refused_by(obstacles: &[Obstacle]) -> String {
+    let first = obstacles.first().map_or("", |obstacle| &obstacle.reason);
+    format!("it would be refused, too: {first}")
+}

@@ -1,0 +1,174 @@
+//! Which remedy is recommended, and which ones a person may choose instead.
+
+use runbook_model::advice::command::{Command, REPAIR};
+use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_model::data::DISCARD_DATA;
+use runbook_model::view::View;
+use serde::Serialize;
+
+use crate::remedy::{Doubt, Remedies, Remedy, Rival};
+use crate::{Cause, Finding};
+
+const UNCOUNTED: &str = "the cluster serves, and the keys that it would lose couldn't be counted: only run the command of a choice if you don't need its present data";
+
+const NO_RUN: &str = "fix the cause that is shown above: runbook has no run that would";
+
+/// A remedy whose plan no guard refuses.
+pub trait PlannedRemedy {
+    fn remedy(&self) -> &Remedy;
+
+    /// The overrides that its plan needs.
+    fn overrides(&self) -> &[String];
+
+    /// False if it replaces a serving cluster whose keys couldn't be counted.
+    fn may_be_recommended(&self) -> bool;
+
+    /// The command that starts only this run.
+    fn command(&self) -> Command;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct NotChosen {
+    pub runbook: String,
+    pub reason: String,
+}
+
+pub struct Selection<P> {
+    /// The run that a repair starts with.
+    pub run: Option<P>,
+    /// If there is no run, because a person has to decide.
+    pub choices: Vec<P>,
+    pub not_chosen: Vec<NotChosen>,
+    /// What a person has to do, beyond the tasks of the findings.
+    pub task: Option<String>,
+    /// Set if a person's task may be better than the run and the choices.
+    pub doubt: Option<Doubt>,
+    pub rival: Option<Rival>,
+    /// How many of `not_chosen`, at its start, were never planned.
+    unplanned: usize,
+}
+
+/// Plans the remedies in order, until one is allowed. If none is, plans the choices that a person has.
+/// `allowed` has the overrides that the operator has given. `plan` returns a refusal as text.
+pub fn select<P: PlannedRemedy>(
+    found: Remedies,
+    allowed: &[String],
+    mut plan: impl FnMut(Remedy) -> Result<P, NotChosen>,
+) -> Selection<P> {
+    let mut not_chosen: Vec<_> = (found.not_chosen.into_iter())
+        .map(|(runbook, reason)| NotChosen { runbook, reason })
+        .collect();
+    let unplanned = not_chosen.len();
+    let mut first_of = |candidates: Vec<Remedy>| {
+        let mut plans = candidates.into_iter().map(&mut plan);
+        plans.find_map(|planned| planned.map_err(|refused| not_chosen.push(refused)).ok())
+    };
+
+    let mut candidates = found.candidates;
+    if allowed.iter().any(|name| name == DISCARD_DATA) {
+        candidates.extend(found.with_discard);
+    }
+    let mut run = first_of(candidates);
+    let mut task = found.task;
+    let mut choices = Vec::new();
+    let is_allowed = |run: &P| run.overrides().iter().all(|name| allowed.contains(name));
+    if let Some(uncounted) = run.take_if(|run| !run.may_be_recommended() && !is_allowed(run)) {
+        choices.push(uncounted);
+        task.get_or_insert_with(|| UNCOUNTED.to_owned());
+    }
+
+    if run.is_none() {
+        choices.extend(found.choices.into_iter().filter_map(first_of));
+    } else if !found.choices.is_empty() {
+        // The task is about the choices, which the run makes needless for now.
+        task = None;
+    }
+
+    let doubt = match &run {
+        Some(run) if run.remedy().gives_up_hosts => found.doubt,
+        Some(run) => run.remedy().doubt.clone(),
+        None if choices.is_empty() => None,
+        None => found.doubt,
+    };
+    Selection {
+        task: doubt.as_ref().map(Doubt::task).or(task),
+        run,
+        choices,
+        not_chosen,
+        doubt,
+        rival: found.rival,
+        unplanned,
+    }
+}
+
+impl<P: PlannedRemedy> Selection<P> {
+    /// What `status` and `repair` end with. `options` are those of the operator's command.
+    pub fn next_steps(&self, view: &View, findings: &[Finding], options: &str) -> NextSteps {
+        if let Some(run) = view.unfinished.as_ref().filter(|run| run.lock.is_some()) {
+            // The other findings may be that run's own work, but it can't do a person's.
+            let mut steps = run.next_steps();
+            let needs_person =
+                |found: &&Finding| found.cause != Cause::Locked && !found.cause.is_only_symptom();
+            for task in findings
+                .iter()
+                .filter(needs_person)
+                .filter_map(|found| found.task.as_ref())
+            {
+                steps.add_task(task);
+            }
+            return steps;
+        }
+
+        let repair = self.run.as_ref().map(|run| {
+            let command = REPAIR.on(options).overrides(run.overrides());
+            Suggestion::from(command)
+        });
+        let mut steps = NextSteps::default();
+        match &self.doubt {
+            Some(doubt) => steps.alternatives.extend(repair.map(|repair| Suggestion {
+                effect: Some(doubt.condition()),
+                ..repair
+            })),
+            None => steps.next = repair.or_else(|| Some(self.harmless_choice()?.command().into())),
+        }
+
+        // A run would fail on an obstacle, but may well end a symptom.
+        let is_obstacle = |found: &Finding| found.task.is_some() && !found.cause.is_only_symptom();
+        let has_run = steps.next.is_some();
+        let open = findings
+            .iter()
+            .filter(|found| !self.covers(found) && (!has_run || is_obstacle(found)));
+        for task in open.filter_map(|found| found.task.as_ref()) {
+            steps.add_task(task);
+        }
+        if let Some(task) = &self.task {
+            steps.add_task(task);
+        }
+
+        // The task for an obstacle already says why runs are refused.
+        if !has_run && self.task.is_none() && !findings.iter().any(is_obstacle) {
+            for NotChosen { runbook, reason } in &self.not_chosen[self.unplanned..] {
+                steps.add_task(format!("fix what keeps {runbook} from running: {reason}"));
+            }
+        }
+        if !steps.has_way() && self.choices.is_empty() && !findings.is_empty() {
+            steps.add_task(NO_RUN);
+        }
+        steps
+    }
+
+    /// Whether the doubt's task includes that of the finding.
+    fn covers(&self, finding: &Finding) -> bool {
+        matches!(self.doubt, Some(Doubt::MayComeBack(_))) && finding.cause == Cause::HostUnreachable
+    }
+
+    /// The choice that loses no write, unless a found copy may be better.
+    fn harmless_choice(&self) -> Option<&P> {
+        match self.choices.as_slice() {
+            _ if self.rival.is_some() => None,
+            // Its plan would need an override to lose a write.
+            [only] if only.overrides().is_empty() && self.not_chosen.is_empty() => Some(only),
+            all => all.iter().find(|choice| choice.remedy().keeps_all),
+        }
+    }
+}
