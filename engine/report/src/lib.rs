@@ -6,6 +6,7 @@
 //!   read a [`run::Tracker`], which collects the run's events. Start reading there.
 //! - [`review`] creates the Markdown and HTML pages for plans and finished runs.
 //! - [`status`] shows the health of a cluster.
+//! - [`next_steps`] prints the last lines of a refusal, a failed run and a diagnosis.
 //! - [`fleet`] shows many clusters at once.
 //! - [`rehearsal`] shows the times that a rehearsal measured.
 //! - [`text`] and [`style`] are shared by all: escaping, wrapping and colors.
@@ -16,6 +17,7 @@
 pub mod diagnostic;
 pub mod fleet;
 pub mod impact;
+pub mod next_steps;
 pub mod plan;
 pub mod rehearsal;
 pub mod review;

@@ -20,7 +20,7 @@ use runbook_model::units::bytes;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
-pub use self::advice::{Advice, AdvisedRun, Choice, NotChosen, findings_text, warnings_text};
+pub use self::advice::{Advice, AdvisedRun, Choice, findings_text, warnings_text};
 pub use self::bundle::members_for_bundle;
 pub(crate) use self::certificates::SOON_S;
 pub use self::found::FoundCopy;

@@ -2,9 +2,18 @@
 
 use runbook_text::invisible::is_invisible;
 
+use crate::style::Style;
+
 /// Escapes untrusted text that belongs on one line, so that it can't pose as a line of ours.
 pub fn escape(text: &str) -> String {
     escape_lines(text).replace('\n', "\\n")
+}
+
+/// Text from hosts stays on its line.
+pub(crate) fn paragraph(start: &str, text: &str, style: Style) -> String {
+    let indentation = " ".repeat(start.len() - start.trim_start().len() + 2);
+    let text = escape_lines(text).replace('\n', " ");
+    wrap(&format!("{start}{text}"), style.width, &indentation)
 }
 
 /// Escapes untrusted text for terminals and reports. Control characters, escape sequences and

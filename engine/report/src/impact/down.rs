@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use runbook_model::action::{CertificateChange, LocalUse, Resource, ServiceState};
+use runbook_model::advice::command::REHEARSE;
 use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
 use runbook_model::forecast::Reach;
@@ -92,7 +93,7 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measur
             )
         }
         (Some(_), None) if !plan.members.values().any(|member| member.is_pod) => {
-            " (`runbook rehearse` estimates how long)".to_owned()
+            format!(" ({REHEARSE} estimates how long)")
         }
         _ => " (duration unknown)".to_owned(),
     };

@@ -2,6 +2,7 @@
 
 use runbook_model::action::{Action, Resource};
 use runbook_model::change::ClusterChange;
+use runbook_model::guard::Guard;
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
 use runbook_model::plan::{
@@ -18,6 +19,7 @@ use super::{
 use crate::impact::Impact;
 use crate::review::{ActionRow, Tone, step_row};
 use crate::style::Style;
+use crate::text::paragraph;
 use crate::text::{escape, escape_lines, indent, pad, wrap};
 
 pub fn human(plan: &Plan, style: Style, detail: Detail) -> String {
@@ -510,11 +512,37 @@ pub(crate) fn describe_on_failure(plan: &Plan) -> &'static str {
 pub fn refused(plan: &Plan, style: Style) -> String {
     let mut out = header(plan, style, Detail::BRIEF);
     out.push('\n');
-    out += &plan
-        .requires
-        .iter()
-        .filter(|g| g.refuses())
-        .map(|g| guard(g, style, "  "))
-        .collect::<String>();
+
+    // One cause is printed once, however many guards it makes refuse.
+    let all: Vec<_> = plan.requires.iter().filter(|g| g.refuses()).collect();
+    let is_about_hosts = |g: &PlannedGuard| matches!(g.guard, Guard::Reachable { .. });
+    let lacks_hosts = all.iter().any(|g| is_about_hosts(g));
+    let mut refusing: Vec<&PlannedGuard> = Vec::new();
+    let mut others = Vec::new();
+    for planned in all {
+        let is_unchecked = lacks_hosts
+            && !is_about_hosts(planned)
+            && matches!(planned.verdict, Verdict::Unknown { .. });
+        let is_repeated = refusing
+            .iter()
+            .any(|known| known.verdict.text() == planned.verdict.text());
+        if is_unchecked || is_repeated {
+            others.push(planned.text.as_str());
+        } else {
+            refusing.push(planned);
+        }
+    }
+
+    for planned in refusing {
+        // Whether an override gets the run through is only known once that has been planned.
+        let planned = PlannedGuard {
+            override_name: None,
+            ..planned.clone()
+        };
+        out += &guard(&planned, style, "  ");
+    }
+    if !others.is_empty() {
+        out += &(paragraph("  for the same reason: ", &others.join(", "), style) + "\n");
+    }
     out
 }

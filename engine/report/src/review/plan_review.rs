@@ -1,5 +1,6 @@
 //! The review of a plan, for whoever approves it.
 
+use runbook_model::advice::command::PLAN;
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
@@ -24,7 +25,11 @@ pub fn review_plan(plan: &Plan, detail: Detail) -> Review {
         entries: entries::entries(plan, detail, None),
         hosts: hosts::host_rows(plan, None),
         timeline: timeline::plan_timeline(plan),
-        data: "runbook plan ... --format json".to_owned(),
+        data: PLAN
+            .on("")
+            .operand("...")
+            .option("--format", "json")
+            .to_string(),
         ..review_base(plan, detail)
     }
 }

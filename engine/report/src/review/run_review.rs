@@ -1,6 +1,8 @@
 //! The review of a run, from its journal.
 
 use jiff::Timestamp;
+use runbook_model::advice::Suggestion;
+use runbook_model::advice::command::SHOW;
 use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::history::Overtaken;
@@ -16,9 +18,7 @@ use super::{
 };
 use crate::impact::Impact;
 use crate::plan::{Detail, health_before, host_list};
-use crate::run::{
-    NextCommand, StepStatus, Tracker, describe_run_end, failures, kept_data, next_commands,
-};
+use crate::run::{StepStatus, Tracker, describe_run_end, failures, kept_data, next_commands};
 
 /// None if the journal has no plan. `flags` are appended to the commands that continue the run.
 pub fn review_run(records: &[Record], detail: Detail, flags: &str) -> Option<Review> {
@@ -36,7 +36,11 @@ pub fn review_run(records: &[Record], detail: Detail, flags: &str) -> Option<Rev
         timeline: timeline::run_timeline(&plan, records, &tracker),
         impact: Impact::of_run(&tracker)?,
         ran: true,
-        data: format!("runbook show {} --format json", plan.run),
+        data: SHOW
+            .on("")
+            .operand(&plan.run)
+            .option("--format", "json")
+            .to_string(),
         ..review_base(&plan, detail)
     })
 }
@@ -339,10 +343,32 @@ fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan, flags: &str) ->
     let kept = kept_data(tracker).into_iter();
     remaining.extend(kept.map(|text| LabeledValue::new("kept", text)));
     let end = run_end(records).unwrap_or(&RunEnd::Interrupted);
-    let next = next_commands(end, tracker, plan, flags).into_iter();
-    remaining.extend(next.map(|next| LabeledValue {
-        is_command: matches!(next, NextCommand::Run { .. }),
-        ..LabeledValue::new("next", next.to_string())
-    }));
+    let steps = next_commands(end, tracker, plan, flags);
+    let command = |label, one: &Suggestion| LabeledValue {
+        is_command: true,
+        ..LabeledValue::new(
+            label,
+            format!("{one}   # {}", one.effect.as_deref().unwrap_or_default()),
+        )
+    };
+    remaining.extend(
+        steps
+            .rejected
+            .iter()
+            .map(|why| LabeledValue::new("not chosen", why)),
+    );
+    remaining.extend(
+        steps
+            .alternatives
+            .iter()
+            .map(|one| command("alternative", one)),
+    );
+    remaining.extend(
+        steps
+            .tasks
+            .iter()
+            .map(|task| LabeledValue::new("to do", task)),
+    );
+    remaining.extend(steps.next.iter().map(|one| command("next", one)));
     remaining
 }

@@ -24,7 +24,7 @@ pub(crate) use failures::failures;
 pub use follow_up::{connection_command, inventory_edit};
 pub(crate) use kept_data::kept_data;
 pub use live_view::{LiveView, describe_transfer};
-pub(crate) use next_commands::{NextCommand, next_commands};
+pub(crate) use next_commands::next_commands;
 pub use question::step_question;
 pub use sizes::{frees_space, sizes};
 pub(crate) use step_status::{StepStatus, host_results, host_status};

@@ -1,101 +1,62 @@
 //! What the operator can do after a run.
 
-use std::fmt;
 use std::path::Path;
 
 use runbook_model::action::{Action, Outcome};
+use runbook_model::advice::command::{RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK};
+use runbook_model::advice::{NextSteps, Suggestion};
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{REQUESTED_BY, RunEnd};
 use runbook_model::plan::Plan;
 
 use super::tracker::Tracker;
-use crate::text::escape;
 
-pub(crate) enum NextCommand {
-    Run { command: String, why: &'static str },
-    Advice(String),
-}
-
-impl fmt::Display for NextCommand {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Run { command, why } => write!(f, "{command}   # {why}"),
-            Self::Advice(text) => f.write_str(text),
-        }
-    }
-}
-
-/// What the operator can do next, best first. `flags` are appended to the commands.
+/// `flags` are the options that the commands need to reach the same hosts.
 pub(crate) fn next_commands(
     end: &RunEnd,
     tracker: &Tracker,
     plan: &Plan,
     flags: &str,
-) -> Vec<NextCommand> {
-    let run = escape(&plan.run);
-    let resume = format!("runbook resume {run}{flags}");
-    let rollback = format!("runbook rollback {run}{flags}");
-    let show = format!("runbook show {run}");
-    let line = |command: &str, why: &'static str| NextCommand::Run {
-        command: command.to_owned(),
-        why,
+) -> NextSteps {
+    let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
+    let show = |effect| Suggestion::new(SHOW.on("").operand(&plan.run), effect);
+    let resume = |task: Option<&str>| {
+        let mut steps = NextSteps::run(Suggestion::new(
+            command(RESUME),
+            "continues where it stopped",
+        ));
+        steps.tasks.extend(task.map(str::to_owned));
+        match plan.point_of_no_return(tracker.points_of_no_return) {
+            Some(reason) => steps.rejected.push(format!(
+                "rollback: can't roll back past this point: {reason}"
+            )),
+            None => steps
+                .alternatives
+                .push(Suggestion::new(command(ROLLBACK), "undoes what was done")),
+        }
+        steps
     };
-    let advice = |text: &str| NextCommand::Advice(text.to_owned());
     match end {
-        RunEnd::Done { .. } => vec![],
-        RunEnd::Refused { .. } => {
-            vec![advice(
-                "fix what the guard reports, then run the same command again",
-            )]
-        }
-        RunEnd::Failed { .. } | RunEnd::Unreachable { .. } | RunEnd::Interrupted => {
-            let mut lines = vec![line(&resume, "continues where it stopped")];
-            lines.push(match plan.point_of_no_return(tracker.points_of_no_return) {
-                Some(reason) => advice(&format!(
-                    "can't roll back past this point: {}",
-                    escape(reason)
-                )),
-                None => line(&rollback, "undoes what was done"),
-            });
-            lines
-        }
-        RunEnd::Unknown { .. } => {
-            vec![
-                line(&resume, "checks the outcome on the hosts, then continues"),
-                line(
-                    &format!("runbook resume {run} --repeat-unknown{flags}"),
-                    "also repeats what the hosts can't report",
-                ),
-            ]
-        }
-        RunEnd::RolledBack { reason, .. } if reason.starts_with(REQUESTED_BY) => {
-            vec![line(&show, "full details")]
-        }
-        RunEnd::RolledBack { .. } => vec![
-            line(&show, "full details"),
-            match saved_snapshot(tracker, plan) {
-                Some(file) => advice(&format!(
-                    "fix the cause, then run the same command with another file than `{}`: that backup stays",
-                    escape(file)
-                )),
-                None => advice("fix the cause, then run the same command again"),
-            },
-        ],
-        RunEnd::Locked { .. } => vec![advice(
-            "wait for that run to finish; `runbook status` shows how far it is, and what to do if its process has died",
-        )],
-        RunEnd::LockLost { .. } => vec![advice(
-            "`runbook status` shows who has the cluster now, and whether this run can continue",
-        )],
-        RunEnd::Stuck { .. } => vec![
-            line(&show, "what was done and what was not"),
-            line(&rollback, "tries the undo again"),
-            line(
-                &format!("runbook unlock {run}{flags}"),
-                "after you've fixed it by hand; the cluster stays locked until then",
-            ),
-        ],
-    }
+  RunEnd::Refused { .. } if tracker.failed_guard.is_some() => NextSteps::task("fix what the guard reports, then run the same command again"),
+  // The operator has declined, or the reason says what to do.
+  RunEnd::Done { .. } | RunEnd::Refused { .. } => NextSteps::default(),
+  RunEnd::Failed { .. } => resume(Some("fix the cause of the failure above")),
+  RunEnd::Unreachable { .. } => resume(Some("make the host reachable again")),
+  RunEnd::Interrupted => resume(None),
+  RunEnd::Unknown { .. } => NextSteps::run(Suggestion::new(command(RESUME), "checks the outcome on the hosts, then continues"))
+   .or(Suggestion::new(command(RESUME).flag("--repeat-unknown"), "also repeats what the hosts can't report")),
+  RunEnd::RolledBack { reason, .. } if reason.starts_with(REQUESTED_BY) => NextSteps::run(show("full details")),
+  RunEnd::RolledBack { .. } => NextSteps::task(match saved_snapshot(tracker, plan) {
+   Some(file) => format!("fix the cause, then run the same command with another file than `{file}`: that backup stays"),
+   None => "fix the cause, then run the same command again".to_owned(),
+  }).or(show("shows the full details first")),
+  RunEnd::Locked { .. } => NextSteps::task(format!("wait for that run to finish; {STATUS} shows how far it is, and what to do if its process has died")),
+  RunEnd::LockLost { .. } => NextSteps::task(format!("{STATUS} shows who has the cluster now, and whether this run can continue")),
+  RunEnd::Stuck { .. } => NextSteps {
+   tasks: vec![format!("fix what keeps the undo from working; `{}` lists what was done and what was not", show(""))],
+   ..NextSteps::run(Suggestion::new(command(ROLLBACK), "tries the undo again"))
+  }.or(Suggestion::new(command(UNLOCK), "after you've undone it by hand; the cluster stays locked until then")),
+ }
 }
 
 /// The file with a snapshot that this run saved. Not even a rollback removes it, and no run

@@ -2,6 +2,7 @@
 //! commands.
 
 use miette::{LabeledSpan, MietteDiagnostic, NamedSource, Report};
+use runbook_model::advice::command::SHOW;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::plan::EMBEDDED;
@@ -11,10 +12,11 @@ use runbook_model::units::duration;
 use super::event_lines::{describe_result, not_undone};
 use super::failures::{ActionFailure, failures};
 use super::kept_data::kept_data;
-use super::next_commands::{NextCommand, next_commands};
+use super::next_commands::next_commands;
 use super::step_status::{StepStatus, host_results};
 use super::tracker::{FailedGuard, Tracker};
 use crate::impact::Impact;
+use crate::next_steps;
 use crate::plan::{NOTHING_TO_CHANGE, Shown, host_list, shown_numbers};
 use crate::review::Tone;
 use crate::style::Style;
@@ -86,25 +88,7 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         out += &wrap(&text, style.width, "      ");
         out.push('\n');
     }
-    for next in next_commands(end, tracker, plan, flags) {
-        out += &fit_command(&next, style);
-        out.push('\n');
-    }
-    out
-}
-
-/// Keeps a command on one line, so that it can be copied. In a narrow window, its comment goes on
-/// the next line.
-fn fit_command(next: &NextCommand, style: Style) -> String {
-    let label = style.bold("next:");
-    let line = format!("{label} {next}");
-    match next {
-        NextCommand::Run { command, why } if console::measure_text_width(&line) > style.width => {
-            format!("{label} {command}\n      # {why}")
-        }
-        NextCommand::Run { .. } => line,
-        NextCommand::Advice(_) => wrap(&line, style.width, "      "),
-    }
+    out + &next_steps::text(&next_commands(end, tracker, plan, flags), style)
 }
 
 /// The guard, underlined in the runbook. Empty if something else ended its step.
@@ -162,9 +146,9 @@ fn describe_failure(plan: &Plan, failure: &ActionFailure<'_>, style: Style) -> S
     }
     if outputs.len() > MAX_OUTPUTS {
         out += &format!(
-            "  and {} more with output: see `runbook show {} --format json`\n",
+            "  and {} more with output: see {}\n",
             outputs.len() - MAX_OUTPUTS,
-            escape(&plan.run)
+            SHOW.with(&format!("{} --format json", escape(&plan.run)))
         );
     }
     out.push('\n');

@@ -1,14 +1,18 @@
 //! Findings, and what to do about them.
 
+use runbook_diagnosis::advice::NotChosen;
 use runbook_diagnosis::distribution::Procedure;
-use runbook_diagnosis::{Doubt, Finding, Remedy, not_checked};
+use runbook_diagnosis::{Cause, Doubt, Finding, Remedy, not_checked};
+use runbook_model::advice::command::Command;
+use runbook_model::advice::{NextSteps, Suggestion};
 use runbook_model::view::View;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::found::{self, FoundCopy};
 use super::key_outcome::KeyOutcome;
+use crate::next_steps;
 use crate::style::Style;
-use crate::text::{escape, escape_lines, wrap};
+use crate::text::{escape, paragraph};
 
 /// What to do next. Its run was planned, and no guard refused it.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -27,14 +31,15 @@ pub struct Advice {
     /// The commands of k3s, RKE2 or k0s, which runbook doesn't run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Procedure>,
-    /// The command to run next, if there is one.
-    pub command: Option<String>,
-    /// Without a command: everything that a person has to do first.
-    #[serde(skip)]
-    pub open_tasks: Vec<String>,
-    /// Set if waiting may be better than the run and the choices.
+    /// Scripts get only the command to run next, if there is one.
+    #[serde(rename = "command", serialize_with = "next_command")]
+    pub steps: NextSteps,
+    /// Set if a person's task may be better than the run and the choices.
     #[serde(skip)]
     pub doubt: Option<Doubt>,
+    /// Whether the steps include a run that has stopped halfway.
+    #[serde(skip)]
+    pub has_stopped_run: bool,
     /// Whether a found copy may be better than all choices.
     #[serde(skip)]
     pub has_rival: bool,
@@ -54,7 +59,8 @@ pub struct AdvisedRun {
     /// The `runbook repair` that starts this run, and goes on after it.
     pub repair_command: String,
     /// The `runbook exec` that starts only this run.
-    pub exec_command: String,
+    #[serde(serialize_with = "as_text")]
+    pub exec_command: Command,
     #[serde(skip)]
     pub keys: KeyOutcome,
 }
@@ -66,7 +72,8 @@ pub struct Choice {
     pub remedy: Remedy,
     pub overrides: Vec<String>,
     pub gives_up: Vec<String>,
-    pub exec_command: String,
+    #[serde(serialize_with = "as_text")]
+    pub exec_command: Command,
     #[serde(skip)]
     pub keys: KeyOutcome,
 }
@@ -94,17 +101,16 @@ impl Choice {
     }
 }
 
-#[derive(Clone, Debug, Serialize)]
-pub struct NotChosen {
-    pub runbook: String,
-    pub reason: String,
+fn as_text<S: Serializer>(command: &Command, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(command)
 }
 
-/// Text from hosts stays on its line.
-pub(super) fn paragraph(start: &str, text: &str, style: Style) -> String {
-    let indentation = " ".repeat(start.len() - start.trim_start().len() + 2);
-    let text = escape_lines(text).replace('\n', " ");
-    wrap(&format!("{start}{text}"), style.width, &indentation)
+fn next_command<S: Serializer>(steps: &NextSteps, serializer: S) -> Result<S::Ok, S::Error> {
+    steps
+        .next
+        .as_ref()
+        .map(ToString::to_string)
+        .serialize(serializer)
 }
 
 /// Each finding with its evidence. A task that several share is shown after the last of them.
@@ -139,7 +145,11 @@ fn listed(findings: &[Finding], style: Style, heading: &dyn Fn(&str) -> String) 
         let is_last = findings[at + 1..]
             .iter()
             .all(|later| later.task != finding.task);
-        if let Some(task) = finding.task.as_ref().filter(|_| is_last) {
+        // The commands for a lock are at the end of the screen.
+        if let Some(task) = &finding.task
+            && is_last
+            && finding.cause != Cause::Locked
+        {
             out += &(paragraph("  to do: ", task, style) + "\n");
         }
     }
@@ -180,7 +190,7 @@ fn procedure_lines(procedure: &Procedure, style: Style) -> Vec<String> {
 impl Advice {
     /// For `status`.
     pub fn text(&self, style: Style) -> String {
-        self.explanation(style) + &self.last_line(style)
+        self.explanation(style) + &self.last_lines(style)
     }
 
     /// The run or the choices, and why nothing else was chosen. Commands aren't wrapped, so that they
@@ -227,22 +237,22 @@ impl Advice {
         if let Some(run) = &self.run {
             lines.push(format!(
                 "{} {}",
-                style.bold("first run:"),
-                escape(&run.exec_command)
+                style.bold("repair starts with:"),
+                run.remedy.job.runbook()
             ));
             lines.extend(Choice::from(run.clone()).description(style));
             if !run.overrides.is_empty() {
                 lines.extend(run.keys.lines().map(|line| paragraph("  ", &line, style)));
             }
         }
-        if self.command.is_none() {
+        if self.steps.next.is_none() && self.run.is_none() {
             lines.extend(found::commands(&self.found, &self.choices, style));
         }
         for choice in &self.choices {
             lines.push(format!(
                 "{} {}",
                 style.bold("choice:"),
-                escape(&choice.exec_command)
+                escape(&choice.exec_command.to_string())
             ));
             lines.extend(choice.description(style));
             lines.extend(
@@ -252,21 +262,20 @@ impl Advice {
                     .map(|line| paragraph("  ", &line, style)),
             );
         }
-        if let Some(task) = self.task.as_ref().filter(|_| self.command.is_some()) {
-            lines.push(paragraph("to do: ", task, style));
-        }
         lines.iter().map(|line| format!("{line}\n")).collect()
     }
 
     /// The next thing to do. Nothing may be printed after it.
-    pub fn last_line(&self, style: Style) -> String {
-        match &self.command {
-            Some(command) => format!("{} {}\n", style.bold("next:"), escape(command)),
-            None => self
-                .open_tasks
-                .iter()
-                .map(|task| paragraph("to do: ", task, style) + "\n")
-                .collect(),
+    pub fn last_lines(&self, style: Style) -> String {
+        let mut steps = self.steps.clone();
+        if let Some(run) = &self.run
+            && !self.has_stopped_run
+        {
+            let effect = "starts only that run, without looking at the cluster again";
+            steps
+                .alternatives
+                .insert(0, Suggestion::new(run.exec_command.clone(), effect));
         }
+        next_steps::text(&steps, style)
     }
 }

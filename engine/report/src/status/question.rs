@@ -2,10 +2,11 @@
 
 use runbook_diagnosis::{DISCARD, Doubt};
 
-use super::advice::{Advice, Choice, paragraph};
+use super::advice::{Advice, Choice};
 use super::found;
 use super::key_outcome::KeyOutcome;
 use crate::style::Style;
+use crate::text::paragraph;
 
 #[derive(Clone, Debug)]
 pub enum Answer {

@@ -1,14 +1,15 @@
 //! What `repair` shows before its question and at its end: only what the operator decides on.
 
 use runbook_diagnosis::{Cause, Finding};
+use runbook_model::advice::command::STATUS;
 use runbook_model::quorum::Quorum;
 use runbook_model::units::age;
 use runbook_model::view::View;
 use runbook_model::vitals::ClientTrial;
 
-use super::advice::paragraph;
 use super::quorum_text;
 use crate::style::Style;
+use crate::text::paragraph;
 
 /// A cluster younger than this may have begun empty without anyone noticing yet.
 const NEW_CLUSTER_S: i64 = 24 * 3600;
@@ -139,7 +140,7 @@ pub fn result_text(view: &View, trial: ClientTrial, is_untouched: bool, style: S
         .filter(|age_s| is_untouched && !is_restored && *age_s < NEW_CLUSTER_S);
     let verdict = match age_s {
         _ if trial.takes_writes == Some(false) => {
-            "no cause was found; `runbook status` looks again".to_owned()
+            format!("no cause was found; {STATUS} looks again")
         }
         _ if view.is_empty_cluster() => {
             "the cluster is healthy, but empty: it has no keys".to_owned()

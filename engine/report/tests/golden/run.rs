@@ -180,7 +180,7 @@ fn rolled_back_run_needs_another_file_for_its_snapshot() {
     tracker.apply(0, &Event::RunEnded { end });
     let text = summary(&tracker, 0, Style::PLAIN, "");
     let advice =
-        "next: fix the cause, then run the same command with another file than `/srv/before.db`";
+        "to do: fix the cause, then run the same command with another file than `/srv/before.db`";
     assert!(text.contains(advice), "{text}");
 }
 

@@ -1,13 +1,18 @@
 //! The review of a fleet as Markdown. However many clusters it has, it fits into one comment.
 
+use std::sync::LazyLock;
+
 use super::escaping::{code, html, prose, table_cell};
 use super::sections::Sections;
 use super::{LIMIT, MarkdownBlock, join_blocks, render_footer, render_impact};
 use crate::review::{ChangeGroup, FleetReview, Footer};
+use runbook_model::advice::command::SHOW;
 
-const HINT: &str = "see `runbook show FILE --format html`";
 /// Bytes for the exceptions, and as many for the waves.
 const LIST_LIMIT: usize = 10_000;
+
+static HINT: LazyLock<String> =
+    LazyLock::new(|| format!("see {}", SHOW.with("FILE --format html")));
 /// Bytes of one list of names.
 const NAMES_LIMIT: usize = 6_000;
 /// With fewer bytes, a group's steps would say nothing.
@@ -48,7 +53,7 @@ fn list(title: &str, lines: Vec<String>) -> String {
         return String::new();
     }
     let blocks = lines.into_iter().map(MarkdownBlock::from).collect();
-    let omitted = |count| format!("\n**{count} more not shown here**: {HINT}.\n");
+    let omitted = |count| format!("\n**{count} more not shown here**: {}.\n", *HINT);
     format!(
         "\n### {title}\n\n{}",
         join_blocks(blocks, LIST_LIMIT, omitted).text
@@ -70,7 +75,8 @@ fn groups(all: &[ChangeGroup], limit: usize) -> String {
         let omitted = shown.drain(room - 1..all.len() - 1);
         let clusters: usize = omitted.map(|group| group.clusters.len()).sum();
         note = format!(
-            "\n**{clusters} more clusters have other changes, which aren't shown here**: {HINT}.\n"
+            "\n**{clusters} more clusters have other changes, which aren't shown here**: {}.\n",
+            *HINT
         );
     }
     let mut out = String::new();
@@ -91,7 +97,7 @@ fn group(group: &ChangeGroup, limit: usize) -> String {
     let page = |each: usize, diffs_left| {
         let mut sections = Sections {
             review: &group.review,
-            hint: HINT,
+            hint: &HINT,
             diffs_left,
         };
         let body =
@@ -102,5 +108,5 @@ fn group(group: &ChangeGroup, limit: usize) -> String {
     let attempts = [(usize::MAX, usize::MAX), (usize::MAX, 0), (each, 0)].into_iter();
     let mut pages = attempts.map(|(each, diffs)| page(each, diffs));
     let fitting = pages.find(|page| page.len() <= limit);
-    fitting.unwrap_or_else(|| format!("{head}\nIt is too long: {HINT}.\n\n</details>\n"))
+    fitting.unwrap_or_else(|| format!("{head}\nIt is too long: {}.\n\n</details>\n", *HINT))
 }
