@@ -27,13 +27,13 @@ use std::sync::Arc;
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use runbook_operations::context::{Context, Environment, exit};
-use runbook_report::diagnostic::render;
+
 use runbook_world::{ASKPASS_VARIABLE, relay_question};
 
 use crate::args::ansible::with_home_paths;
 use crate::command::Cli;
 use crate::ui::Terminal;
-use crate::ui::output::{print, stderr_style};
+use crate::ui::output::{print, print_failure};
 
 /// `check` and `simulate` spend much of their time allocating. glibc's allocator is slower, and with
 /// musl's, all threads share one lock.
@@ -53,9 +53,6 @@ Add `-u USER --become` to log in as another user, with sudo.
 `runbook --help` lists all commands.
 ";
 
-/// Errors that are shown of one failure. The others usually have the same cause.
-const MAX_REPORTS: usize = 20;
-
 fn main() -> ExitCode {
     if let Some(socket) = std::env::var_os(ASKPASS_VARIABLE) {
         return answer_ssh(socket.as_ref());
@@ -72,15 +69,7 @@ fn main() -> ExitCode {
     let context = Context::new(environment, Arc::new(Terminal::start(cli.command.view())));
     match command::run(&cli.command, &context) {
         Ok(code) => ExitCode::from(code),
-        Err(failure) => {
-            for report in failure.reports.iter().take(MAX_REPORTS) {
-                eprint!("{}", render(report.as_ref(), stderr_style()));
-            }
-            if let more @ 1.. = failure.reports.len().saturating_sub(MAX_REPORTS) {
-                eprintln!("errors that aren't shown: {more}");
-            }
-            ExitCode::from(failure.code)
-        }
+        Err(failure) => ExitCode::from(print_failure(&failure)),
     }
 }
 

@@ -395,6 +395,7 @@ pub enum Format {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use runbook_model::advice::command::EXEC;
     use runbook_model::plan::{Parameter, Plan};
 
     use runbook_operations::context::{Context, Environment};
@@ -425,9 +426,13 @@ mod tests {
             std::sync::Arc::new(Terminal::start(ViewOptions::default())),
         );
         match Cli::try_parse_from(words).unwrap().command {
-            Command::Plan(args) => {
-                with_runbook("exec", &args.common.0.unwrap().request(), &plan(), &context)
-            }
+            Command::Plan(args) => with_runbook(
+                EXEC.on(""),
+                &args.common.0.unwrap().request(),
+                &plan(),
+                &context,
+            )
+            .to_string(),
             other => panic!("{other:?}"),
         }
     }

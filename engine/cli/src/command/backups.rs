@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use runbook_backups::{Backup, Chosen, Doubt, Listing, Pruned, Unusable};
+use runbook_model::advice::command::REHEARSE;
 use runbook_model::data::DISCARD_DATA;
 use runbook_model::units::{age, bytes, duration};
 use runbook_operations::context::{Context, Failure, exit};
@@ -284,8 +285,10 @@ fn table(backups: &[Backup]) -> String {
 
 fn last_proof(store: &Path, proven: &ProvenRestores) -> String {
     let Some((id, proof)) = last_in_store(proven, store) else {
-        return "none of these was rehearsed from this control node: `runbook rehearse restore.etcdrb`\n"
-            .to_owned();
+        return format!(
+            "none of these was rehearsed from this control node: {rehearse}\n",
+            rehearse = REHEARSE.with("restore.etcdrb")
+        );
     };
     let ago = age(Timestamp::now().as_second() - proof.at);
     let took = proof.estimate_ms.map(duration);

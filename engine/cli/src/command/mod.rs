@@ -20,6 +20,9 @@ mod monitor;
 mod new;
 mod offline;
 mod plan;
+#[cfg(test)]
+mod printed_commands;
+mod refusal;
 mod rehearse;
 mod repair;
 mod resume;

@@ -2,6 +2,9 @@
 
 use clap::Args;
 use runbook_diagnosis::not_checked;
+use runbook_model::advice::Job;
+use runbook_model::advice::Suggestion;
+use runbook_model::advice::command::EXEC;
 use runbook_model::plan::EMBEDDED;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::{Allowed, advise};
@@ -101,7 +104,7 @@ impl RepairArgs {
         for report in &failure.reports {
             eprint!("{}", render(report.as_ref(), stderr_style()));
         }
-        self.say(&advice.last_line(stdout_style()))?;
+        self.say(&advice.last_lines(stdout_style()))?;
         Ok(failure.code)
     }
 
@@ -201,11 +204,11 @@ fn repeat(
         args.say(&format!("\n{shown}"))?;
         if args.dry_run {
             report["plan"] = json!(PlanDocument::of(plan));
-            args.say(&advice.last_line(style))?;
+            args.say(&advice.last_lines(style))?;
             return Ok(exit::OK);
         }
         if !args.yes && !can_ask {
-            advice.command = advice.command.map(|command| command + " --yes");
+            advice.steps.next = advice.steps.next.map(Suggestion::confirmed);
             let why = "a repair needs confirmation, but there is no terminal to ask on";
             return args.stop(
                 &Failure::usage(why, "read the plan, then pass --yes"),
@@ -303,11 +306,15 @@ fn finish(
     if let Some(state) = &kubernetes {
         report["kubernetes"] = json!(state.verdict);
         last_word = wrap(&escape(&state.verdict), style.width, "  ") + "\n";
-        advice.command = advice.command.or_else(|| state.command.clone());
+        let restart = state
+            .command
+            .clone()
+            .map(|line| Suggestion::shell(line, None));
+        advice.steps.next = advice.steps.next.or(restart);
     }
     let is_untouched = repair.runs.is_empty()
         && advice.choices.is_empty()
-        && advice.command.is_none()
+        && advice.steps.next.is_none()
         && advice.procedure.is_none();
     args.say(
         &[
@@ -321,12 +328,12 @@ fn finish(
     )?;
     if examination.has_snapshot()
         && repair.runs.is_empty()
-        && advice.command.is_none()
+        && advice.steps.next.is_none()
         && advice.task.is_none()
     {
         args.say(&format!(
-            "the snapshot wasn't used; to go back to it: runbook exec restore.etcdrb{}\n",
-            examination.flags(context)
+            "the snapshot wasn't used; to go back to it: {}\n",
+            EXEC.on(examination.flags(context)).operand(Job::RESTORE)
         ))?;
     }
     if !advice.choices.is_empty() || !advice.found.is_empty() || advice.procedure.is_some() {

@@ -3,6 +3,7 @@
 mod fleet;
 
 use clap::{Args, ValueEnum};
+use runbook_model::advice::command::SHOW;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::command_line::{connection_flags, continuation_flags};
 use runbook_operations::inputs::plan_file::read_if_fleet_plan;
@@ -67,7 +68,11 @@ pub fn run(args: &ShowArgs, context: &Context) -> CommandResult {
         if let Some(why) = &overtaken {
             review.mark_overtaken(why);
         }
-        let command = format!("runbook show {run}{reach} --format json");
+        let command = SHOW
+            .on(reach)
+            .operand(&run)
+            .option("--format", "json")
+            .to_string();
         let footer = Footer {
             origin: Vec::new(),
             command,

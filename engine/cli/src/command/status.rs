@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use runbook_diagnosis::advice::stopped_run;
 use runbook_diagnosis::{Cause, Finding};
+use runbook_model::advice::command::EXEC;
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::units::age;
 use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, LastAttempt, StatusSamples};
@@ -136,8 +138,13 @@ pub(super) fn show(
         StatusFormat::Table => {
             print(&table(view, findings, stdout_style()))?;
             // A lock is one of the findings.
-            if let Some(run) = view.unfinished.as_ref().filter(|run| run.lock.is_none()) {
-                print(&describe_unfinished(run, stdout_style()))?;
+            match stopped_run(view) {
+                Some(run) if findings.is_empty() => {
+                    print(&describe_unfinished(run, stdout_style()))?
+                }
+                // Its commands are part of the advice.
+                Some(run) => print(&(stdout_style().warn(escape(&run.describe())) + "\n"))?,
+                None => {}
             }
             if let Some(status) = backups {
                 let can_take_one = view.cluster.serving().next().is_some() && findings.is_empty();
@@ -209,8 +216,8 @@ fn backup_warning(
     if what.is_empty() || !can_take_one || status.unreadable.is_some() {
         return what;
     }
-    let flags = cluster.flags(context);
-    format!("{what}  `runbook exec backup.etcdrb{flags}` takes one\n")
+    let command = EXEC.on(cluster.flags(context)).operand("backup.etcdrb");
+    format!("{what}  `{command}` takes one\n")
 }
 
 /// The client certificates, by cluster, if they are readable.

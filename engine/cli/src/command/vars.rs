@@ -2,6 +2,7 @@
 
 use clap::Args;
 use runbook_inventory::vars;
+use runbook_model::advice::command::INVENTORY;
 use runbook_model::host::HostName;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::inventories::{failure, read, warn_in_lines};
@@ -28,8 +29,9 @@ pub fn run(args: &VarsArgs, context: &Context) -> CommandResult {
     let host = HostName::new(&args.host);
     if !inventory.has_host(&host) {
         let help = format!(
-            "`runbook inventory hosts` lists its {} hosts",
-            inventory.hosts().len()
+            "{inventory} lists its {} hosts",
+            inventory.hosts().len(),
+            inventory = INVENTORY.with("hosts")
         );
         return Err(Failure::input(
             format!("the inventory has no host `{}`", escape(&args.host)),

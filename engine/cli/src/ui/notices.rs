@@ -71,7 +71,8 @@ pub fn with_cluster_name(cluster: &str, text: &str) -> String {
 
 /// What the run is, and what to do about it.
 pub fn describe_unfinished(run: &UnfinishedRun, style: Style) -> String {
-    let (what, advice) = (escape(&run.describe()), escape(&run.advice()));
+    let what = escape(&run.describe());
+    let advice = escape(&run.next_steps().sentence());
     format!("{}\n  {advice}\n", style.warn(what))
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use runbook_operations::context::Failure;
 use runbook_operations::context::threads::lock;
+use runbook_report::diagnostic::render;
 use runbook_report::style::Style;
 
 use super::ticker::erase_line;
@@ -77,4 +78,17 @@ impl Sink {
     pub fn is_watched(&self) -> bool {
         matches!(self, Self::Stderr) && stderr_is_terminal()
     }
+}
+
+/// Returns the failure's exit code.
+pub fn print_failure(failure: &Failure) -> u8 {
+    // Further errors usually have the same cause.
+    const MAX_REPORTS: usize = 20;
+    for report in failure.reports.iter().take(MAX_REPORTS) {
+        eprint!("{}", render(report.as_ref(), stderr_style()));
+    }
+    if let more @ 1.. = failure.reports.len().saturating_sub(MAX_REPORTS) {
+        eprintln!("errors that aren't shown: {more}");
+    }
+    failure.code
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use runbook_backups::BackupKeys;
 use runbook_diagnosis::kubernetes::kubeadm_certificate;
-use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::Inventory;
+use runbook_model::advice::command::EXEC;
 use runbook_model::cluster::MemberQuery;
 use runbook_model::confirmation::{OtherCluster, is_cluster_of_one};
 use runbook_model::data::{CopyQuery, CopySearch};
@@ -26,7 +26,7 @@ use super::discovery::Discovery;
 use super::open::{Cluster, Target};
 use super::{host_facts, name_on_hosts, named_snapshot};
 use crate::context::{Context, Failure, exit};
-use crate::inputs::command_line::{cluster_flags, extra_flags, quoted};
+use crate::inputs::command_line::request_command;
 use crate::inputs::inventories::{
     group_hosts, is_list, matching_hosts, overrides, read, warn_about_hosts,
 };
@@ -282,21 +282,12 @@ fn command_for(
     runbook: &CheckedRunbook,
     context: &Context,
 ) -> String {
-    let ClusterRequest {
-        inventory,
-        connection,
-        group,
-    } = request.cluster().with_hosts(&other.addresses);
-    let is_secret = |name: &str| {
-        let mut parameters = runbook.parameters().iter();
-        parameters.any(|p| p.name.value == name && *p.ty.item() == Type::Secret)
-    };
-    format!(
-        "runbook exec {}{}{}",
-        quoted(&request.runbook),
-        cluster_flags(&inventory, &connection, &group),
-        extra_flags(&inventory.variables, is_secret, context)
-    )
+    let mut request = request.clone();
+    request.inventory = request.cluster().with_hosts(&other.addresses).inventory;
+    request.inventory.limit = None;
+    request.overrides.clear();
+    request.reason = None;
+    request_command(EXEC.on(""), &request, runbook, context).to_string()
 }
 
 /// The hosts of the group, within `--limit`.

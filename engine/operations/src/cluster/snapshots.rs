@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_backups::TemporaryFile;
+use runbook_model::advice::command::STATUS;
 use runbook_model::cluster::MemberStatus;
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::view::SnapshotFacts;
@@ -22,7 +23,7 @@ pub fn snapshot_of_cluster(
     let Observed { view, world, .. } =
         context.block_on(observe_all(request, Inquiry::default(), None, context))?;
     let failed = |why: String| {
-        let help = format!("`runbook status{}` shows why", request.flags(context));
+        let help = format!("`{}` shows why", STATUS.on(request.flags(context)));
         Failure::with_message(exit::UNREACHABLE, escape(&why), help)
     };
     if view.cluster.is_split() {

@@ -2,6 +2,8 @@
 
 use miette::{Diagnostic, MietteDiagnostic, Report};
 use runbook_backups::BackupError;
+use runbook_diagnosis::advice::Obstacle;
+use runbook_model::advice::command::{RUNS, SHOW, STATUS};
 use runbook_model::format::Newer;
 use runbook_monitor::MonitorError;
 use runbook_report::text::{escape, escape_lines};
@@ -16,6 +18,8 @@ pub struct Failure {
     /// Published exit code.
     pub code: u8,
     pub reports: Vec<Report>,
+    /// Empty unless the planner or a guard has refused a request.
+    pub obstacles: Vec<Obstacle>,
 }
 
 impl Failure {
@@ -23,6 +27,7 @@ impl Failure {
         Self {
             code,
             reports: vec![Report::new(diagnostic)],
+            obstacles: Vec::new(),
         }
     }
 
@@ -37,6 +42,7 @@ impl Failure {
         Self {
             code,
             reports: vec![Report::from(diagnostic)],
+            obstacles: Vec::new(),
         }
     }
 
@@ -59,23 +65,24 @@ impl Failure {
         let (code, help) = match error {
             JournalError::Busy { .. } => (
                 exit::LOCKED,
-                "wait for that process, or press Ctrl-C there: it finishes running work, then stops",
+                "wait for that process, or press Ctrl-C there: it finishes running work, then stops".to_owned(),
             ),
             JournalError::Exists { .. } => (
                 exit::EXISTS,
-                "`runbook show` shows what it did; start again to get a new run ID",
+                format!("{SHOW} shows what it did; start again to get a new run ID"),
             ),
-            JournalError::RunId { .. } | JournalError::Read { .. } => {
-                (exit::BAD_INPUT, "`runbook runs` lists the runs stored here")
-            }
+            JournalError::RunId { .. } | JournalError::Read { .. } => (
+                exit::BAD_INPUT,
+                format!("{RUNS} lists the runs stored here"),
+            ),
             JournalError::Corrupt { .. } | JournalError::Foreign { .. } => (
                 exit::BAD_INPUT,
-                "nothing was changed; check the hosts with `runbook status`",
+                format!("nothing was changed; check the hosts with {STATUS}"),
             ),
-            JournalError::Newer { .. } => (exit::BAD_INPUT, Newer::HELP),
+            JournalError::Newer { .. } => (exit::BAD_INPUT, Newer::HELP.to_owned()),
             JournalError::Write { .. } => return Self::unwritable_state(error),
         };
-        Self::with_message(code, error, help.to_owned())
+        Self::with_message(code, error, help)
     }
 
     pub fn all<D: Diagnostic + Send + Sync + 'static>(
@@ -85,6 +92,7 @@ impl Failure {
         Self {
             code,
             reports: diagnostics.into_iter().map(Report::new).collect(),
+            obstacles: Vec::new(),
         }
     }
 }

@@ -93,6 +93,14 @@ impl Context {
         }
     }
 
+    /// For plans that are only tried: they ask nothing, and what they report is dropped.
+    pub(crate) fn without_output(&self) -> Self {
+        Self {
+            ui: self.ui.for_cluster(),
+            ..self.clone()
+        }
+    }
+
     pub(crate) fn is_in_fleet(&self) -> bool {
         self.cluster.name_in_fleet.is_some()
     }

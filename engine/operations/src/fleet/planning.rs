@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_fleet::{ClusterEntry, FleetPlan, LeftOut, Waves, write_fleet_plan};
+use runbook_model::advice::command::EXEC;
 use runbook_model::facts::sha256;
 use runbook_model::units::duration;
 use runbook_model::unstored_diffs::UnstoredDiffs;
@@ -21,7 +22,7 @@ use super::planned::PlannedFleet;
 use super::runbook_kind::{has_outage, only_saves_snapshots};
 use super::selection::FleetSelection;
 use crate::context::{Context, Failure, Notice, exit, summary_of};
-use crate::inputs::command_line::{exec_saved, quoted};
+use crate::inputs::command_line::exec_saved;
 use crate::inputs::request::RunbookRequest;
 use crate::inputs::runbooks;
 use crate::plan::planning::Inputs;
@@ -201,8 +202,8 @@ impl FleetRequest<'_> {
                 exit::USAGE,
                 "backups need no waves, so a fleet's can't be saved as a plan",
                 format!(
-                    "take them with `runbook exec {} --fleet PATTERN`",
-                    quoted(&self.runbook.runbook)
+                    "take them with `{}`",
+                    EXEC.on(" --fleet PATTERN").operand(&self.runbook.runbook)
                 ),
             ));
         } else {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use runbook_fleet::{
     End, FleetPlan, Part, Phase, Progress, Report, Rollout, RolloutOptions, Scope, Task, TaskKind,
 };
+use runbook_model::advice::command::STATUS;
 use runbook_report::fleet::{count_clusters, name_list};
 use runbook_report::text::escape;
 
@@ -82,7 +83,7 @@ pub enum RolloutEnd {
     /// This wave isn't finished. `again` says how to go on.
     Waiting {
         wave: usize,
-        again: &'static str,
+        again: String,
     },
     Stopped(Failure),
 }
@@ -374,9 +375,12 @@ fn end_of(
 ) -> RolloutEnd {
     let again = match request.origin == PlanOrigin::UnsavedFleet {
         true => {
-            "`runbook status --fleet PATTERN` shows unfinished runs; once those are resumed, the same command plans the rest"
+            format!(
+                "{status} shows unfinished runs; once those are resumed, the same command plans the rest",
+                status = STATUS.with("--fleet PATTERN")
+            )
         }
-        false => "the same command continues, from any machine",
+        false => "the same command continues, from any machine".to_owned(),
     };
     let (code, message, help) = match rollout.end() {
         Some(End::Done) => return RolloutEnd::Done,
@@ -399,11 +403,7 @@ fn end_of(
                 ),
             )
         }
-        Some(End::Interrupted) => (
-            exit::INTERRUPTED,
-            "interrupted".to_owned(),
-            again.to_owned(),
-        ),
+        Some(End::Interrupted) => (exit::INTERRUPTED, "interrupted".to_owned(), again),
         Some(End::Waiting) | None => {
             let open = progress
                 .iter()

@@ -1,29 +1,28 @@
 //! Turns remedies into advice. A command is only suggested after it was planned, and no guard refused.
 
+use runbook_diagnosis::advice::{NotChosen, PlannedRemedy, select, stopped_run, with_stopped_run};
 use runbook_diagnosis::distribution::{Recovery, recovery};
 use runbook_diagnosis::{Override, Remedies, Remedy, remedies};
-use runbook_model::data::DISCARD_DATA;
+use runbook_model::advice::command::{Command, EXEC, REPAIR};
+use runbook_model::advice::{NextSteps, Suggestion};
+
 use runbook_model::data::copy_list::copy_list;
 use runbook_model::installation::missing::hosts_without_etcd;
 use runbook_model::member_list::moved_hosts;
 use runbook_model::step_role::WITHOUT_HOOKS;
-use runbook_report::status::{
-    Advice, AdvisedRun, Choice, FoundCopy, KeyOutcome, NotChosen, sort_by_loss,
-};
+use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, KeyOutcome, sort_by_loss};
 use runbook_report::text::escape;
 
 use super::examination::Examination;
 use super::{distribution, next_step};
 use crate::context::{Context, Failure, exit};
-use crate::inputs::command_line::quoted;
+
 use crate::inputs::inventories::hook_files;
 use crate::inputs::library::EMBEDDED;
 use crate::inputs::request::RunbookRequest;
-use crate::inputs::runbooks::modified_copy;
+use crate::inputs::runbooks::{modified_copy, shipped_name};
 use crate::plan::planning::Inputs;
 use crate::plan::real_hosts::{PlannedRun, make_plan};
-
-const UNCOUNTED: &str = "the cluster serves, and the keys that it would lose couldn't be counted: only run the command of a choice if you don't need its present data";
 
 /// The overrides that the operator has given, and why.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +38,14 @@ impl Allowed {
 }
 
 pub fn advise(examination: &Examination, context: &Context) -> Advice {
-    plan_remedy(examination, &Allowed::default(), &[], context).0
+    let (mut advice, _) = plan_remedy(examination, &Allowed::default(), &[], context);
+    if let Some(run) = stopped_run(&examination.view)
+        && !examination.findings.is_empty()
+    {
+        advice.steps = with_stopped_run(run, advice.steps);
+        advice.has_stopped_run = true;
+    }
+    advice
 }
 
 /// Plans the remedies in order, until one is allowed. If none is, plans the choices that a person has.
@@ -73,79 +79,92 @@ pub fn plan_remedy(
     plan_remedies(found, examination, allowed, context)
 }
 
+/// A remedy as it is shown, and its plan.
+struct Tried {
+    run: AdvisedRun,
+    planned: PlannedRun,
+}
+
+impl PlannedRemedy for Tried {
+    fn remedy(&self) -> &Remedy {
+        &self.run.remedy
+    }
+
+    fn overrides(&self) -> &[String] {
+        &self.run.overrides
+    }
+
+    fn may_be_recommended(&self) -> bool {
+        self.run.keys.may_be_recommended()
+    }
+
+    fn command(&self) -> Command {
+        self.run.exec_command.clone()
+    }
+}
+
 fn plan_remedies(
-    found: Remedies,
+    mut found: Remedies,
     examination: &Examination,
     allowed: &Allowed,
     context: &Context,
 ) -> (Advice, Option<PlannedRun>) {
-    let view = &examination.view;
-    let mut advice = Advice::default();
-    for copy in copy_list(view) {
+    let Examination { view, findings, .. } = examination;
+    let options = examination.flags(context);
+    let task_command = found.task_command.take();
+    let selection = select(found, &allowed.overrides, |remedy| {
+        match try_remedy(
+            &request_for(examination, &remedy, allowed),
+            &remedy,
+            context,
+        ) {
+            Ok((planned, needed)) => Ok(Tried {
+                run: advised(examination, remedy, &planned, &needed, context),
+                planned,
+            }),
+            Err(reason) => Err(NotChosen {
+                runbook: remedy.job.runbook().to_owned(),
+                reason,
+            }),
+        }
+    });
+
+    let steps = selection.next_steps(view, findings, &options);
+    let (run, planned) = selection
+        .run
+        .map(|tried| (tried.run, tried.planned))
+        .unzip();
+    let mut choices: Vec<_> = selection
+        .choices
+        .into_iter()
+        .map(|tried| Choice::from(tried.run))
+        .collect();
+    sort_by_loss(&mut choices);
+    let found = copy_list(view).into_iter().map(|copy| {
         let command = copy
             .argument
             .as_ref()
-            .map(|argument| examination.repair_with(argument, context));
-        advice.found.push(FoundCopy::new(copy, command, view.now));
-    }
-    let unplanned = found.not_chosen.len();
-    let mut not_chosen = found.not_chosen;
-    let mut first_of = |candidates: Vec<Remedy>| {
-        for remedy in candidates {
-            let request = request_for(examination, &remedy, allowed);
-            match try_remedy(&request, &remedy, context) {
-                Ok((planned, needed)) => {
-                    let run = advised(examination, remedy, &planned, &needed, context);
-                    return Some((run, planned));
-                }
-                Err(reason) => not_chosen.push((remedy.job.runbook().to_owned(), reason)),
-            }
-        }
-        None
+            .map(|argument| examination.repair_with(argument, context).to_string());
+        FoundCopy::new(copy, command, view.now)
+    });
+    let mut advice = Advice {
+        run,
+        choices,
+        not_chosen: selection.not_chosen,
+        task: selection.task,
+        found: found.collect(),
+        steps,
+        doubt: selection.doubt,
+        ..Advice::default()
     };
-    let may_discard = allowed.overrides.iter().any(|name| name == DISCARD_DATA);
-    let mut candidates = found.candidates;
-    candidates.extend(found.with_discard.filter(|_| may_discard));
-    let mut first = first_of(candidates);
-    let mut task = found.task;
-    if let Some((run, _)) =
-        first.take_if(|(run, _)| !run.keys.may_be_recommended() && !allowed.covers(&run.overrides))
-    {
-        advice.choices.push(Choice::from(run));
-        task.get_or_insert_with(|| UNCOUNTED.to_owned());
+    next_step::complete(&mut advice, selection.rival, examination, context);
+    if let Some(shell) = task_command {
+        advice.steps = NextSteps {
+            tasks: advice.task.iter().cloned().collect(),
+            ..NextSteps::run(Suggestion::shell(shell, Some(REPAIR.on(options))))
+        };
     }
-    let (run, chosen) = first.unzip();
-    let has_choices = !found.choices.is_empty();
-    for candidates in found.choices.into_iter().filter(|_| run.is_none()) {
-        let choice = first_of(candidates).map(|(run, _)| Choice::from(run));
-        advice.choices.extend(choice);
-    }
-    sort_by_loss(&mut advice.choices);
-    let refusals = not_chosen[unplanned..]
-        .iter()
-        .map(|(runbook, why)| format!("fix what keeps {runbook} from running: {why}"))
-        .collect();
-    let not_chosen = not_chosen.into_iter();
-    advice.not_chosen = not_chosen
-        .map(|(runbook, reason)| NotChosen { runbook, reason })
-        .collect();
-    advice.task = task.filter(|_| run.is_none() || !has_choices);
-    let gives_up_hosts = run.as_ref().is_some_and(|run| run.remedy.gives_up_hosts);
-    if let Some(doubt) = found.doubt
-        && (gives_up_hosts || !advice.choices.is_empty())
-    {
-        advice.task = Some(doubt.task());
-        advice.doubt = Some(doubt);
-    }
-    advice.run = run;
-    next_step::add(&mut advice, found.rival, refusals, examination, context);
-    if let Some(command) = found.task_command {
-        advice.command = Some(format!(
-            "{command} && runbook repair{}",
-            examination.flags(context)
-        ));
-    }
-    (advice, chosen)
+    (advice, planned)
 }
 
 /// Plans a choice again, now with the overrides that the operator has accepted by choosing it.
@@ -186,7 +205,7 @@ fn blind_spot(examination: &Examination) -> Option<String> {
         ));
     }
     (view.lacks_voters() && hosts_without_etcd(view).len() == view.specs.len()).then(|| {
-        "no etcd was found here: pass another member's address with `-i`, because a host that is set up alone starts a second cluster. Only if all hosts were reinstalled or reset, `runbook exec restore.etcdrb` sets up blank hosts, and with kubeadm, run `kubeadm init` first".to_owned()
+format!("no etcd was found here: pass another member's address with `-i`, because a host that is set up alone starts a second cluster. Only if all hosts were reinstalled or reset, {} sets up blank hosts, and with kubeadm, run `kubeadm init` first", EXEC.with("restore.etcdrb"))
     })
 }
 
@@ -262,32 +281,22 @@ fn advised(
     needed: &[Override],
     context: &Context,
 ) -> AdvisedRun {
-    let mut overrides: String = needed
-        .iter()
-        .map(|(name, _)| format!(" --override {name}"))
-        .collect();
-    if !needed.is_empty() {
-        overrides += " --reason TEXT";
-    }
+    let overrides: Vec<_> = needed.iter().map(|(name, _)| (*name).to_owned()).collect();
     let own = modified_copy(remedy.job.runbook(), &context.environment.runbook_path);
     if let Some(own) = &own {
         context.warn_once(&format!("`repair` uses the shipped {}, not {}; to add your own steps to it, name hooks in `etcd_hooks`", remedy.job.runbook(), own.name));
     }
-    let prefix = if own.is_some() { EMBEDDED } else { "" };
-    let arguments: String = examination
-        .arguments_for(&remedy)
-        .iter()
-        .map(|text| format!(" -e {}", quoted(text)))
-        .collect();
-    let flags = examination.named_cluster().flags(context);
+    let repair = REPAIR.on(examination.flags(context)).overrides(&overrides);
+    let exec_command = EXEC
+        .on(examination.named_cluster().flags(context))
+        .operand(shipped_name(remedy.job.runbook(), context))
+        .variables(examination.arguments_for(&remedy))
+        .overrides(&overrides);
     AdvisedRun {
-        overrides: needed.iter().map(|(name, _)| (*name).to_owned()).collect(),
+        overrides,
         gives_up: needed.iter().map(|(_, loss)| (*loss).to_owned()).collect(),
-        repair_command: format!("runbook repair{}{overrides}", examination.flags(context)),
-        exec_command: format!(
-            "runbook exec {prefix}{}{flags}{arguments}{overrides}",
-            remedy.job.runbook()
-        ),
+        repair_command: repair.to_string(),
+        exec_command,
         keys: KeyOutcome::new(&remedy, &planned.plan, &planned.view, &examination.view),
         remedy,
     }

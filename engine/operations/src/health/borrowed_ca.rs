@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use runbook_model::advice::Job;
 use runbook_model::facts::{FileKind, FileQuery, ProbeRequest};
 use runbook_model::host::MemberSpec;
 use runbook_model::view::View;
@@ -43,7 +44,7 @@ pub(crate) fn missing_ca<'a>(
     context: &Context,
 ) -> Option<CaOnHost<'a>> {
     let mut refused = advice.not_chosen.iter();
-    if advice.run.is_some() || !refused.any(|run| run.runbook == "rotate-certs.etcdrb") {
+    if advice.run.is_some() || !refused.any(|run| run.runbook == Job::RotateCerts.runbook()) {
         return None;
     }
     CaOnHost::find(&examination.view, &examination.world, context)

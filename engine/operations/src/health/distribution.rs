@@ -2,6 +2,8 @@
 //! the old data away first.
 
 use runbook_diagnosis::distribution::{Procedure, Recovery, SnapshotPlace, server};
+use runbook_model::advice::NextSteps;
+use runbook_model::advice::command::{BACKUPS, REPAIR};
 use runbook_model::data::{DataCopy, Source};
 use runbook_model::host::HostName;
 use runbook_model::installation::Distribution;
@@ -14,7 +16,6 @@ use super::advice::first_problem;
 use super::examination::Examination;
 use crate::cluster::host_snapshots::fetch_for_cluster;
 use crate::context::Context;
-use crate::inputs::command_line::quoted;
 
 /// k3s and RKE2 keep their CAs under this prefix, in a key that is named after the token.
 const BOOTSTRAP: &str = "/bootstrap/";
@@ -24,7 +25,7 @@ const COPY: &str = "/root/etcd-snapshot";
 /// unpacked first, too.
 const PACKED: [&str; 8] = [".age", ".bz2", ".gz", ".tar", ".tgz", ".xz", ".zip", ".zst"];
 
-const FOLLOW: &str = "run these commands as root, in this order, and stop if one fails; then run `runbook repair` again";
+const FOLLOW: &str = "run these commands as root, in this order, and stop if one fails; then run the same command again";
 const NO_SOURCE: &str = "no server has intact data, and no usable snapshot was found: pass one with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`";
 
 /// None if the distribution's commands wouldn't help.
@@ -64,7 +65,7 @@ pub(super) fn advise(
 
 fn with_task(task: String, procedure: Option<Procedure>) -> Advice {
     Advice {
-        open_tasks: vec![task.clone()],
+        steps: NextSteps::task(&task),
         task: Some(task),
         procedure,
         ..Advice::default()
@@ -94,11 +95,11 @@ fn rebuild_from(
     };
     let place = match source.source {
         Source::Backup(backup) if !backup.is_named => {
-            let get = format!(
-                "runbook backups get {}{} -o FILE",
-                quoted(&backup.id),
-                examination.named_cluster().flags(context)
-            );
+            let get = BACKUPS
+                .on(examination.named_cluster().flags(context))
+                .operand("get")
+                .operand(&backup.id)
+                .option("-o", "FILE");
             SnapshotPlace {
                 host,
                 path: COPY.to_owned(),
@@ -157,7 +158,7 @@ fn choose_server<'v>(
     let lacks_file =
         |host: &&HostName| name.on_host().is_none_or(|file| file.host != host.as_str());
     view.specs.keys().filter(fits).min_by_key(lacks_file).ok_or_else(|| {
-        "no server has the token that it was taken with. Set `token` in one server's configuration to the old content of `server/token`, and run `runbook repair` again; with `backup_secrets`, `runbook backups get` writes that token".to_owned()
+        format!("no server has the token that it was taken with. Set `token` in one server's configuration to the old content of `server/token`, and run {REPAIR} again; with `backup_secrets`, {backups} writes that token", backups = BACKUPS.with("get"))
     })
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use runbook_diagnosis::{Cause, Finding, QUESTIONS, Remedy, diagnose};
 use runbook_model::advice::Job;
+use runbook_model::advice::command::{Command, REPAIR, STATUS};
 use runbook_model::cluster::MemberQuery;
 use runbook_model::data::found;
 use runbook_model::history::UnfinishedRun;
@@ -23,7 +24,7 @@ use crate::cluster::RealWorld;
 use crate::cluster::observe::{Inquiry, Observed, is_one_address, observe_all};
 use crate::context::{Context, Failure};
 use crate::inputs::backups;
-use crate::inputs::command_line::quoted;
+
 use crate::inputs::inventories::read;
 use crate::inputs::request::ClusterRequest;
 
@@ -36,6 +37,8 @@ const QUICK_SNAPSHOT_BYTES: u64 = 64 << 20;
 const SNAPSHOT: &str = "snapshot";
 const LEASES: &str = "leases";
 const DATA_COPY: &str = "etcd_data_copy";
+/// The parameters of a restore that `status` and `repair` take, too.
+pub(super) const KEPT_BY_REPAIR: [&str; 2] = [SNAPSHOT, LEASES];
 
 pub struct Examination {
     /// The request, with the hosts that were found, and without the values in `given`.
@@ -66,14 +69,10 @@ impl Examination {
     }
 
     /// The `repair` for that request.
-    pub(super) fn repair_with(&self, argument: &str, context: &Context) -> String {
+    pub(super) fn repair_with(&self, argument: &str, context: &Context) -> Command {
         let mut request = self.request_with(argument);
-        let extra = request.inventory.variables.extra.pop().unwrap_or_default();
-        format!(
-            "runbook repair{} -e {}",
-            request.flags(context),
-            quoted(&extra)
-        )
+        let extra = request.inventory.variables.extra.pop();
+        REPAIR.on(request.flags(context)).variables(extra)
     }
 
     /// Asks the leader, as a client would.
@@ -134,7 +133,7 @@ impl Examination {
 }
 
 /// `NAME=VALUE` as `-e` takes it. A file's name may have spaces, and must not become further variables.
-fn as_extra(pair: &str) -> String {
+pub(super) fn as_extra(pair: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/:.,_-+@~[]".contains(c);
     match pair.split_once('=') {
         Some((name, value)) if !value.chars().all(is_plain) => {
@@ -175,7 +174,7 @@ async fn observe_and_diagnose(
         ..MemberQuery::default()
     };
     let mut request = request.clone();
-    let mut given = request.inventory.variables.take(&[SNAPSHOT, LEASES]);
+    let mut given = request.inventory.variables.take(&KEPT_BY_REPAIR);
     given.retain(|name, value| name != SNAPSHOT || value != "latest");
     let inquiry = Inquiry {
         query,
@@ -277,7 +276,10 @@ async fn largest_prefixes(
         .min_by_key(|(_, status)| status.leader == status.member_id)
         .ok_or("no voter responds")?;
     if depth != Depth::Deep && status.db_size.unsigned_abs() > QUICK_SNAPSHOT_BYTES {
-        return Err("`runbook status --deep` takes a snapshot to find them".to_owned());
+        return Err(format!(
+            "{status} takes a snapshot to find them",
+            status = STATUS.with("--deep")
+        ));
     }
     let file = Box::pin(world.temporary_snapshot(&view.specs[host]))
         .await

@@ -10,5 +10,6 @@ pub mod kubernetes;
 mod next_step;
 #[cfg(test)]
 mod recordings;
+pub mod refusal;
 pub mod shipped_runbooks;
 pub mod stored_backups;

@@ -1,6 +1,9 @@
-//! Decides the last line of `status` and `repair`: a command to paste, or else a person's tasks.
+//! The commands that only the real hosts' logins and addresses can supply.
 
 use runbook_diagnosis::{Finding, Rival, split_brain};
+use runbook_model::advice::command::Command;
+use runbook_model::advice::command::{REPAIR, STATUS};
+use runbook_model::advice::{NextSteps, Suggestion};
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, Transport};
 use runbook_model::member_list::moved_hosts;
@@ -12,110 +15,99 @@ use crate::context::Context;
 use crate::inputs::command_line::quoted;
 use crate::inputs::inventories::{connections, is_list, read};
 
-/// `refusals` say why the runs that could have helped can't start.
-pub(super) fn add(
+/// If no run is recommended, a command may still see more, or do a person's task.
+pub(super) fn complete(
     advice: &mut Advice,
     rival: Option<Rival>,
-    refusals: Vec<String>,
     examination: &Examination,
     context: &Context,
 ) {
+    let repair = REPAIR.on(examination.flags(context));
     if let Some(other) = &examination.view.other_cluster {
         let cluster = examination.request().with_hosts(&other.addresses);
-        advice.other_cluster_command = Some(format!("runbook repair{}", cluster.flags(context)));
+        advice.other_cluster_command = Some(REPAIR.on(cluster.flags(context)).to_string());
         if advice.run.is_none() {
             let task = format!(
                 "decide what {0} is for: to repair the other cluster, run its command above, and add {0} to `-i` only if it should join; to try a snapshot on {0} alone, add `-e snapshot=FILE`",
                 other.outsider
             );
-            advice.open_tasks = refusals;
-            advice.open_tasks.push(advice.task.insert(task).clone());
+            let refused = advice.not_chosen.iter();
+            advice.steps = NextSteps {
+                rejected: refused
+                    .map(|run| format!("{}: {}", run.runbook, run.reason))
+                    .collect(),
+                ..NextSteps::task(advice.task.insert(task).clone())
+            };
             return;
         }
     }
     if let Some(ca) = missing_ca(advice, examination, context) {
-        advice.task = Some(format!(
-            "let `runbook repair` read the CA's key, {}, to issue new certificates; it asks first, unless you pass `--yes`",
+        let task = format!(
+            "let {REPAIR} read the CA's key, {}, to issue new certificates; it asks first, unless you pass `--yes`",
             ca.place()
-        ));
-        let yes = if context.ui.can_confirm() {
-            ""
+        );
+        advice.steps = NextSteps::task(advice.task.insert(task).clone());
+        advice.steps.next = Some(if context.ui.can_confirm() {
+            repair.into()
         } else {
-            " --yes"
-        };
-        advice.command = Some(format!("runbook repair{}{yes}", examination.flags(context)));
+            repair.flag("--yes").into()
+        });
         return;
     }
+
     advice.has_rival = rival.is_some();
-    if let Some(Rival::Best(argument)) = &rival {
-        advice.best_copy = Some(argument.clone());
+    if let Some(Rival::Best(argument)) = rival {
+        advice.best_copy = Some(argument);
     }
-    let repair = || format!("runbook repair{}", examination.flags(context));
-    let keeps_all = match advice.choices.as_slice() {
-        _ if advice.doubt.is_some() => None,
-        // Its plan would need an override to lose a write.
-        [only] if only.overrides.is_empty() && advice.not_chosen.is_empty() => Some(only),
-        all => all.iter().find(|choice| choice.remedy.keeps_all),
-    };
-    let command = advice
-        .run
-        .as_ref()
-        .map(|run| run.repair_command.clone())
-        .or_else(|| with_missing_flags(examination, context))
-        .or_else(|| with_other_cluster(examination, context))
-        .or_else(|| {
-            let hosts = moved_hosts(&examination.view)
-                .filter(|_| is_list(&examination.cluster.inventory, context))?;
-            Some(format!(
-                "runbook repair{}",
-                examination.request().with_hosts(&hosts).flags(context)
-            ))
-        })
-        .or_else(|| {
-            Some(format!(
-                "{} && {}",
-                host_commands(&examination.findings, examination, context)?,
-                repair()
-            ))
-        })
-        .or_else(|| match rival {
-            None => Some(keeps_all?.exec_command.clone()),
-            Some(Rival::Best(argument)) => Some(examination.repair_with(&argument, context)),
-            Some(Rival::Undecided) => None,
-        });
-    // The next command couldn't ask either.
-    let was_confirmed =
-        context.cluster.may_use_host_certificate.get() == Some(&true) && !context.ui.can_confirm();
-    advice.command = command.map(|command| {
-        if was_confirmed {
-            command + " --yes"
-        } else {
-            command
+    if advice.run.is_none() {
+        let best_copy = advice
+            .best_copy
+            .as_ref()
+            .map(|argument| examination.repair_with(argument, context).into());
+        if let Some(next) = instead_of_tasks(examination, repair, context).or(best_copy) {
+            advice.steps.next = Some(next);
+            advice.steps.tasks = advice.task.iter().cloned().collect();
         }
-    });
-    add_open_tasks(advice, refusals, examination);
+    }
+    if is_unattended(context) {
+        advice.steps.next = advice.steps.next.take().map(Suggestion::confirmed);
+        let alternatives = advice.steps.alternatives.drain(..);
+        advice.steps.alternatives = alternatives.map(Suggestion::confirmed).collect();
+    }
 }
 
-fn add_open_tasks(advice: &mut Advice, refusals: Vec<String>, examination: &Examination) {
-    let of_findings = examination
-        .findings
-        .iter()
-        .filter_map(|found| found.task.clone());
-    for task in of_findings.chain(advice.task.clone()) {
-        if !advice.open_tasks.contains(&task) {
-            advice.open_tasks.push(task);
-        }
+/// Whether the operator has passed `--yes` without a terminal. The next command couldn't ask either.
+pub(super) fn is_unattended(context: &Context) -> bool {
+    context.cluster.may_use_host_certificate.get() == Some(&true) && !context.ui.can_confirm()
+}
+
+fn instead_of_tasks(
+    examination: &Examination,
+    repair: Command,
+    context: &Context,
+) -> Option<Suggestion> {
+    let command = with_missing_flags(examination, context)
+        .or_else(|| with_other_cluster(examination, context))
+        .or_else(|| with_moved_hosts(examination, context));
+    command.map(Suggestion::from).or_else(|| {
+        let shell = host_commands(&examination.findings, examination, context)?;
+        Some(Suggestion::shell(shell, Some(repair)))
+    })
+}
+
+fn with_moved_hosts(examination: &Examination, context: &Context) -> Option<Command> {
+    if !is_list(&examination.cluster.inventory, context) {
+        return None;
     }
-    // The task for an obstacle already says why runs are refused.
-    let is_specific = |found: &Finding| found.task.is_some() && !found.cause.is_only_symptom();
-    if advice.task.is_none() && !examination.findings.iter().any(is_specific) {
-        advice.open_tasks.extend(refusals);
-    }
+    let moved = examination
+        .request()
+        .with_hosts(&moved_hosts(&examination.view)?);
+    Some(REPAIR.on(moved.flags(context)))
 }
 
 /// A `status` of both sides of a split brain. It changes nothing: the callers may be production, and
 /// this host only a drill.
-fn with_other_cluster(examination: &Examination, context: &Context) -> Option<String> {
+fn with_other_cluster(examination: &Examination, context: &Context) -> Option<Command> {
     let split = split_brain(&examination.view)?;
     if !split.is_serious
         || split.addresses.is_empty()
@@ -125,11 +117,11 @@ fn with_other_cluster(examination: &Examination, context: &Context) -> Option<St
     }
     let own = examination.view.specs.keys().map(ToString::to_string);
     let both = examination.request().with_hosts(own.chain(split.addresses));
-    Some(format!("runbook status{}", both.flags(context)))
+    Some(STATUS.on(both.flags(context)))
 }
 
 /// A `status` that sees more, with all flags that this command turned out to lack.
-fn with_missing_flags(examination: &Examination, context: &Context) -> Option<String> {
+fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Command> {
     let (view, connection) = (&examination.view, &examination.cluster.connection);
     let needs_password = view
         .hosts
@@ -138,19 +130,18 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<St
     let lacks_certificate = context.cluster.may_use_host_certificate.get() == Some(&false);
     let flags = [
         (
-            " --become",
+            "--become",
             !connection.r#become && view.unreadable_warning().is_some(),
         ),
-        (" -K", needs_password && !connection.ask_become_pass),
-        (" --yes", lacks_certificate && !context.ui.can_confirm()),
+        ("-K", needs_password && !connection.ask_become_pass),
+        ("--yes", lacks_certificate && !context.ui.can_confirm()),
     ];
-    let missing: String = flags
-        .iter()
-        .filter(|(_, is_missing)| *is_missing)
-        .map(|(flag, _)| *flag)
-        .collect();
-    (!missing.is_empty() && !examination.findings.is_empty())
-        .then(|| format!("runbook status{}{missing}", examination.flags(context)))
+    let missing = flags.into_iter().filter(|(_, is_missing)| *is_missing);
+    let command = missing.fold(
+        STATUS.on(examination.flags(context)),
+        |command, (flag, _)| command.flag(flag),
+    );
+    (!command.flags.is_empty() && !examination.findings.is_empty()).then_some(command)
 }
 
 /// The findings' commands, as they are typed on this machine.

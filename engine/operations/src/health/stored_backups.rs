@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use runbook_backups::{
     Backup, BackupError, Backups, Chosen, KeepRules, Listing, Pruned, Unusable, Wanted,
 };
+use runbook_model::advice::command::BACKUPS;
 use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_report::text::escape;
 
@@ -38,8 +39,9 @@ pub fn choose(backups: &Backups, text: &str, context: &Context) -> Result<Chosen
             return Err(Failure::with_message(
                 exit::USAGE,
                 format!("`{}` isn't a backup", escape(text)),
-                "use a name from `runbook backups`, `latest`, or a time such as `2026-12-17T10:00Z`"
-                    .to_owned(),
+                format!(
+                    "use a name from {BACKUPS}, `latest`, or a time such as `2026-12-17T10:00Z`"
+                ),
             ));
         }
     };

@@ -1,6 +1,9 @@
-//! Command lines that messages suggest, quoted for a shell.
+//! The operator's options, for the commands that messages suggest.
 
+use runbook_dsl::catalogue::Type;
+use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::{inline_pairs, is_secret_name};
+use runbook_model::advice::command::{Command, EXEC, PLAN};
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::PlanRequest;
 use runbook_model::secret::MASK;
@@ -20,49 +23,70 @@ pub use runbook_model::shell::quote as quoted;
 /// The footer of a plan.
 pub fn footer(request: &RunbookRequest, plan: &Plan, context: &Context) -> Footer {
     Footer {
-        command: with_runbook("exec", request, plan, context),
+        command: with_runbook(EXEC.on(""), request, plan, context).to_string(),
         digest: None,
         origin: Vec::new(),
     }
 }
 
-/// `runbook COMMAND RUNBOOK ...` with everything that goes into the plan, except for secrets.
+/// The command with everything that goes into the plan, except for secrets.
 pub fn with_runbook(
-    command: &str,
+    command: Command,
     request: &RunbookRequest,
     plan: &Plan,
     context: &Context,
-) -> String {
-    let mut words = format!("runbook {command} {}", quoted(&request.runbook));
-    words += &connection_flags(
-        &request.inventory.inventory,
-        &request.inventory.variables,
-        &request.connection,
-    );
-    let mut add = |flag: &str, value: &str| words += &format!(" {flag} {}", quoted(value));
-    if let Some(group) = &request.group {
-        add("--group", group);
-    }
-    if let Some(limit) = &request.inventory.limit {
-        add("-l", limit);
-    }
-    for given in request.inventory.variables.printed_extra() {
-        add(
-            "-e",
-            &without_secrets(given, |name| is_secret(name, plan), context),
+) -> Command {
+    with_request(command, request, &|name| is_secret(name, plan), context)
+}
+
+/// The same for a request that has no plan.
+pub fn request_command(
+    command: Command,
+    request: &RunbookRequest,
+    runbook: &CheckedRunbook,
+    context: &Context,
+) -> Command {
+    let is_secret = |name: &str| {
+        let mut parameters = runbook.parameters().iter();
+        parameters.any(|p| p.name.value == name && *p.ty.item() == Type::Secret)
+    };
+    with_request(command, request, &is_secret, context)
+}
+
+fn with_request(
+    command: Command,
+    request: &RunbookRequest,
+    is_secret: &dyn Fn(&str) -> bool,
+    context: &Context,
+) -> Command {
+    let InventoryRequest {
+        inventory,
+        limit,
+        variables,
+    } = &request.inventory;
+    let mut options = connection_flags(inventory, variables, &request.connection);
+    for (flag, value) in [("--group", &request.group), ("-l", limit)] {
+        options.extend(
+            value
+                .iter()
+                .map(|value| format!(" {flag} {}", quoted(value))),
         );
     }
-    for name in &request.overrides {
-        add("--override", name);
+    let values = variables
+        .printed_extra()
+        .map(|given| without_secrets(given, is_secret, context));
+    Command {
+        options,
+        reason: request.reason.clone(),
+        ..command
     }
-    if let Some(reason) = &request.reason {
-        add("--reason", reason);
-    }
-    words
+    .operand(&request.runbook)
+    .variables(values)
+    .overrides(&request.overrides)
 }
 
 /// The `-e` options as given, without secrets.
-pub fn extra_flags(
+fn extra_flags(
     variables: &VariableOptions,
     is_secret: impl Fn(&str) -> bool,
     context: &Context,
@@ -136,6 +160,7 @@ pub fn connection_flags(
         ("--private-key", &connection.private_key),
         ("-c", &connection.transport),
         ("--become-user", &connection.become_user),
+        ("-T", &connection.timeout.map(|seconds| seconds.to_string())),
     ] {
         if let Some(value) = value {
             words.extend([flag.to_owned(), quoted(value)]);
@@ -209,7 +234,7 @@ pub fn plan_again(asked: &PlanRequest, file: &str, context: &Context) -> String 
         .runbook
         .strip_prefix(EMBEDDED)
         .unwrap_or(&asked.runbook);
-    let mut words = vec!["runbook".to_owned(), "plan".to_owned(), quoted(runbook)];
+    let mut words = vec![PLAN.on("").operand(runbook).to_string()];
     let mut flag = |name: &str, value: &str| words.extend([name.to_owned(), quoted(value)]);
     for inventory in &asked.inventory {
         flag("-i", inventory);
@@ -272,7 +297,11 @@ pub fn exec_saved(
     request: &RunbookRequest,
     context: &Context,
 ) -> String {
-    let mut command = format!("runbook exec {} --digest {digest}", quoted(file));
+    let mut command = EXEC
+        .on("")
+        .operand(file)
+        .option("--digest", digest)
+        .to_string();
     for name in secrets {
         command += &format!(" -e {name}=SECRET");
     }

@@ -10,6 +10,7 @@ use runbook_inventory::{
     Arguments, Defaults, Errors, HookFile, Inventory, InventorySpec, Overrides, Parameters,
     Problem, ProblemKind, StdFiles, load_in,
 };
+use runbook_model::advice::command::ADOPT;
 use runbook_model::host::{Connection, HostName, Transport};
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_plan::Files as _;
@@ -114,7 +115,10 @@ fn load_once(request: &InventoryRequest, context: &Context) -> Result<Inventory,
         return Err(Failure::with_message(
             exit::USAGE,
             format!("no inventory given, and there is no {DEFAULT_INVENTORY}"),
-            "pass `-i prod.inv`, or set RUNBOOK_INVENTORY; to write one for a running cluster: `runbook adopt ADDRESS -o prod.inv`".to_owned(),
+            format!(
+                "pass `-i prod.inv`, or set RUNBOOK_INVENTORY; to write one for a running cluster: {adopt}",
+                adopt = ADOPT.with("ADDRESS -o prod.inv")
+            ),
         ));
     }
     if let Some(setting) = settings

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use jiff::Timestamp;
 use runbook_fleet::{FleetFile, FleetFileError, is_fleet_plan};
+use runbook_model::advice::command::{EXEC, PLAN, SHOW};
 use runbook_model::format::Newer;
 use runbook_plan::{PlanFile, PlanFileError, is_plan_file, read_plan_file};
 use runbook_text::limited;
@@ -49,7 +50,10 @@ pub fn read(path: &Path) -> Result<PlanFile, Failure> {
     if is_fleet_plan(text.as_bytes()) {
         return Err(Failure::input(
             format!("`{shown}` is the plan of a fleet, and this command needs that of one cluster"),
-            "`runbook show FILE --format markdown` prints its review".to_owned(),
+            format!(
+                "{show} prints its review",
+                show = SHOW.with("FILE --format markdown")
+            ),
         ));
     }
     parse(&shown.to_string(), &text)
@@ -70,12 +74,12 @@ pub fn read_if_fleet_plan(name: &str) -> Result<Option<FleetFile>, Failure> {
         .map_err(|error| {
             let (code, help) = match error {
                 FleetFileError::Form(_) => {
-                    (exit::BAD_INPUT, "use the file as `runbook plan` saved it")
+                    (exit::BAD_INPUT, format!("use the file as {PLAN} saved it"))
                 }
-                FleetFileError::Newer(_) => (exit::BAD_INPUT, Newer::HELP),
-                FleetFileError::Edited(_) => (exit::STALE, EDITED_HELP),
+                FleetFileError::Newer(_) => (exit::BAD_INPUT, Newer::HELP.to_owned()),
+                FleetFileError::Edited(_) => (exit::STALE, EDITED_HELP.to_owned()),
             };
-            Failure::with_message(code, format!("`{name}`: {error}"), help.to_owned())
+            Failure::with_message(code, format!("`{name}`: {error}"), help)
         })
 }
 
@@ -98,7 +102,11 @@ pub fn refuse_plan(runbook: &str) -> Result<(), Failure> {
     Err(Failure::with_message(
         exit::USAGE,
         format!("`{runbook}` is a saved plan, not a runbook"),
-        "check it with `runbook exec FILE -C`, run it with `runbook exec FILE`".to_owned(),
+        format!(
+            "check it with {exec}, run it with {exec2}",
+            exec = EXEC.with("FILE -C"),
+            exec2 = EXEC.with("FILE")
+        ),
     ))
 }
 
@@ -107,12 +115,15 @@ fn unreadable(file: &str, error: &PlanFileError) -> Failure {
     let (code, help) = match error {
         PlanFileError::Form { .. } => (
             exit::BAD_INPUT,
-            "save a plan with `runbook plan ... -o FILE`; a runbook doesn't start with `{`",
+            format!(
+                "save a plan with {plan}; a runbook doesn't start with `{{`",
+                plan = PLAN.with("... -o FILE")
+            ),
         ),
-        PlanFileError::Newer(_) => (exit::BAD_INPUT, Newer::HELP),
-        PlanFileError::Edited { .. } => (exit::STALE, EDITED_HELP),
+        PlanFileError::Newer(_) => (exit::BAD_INPUT, Newer::HELP.to_owned()),
+        PlanFileError::Edited { .. } => (exit::STALE, EDITED_HELP.to_owned()),
     };
-    Failure::with_message(code, format!("`{file}`: {error}"), help.to_owned())
+    Failure::with_message(code, format!("`{file}`: {error}"), help)
 }
 
 pub fn timestamp(seconds: i64) -> String {

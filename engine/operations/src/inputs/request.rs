@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use runbook_inventory::inline_pairs;
+use serde_json::Value as Json;
 
 /// Used if neither `-i` nor RUNBOOK_INVENTORY names an inventory.
 pub const DEFAULT_INVENTORY: &str = "/etc/runbook/inventory";
@@ -69,25 +70,31 @@ impl VariableOptions {
             .filter(move |value| Some(*value) != implied)
     }
 
-    /// Removes the values with these names from `-e`, and returns them. Files aren't read.
+    /// Removes the texts with these names from `-e`, and returns them. Files aren't read.
     pub fn take(&mut self, names: &[&str]) -> BTreeMap<String, String> {
-        let mut taken = BTreeMap::new();
+        let taken = self.extract(|name, value| names.contains(&name) && value.is_string());
+        let texts = taken
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
+        texts.collect()
+    }
+
+    /// Removes the values with these names from `-e`, whatever their types.
+    pub fn remove(&mut self, names: &[&str]) {
+        self.extract(|name, _| names.contains(&name));
+    }
+
+    fn extract(&mut self, is_wanted: impl Fn(&str, &Json) -> bool) -> Vec<(String, Json)> {
+        let mut taken = Vec::new();
         self.extra.retain_mut(|text| {
             let (own, rest): (Vec<_>, Vec<_>) = inline_pairs(text)
                 .into_iter()
-                .partition(|(name, value)| names.contains(&name.as_str()) && value.is_string());
+                .partition(|(name, value)| is_wanted(name, value));
             if own.is_empty() {
                 return true;
             }
-            taken.extend(
-                own.into_iter()
-                    .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))),
-            );
-            *text = rest
-                .iter()
-                .cloned()
-                .collect::<serde_json::Value>()
-                .to_string();
+            taken.extend(own);
+            *text = rest.iter().cloned().collect::<Json>().to_string();
             !rest.is_empty()
         });
         taken

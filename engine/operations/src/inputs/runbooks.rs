@@ -211,6 +211,14 @@ fn check(found: &SourceFile, site: Site<'_>, context: &Context) -> Result<Checke
     Ok(checked)
 }
 
+/// The name under which a command finds the shipped runbook, even beside a modified copy.
+pub(crate) fn shipped_name(runbook: &str, context: &Context) -> String {
+    match modified_copy(runbook, &context.environment.runbook_path) {
+        Some(_) => format!("{EMBEDDED}{runbook}"),
+        None => runbook.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::modified_copy;

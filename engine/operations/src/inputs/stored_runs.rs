@@ -1,5 +1,6 @@
 //! The journals of earlier runs, stored on this machine.
 
+use runbook_model::advice::command::RUNS;
 use runbook_model::event::Record;
 use runbook_model::plan::Plan;
 use runbook_report::text::escape;
@@ -30,9 +31,7 @@ pub fn no_run(run: &str, runs: &RunsDir) -> Failure {
             format!("there is no run `{}` here", escape(run)),
             newest.map_or_else(
                 || "no runs are stored here; ".to_owned(),
-                |newest| {
-                    format!("`runbook runs` lists the runs stored here, and `last` is {newest}; ")
-                },
+                |newest| format!("{RUNS} lists the runs stored here, and `last` is {newest}; "),
             ),
         ),
     };
@@ -51,8 +50,5 @@ pub fn no_plan() -> Failure {
 }
 
 pub fn unreadable(error: impl std::fmt::Display) -> Failure {
-    Failure::input(
-        error,
-        "`runbook runs` lists the runs stored here".to_owned(),
-    )
+    Failure::input(error, format!("{RUNS} lists the runs stored here"))
 }

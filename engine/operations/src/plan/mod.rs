@@ -2,6 +2,7 @@
 
 pub(crate) mod forecast;
 pub mod observation;
+pub mod obstacles;
 mod other_clusters;
 pub mod planning;
 pub mod real_hosts;

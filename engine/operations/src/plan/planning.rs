@@ -10,6 +10,7 @@ use runbook_backups::{BackupError, Wanted};
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{CheckedRunbook, Parameter};
 use runbook_inventory::{Arguments, Inventory, Overrides};
+use runbook_model::advice::command::BACKUPS;
 use runbook_model::backup_name::key_restore_name;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::snapshot_name::{Location, SnapshotName};
@@ -21,6 +22,7 @@ use runbook_plan::{
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
 
+use super::obstacles;
 use crate::cluster::RealWorld;
 use crate::cluster::{host_facts, machines, name_on_hosts};
 use crate::context::{Context, Failure, exit};
@@ -163,9 +165,9 @@ impl Inputs {
             with_store()?
         } else if runbook_plan::may_start_anew(&checked) {
             with_store().unwrap_or_else(|_| {
-                LocalFiles::without_store(
-                    "`runbook backups` shows what is wrong with its settings".to_owned(),
-                )
+                LocalFiles::without_store(format!(
+                    "{BACKUPS} shows what is wrong with its settings"
+                ))
             })
         } else {
             LocalFiles::default()
@@ -236,7 +238,8 @@ impl From<PlanningError<Self>> for Failure {
     fn from(error: PlanningError<Self>) -> Self {
         match error {
             PlanningError::Observer(failure) => failure,
-            PlanningError::Request(errors) | PlanningError::Plan(errors, _) => unplannable(errors),
+            PlanningError::Request(errors) => unplannable(errors),
+            PlanningError::Plan(errors, _) => failure(errors, true),
         }
     }
 }
@@ -248,9 +251,22 @@ impl From<Vec<PlanError>> for Failure {
 }
 
 fn unplannable(errors: Vec<PlanError>) -> Failure {
-    match errors.iter().any(|error| error.kind().is_refusal()) {
-        true => Failure::all(exit::REFUSED, errors),
-        false => Failure::all(exit::BAD_INPUT, errors),
+    failure(errors, false)
+}
+
+fn failure(errors: Vec<PlanError>, has_view: bool) -> Failure {
+    let is_refusal = errors.iter().any(|error| error.kind().is_refusal());
+    let code = if is_refusal {
+        exit::REFUSED
+    } else {
+        exit::BAD_INPUT
+    };
+    let obstacles = errors
+        .iter()
+        .map(|error| obstacles::of_error(error, has_view));
+    Failure {
+        obstacles: obstacles.collect(),
+        ..Failure::all(code, errors)
     }
 }
 

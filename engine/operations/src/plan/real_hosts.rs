@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use runbook_diagnosis::advice::Obstacle;
 use runbook_inventory::Arguments;
+use runbook_model::advice::Offer;
 use runbook_model::history::UnfinishedRun;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::installation::missing::hosts_to_leave_out;
+
 use runbook_model::plan::{Plan, PlanItem};
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::units::time;
@@ -23,9 +25,10 @@ use runbook_run::{Observation, refusal, unfinished_run};
 
 use super::forecast::add_figures;
 use super::observation::{Probes, complete_request, members, observe_request};
+use super::obstacles::leave_out_hosts;
 use super::other_clusters::Copies;
 use super::planning::{DRY_RUN, Inputs, check_snapshots};
-use super::unreachable::{OFFLINE_HINT, unreachable_failure};
+use super::unreachable::{offline_hint, unreachable_failure};
 use crate::cluster::discovery::Discovery;
 use crate::cluster::host_snapshots;
 use crate::cluster::open::{Cluster, Target};
@@ -41,6 +44,8 @@ pub struct PlannedRun {
     pub view: View,
     pub request: RunbookRequest,
     pub(crate) access: HostAccess,
+    /// What may get the request through, besides the offers of its guards.
+    pub(crate) offer: Option<Offer>,
 }
 
 impl PlannedRun {
@@ -84,6 +89,18 @@ impl PlannedRun {
         Ok(run.map(|run| UnfinishedRun { flags, ..run }))
     }
 
+    /// Empty unless a guard refuses the plan.
+    pub fn obstacles(&self) -> Vec<Obstacle> {
+        if refusal(&self.plan, &self.view).is_none() {
+            return Vec::new();
+        }
+        let mut all = Obstacle::from_plan(&self.plan, &self.view);
+        if let Some(first) = all.iter_mut().find(|obstacle| obstacle.offers.is_empty()) {
+            first.offers.extend(self.offer.clone());
+        }
+        all
+    }
+
     /// Fails if no host responded. Such a plan has no steps, and all its guards are unknown.
     pub fn check_reached(&self) -> Result<(), Failure> {
         match exit_code(self) {
@@ -116,18 +133,12 @@ pub fn make_plan(
         let planned = plan_cluster(&inputs.request(), &mut hosts).await;
         let PlannedCluster { mut plan, view } =
             planned.map_err(|error| with_way_around(error, inputs))?;
-        if plan
-            .requires
-            .iter()
-            .any(|guard| guard.refuses() && guard.override_name.is_none())
-        {
-            plan.warnings.extend(way_around(inputs, &view));
-        }
         let access = hosts.into_access()?;
         add_figures(&mut plan, &view, &access.cluster.world, context).await;
         let can_run = inputs.run != DRY_RUN && refusal(&plan, &view).is_none();
         copies.hand_over(&mut plan, can_run);
         Ok(PlannedRun {
+            offer: leave_out_hosts(inputs, &view),
             plan,
             view,
             request: request.clone(),
@@ -136,33 +147,11 @@ pub fn make_plan(
     })
 }
 
-/// A host that can't be set up needn't keep the others from serving.
-fn way_around(inputs: &Inputs, view: &View) -> Option<String> {
-    const WITHOUT: &str = "without";
-    let has_parameter = inputs
-        .checked
-        .parameters()
-        .iter()
-        .any(|known| known.name.value == WITHOUT);
-    let hosts: Vec<_> = hosts_to_leave_out(view)
-        .into_iter()
-        .map(ToString::to_string)
-        .collect();
-    (has_parameter
-        && runbook_plan::restores_data(&inputs.checked)
-        && !inputs.arguments.contains_key(WITHOUT)
-        && !hosts.is_empty())
-    .then(|| {
-        format!(
-            "a host that can't be set up now can join later: add `-e {WITHOUT}={}`",
-            hosts.join(",")
-        )
-    })
-}
-
 fn with_way_around(error: PlanningError<Failure>, inputs: &Inputs) -> Failure {
     let lacks_backup = |error: &PlanError| matches!(error.kind(), PlanErrorKind::Backup { .. });
-    let advice = match &error {
+    let mut offer = None;
+    let mut hint = None;
+    match &error {
         PlanningError::Plan(_, view) if view.is_out_of_reach() => {
             let unreachable = unreachable_failure(view);
             return Failure {
@@ -170,19 +159,21 @@ fn with_way_around(error: PlanningError<Failure>, inputs: &Inputs) -> Failure {
                 ..unreachable
             };
         }
-        PlanningError::Plan(_, view) => way_around(inputs, view),
+        PlanningError::Plan(_, view) => offer = leave_out_hosts(inputs, view),
         PlanningError::Request(errors)
             if inputs.run == DRY_RUN && errors.iter().any(lacks_backup) =>
         {
-            Some(OFFLINE_HINT.to_owned())
+            hint = Some(offline_hint())
         }
-        PlanningError::Request(_) | PlanningError::Observer(_) => None,
-    };
+        PlanningError::Request(_) | PlanningError::Observer(_) => {}
+    }
     let mut failure = Failure::from(error);
-    failure.reports.extend(
-        advice
-            .map(|text| miette::miette!(severity = miette::Severity::Advice, "{}", escape(&text))),
-    );
+    if let Some(first) = failure.obstacles.first_mut() {
+        first.offers.extend(offer);
+    }
+    failure
+        .reports
+        .extend(hint.map(|text| miette::miette!(severity = miette::Severity::Advice, "{text}")));
     failure
 }
 

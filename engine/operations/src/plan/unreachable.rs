@@ -1,13 +1,15 @@
 //! The error of a plan that lacks a host.
 
+use runbook_model::advice::command::PLAN;
 use runbook_model::facts::HostError;
 use runbook_model::view::View;
 use runbook_report::plan::host_list;
 
 use crate::context::{Failure, exit};
 
-pub(super) const OFFLINE_HINT: &str =
-    "to see a plan without any host or backup, use `runbook plan` with `--offline`";
+pub(super) fn offline_hint() -> String {
+    format!("to see a plan without any host or backup, use {PLAN} with `--offline`")
+}
 
 pub fn unreachable_failure(view: &View) -> Failure {
     let errors: Vec<&HostError> = view
@@ -39,7 +41,7 @@ pub fn unreachable_failure(view: &View) -> Failure {
         *help += "; if all hosts are gone for good, put new machines into the inventory: `restore.etcdrb` sets them up";
     }
     let text = if view.is_out_of_reach() {
-        help = help.map(|help| format!("{help}\n{OFFLINE_HINT}"));
+        help = help.map(|help| format!("{help}\n{}", offline_hint()));
         no_host_responds(view)
     } else {
         let texts: Vec<_> = errors.iter().map(ToString::to_string).collect();

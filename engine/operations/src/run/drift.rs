@@ -135,6 +135,7 @@ impl DriftCheck<'_> {
                 escape(&saved.plan.tool)
             ));
             return Ok(PlannedRun {
+                offer: None,
                 plan: now,
                 view,
                 access,
@@ -150,6 +151,7 @@ impl DriftCheck<'_> {
         });
         if self.is_moved || leases_then != leases_now {
             return Ok(PlannedRun {
+                offer: None,
                 plan: now,
                 view,
                 access,
@@ -164,6 +166,7 @@ impl DriftCheck<'_> {
         supply_secrets(&mut plan, |_| true, &inputs.arguments, &inputs.inventory)
             .map_err(|error| Failure::new(exit::STALE, error))?;
         Ok(PlannedRun {
+            offer: None,
             plan,
             view,
             access,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use runbook_model::advice::command::{RUNS, UNLOCK};
 use runbook_model::facts::HostError;
 use runbook_model::format::Newer;
 use runbook_model::host::{HostName, MemberSpec};
@@ -157,7 +158,8 @@ pub fn no_journal(survey: &Survey, request: &RunHosts) -> Failure {
         return Failure::input(
             format!("run `{run}` holds a lock, but the hosts have no journal of it"),
             format!(
-                "a run of an earlier release, or a run on pods without a maintenance pod, can only be continued on the machine that started it; `runbook unlock {run}{flags}` gives the run up"
+                "a run of an earlier release, or a run on pods without a maintenance pod, can only be continued on the machine that started it; `{unlock}` gives the run up",
+                unlock = UNLOCK.on(&flags).operand(run)
             ),
         );
     }
@@ -166,7 +168,8 @@ pub fn no_journal(survey: &Survey, request: &RunHosts) -> Failure {
         None => Failure::input(
             format!("there is no journal of run `{run}`, neither here nor on the hosts"),
             format!(
-                "`runbook runs{flags}` lists the hosts' runs. Hosts keep the last 20 journals, for the user that the run worked as. Once a run on pods has no maintenance pod, its journal is only on the machine that started it"
+                "`{runs}` lists the hosts' runs. Hosts keep the last 20 journals, for the user that the run worked as. Once a run on pods has no maintenance pod, its journal is only on the machine that started it",
+                runs = RUNS.on(&flags)
             ),
         ),
     }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::checked::CheckedRunbook;
+use runbook_model::advice::command::EXEC;
+use runbook_model::advice::command::{REHEARSE, RESUME, SHOW};
 use runbook_model::event::{Record, RunEnd};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
@@ -18,7 +20,7 @@ use super::resume::undo_rehearsal;
 use super::start::{StartOptions, start_plan};
 use super::unlock::unlock;
 use crate::context::{Context, Failure, Notice, exit};
-use crate::inputs::command_line::{connection_flags, quoted};
+use crate::inputs::command_line::connection_flags;
 use crate::inputs::inventories;
 use crate::inputs::request::{RunHosts, RunRequest, RunbookRequest, VariableOptions};
 use crate::inputs::stored_runs::runs_dir;
@@ -78,7 +80,8 @@ fn finish(
                 &request.connection,
             );
             context.inform(format!(
-                "not everything could be removed; try again with `runbook rehearse --clean{again}`"
+                "not everything could be removed; try again with {rehearse}",
+                rehearse = REHEARSE.with(&format!("--clean{again}"))
             ));
         }
     }
@@ -104,8 +107,8 @@ fn nothing_to_rehearse(runbook: &str, request: &RunbookRequest) -> Failure {
     Failure::input(
         format!("`{runbook}` has nothing to rehearse: it doesn't restore a data directory"),
         format!(
-            "only runbooks that restore data, such as `restore.etcdrb`, can be rehearsed; to see what this one would change, use `runbook exec {}{again} --dry-run`",
-            quoted(&request.runbook)
+            "only runbooks that restore data, such as `restore.etcdrb`, can be rehearsed; to see what this one would change, use `{}`",
+            EXEC.on(again).operand(&request.runbook).flag("--dry-run")
         ),
     )
 }
@@ -127,6 +130,7 @@ async fn derive_plan(
         RehearseError::Id { .. } => Failure::input(error, None),
     })?;
     Ok(PlannedRun {
+        offer: None,
         plan,
         view: hosts.view,
         request: request.clone(),
@@ -178,7 +182,9 @@ fn check_not_locked(view: &View) -> Result<(), Failure> {
                 "run `{}` of `{}` has been running on `{host}` since {}, which would distort the measured times",
                 lock.run, lock.holder, lock.since
             ),
-            "wait for it to finish; if its process is dead, use `runbook resume`, `rollback` or `unlock`".to_owned(),
+            format!(
+                "wait for it to finish; if its process is dead, use {RESUME}, `rollback` or `unlock`"
+            ),
         )),
     }
 }
@@ -238,7 +244,8 @@ fn clean_up(
                 code,
                 format!("not everything that `{run}` left behind could be removed"),
                 format!(
-                    "`runbook show {run}` shows what failed; run the same command again to retry"
+                    "{show} shows what failed; run the same command again to retry",
+                    show = SHOW.with(&format!("{run}"))
                 ),
             ));
         }

@@ -158,13 +158,10 @@ impl<'a> Repair<'a> {
                     state,
                 })
             }
-            Some((run, _)) => Err(Failure::with_message(
+            Some(_) => Err(Failure::with_message(
                 exit::REFUSED,
                 "this run needs an override, so it wasn't started",
-                format!(
-                    "to accept that, add `--override {} --reason TEXT`",
-                    run.overrides.join(" --override ")
-                ),
+                None,
             )),
         };
         (advice, next)

@@ -1,6 +1,7 @@
 //! Runs a plan that was saved earlier, maybe in another checkout.
 
 use jiff::Timestamp;
+use runbook_model::advice::command::PLAN;
 use runbook_model::event::RunEnd;
 use runbook_model::saved_plan::PlanRequest;
 use runbook_plan::PlanFile;
@@ -151,9 +152,11 @@ impl SavedRun {
     fn again(&self, context: &Context) -> String {
         match self.origin {
             PlanOrigin::File => plan_again(&self.file.saved.asked, &self.request.runbook, context),
-            PlanOrigin::Fleet | PlanOrigin::UnsavedFleet => {
-                "runbook plan RUNBOOK --fleet PATTERN -o FILE".to_owned()
-            }
+            PlanOrigin::Fleet | PlanOrigin::UnsavedFleet => PLAN
+                .on(" --fleet PATTERN")
+                .operand("RUNBOOK")
+                .option("-o", "FILE")
+                .to_string(),
         }
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use runbook_model::advice::command::SHOW;
 use runbook_model::plan::Plan;
 use runbook_run::{PlanUse, PlanUseError, RunsDir, started_hosts};
 
@@ -35,8 +36,8 @@ pub(super) async fn check_not_started(
                 hosts.join(", ")
             ),
             format!(
-                "a plan can run only once: `runbook show {} -i INV` shows the result; make a new plan for the remaining changes",
-                plan.run
+                "a plan can run only once: `{}` shows the result; make a new plan for the remaining changes",
+                SHOW.on(" -i INV").operand(&plan.run)
             ),
         ));
     }
@@ -64,8 +65,8 @@ fn use_failure(error: PlanUseError) -> Failure {
             exit::STALE,
             format!("{error} at {}", timestamp(before.at_s)),
             format!(
-                "a plan can run only once: `runbook show {}` shows the result; make a new plan for the remaining changes",
-                before.run
+                "a plan can run only once: {} shows the result; make a new plan for the remaining changes",
+                SHOW.with(&before.run)
             ),
         ),
         PlanUseError::Io { .. } => Failure::unwritable_state(error),

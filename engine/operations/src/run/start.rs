@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::Resource;
+use runbook_model::advice::command::STATUS;
 use runbook_model::auth::AuthChange;
 use runbook_model::event::RunEnd;
 use runbook_model::plan::Plan;
@@ -108,7 +109,10 @@ pub(super) fn admit(
     let code = exit_code(planned);
     if code != exit::OK {
         context.ui.notify(Notice::Refused(plan));
-        return Err(refusal_failure(planned, code));
+        return Err(Failure {
+            obstacles: planned.obstacles(),
+            ..refusal_failure(planned, code)
+        });
     }
     if let Some(reason) = &plan.converged {
         context.ui.notify(Notice::NothingToDo(reason));
@@ -165,11 +169,11 @@ fn confirm_last_members(planned: &PlannedRun, context: &Context) -> Result<(), F
     )) {
         return Ok(());
     }
-    let help = "repair the cluster first: `runbook status` shows how";
+    let help = format!("repair the cluster first: {STATUS} shows how");
     Err(Failure::with_message(
         exit::REFUSED,
         "the run wasn't confirmed; nothing was changed",
-        help.to_owned(),
+        help,
     ))
 }
 
@@ -185,6 +189,7 @@ pub(super) fn execute_plan(
         view,
         access,
         request,
+        ..
     } = planned;
     try_bucket(&plan, access.cluster.world.backup_keys())?;
     let variables = &request.inventory.variables;
@@ -242,7 +247,7 @@ pub fn dry_run_result(
     Err(Failure::with_message(
         if code == exit::OK { exit::LOCKED } else { code },
         escape(&format!("the cluster is {}", run.describe())),
-        escape(&run.advice()),
+        escape(&run.next_steps().sentence()),
     ))
 }
 

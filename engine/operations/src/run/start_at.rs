@@ -5,6 +5,7 @@
 //! done change nothing anyway, so this option only makes sure that nothing is changed before the
 //! given step, and refuses the run otherwise.
 
+use runbook_model::advice::command::RESUME;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlanStep};
 use runbook_report::text::escape;
@@ -144,14 +145,16 @@ fn earlier_changes(plan: &Plan, first: &PlanStep, pending: &PlanStep) -> Failure
         exit::REFUSED,
         format!(
             "the run cannot start at step {} `{}`: step {} `{}` still has changes to make on {}; nothing was changed",
-plan.shown_number(first.number),
-escape(&first.title),
-plan.shown_number(pending.number),
+            plan.shown_number(first.number),
+            escape(&first.title),
+            plan.shown_number(pending.number),
             escape(&pending.title),
             escape(&hosts.join(", ")),
         ),
-        "steps can't be skipped: run without --start-at-step, and steps that are already done change nothing; to continue an interrupted run, use `runbook resume RUN`"
-            .to_owned(),
+        format!(
+            "steps can't be skipped: run without --start-at-step, and steps that are already done change nothing; to continue an interrupted run, use {resume}",
+            resume = RESUME.with("RUN")
+        ),
     )
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use runbook_model::advice::command::RESUME;
 use runbook_model::event::{Event, Record, RunEnd};
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::RunConnections;
@@ -154,7 +155,7 @@ pub(super) fn failure(error: RunError) -> Failure {
             Failure::with_message(exit::REFUSED, error, None)
         }
         RunError::Irreversible { has_succeeded, .. } => {
-            let help = (!has_succeeded).then(|| "`runbook resume` continues the run".to_owned());
+            let help = (!has_succeeded).then(|| format!("{RESUME} continues the run"));
             Failure::with_message(exit::REFUSED, error, help)
         }
         RunError::Journal(error) => Failure::journal(&error),

@@ -1,5 +1,7 @@
 //! Prepares to continue a run, which may have been started on another machine.
 
+use runbook_model::advice::command::STATUS;
+use runbook_model::advice::command::UNLOCK;
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::event::{Event, Record};
 use runbook_model::facts::LockFacts;
@@ -209,7 +211,10 @@ fn overtaken_help(
     let flags = cluster_flags(&inventory, &request.hosts.connection, &hosts.group);
     let instead = match hosts.members.is_empty() {
         true => "Start a new run, which plans for the hosts as they are now".to_owned(),
-        false => format!("`runbook status{flags}` shows what the cluster needs now"),
+        false => format!(
+            "`{status}` shows what the cluster needs now",
+            status = STATUS.on(&flags)
+        ),
     };
     let add = "add `--override overtaken --reason TEXT`";
     let anyway = match is_rollback {
@@ -240,8 +245,7 @@ pub fn takeover_failure(error: &TakeoverError, run: &str, request: &RunRequest) 
         TakeoverError::Unconfirmed(_) => (
             exit::BAD_INPUT,
             format!(
-                "continue it on the machine that started it, or give it up with `runbook unlock {run}{}`",
-                request.hosts.flags()
+                "continue it on the machine that started it, or give it up with `{}`", UNLOCK.on(request.hosts.flags()).operand(run)
             ),
         ),
         TakeoverError::AtWork(_) => (

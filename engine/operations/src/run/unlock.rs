@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::{Resource, aside_within};
+use runbook_model::advice::command::{RUNS, STATUS};
 use runbook_model::facts::HostError;
 use runbook_model::history::RunSummary;
 use runbook_model::host::HostName;
@@ -147,8 +148,7 @@ fn report(answers: &Answers, summary: &RunSummary, request: &RunRequest, context
         }
         if let Some(command) = &found.release_command {
             context.inform(format!(
-                "{host}: a finalizer still holds its pod, which blocks drains. `runbook status` shows the run that releases it; without runbook: {command}"
-            ));
+                "{host}: a finalizer still holds its pod, which blocks drains. {STATUS} shows the run that releases it; without runbook: {command}"));
         }
     }
     if has_left_files {
@@ -158,9 +158,9 @@ fn report(answers: &Answers, summary: &RunSummary, request: &RunRequest, context
     }
     if summary.is_half_done {
         context.inform(format!(
-            "The run stopped {}, and its changes stay. `runbook status{}` shows what is wrong now.",
+            "The run stopped {}, and its changes stay. `{}` shows what is wrong now.",
             escape(&summary.position),
-            request.hosts.flags()
+            STATUS.on(request.hosts.flags())
         ));
     }
 }
@@ -194,7 +194,8 @@ fn result(
                 describe_holder(other)
             )),
             format!(
-                "`runbook status{flags}` shows how far that run is, and what to do if it has died"
+                "`{status}` shows how far that run is, and what to do if it has died",
+                status = STATUS.on(&flags)
             ),
         ));
     }
@@ -203,6 +204,6 @@ fn result(
     }
     Err(Failure::input(
         format!("neither this control node nor the hosts know of a run `{run}`; nothing is locked"),
-        format!("`runbook runs{flags}` lists the hosts' runs"),
+        format!("`{runs}` lists the hosts' runs", runs = RUNS.on(&flags)),
     ))
 }

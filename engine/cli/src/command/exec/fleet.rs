@@ -2,6 +2,7 @@
 
 use clap::Args;
 use runbook_fleet::{FleetFile, Phase};
+use runbook_model::advice::command::PLAN;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::fleet::backups::{FleetBackups, back_up_fleet};
 use runbook_operations::fleet::planning::{FleetRequest, WaveOptions};
@@ -56,7 +57,10 @@ impl ExecFleetArgs {
         if let Some((option, _)) = for_saved.iter().find(|(_, is_given)| *is_given) {
             return Err(Failure::usage(
                 format!("`{option}` is for the saved plan of a fleet"),
-                "save one with `runbook plan RUNBOOK --fleet PATTERN -o FILE`",
+                &format!(
+                    "save one with {plan}",
+                    plan = PLAN.with("RUNBOOK --fleet PATTERN -o FILE")
+                ),
             ));
         }
         let given = [

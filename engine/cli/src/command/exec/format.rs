@@ -1,6 +1,7 @@
 //! `--format` of `exec`, which shows a plan with `--dry-run`, and else the progress of a run.
 
 use clap::ValueEnum;
+use runbook_model::advice::command::SHOW;
 use runbook_operations::context::{Failure, exit};
 
 use super::ExecArgs;
@@ -53,7 +54,10 @@ impl ExecArgs {
         let (message, help) = match self.format {
             ExecFormat::Markdown | ExecFormat::Json | ExecFormat::Html if !self.dry_run => (
                 "markdown, json and html are formats of a plan, so they need --dry-run",
-                "`--format jsonl` prints the events of a run, and `runbook show last --format json` its result",
+                &*format!(
+                    "`--format jsonl` prints the events of a run, and {show} its result",
+                    show = SHOW.with("last --format json")
+                ),
             ),
             ExecFormat::Jsonl if self.dry_run => (
                 "jsonl is the format of a run's events, and a dry run has no events",

@@ -4,6 +4,7 @@ mod fleet;
 mod format;
 
 use clap::Args;
+use runbook_model::advice::command::{EXEC, PLAN};
 use runbook_operations::cluster::observe::with_all_members;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::command_line::{exec_saved, footer};
@@ -20,6 +21,7 @@ use runbook_plan::PlanFile;
 use runbook_report::review::Footer;
 
 use super::offline::{self, OfflineArgs};
+use super::refusal::Refusals;
 use super::{CommandResult, check};
 use crate::args::stateful_set::StatefulSetArgs;
 use crate::args::{Format, RunbookArgs};
@@ -32,16 +34,16 @@ pub use fleet::ExecFleetArgs;
 pub use format::ExecFormat;
 
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "\
+#[command(after_help = format!("\
 Examples:
   runbook exec deploy.etcdrb -i prod.inv
   runbook exec backup.etcdrb -i prod.inv
   runbook exec restore.etcdrb -i prod.inv --dry-run
   runbook exec restore.etcdrb --help         # its parameters and overrides
-  runbook exec change.plan --digest HEX      # a plan that `runbook plan ... -o change.plan` saved
+  runbook exec change.plan --digest HEX      # a plan that {plan} saved
 
 A saved plan includes its inventory and parameters. It can run only once, before it expires, and
-only if the runbooks, inventory, files and hosts haven't changed since (exit code 8 otherwise).")]
+only if the runbooks, inventory, files and hosts haven't changed since (exit code 8 otherwise).", plan = PLAN.with("... -o change.plan")))]
 #[command(mut_arg("statefulset", |arg| arg.conflicts_with_all(["fleet", "fleet_groups", "digest"])))]
 #[command(mut_arg("offline", |arg| arg.requires("dry_run").conflicts_with_all(["statefulset", "digest"])))]
 pub struct ExecArgs {
@@ -147,9 +149,15 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
     if args.digest.is_some() {
         return Err(Failure::with_message(
             exit::USAGE,
-            format!("`{}` isn't a saved plan, so it has no digest", args.common.runbook),
-            "save a plan with `runbook plan ... -o FILE`, then run it with `runbook exec FILE --digest ...`"
-                .to_owned(),
+            format!(
+                "`{}` isn't a saved plan, so it has no digest",
+                args.common.runbook
+            ),
+            format!(
+                "save a plan with {plan}, then run it with {exec}",
+                plan = PLAN.with("... -o FILE"),
+                exec = EXEC.with("FILE --digest ...")
+            ),
         ));
     }
     if is_for_fleet {
@@ -160,15 +168,39 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
         return list_hosts(&request, context);
     }
     let request = with_all_members(&request, context)?;
-    if !args.dry_run {
-        return Ok(run_runbook(&request, args.start_options(), context)?.exit_code());
-    }
-    let planned = plan_once_settled(&request, &Inputs::read(&request, true, context)?, context)?;
+    let command = if args.dry_run {
+        EXEC.on("").flag("--dry-run")
+    } else {
+        EXEC.on("")
+    };
+    let refusals = Refusals {
+        request: &request,
+        command,
+        context,
+    };
+    refusals.advise_on(|| {
+        if args.dry_run {
+            dry_run(args, &refusals)
+        } else {
+            Ok(run_runbook(&request, args.start_options(), context)?.exit_code())
+        }
+    })
+}
+
+fn dry_run(args: &ExecArgs, refusals: &Refusals<'_>) -> CommandResult {
+    let Refusals {
+        request, context, ..
+    } = refusals;
+    let planned = plan_once_settled(request, &Inputs::read(request, true, context)?, context)?;
     let footer = Footer {
         origin: planned.origin(None, context),
-        ..footer(&request, &planned.plan, context)
+        ..footer(request, &planned.plan, context)
     };
-    show_dry_run(args, &planned, &footer, context)
+    let code = show_dry_run(args, &planned, &footer, context)?;
+    if args.plan_format() == PlanFormat::Human {
+        refusals.advise(&planned.obstacles());
+    }
+    Ok(code)
 }
 
 fn run_saved(args: &ExecArgs, file: PlanFile, context: &Context) -> CommandResult {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use runbook_keys::{DeletedObject, FoundNamespace, NamespaceError, Unreadable};
 use runbook_kubernetes::{Export, export};
+use runbook_model::advice::command::KEYS;
 use runbook_model::shell::quote;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_report::text::escape;
@@ -127,7 +128,7 @@ fn failure(args: &ExportArgs, source: &Source, error: NamespaceError) -> Failure
     );
     let help = match error {
         NamespaceError::Read(error) => return error.into(),
-        NamespaceError::Unreadable(error) => decoding_help(&error),
+        NamespaceError::Unreadable(error) => &decoding_help(&error),
         NamespaceError::NotDeleted { .. } => {
             "leave out --before-deletion to export it as it is there, or add `--from live`"
         }
@@ -135,9 +136,10 @@ fn failure(args: &ExportArgs, source: &Source, error: NamespaceError) -> Failure
             "use --before-deletion"
         }
         NamespaceError::Compacted { .. } => "use an earlier backup, without --before-deletion",
-        NamespaceError::Unknown { .. } => {
-            "`runbook keys top --by namespace` lists the namespaces. If the name is right, use an earlier backup, without --before-deletion"
-        }
+        NamespaceError::Unknown { .. } => &format!(
+            "{keys} lists the namespaces. If the name is right, use an earlier backup, without --before-deletion",
+            keys = KEYS.with("top --by namespace")
+        ),
     };
     Failure::input(escape(&message), help.to_owned())
 }

@@ -5,6 +5,7 @@ use std::io::{IsTerminal as _, Write as _};
 use clap::{Args, ValueEnum};
 use runbook_keys::Keyspace;
 use runbook_kubernetes::to_json;
+use runbook_model::advice::command::KEYS;
 use runbook_model::keys::KeyName;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_snapshot::KeyVersion;
@@ -85,8 +86,10 @@ fn find(key: &KeyName, source: &Source, keyspace: Keyspace<'_>) -> Result<KeyVer
             )
         }
         Some(at) => format!("it was deleted at revision {at}: use an earlier backup"),
-        None => "`runbook keys list PREFIX` lists the keys; an earlier backup may have this one"
-            .to_owned(),
+        None => format!(
+            "{keys} lists the keys; an earlier backup may have this one",
+            keys = KEYS.with("list PREFIX")
+        ),
     };
     let message = format!(
         "{} has no key `{key}` at revision {}",

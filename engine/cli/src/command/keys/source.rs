@@ -9,6 +9,7 @@ use runbook_backups::{BackupKeys, Backups, PlainSnapshot, Unusable, Wanted};
 use runbook_inventory::parse_yaml;
 use runbook_keys::Keyspace;
 use runbook_kubernetes::{Decoder, EncryptionConfig};
+use runbook_model::advice::command::BACKUPS;
 use runbook_model::keys::LIVE;
 use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_operations::cluster::host_snapshots::fetch_for_cluster;
@@ -94,7 +95,9 @@ impl SourceArgs {
                 return Err(Failure::with_message(
                     exit::USAGE,
                     format!("`{}` isn't a backup", escape(from)),
-                    "use a file, `live`, `latest`, a name from `runbook backups`, or a time such as `2026-12-17T10:00Z`".to_owned(),
+                    format!(
+                        "use a file, `live`, `latest`, a name from {BACKUPS}, or a time such as `2026-12-17T10:00Z`"
+                    ),
                 ));
             }
             Location::Store(wanted) => wanted,

@@ -5,6 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use runbook_keys::Keyspace;
 use runbook_kubernetes::{DecodeError, is_object, to_yaml};
+use runbook_model::advice::command::KEYS;
 use runbook_operations::context::Failure;
 use runbook_report::text::{escape, escape_lines};
 use runbook_snapshot::KeyVersion;
@@ -109,10 +110,10 @@ impl Shown {
 
 pub(super) fn undecodable(key: &[u8], error: &DecodeError) -> Failure {
     let message = escape(&format!("`{}` can't be decoded: {error}", name(key)));
-    Failure::input(message, decoding_help(error).to_owned())
+    Failure::input(message, decoding_help(error))
 }
 
-pub(super) fn decoding_help(error: &DecodeError) -> &'static str {
+pub(super) fn decoding_help(error: &DecodeError) -> String {
     match error {
         DecodeError::Encrypted { .. } => {
             "pass the API server's EncryptionConfiguration with --encryption-config FILE"
@@ -124,7 +125,7 @@ pub(super) fn decoding_help(error: &DecodeError) -> &'static str {
             "only an API server can read it: restore the snapshot into a spare cluster, and use `kubectl` there"
         }
         DecodeError::UnknownKind { .. } | DecodeError::Malformed => {
-            "`runbook keys get KEY --format raw` prints the stored bytes"
-        }
-    }
+            return format!("{} prints the stored bytes", KEYS.with("get KEY --format raw"));
+}
+}.to_owned()
 }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use clap::builder::ArgPredicate;
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
+use runbook_model::advice::command::PLAN;
 use runbook_model::plan::Plan;
 use runbook_operations::cluster::observe::with_all_members;
 use runbook_operations::context::{Context, Failure, exit};
@@ -22,6 +23,7 @@ use runbook_text::literal::duration;
 
 use super::CommandResult;
 use super::offline::{self, OfflineArgs};
+use super::refusal::Refusals;
 use crate::args::RunbookArgs;
 use crate::args::fleet::{FleetArgs, WaveArgs};
 use crate::ui::PlanFormat;
@@ -137,7 +139,25 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
         Some(_) => &save::with_absolute_paths(runbook, context)?,
         None => runbook,
     };
+    let refusals = Refusals {
+        request: runbook,
+        command: PLAN.on(""),
+        context,
+    };
+    refusals.advise_on(|| plan_hosts(args, valid_ms, detail, &refusals))
+}
 
+fn plan_hosts(
+    args: &PlanArgs,
+    valid_ms: u64,
+    detail: Detail,
+    refusals: &Refusals<'_>,
+) -> CommandResult {
+    let Refusals {
+        request: runbook,
+        context,
+        ..
+    } = refusals;
     let inputs = Inputs::read(runbook, args.out.is_none(), context)?;
     let planned = plan_once_settled(runbook, &inputs, context)?;
     if args.format != PlanFormat::Json {
@@ -161,6 +181,9 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
     }
     if let Some(run) = planned.unfinished_run(context)? {
         eprint!("{}", describe_unfinished(&run, stderr_style()));
+    }
+    if args.format == PlanFormat::Human {
+        refusals.advise(&planned.obstacles());
     }
     Ok(args.exit_code(&planned.plan, dry_run_exit_code(&planned)))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use clap::Args;
 use runbook_backups::is_url;
 use runbook_inventory::BackupSettings;
+use runbook_model::advice::command::STATUS;
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::PodFacts;
 use runbook_model::secret::MASK;
@@ -58,7 +59,7 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
         let no_pod = || {
             Failure::input(
                 format!("`{}` isn't a pod that can be read", spec.host),
-                "`runbook status` shows why; for hosts, use --on-calendar".to_owned(),
+                format!("{STATUS} shows why; for hosts, use --on-calendar"),
             )
         };
         check_login(job, spec)?;

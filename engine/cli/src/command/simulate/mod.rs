@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use miette::Diagnostic as _;
+use runbook_model::advice::command::SIMULATE;
 use runbook_model::guard::Guard;
 use runbook_model::plan::{Plan, PlannedGuard};
 use runbook_model::program::ProgramEnd;
@@ -97,7 +98,7 @@ pub fn run(args: &SimulateArgs, context: &Context) -> CommandResult {
     };
     let report = SimulationReport {
         args,
-        command: with_runbook("simulate", &given, &plan, context),
+        command: with_runbook(SIMULATE.on(""), &given, &plan, context).to_string(),
         plan: &plan,
         skipped: &skipped,
         notes: inputs.notes(),

@@ -1,5 +1,6 @@
 //! `runbook status --fleet`.
 
+use runbook_model::advice::command::STATUS;
 use runbook_monitor::StatusSamples;
 use runbook_operations::context::{Context, Failure, exit, summary_of};
 use runbook_operations::fleet::clusters::{Fleet, FleetCluster};
@@ -88,7 +89,10 @@ fn show(
             let worst = all.first().filter(|(_, s)| s.row.concern != Concern::Fine);
             let hint = worst.map(|(cluster, _)| {
                 let (flags, name) = (cluster.request.flags(context), &cluster.name);
-                escape(&format!("  `runbook status{flags}` says more about {name}")) + "\n"
+                escape(&format!(
+                    "  `{status}` says more about {name}",
+                    status = STATUS.on(&flags)
+                )) + "\n"
             });
             let rows: Vec<_> = all.into_iter().map(|(_, status)| status.row).collect();
             print(&(status_table(&rows, stdout_style()) + &hint.unwrap_or_default()))

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use runbook_backups::{Backups, RunBackup, TemporaryFile};
 use runbook_model::action::Action;
+use runbook_model::advice::command::ROLLBACK;
 use runbook_model::facts::sha256;
 use runbook_model::host::Install;
 use runbook_model::plan::Plan;
@@ -72,11 +73,11 @@ impl RunFiles<'_> {
         Ok(fetched)
     }
 
-    fn or_roll_back(&self) -> &'static str {
-        match self.is_undone || self.state.points_of_no_return > 0 {
-            true => "",
-            false => "; or undo the run with `runbook rollback`",
+    fn or_roll_back(&self) -> String {
+        if self.is_undone || self.state.points_of_no_return > 0 {
+            return String::new();
         }
+        format!("; or undo the run with {ROLLBACK}")
     }
 
     async fn find(

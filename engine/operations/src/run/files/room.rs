@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use runbook_model::action::Action;
+use runbook_model::advice::command::UNLOCK;
 use runbook_model::plan::Plan;
 use runbook_run::undo_actions;
 use tokio::time::Instant;
@@ -43,8 +44,8 @@ impl RunFiles<'_> {
         match self.state.locked.is_empty() {
             true => String::new(),
             false => format!(
-                "release the run's lock with `runbook unlock {}`, then ",
-                plan.run
+                "release the run's lock with {}, then ",
+                UNLOCK.with(&plan.run)
             ),
         }
     }

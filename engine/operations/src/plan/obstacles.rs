@@ -1,0 +1,60 @@
+//! What keeps a request from running, in the form that advice works with.
+
+use miette::Diagnostic as _;
+use runbook_diagnosis::advice::Obstacle;
+use runbook_model::advice::Offer;
+use runbook_model::installation::missing::hosts_to_leave_out;
+use runbook_model::view::View;
+use runbook_plan::PlanError;
+
+use super::planning::Inputs;
+use crate::context::{Failure, summary_of};
+
+const WITHOUT: &str = "without";
+
+/// `has_view` is whether the hosts were observed before the error.
+pub(super) fn of_error(error: &PlanError, has_view: bool) -> Obstacle {
+    Obstacle {
+        reason: error.to_string(),
+        may_be_fault: has_view && error.kind().may_be_fault(),
+        has_help: error.help().is_some(),
+        offers: error.offer().cloned().into_iter().collect(),
+    }
+}
+
+/// Any failure is an obstacle, even if it has no offers.
+pub(crate) fn of_failure(failure: Failure) -> Vec<Obstacle> {
+    if failure.obstacles.is_empty() {
+        return vec![Obstacle {
+            reason: summary_of(&failure),
+            ..Obstacle::default()
+        }];
+    }
+    failure.obstacles
+}
+
+/// Takes the offers out of the messages, for a caller that goes on to plan them.
+pub fn hide_offers(failure: &mut Failure) {
+    let errors = failure
+        .reports
+        .iter_mut()
+        .filter_map(|report| report.downcast_mut::<PlanError>());
+    errors.for_each(PlanError::hide_offer);
+}
+
+/// A host that can't be set up needn't keep the others from serving.
+pub(super) fn leave_out_hosts(inputs: &Inputs, view: &View) -> Option<Offer> {
+    let mut parameters = inputs.checked.parameters().iter();
+    let hosts: Vec<_> = (hosts_to_leave_out(view).into_iter())
+        .map(ToString::to_string)
+        .collect();
+    let applies = parameters.any(|known| known.name.value == WITHOUT)
+        && runbook_plan::restores_data(&inputs.checked)
+        && !inputs.arguments.contains_key(WITHOUT)
+        && !hosts.is_empty();
+    applies.then(|| Offer::Variable {
+        name: WITHOUT,
+        value: hosts.join(","),
+        effect: "a host that can't be set up now can join later",
+    })
+}
