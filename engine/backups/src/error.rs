@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use runbook_model::format::Newer;
 use runbook_model::units::bytes;
+use runbook_text::command::{BACKUPS, KEYS};
 
 use crate::backup::{Doubt, Unusable};
 use crate::protection::Unread;
@@ -212,7 +213,7 @@ impl BackupError {
 
     /// How to fix it.
     #[allow(clippy::too_many_lines, reason = "a table with one arm for each error")]
-    pub fn help(&self) -> &'static str {
+    pub fn help(&self) -> String {
         match self {
             Self::File { .. } => {
                 "check that the directory exists, is writable and has enough free space"
@@ -225,7 +226,9 @@ impl BackupError {
                 "check the path and its permissions; on a host, `--become` reads it as root"
             }
             Self::OnHost(_) => {
-                "copy it to the control node, or use it with `-i` in `runbook keys` or as `-e snapshot=` of a restore"
+                return format!(
+                    "copy it to the control node, or use it with `-i` in {KEYS} or as `-e snapshot=` of a restore"
+                )
             }
             Self::InvalidUrl(_) => {
                 "write it as `s3://bucket/path`, `gs://bucket/path` or `az://container/path`"
@@ -239,7 +242,7 @@ impl BackupError {
             Self::NotARecipient(_) => {
                 "add its public key to `backup_recipients`, or change `backup_identity`"
             }
-            Self::NotMissing { .. } => "`runbook backups` lists the ones that are",
+            Self::NotMissing { .. } => return format!("{BACKUPS} lists the ones that are"),
             Self::InvalidRecipient { .. } => {
                 "write keys such as `age1...` or `ssh-ed25519 ...`, separated by commas"
             }
@@ -247,7 +250,10 @@ impl BackupError {
                 "set `backup_identity` in the inventory to the file with a recipient's private key"
             }
             Self::OtherKey { .. } => {
-                "`runbook backups --format json` lists the keys that can decrypt it: set `backup_identity` to the file with one of them"
+                return format!(
+                    "{backups} lists the keys that can decrypt it: set `backup_identity` to the file with one of them",
+                    backups = BACKUPS.with("--format json")
+                )
             }
             Self::NoPrivateKey { .. } => "use a file that `age-keygen` or `ssh-keygen` wrote",
             Self::InvalidSigner { .. } => {
@@ -274,7 +280,7 @@ impl BackupError {
             }
             Self::Unusable(Unusable {
                 doubt: Some(doubt), ..
-            }) => doubt.help(),
+            }) => return doubt.help(),
             Self::NewerInStore(_) => Newer::HELP,
             Self::NoConditions { .. } => {
                 "if only one machine saves this cluster's backups, set `backup_conditional_writes=false` in the inventory"
@@ -290,38 +296,49 @@ impl BackupError {
                 "check `valid-after` and `valid-before` in that file and the control node's clock, or change `backup_signing_key`"
             }
             Self::Unusable(_) => {
-                "`runbook backups` lists the others; `-e snapshot=FILE` restores any snapshot file"
+                return format!("{BACKUPS} lists the others; `-e snapshot=FILE` restores any snapshot file")
             }
             Self::NotFound { .. } => {
-                "`runbook backups` lists them, and `backup.etcdrb` takes one. If they are elsewhere, set `backup_store` in the inventory; `restore.etcdrb` restores any snapshot file with `-e snapshot=FILE`"
+                return format!(
+                    "{BACKUPS} lists them, and `backup.etcdrb` takes one. If they are elsewhere, set `backup_store` in the inventory; `restore.etcdrb` restores any snapshot file with `-e snapshot=FILE`"
+                )
             }
             Self::AllUnusable { .. } => {
-                "`runbook backups verify --all` checks all of them; `-e snapshot=FILE` restores any snapshot file"
+                return format!(
+                    "{backups} checks all of them; `-e snapshot=FILE` restores any snapshot file",
+                    backups = BACKUPS.with("verify --all")
+                )
             }
             Self::OtherCluster { .. } => {
                 "set `backup_store` in the inventory to a place that only this cluster uses; `-e snapshot=FILE` restores any snapshot file"
             }
             Self::SeveralClusters { .. } => {
-                "`runbook backups` lists their timelines; to restore one of the backups, add `-e snapshot=NAME`"
+                return format!(
+                    "{BACKUPS} lists their timelines; to restore one of the backups, add `-e snapshot=NAME`"
+                )
             }
             Self::NoTimeline(_) | Self::CurrentTimeline(_) => {
-                "name another one from `runbook backups`; nothing was removed"
+                return format!("name another one from {BACKUPS}; nothing was removed")
             }
             Self::FromFuture { .. } => "check the clock of the control node; nothing was removed",
-        }
+        }.to_owned()
     }
 }
 
 impl Doubt {
-    const fn help(self) -> &'static str {
+    fn help(self) -> String {
         match self {
             Self::Newer => Newer::HELP,
             Self::Archived => {
-                "have the provider bring its files back from the archive, or name another backup from `runbook backups`"
+                return format!(
+                    "have the provider bring its files back from the archive, or name another backup from {BACKUPS}"
+                )
             }
             Self::Refused => {
-                "check what these credentials may read, or name another backup from `runbook backups`"
+                return format!(
+                    "check what these credentials may read, or name another backup from {BACKUPS}"
+                )
             }
-        }
+        }.to_owned()
     }
 }

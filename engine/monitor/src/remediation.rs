@@ -1,5 +1,6 @@
 //! What to run when an alert fires: `runbook status`, `runbook repair`, or a shipped runbook.
 
+use runbook_model::advice::command::{EXEC, REHEARSE, REPAIR, STATUS};
 use runbook_model::shell::quote;
 
 use crate::escaping::escape_template;
@@ -66,17 +67,18 @@ impl Remediation {
     pub(crate) fn command(self, cluster: &Cluster) -> String {
         let flags = flags(cluster);
         match self {
-            Remediation::Status | Remediation::Repair => format!("runbook status{flags}"),
+            Remediation::Status | Remediation::Repair => STATUS.on(flags),
             // `-C` (dry run): a command pasted at 3 a.m. must not change anything.
-            Remediation::Exec(runbook) => format!("runbook exec {}{flags} -C", runbook.name()),
-            Remediation::Rehearse => format!("runbook rehearse restore.etcdrb{flags} -C"),
+            Remediation::Exec(runbook) => EXEC.on(flags).operand(runbook.name()).flag("-C"),
+            Remediation::Rehearse => REHEARSE.on(flags).operand("restore.etcdrb").flag("-C"),
         }
+        .to_string()
     }
 
     /// `repair` doesn't work on a part of a group.
     pub(crate) fn repair_command(self, cluster: &Cluster) -> Option<String> {
         let applies = self == Remediation::Repair && !cluster.shares_group;
-        applies.then(|| format!("runbook repair{} -C", flags(cluster)))
+        applies.then(|| REPAIR.on(flags(cluster)).flag("-C").to_string())
     }
 }
 

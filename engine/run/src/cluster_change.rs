@@ -11,6 +11,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use runbook_model::action::Outcome;
+use runbook_model::advice::command::REPAIR;
 use runbook_model::auth::{AuthChange, AuthState};
 use runbook_model::change::ClusterChange;
 use runbook_model::cluster::{Alarm, ClusterView, Member, MemberProbe, MemberQuery, MemberStatus};
@@ -189,7 +190,7 @@ pub enum ChangeError {
         why: &'static str,
     },
     #[error(
-        "`{name}` is listed as a voter, but has no vote: something ran `etcdctl member update` while it was a learner. `runbook repair` replaces it"
+        "`{name}` is listed as a voter, but has no vote: something ran `etcdctl member update` while it was a learner. {REPAIR} replaces it"
     )]
     NoVote { name: String },
     #[error("`{name}` is already listed as a voter, but its vote can't be checked: {why}")]

@@ -44,7 +44,7 @@ impl HistoryError {
             Self::Read(error) => error.help(),
             Self::Unreadable(_) => "check that it's a snapshot of etcd, or use another one",
             Self::Compacted { .. } => {
-                "use an earlier backup: the names in `runbook backups` end with their revisions"
+                "use an earlier backup: a backup's name ends with its revision"
             }
             Self::NoSuchRevision { .. } => "choose one of these revisions, or use a later snapshot",
         }

@@ -3,6 +3,7 @@
 
 use runbook_model::format::Format;
 use runbook_snapshot::{KeyHistory, put_digest};
+use runbook_text::command::KEYS;
 use serde::{Deserialize, Serialize};
 
 use crate::manifest::Manifest;
@@ -64,7 +65,8 @@ impl Manifest {
     pub fn corruption_warning(&self) -> Option<String> {
         let earlier = self.content.as_ref()?.differs_from.as_ref()?;
         Some(format!(
-            "old revisions differ from those in the backup {earlier}: unless the cluster was reset or restored by hand, a database is corrupt; `prune` keeps that backup as the last of its timeline, and `runbook keys diff` compares the two"
+            "old revisions differ from those in the backup {earlier}: unless the cluster was reset or restored by hand, a database is corrupt; `prune` keeps that backup as the last of its timeline, and {keys} compares the two",
+            keys = KEYS.with("diff")
         ))
     }
 }

@@ -1,5 +1,6 @@
 //! Why a cluster's certificates can't be created or used, and what to do about it.
 
+use runbook_text::command::{CSR, EXEC};
 use std::path::{Path, PathBuf};
 
 use crate::fault::{CertificateFault, Rfc3339};
@@ -100,7 +101,7 @@ impl PkiError {
     }
 
     /// What to do about it.
-    pub fn help(&self) -> &'static str {
+    pub fn help(&self) -> String {
         match self {
             PkiError::Invalid { fault, .. } => match fault {
                 CertificateFault::Expired { .. } | CertificateFault::NotYetValid { .. } => {
@@ -127,29 +128,48 @@ impl PkiError {
                 "add the key, or remove the certificate so that runbook creates a new pair"
             }
             PkiError::NoCaKey { .. } => {
-                "`runbook csr` writes signing requests for your CA, with `--renew` also for members that have certificates; or add `ca.key` so that runbook can issue certificates. If that key is lost, `rotate-ca.etcdrb` replaces the CA"
+                return format!(
+                    "{CSR} writes signing requests for your CA, with `--renew` also for members that have certificates; or add `ca.key` so that runbook can issue certificates. If that key is lost, `rotate-ca.etcdrb` replaces the CA"
+                )
             }
             PkiError::NoCa { .. } => {
                 "add the CA certificate, or remove the other certificates so that runbook creates all of them"
             }
             PkiError::CannotRenew { .. } => {
-                "replace it with a new certificate and key, which runbook then installs; `runbook csr --renew` writes the signing request"
+                return format!(
+                    "replace it with a new certificate and key, which runbook then installs; {csr} writes the signing request",
+                    csr = CSR.with("--renew")
+                )
             }
             PkiError::CaExpiresSoon { .. } => {
-                "`runbook exec rotate-ca.etcdrb` replaces it and all its certificates"
+                return format!(
+                    "{exec} replaces it and all its certificates",
+                    exec = EXEC.with("rotate-ca.etcdrb")
+                )
             }
             PkiError::CaExpired { .. } => {
-                "move its directory away so that runbook creates a new CA, or put your own new CA there; then run `runbook exec rotate-certs.etcdrb`, and restart every member while it waits: see `docs/guides/certificates.md`"
+                return format!(
+                    "move its directory away so that runbook creates a new CA, or put your own new CA there; then run {exec}, and restart every member while it waits: see `docs/guides/certificates.md`",
+                    exec = EXEC.with("rotate-certs.etcdrb")
+                )
             }
-            PkiError::NothingToReplace { .. } => "`runbook exec deploy.etcdrb` creates one",
+            PkiError::NothingToReplace { .. } => {
+                return format!("{exec} creates one", exec = EXEC.with("deploy.etcdrb"))
+            }
             PkiError::OwnLeaf { .. } => {
                 "remove it and its key, so that runbook issues one; or name a directory with your own CA and certificates: `-e ca=DIR`"
             }
             PkiError::IncompleteCa { .. } => {
-                "put ca.crt and ca.key into the new CA's directory. Without ca.key, have the requests signed that `runbook csr --out DIR` writes"
+                return format!(
+                    "put ca.crt and ca.key into the new CA's directory. Without ca.key, have the requests signed that {csr} writes",
+                    csr = CSR.with("--out DIR")
+                )
             }
             PkiError::FailedTrial { .. } => {
-                "check `etcd_cert_names`, and use a CA that is valid now, allows serverAuth and clientAuth, and whose name constraints permit the members' names and `localhost`; or leave its key out, and have your own certificates signed (`runbook csr --out DIR`)"
+                return format!(
+                    "check `etcd_cert_names`, and use a CA that is valid now, allows serverAuth and clientAuth, and whose name constraints permit the members' names and `localhost`; or leave its key out, and have your own certificates signed ({csr})",
+                    csr = CSR.with("--out DIR")
+                )
             }
             PkiError::NegativeSerial { .. } => {
                 "have the CA's certificate issued again with a positive serial number; its key can stay"
@@ -166,6 +186,6 @@ impl PkiError {
             }
             PkiError::BadName { .. } => "use letters, digits, `.`, `_` and `-` in member names",
             PkiError::File { .. } => "check that the directory exists and that you own it",
-        }
+        }.to_owned()
     }
 }

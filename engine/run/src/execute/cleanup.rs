@@ -1,5 +1,6 @@
 //! Runs the steps of `finally` when a run ends early, and reports failures that don't end a run.
 
+use runbook_model::advice::command::{RESUME, ROLLBACK};
 use runbook_model::event::{Event, RunEnd};
 use runbook_model::plan::PlanStep;
 use runbook_model::step_role::WITHOUT_HOOKS;
@@ -25,11 +26,11 @@ impl<W: World> Executor<W> {
         }
         let plan = self.plan.clone();
         let commands = match (&self.state.rollback, self.state.points_of_no_return) {
-            (Some(_), _) => "`runbook rollback`",
+            (Some(_), _) => ROLLBACK.to_string(),
             (None, 0) if !matches!(end, RunEnd::Done { .. }) => {
-                "`runbook resume` or `runbook rollback`"
+                format!("{RESUME} or {ROLLBACK}")
             }
-            (None, _) => "`runbook resume`",
+            (None, _) => RESUME.to_string(),
         };
         for step in due_cleanups(&plan, &self.state) {
             self.warn_about(step, &format!("still has to clean up: {commands} runs it"))?;

@@ -1,5 +1,6 @@
 //! Undoes each step of a rollback inside the hooks, setup and cleanup that surrounded it.
 
+use runbook_model::advice::command::ROLLBACK;
 use runbook_model::event::Event;
 use runbook_model::host::HostName;
 use runbook_model::plan::PlanStep;
@@ -87,7 +88,7 @@ impl<W: World> Executor<W> {
             },
         };
         Ok(Some(RunFailure::Stuck(format!(
-            "the undo needs the step `{}` again: {why}; to undo without setup steps, add `--override {WITHOUT_SETUP} --reason TEXT` to `runbook rollback`",
+            "the undo needs the step `{}` again: {why}; to undo without setup steps, add `--override {WITHOUT_SETUP} --reason TEXT` to {ROLLBACK}",
             set_up.title
         ))))
     }

@@ -2,6 +2,7 @@
 //! clients may have written to them since.
 
 use runbook_model::action::Action;
+use runbook_model::advice::command::{RESUME, ROLLBACK};
 use runbook_model::data::{DISCARD_DATA, DataEffect, Gap, Kept, Stake};
 use runbook_model::event::RunEnd;
 use runbook_model::guard::verdict_on_gaps;
@@ -44,9 +45,8 @@ impl<W: World> Executor<W> {
         let stopping: Vec<_> = stopping.map(HostName::as_str).collect();
         (view.quorum().holds() && !view.quorum().survives_stop(stopping.len())).then(|| {
             format!(
-                "the undo would stop {}, and the cluster would lose quorum; `runbook resume` finishes the run instead",
-                stopping.join(", ")
-            )
+                "the undo would stop {}, and the cluster would lose quorum; {RESUME} finishes the run instead",
+                stopping.join(", "))
         })
     }
 
@@ -87,7 +87,7 @@ impl<W: World> Executor<W> {
 
     fn undo_refusal(loss: &str) -> String {
         format!(
-            "the undo would discard data: {loss}; to accept that, add `--override {DISCARD_DATA} --reason TEXT` to `runbook rollback`"
+            "the undo would discard data: {loss}; to accept that, add `--override {DISCARD_DATA} --reason TEXT` to {ROLLBACK}"
         )
     }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use runbook_backups::BackupError;
+use runbook_model::advice::command::BACKUPS;
 use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
@@ -45,7 +46,7 @@ pub enum DiskError {
     NoMember(HostName),
     #[error("the database is corrupt: {0}")]
     Damaged(String),
-    #[error("it can't be read or decrypted; `runbook backups verify` says why")]
+    #[error("it can't be read or decrypted; {backups} says why", backups = BACKUPS.with("verify"))]
     UnreadableBackup,
     #[error("its log no longer continues {0}")]
     LogHasChanged(ReplayBase),

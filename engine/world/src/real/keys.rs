@@ -194,7 +194,7 @@ impl RealWorld {
             let file = state
                 .snapshots
                 .open(Path::new(&path), &state.settings.backup_keys);
-            let file = file.map_err(|error| source_problem(error.to_string(), error.help()))?;
+            let file = file.map_err(|error| source_problem(error.to_string(), &error.help()))?;
             let read = || -> Result<_, HistoryError> {
                 let history = KeyHistory::open(file.path())?;
                 let revision = history.find_revision(revision)?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use runbook_model::action::{Action, Outcome};
+use runbook_model::advice::command::STATUS;
 use runbook_model::change::ClusterChange;
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::HostError;
@@ -85,9 +86,9 @@ impl OrderExecutor<'_> {
         if self.await_member(pod, MOST_EXITS, deadline).await? {
             return Ok(DONE);
         }
-        Ok(failed(
-            "its pod doesn't serve after the join; `runbook status` shows its log".to_owned(),
-        ))
+        Ok(failed(format!(
+            "its pod doesn't serve after the join; {STATUS} shows its log"
+        )))
     }
 
     /// The order's changes of the cluster after this action. Each of them can be repeated.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use runbook_model::advice::command::STATUS;
 use runbook_model::cluster::{ClusterView, MemberStatus};
 use runbook_model::host::MemberSpec;
 use runbook_model::stored::PROBE_PREFIX;
@@ -160,7 +161,10 @@ impl RealWorld {
                 if reading == VoteReading::Quick
                     && status.db_size.unsigned_abs() > QUICK_SNAPSHOT_BYTES
                 {
-                    return Err("`runbook status --deep` takes a snapshot to find out".to_owned());
+                    return Err(format!(
+                        "{status} takes a snapshot to find out",
+                        status = STATUS.with("--deep")
+                    ));
                 }
                 let file = self.temporary_snapshot(spec).await.map_err(text)?;
                 stored_config(KeyHistory::open(&file.path()).map_err(text))

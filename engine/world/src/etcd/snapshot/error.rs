@@ -66,16 +66,16 @@ pub enum SaveError {
 
 impl SaveError {
     /// How to fix it.
-    pub fn help(&self) -> &'static str {
+    pub fn help(&self) -> String {
         match self {
             SaveError::Credentials(error) => error.help(),
             SaveError::Exists { .. } => "choose another file name, or move the existing file first",
-            SaveError::Store(error) => error.help(),
+            SaveError::Store(error) => return error.help(),
             SaveError::Call { .. } => {
                 "run the command again, or try another member: any that responds will do, even a learner"
             }
             SaveError::Disk { .. } => {
-                "its own files are unchanged; `runbook repair` shows which other data is left"
+                "its own files are unchanged; repair again, to see which other data is left"
             }
             SaveError::Stalled { .. } => {
                 "try another member, or find out why this one or the network is so slow"
@@ -87,6 +87,6 @@ impl SaveError {
             SaveError::Stale { .. } | SaveError::HashDiffers { .. } => {
                 "try another member, and check this one's disk and log"
             }
-        }
+        }.to_owned()
     }
 }

@@ -4,6 +4,7 @@ use runbook_etcd::{
     BOOTSTRAP_FLAGS, ComposeUnit, ContainerDefinition, FlagClass, InspectedContainer, NextStart,
     References, Settings, variable_of,
 };
+use runbook_model::advice::command::BACKUPS;
 use runbook_model::container::{Container, ContainerFacts, ContainerObstacle, ContainerProblem};
 use runbook_model::facts::{EtcdProcess, Launcher, ServiceFacts};
 
@@ -293,7 +294,7 @@ impl Candidate {
                 "create it without `--rm`".to_owned(),
             ),
             _ => match (orchestrator, other_unit) {
-                (Some((tool, _)), _) => (format!("the container {name} belongs to {tool}"), format!("use {tool} to stop and start it; `runbook backups get` gives you a snapshot file")),
+                (Some((tool, _)), _) => (format!("the container {name} belongs to {tool}"), format!("use {tool} to stop and start it; {backups} gives you a snapshot file", backups = BACKUPS.with("get"))),
                 (None, unit) => (
                     format!("{}.service runs, and may start the container {name} again", unit?),
                     format!("let the unit call `{engine} run`, `{engine} start` or `{engine} compose up`, or start the container without a unit"),

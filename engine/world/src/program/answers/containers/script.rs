@@ -1,6 +1,7 @@
 //! The settings of an etcd that a script starts. The definition only suggests them.
 
 use runbook_etcd::{CONFIG_FILE, References, Settings};
+use runbook_model::advice::command::ADOPT;
 use runbook_model::container::ContainerProblem;
 use runbook_model::endpoint_url::EndpointUrl;
 use runbook_model::facts::EtcdProcess;
@@ -136,7 +137,7 @@ impl Candidate {
                 self.state()
             ),
             help: format!(
-                "if it still has its data, {other_way}, and let `runbook adopt` write down what etcd shows; or else set `{}`, with paths as the host has them",
+                "if it still has its data, {other_way}, and let {ADOPT} write down what etcd shows; or else set `{}`, with paths as the host has them",
                 variables.join("`, `")
             ),
         }
