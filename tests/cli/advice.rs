@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
+use runbook_text::command::Subcommand;
 
 use crate::documents::{COMMANDS, help, options};
 use crate::support::Sandbox;
@@ -169,6 +170,46 @@ fn every_mentioned_option_exists() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// Help texts, and texts that tell about a command without suggesting it.
+const SPELLS_COMMANDS: [&str; 9] = [
+    "engine/cli/src/args/ansible.rs",
+    "engine/cli/src/command/explain",
+    "engine/cli/src/help/",
+    "engine/cli/src/main.rs",
+    "engine/cli/src/topics.rs",
+    "engine/diagnosis/src/explain/",
+    "engine/model/src/saved_plan.rs",
+    "engine/monitor/src/alert.rs",
+    "engine/sim/src/campaign/",
+];
+
+#[test]
+fn only_the_printer_spells_out_a_command_for_a_cluster() {
+    let mut wrong = Vec::new();
+    for (file, source) in files("engine", "rs") {
+        let is_test = file.contains("/tests")
+            || file.contains("/recordings")
+            || file.ends_with("/printed_commands.rs");
+        if is_test || SPELLS_COMMANDS.iter().any(|start| file.starts_with(start)) {
+            continue;
+        }
+        literals(source.parse().unwrap(), false, &mut |text| {
+            let is_help = file.starts_with("engine/cli/")
+                && (text.starts_with(' ') || text.contains("Examples:"));
+            let spells = |subcommand: &Subcommand| {
+                let command = subcommand.on("").to_string();
+                text.starts_with(&command)
+                    || text.contains(&format!("`{command}"))
+                    || text.contains(&format!(": {command}"))
+            };
+            if !is_help && Subcommand::ALL.iter().any(spells) {
+                wrong.push(format!("{file}: {text}"));
+            }
+        });
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
 /// Whether a name is an example of a user's own runbook.
 fn is_example(name: &str) -> bool {
     const EXAMPLES: [&str; 7] = [
@@ -272,6 +313,17 @@ fn fill_placeholders(text: &str) -> String {
     out + rest
 }
 
+/// The commands that a source file mentions with further words, as in `KEYS.with("list PREFIX")`.
+fn mentions(source: &str) -> impl Iterator<Item = String> {
+    Subcommand::ALL.into_iter().flat_map(move |subcommand| {
+        let call = format!("{}.with(\"", subcommand.name().to_uppercase());
+        let calls: Vec<_> = source.split(&call).skip(1).collect();
+        calls
+            .into_iter()
+            .filter_map(move |rest| Some(subcommand.with(rest.split_once('"')?.0)))
+    })
+}
+
 /// All texts that users read.
 fn all_texts() -> Vec<Text> {
     let mut out = Vec::new();
@@ -282,6 +334,10 @@ fn all_texts() -> Vec<Text> {
         if file.contains("/tests/") || file.ends_with("/tests.rs") {
             continue;
         }
+        out.extend(mentions(&source).map(|text| Text {
+            file: file.clone(),
+            text,
+        }));
         let tokens: TokenStream = source.parse().unwrap();
         literals(tokens, false, &mut |text| {
             let file = file.clone();

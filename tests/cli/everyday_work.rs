@@ -191,7 +191,9 @@ fn a_printed_rollback_has_the_secret_of_its_cleanup() {
     );
     put(&fixture, "secrets.yml", "word: plum-tree", 0o600);
     let failed = with_dir(&fixture, "exec", &["-e", "@secrets.yml"]).stderr;
-    let (_, printed) = failed.split_once("next: runbook rollback").expect(&failed);
+    let (_, printed) = failed
+        .split_once("alternative: runbook rollback")
+        .expect(&failed);
     let review = fixture
         .sandbox
         .runbook(&["show", "last", "--format", "markdown", "-e", "@secrets.yml"])

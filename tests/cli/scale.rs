@@ -131,7 +131,7 @@ fn requires_a_healthy_cluster() {
     let url = format!("--peer-urls=https://127.0.0.1:{}", cluster.ports[3].1);
     cluster.etcdctl(&["member", "add", "etcd4", &url, "--learner"]);
     let learner = "is a learner that was never promoted";
-    up("4.inv", &[learner, "`runbook status` shows the cause"]);
+    up("4.inv", &[learner, "repair the cluster first"]);
     up("5.inv", &[learner]);
     cluster.succeeds(&[
         "exec",
@@ -156,10 +156,7 @@ fn requires_a_healthy_cluster() {
         ],
         3,
     );
-    up(
-        "4.inv",
-        &["`etcd3` is down", "`runbook status` shows the cause"],
-    );
+    up("4.inv", &["`etcd3` is down", "repair the cluster first"]);
     cluster.succeeds(&[
         "exec",
         "scale-down",

@@ -12,8 +12,8 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::{EMBEDDED, Plan};
 use runbook_model::view::View;
 use runbook_plan::{
-    BackupProblem, FileDigest, Files, Observer, PlannedCluster, PlanningError, PreparedRequest,
-    Request, Wanted, plan_cluster,
+    BackupProblem, FileDigest, Files, Observer, PlanError, PlannedCluster, PlanningError,
+    PreparedRequest, Request, Wanted, plan_cluster,
 };
 use runbook_run::{observe, refusal};
 use runbook_sim::{ControlFile, SimWorld};
@@ -83,8 +83,8 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// The plan, or why the run doesn't start.
-    pub async fn plan(&self, world: &SimWorld) -> Result<Plan, String> {
+    /// The plan, even if a guard refuses it.
+    pub async fn planned(&self, world: &SimWorld) -> Result<PlannedCluster, Vec<PlanError>> {
         let request = Request {
             checked: self.checked,
             inventory: self.inventory,
@@ -103,13 +103,18 @@ impl<'a> Command<'a> {
             moves_peers: runbook_plan::moves_peers(self.checked),
             rounds: 0,
         };
-        let PlannedCluster { plan, view } = match plan_cluster(&request, &mut hosts).await {
-            Ok(planned) => planned,
-            Err(PlanningError::Request(errors) | PlanningError::Plan(errors, _)) => {
-                return Err(join(&errors));
-            }
-            Err(PlanningError::Observer(never)) => match never {},
-        };
+        plan_cluster(&request, &mut hosts)
+            .await
+            .map_err(|error| match error {
+                PlanningError::Request(errors) | PlanningError::Plan(errors, _) => errors,
+                PlanningError::Observer(never) => match never {},
+            })
+    }
+
+    /// The plan, or why the run doesn't start.
+    pub async fn plan(&self, world: &SimWorld) -> Result<Plan, String> {
+        let PlannedCluster { plan, view } =
+            self.planned(world).await.map_err(|errors| join(&errors))?;
         if refusal(&plan, &view).is_some() {
             let refusing = plan.requires.iter().filter(|guard| guard.refuses());
             let texts = refusing.map(|g| format!("{}: {}", g.text, g.verdict.headline()));

@@ -28,10 +28,11 @@ pub enum Start {
 }
 
 /// A shipped runbook, and how to give it work. Values are written as in a `run` line.
-struct Shipped {
-    name: &'static str,
-    start: Start,
-    with: &'static [(&'static str, &'static str)],
+#[derive(Debug)]
+pub struct Shipped {
+    pub name: &'static str,
+    pub start: Start,
+    pub with: &'static [(&'static str, &'static str)],
 }
 
 const fn shipped(
@@ -45,7 +46,7 @@ const fn shipped(
 const SNAPSHOT: (&str, &str) = ("snapshot", r#""/home/ops/backup.db""#);
 
 #[rustfmt::skip] // a row a line
-const SHIPPED: &[Shipped] = &[
+pub const SHIPPED: &[Shipped] = &[
     shipped("backup", Start::Healthy, &[]),
     shipped("configure", Start::Healthy, &[("set", r#"["snapshot-count=5000"]"#)]),
     shipped("convert", Start::Healthy, &[]),
@@ -145,7 +146,7 @@ impl Start {
 }
 
 impl Shipped {
-    fn named(name: &str) -> &'static Self {
+    pub fn named(name: &str) -> &'static Self {
         SHIPPED.iter().find(|shipped| shipped.name == name).unwrap()
     }
 

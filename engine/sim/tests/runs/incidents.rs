@@ -41,7 +41,7 @@ static RUNBOOKS: LazyLock<BTreeMap<String, CheckedRunbook>> = LazyLock::new(|| {
 
 /// In the order in which they are done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Damage {
+pub enum Damage {
     Learner,
     Removed,
     Alarm,
@@ -56,7 +56,7 @@ enum Damage {
     SlowDisk,
 }
 
-const DAMAGES: [(Damage, Cause); 12] = [
+pub const DAMAGES: [(Damage, Cause); 12] = [
     (Damage::Learner, Cause::NotInInventory),
     (Damage::Removed, Cause::Removed),
     (Damage::Alarm, Cause::Nospace),
@@ -151,7 +151,7 @@ impl Incident {
 }
 
 impl Damage {
-    fn happen(self, model: &mut Model, name: &HostName, other: &HostName) {
+    pub fn happen(self, model: &mut Model, name: &HostName, other: &HostName) {
         let id = data(model, name).as_ref().unwrap().member_id;
         match self {
             Self::Learner => drop(
@@ -185,6 +185,33 @@ impl Damage {
     }
 }
 
+/// Whether there was anything that a person can do.
+pub fn do_task(world: &SimWorld, finding: &Finding, view: &View) -> bool {
+    world.edit(|model| {
+        match (finding.cause, &finding.host) {
+            (Cause::DiskFull, Some(name)) => {
+                model.hosts.get_mut(name).unwrap().disk_free = 40 << 30
+            }
+            (Cause::ClockSkew, Some(name)) => {
+                model.hosts.get_mut(name).unwrap().clock_offset_ms = 0
+            }
+            (Cause::CutOff, Some(name)) => model.reconnect(name),
+            (Cause::HostUnreachable, Some(name)) => model.power_on(name),
+            (Cause::NoAnswer, Some(name)) => return model.speed_up_disk(name),
+            (Cause::NotInInventory, _) => {
+                let mut listed = view.cluster.membership().unwrap().iter();
+                let id = listed.find(|member| member.is_learner).unwrap().id;
+                return view
+                    .specs
+                    .keys()
+                    .any(|through| model.member_remove(through, id).is_ok());
+            }
+            _ => return false,
+        }
+        true
+    })
+}
+
 struct OnCall<'a> {
     cluster: &'a ClusterCase,
     world: Arc<SimWorld>,
@@ -214,33 +241,6 @@ impl OnCall<'_> {
         }));
         gather_evidence(&self.world, &mut view, QUESTIONS, true).await;
         view
-    }
-
-    /// Whether there was anything that a person can do.
-    fn do_task(&self, finding: &Finding, view: &View) -> bool {
-        self.world.edit(|model| {
-            match (finding.cause, &finding.host) {
-                (Cause::DiskFull, Some(name)) => {
-                    model.hosts.get_mut(name).unwrap().disk_free = 40 << 30
-                }
-                (Cause::ClockSkew, Some(name)) => {
-                    model.hosts.get_mut(name).unwrap().clock_offset_ms = 0
-                }
-                (Cause::CutOff, Some(name)) => model.reconnect(name),
-                (Cause::HostUnreachable, Some(name)) => model.power_on(name),
-                (Cause::NoAnswer, Some(name)) => return model.speed_up_disk(name),
-                (Cause::NotInInventory, _) => {
-                    let mut listed = view.cluster.membership().unwrap().iter();
-                    let id = listed.find(|member| member.is_learner).unwrap().id;
-                    return view
-                        .specs
-                        .keys()
-                        .any(|through| model.member_remove(through, id).is_ok());
-                }
-                _ => return false,
-            }
-            true
-        })
     }
 
     async fn planned(&self, remedy: &Remedy, run: &str) -> Result<Plan, String> {
@@ -316,7 +316,11 @@ impl OnCall<'_> {
             let has_task =
                 |found: &&Finding| found.task.is_some() || found.cause == Cause::NoAnswer;
             let tasks = findings.iter().filter(has_task);
-            if tasks.filter(|finding| self.do_task(finding, &view)).count() > 0 {
+            if tasks
+                .filter(|finding| do_task(&self.world, finding, &view))
+                .count()
+                > 0
+            {
                 continue;
             }
             for remedy in offered.candidates {

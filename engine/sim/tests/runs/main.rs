@@ -5,6 +5,7 @@
     reason = "a test that cannot build its case fails"
 )]
 
+mod advice;
 mod basics;
 mod blocks;
 mod calls;

@@ -139,10 +139,11 @@ pub fn exec_shipped(
     })
 }
 
-pub async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
+/// For an operator who confirms everything.
+pub fn run_options() -> RunOptions {
     let (_stop, stop) = stop_channel();
     let (events, _receiver) = tokio::sync::mpsc::unbounded_channel();
-    let options = RunOptions {
+    RunOptions {
         operator: "root@ops1".to_owned(),
         ask_to_continue: None,
         forks: 10,
@@ -155,9 +156,12 @@ pub async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
         connections: None,
         ask_step: None,
         overrides: [].into(),
-    };
+    }
+}
+
+pub async fn execute_plan(world: &Arc<SimWorld>, plan: Plan) -> RunEnd {
     let journal = Box::new(MemoryJournal::new());
-    execute(world.clone(), journal, plan, options)
+    execute(world.clone(), journal, plan, run_options())
         .await
         .unwrap()
         .end

@@ -1,0 +1,282 @@
+//! An operator who does what the last lines say, and nothing else.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use runbook_diagnosis::advice::{Obstacle, PlannedRemedy as _, after_refusal};
+use runbook_diagnosis::{Cause, Remedy};
+use runbook_model::advice::NextSteps;
+use runbook_model::advice::command::{Command, EXEC, REPAIR, RESUME};
+use runbook_model::event::RunEnd;
+use runbook_report::style::Style;
+
+use runbook_model::host::HostName;
+use runbook_run::{RunOptions, RunsDir, execute, resume};
+use tempfile::TempDir;
+
+use super::draw::Draw;
+use super::site::{Refused, Site, Status};
+use crate::composition::Shipped;
+use crate::incidents::do_task;
+use crate::refusals::cluster_states::host;
+use crate::refusals::exec::run_options;
+
+const MOST_STEPS: usize = 4;
+const MOST_RUNS_OF_REPAIR: usize = 8;
+/// A person takes this long between two commands, and members settle meanwhile.
+const PAUSE_MS: u64 = 6_000;
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Ending {
+    NotRefused,
+    Done,
+    /// A task that this test can't do, or the word that there is no way. It has the runbook, and what
+    /// refuses it.
+    NeedsPerson(String),
+    /// The request itself has started and failed, which no advice had promised otherwise.
+    Failed(String),
+}
+
+pub struct Story {
+    pub lines: Vec<String>,
+    /// The kinds of advice that were followed.
+    pub followed: Vec<String>,
+    /// An error is a violation of the law.
+    pub ending: Result<Ending, String>,
+}
+
+pub struct Operator {
+    site: Site,
+    /// Only a journal in a file is copied to the hosts, where `status` finds it.
+    runs: TempDir,
+    lines: Vec<String>,
+    followed: Vec<String>,
+}
+
+fn command_of(shipped: &Shipped) -> Command {
+    let pairs = (shipped.with.iter()).map(|(name, value)| format!("{name}={value}"));
+    let runbook = format!("{}.etcdrb", shipped.name);
+    EXEC.on("").operand(runbook).variables(pairs)
+}
+
+fn state_of(status: &Status) -> Vec<(Cause, Option<HostName>)> {
+    let findings = status.findings.iter();
+    findings.map(|one| (one.cause, one.host.clone())).collect()
+}
+
+impl Operator {
+    pub fn play(draw: &Draw) -> Story {
+        let mut operator = Self {
+            site: Site::new(draw.start),
+            runs: TempDir::new().unwrap(),
+            lines: Vec::new(),
+            followed: Vec::new(),
+        };
+        operator.prepare(draw);
+        let request = command_of(draw.request);
+        // Other tests run what needs no advice, and that would take most of this test's time.
+        let needs_advice = draw.stopped.is_some() || operator.site.plan(&request).is_err();
+        let ending = if needs_advice {
+            operator.insist(&request)
+        } else {
+            Ok(Ending::NotRefused)
+        };
+        Story {
+            lines: operator.lines,
+            followed: operator.followed,
+            ending,
+        }
+    }
+
+    fn prepare(&self, draw: &Draw) {
+        let Site { runtime, world, .. } = &self.site;
+        if let Some((shipped, steps)) = draw.stopped {
+            let plan = self.site.plan(&command_of(shipped)).unwrap();
+            let journal = Box::new(RunsDir::new(self.runs.path()).create(&plan.run).unwrap());
+            let asked = AtomicUsize::new(0);
+            let options = RunOptions {
+                ask_step: Some(Arc::new(move |_| {
+                    asked.fetch_add(1, Ordering::Relaxed) < steps
+                })),
+                ..run_options()
+            };
+            let end = runtime
+                .block_on(execute(world.clone(), journal, plan, options))
+                .unwrap()
+                .end;
+            assert_eq!(end, RunEnd::Interrupted, "{draw:?}");
+        }
+        for (damage, name) in &draw.damages {
+            let other = (1..=2).map(host).find(|other| other != name).unwrap();
+            let _clock = runtime.enter();
+            world.edit(|model| damage.happen(model, name, &other));
+        }
+    }
+
+    fn insist(&mut self, request: &Command) -> Result<Ending, String> {
+        let mut seen = BTreeSet::new();
+        for _ in 0..=MOST_STEPS {
+            self.site.wait(PAUSE_MS);
+            self.lines.push(format!("$ {request}"));
+            let (steps, obstacle) = match self.site.exec(request) {
+                Ok(RunEnd::Done { .. }) => return Ok(Ending::Done),
+                Ok(RunEnd::Locked { holder }) => (self.site.status(&[], &[]).steps, holder),
+                Ok(end) => {
+                    self.lines.push(format!("{end:?}"));
+                    return Ok(Ending::Failed(request.operands[0].clone()));
+                }
+                Err(obstacles) => (
+                    self.advice(request, &obstacles),
+                    obstacles[0].reason.clone(),
+                ),
+            };
+            let screen = runbook_report::next_steps::text(&steps, Style::PLAIN);
+            self.lines.extend([obstacle.clone(), screen]);
+            let status = self.site.status(&[], &[]);
+            if !seen.insert((state_of(&status), steps.sentence())) {
+                return Err("the same advice has returned in the same state".to_owned());
+            }
+            match self.follow(&steps, &status, request)? {
+                Progress::Finished => return Ok(Ending::Done),
+                Progress::Some => {}
+                Progress::None => {
+                    let guard = obstacle.split([':', '(']).next().unwrap();
+                    return Ok(Ending::NeedsPerson(format!(
+                        "{}: {guard}",
+                        request.operands[0]
+                    )));
+                }
+            }
+        }
+        Err(format!("the job isn't done after {MOST_STEPS} steps"))
+    }
+
+    fn advice(&self, request: &Command, obstacles: &[Obstacle]) -> NextSteps {
+        if obstacles.iter().any(Obstacle::has_lead) {
+            after_refusal(obstacles, &mut Refused(&self.site, request))
+        } else {
+            NextSteps::default()
+        }
+    }
+
+    /// Takes an alternative only if the recommended way is out of this test's reach.
+    fn follow(
+        &mut self,
+        steps: &NextSteps,
+        status: &Status,
+        request: &Command,
+    ) -> Result<Progress, String> {
+        let has_done_task = self.do_tasks(steps, status);
+        let suggestion = match &steps.next {
+            Some(next) => next,
+            None if has_done_task => return Ok(Progress::Some),
+            None => match steps.alternatives.last() {
+                Some(alternative) => alternative,
+                None => return Ok(Progress::None),
+            },
+        };
+        let command = suggestion.command.as_ref().unwrap();
+        self.lines.push(format!("$ {command}"));
+        match command.subcommand {
+            REPAIR => self.repair(&command.overrides),
+            RESUME => self.resume(&command.operands[0]),
+            EXEC => {
+                let is_request = command.operands == request.operands;
+                let added = command
+                    .overrides
+                    .iter()
+                    .map(|name| format!("override {name}"));
+                self.followed.extend(added);
+                self.exec(command)?;
+                Ok(if is_request {
+                    Progress::Finished
+                } else {
+                    Progress::Some
+                })
+            }
+            other => Err(format!("this test can't follow {other}")),
+        }
+    }
+
+    /// Does the printed tasks that the simulator has a way to do.
+    fn do_tasks(&mut self, steps: &NextSteps, status: &Status) -> bool {
+        let _clock = self.site.runtime.enter();
+        let before = self.followed.len();
+        for finding in &status.findings {
+            let names_it = |task: &String| {
+                let host = finding.host.as_ref();
+                finding.task.as_ref() == Some(task)
+                    || host.is_some_and(|host| task.contains(host.as_str()))
+            };
+            if steps.tasks.iter().any(names_it) && do_task(&self.site.world, finding, &status.view)
+            {
+                self.lines
+                    .push(format!("does the task for {:?}", finding.cause));
+                self.followed.push(format!("task {}", finding.cause.name()));
+            }
+        }
+        self.followed.len() > before
+    }
+
+    fn exec(&mut self, command: &Command) -> Result<RunEnd, String> {
+        match self.site.exec(command) {
+            Ok(end @ RunEnd::Done { .. }) => Ok(end),
+            Ok(end) => Err(format!("`{command}` has ended with {end:?}")),
+            Err(obstacles) => Err(format!("`{command}` is refused: {obstacles:?}")),
+        }
+    }
+
+    fn resume(&mut self, run: &str) -> Result<Progress, String> {
+        self.followed.push("resume".to_owned());
+        let (journal, records) = RunsDir::new(self.runs.path()).open(run).unwrap();
+        let journal = Box::new(journal);
+        let run = async { resume(self.site.world.clone(), journal, &records, run_options()).await };
+        match self.site.runtime.block_on(run).map(|finished| finished.end) {
+            Ok(RunEnd::Done { .. }) => Ok(Progress::Some),
+            other => Err(format!("the resumed run has ended with {other:?}")),
+        }
+    }
+
+    /// Runs `repair`, accepts what it recommends, and takes the first answer to its question.
+    fn repair(&mut self, allowed: &[String]) -> Result<Progress, String> {
+        let mut tried: Vec<Remedy> = Vec::new();
+        for round in 0..MOST_RUNS_OF_REPAIR {
+            let status = self.site.status(allowed, &tried);
+            let selection = &status.selection;
+            if round > 0 && status.findings.is_empty() {
+                return Ok(Progress::Some);
+            }
+            // After its first run, a question is the next command's business.
+            let offered = match &selection.run {
+                None if round == 0 => selection.choices.first(),
+                run => run
+                    .as_ref()
+                    .filter(|run| round == 0 || run.overrides.is_empty()),
+            };
+            let Some(run) = offered else {
+                return match &selection.task {
+                    _ if round > 0 => Ok(Progress::Some),
+                    Some(_) => Ok(Progress::None),
+                    None => Err(format!("`repair` has no run: {:?}", status.steps)),
+                };
+            };
+            self.lines.push(format!("  {}", run.command()));
+            self.followed
+                .push(format!("repair {}", run.remedy.job.runbook()));
+            self.exec(&run.command())?;
+            self.site.wait(PAUSE_MS);
+            if state_of(&self.site.status(allowed, &tried)) == state_of(&status) {
+                tried.push(run.remedy.clone());
+            }
+        }
+        Err("`repair` doesn't end".to_owned())
+    }
+}
+
+enum Progress {
+    None,
+    Some,
+    /// The request has run, with what the advice added to it.
+    Finished,
+}

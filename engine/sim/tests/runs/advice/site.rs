@@ -1,0 +1,253 @@
+//! What `exec`, `status` and `repair` do, on simulated hosts.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+use miette::Diagnostic as _;
+use runbook_diagnosis::advice::{
+    Diagnosis, NotChosen, Obstacle, Outcome, PlannedRemedy, Selection, Trials, select, stopped_run,
+    with_stopped_run,
+};
+use runbook_diagnosis::{Finding, QUESTIONS, Remedy, diagnose, remedies};
+use runbook_dsl::checked::CheckedRunbook;
+use runbook_inventory::{Inventory, Overrides};
+use runbook_model::advice::command::{Command, EXEC, REPAIR};
+use runbook_model::advice::{Job, NextSteps};
+use runbook_model::event::RunEnd;
+use runbook_model::guard::{MEMBER_TIMEOUT_MS, member_probe};
+use runbook_model::plan::Plan;
+use runbook_model::snapshot::KnownBackup;
+use runbook_model::view::{Needs, View};
+use runbook_plan::{PlanError, PlannedCluster};
+use runbook_report::status::KeyOutcome;
+use runbook_run::world::Observe as _;
+use runbook_run::{gather_evidence, observe, refusal, unfinished_run};
+use runbook_sim::SimWorld;
+use tokio::runtime::{Builder, Runtime};
+
+use crate::commands;
+use crate::composition::{SHIPPED, Start};
+use crate::refusals::exec::{check_shipped, execute_plan};
+
+const BACKUP: &str = "/home/ops/backup.db";
+
+static RUNBOOKS: LazyLock<BTreeMap<String, CheckedRunbook>> = LazyLock::new(|| {
+    let checked = |name| (format!("{name}.etcdrb"), check_shipped(name));
+    SHIPPED
+        .iter()
+        .map(|shipped| checked(shipped.name))
+        .collect()
+});
+
+pub struct Site {
+    pub runtime: Runtime,
+    pub world: Arc<SimWorld>,
+    inventory: Inventory,
+    start: Start,
+    plans: Cell<usize>,
+}
+
+pub struct Tried {
+    pub remedy: Remedy,
+    pub overrides: Vec<String>,
+    keys: KeyOutcome,
+}
+
+impl PlannedRemedy for Tried {
+    fn remedy(&self) -> &Remedy {
+        &self.remedy
+    }
+
+    fn overrides(&self) -> &[String] {
+        &self.overrides
+    }
+
+    fn may_be_recommended(&self) -> bool {
+        self.keys.may_be_recommended()
+    }
+
+    fn command(&self) -> Command {
+        command_for(&self.remedy.job).overrides(&self.overrides)
+    }
+}
+
+pub struct Status {
+    pub view: View,
+    pub findings: Vec<Finding>,
+    pub selection: Selection<Tried>,
+    pub steps: NextSteps,
+}
+
+fn command_for(job: &Job) -> Command {
+    EXEC.on("")
+        .operand(job.runbook())
+        .variables(job.arguments())
+}
+
+impl Site {
+    pub fn new(start: Start) -> Self {
+        let (inventory, model) = start.build();
+        let mut builder = Builder::new_current_thread();
+        let runtime = builder.enable_time().start_paused(true).build().unwrap();
+        Self {
+            world: runtime.block_on(async { Arc::new(SimWorld::new(model)) }),
+            runtime,
+            inventory,
+            start,
+            plans: Cell::new(0),
+        }
+    }
+
+    pub fn wait(&self, ms: u64) {
+        self.runtime.block_on(self.world.sleep(ms));
+    }
+
+    fn planned(&self, command: &Command) -> Result<PlannedCluster, Vec<PlanError>> {
+        let argument = |pair: &String| {
+            let (name, value) = pair.split_once('=').unwrap();
+            let json = serde_json::from_str(value).unwrap_or_else(|_| value.into());
+            (name.to_owned(), json)
+        };
+        let with_reason = |name: &String| (name.clone(), "accepted".to_owned());
+        let run = format!("run-{}", self.plans.replace(self.plans.get() + 1));
+        let request = commands::Command {
+            arguments: command.variables.iter().map(argument).collect(),
+            overrides: command.overrides.iter().map(with_reason).collect(),
+            run: &run,
+            ..commands::Command::new(&RUNBOOKS[&command.operands[0]], &self.inventory)
+        };
+        self.runtime.block_on(request.planned(&self.world))
+    }
+
+    /// The plan of an `exec`, or what refuses it.
+    pub fn plan(&self, command: &Command) -> Result<Plan, Vec<Obstacle>> {
+        let obstacle = |error: &PlanError| Obstacle {
+            reason: error.to_string(),
+            may_be_fault: error.kind().may_be_fault(),
+            has_help: error.help().is_some(),
+            offers: error.offer().cloned().into_iter().collect(),
+        };
+        match self.planned(command) {
+            Err(errors) => Err(errors.iter().map(obstacle).collect()),
+            Ok(PlannedCluster { plan, view }) if refusal(&plan, &view).is_some() => {
+                Err(Obstacle::from_plan(&plan, &view))
+            }
+            Ok(PlannedCluster { plan, .. }) => {
+                self.world.edit(|model| model.declare_undos(&plan));
+                Ok(plan)
+            }
+        }
+    }
+
+    pub fn exec(&self, command: &Command) -> Result<RunEnd, Vec<Obstacle>> {
+        let plan = self.plan(command)?;
+        if plan.converged.is_some() {
+            return Ok(RunEnd::Done { changed: false });
+        }
+        Ok(self.runtime.block_on(execute_plan(&self.world, plan)))
+    }
+
+    async fn examine(&self) -> View {
+        let members = self.inventory.members_of("etcd", &Overrides::default());
+        let members = members.unwrap().into_iter();
+        let declared: BTreeMap<_, _> = members.map(|one| (one.host.clone(), one)).collect();
+        let look = async |specs: &BTreeMap<_, _>| {
+            let mut needs = Needs {
+                members: specs.clone(),
+                ..Needs::default()
+            };
+            let probes = needs.members.iter();
+            needs.hosts = (probes.map(|(host, spec)| (host.clone(), member_probe(spec)))).collect();
+            needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
+            needs.query.hash_at = Some(0);
+            observe(&self.world, &needs, specs, 50).await
+        };
+        let installed = look(&declared).await.installed_members(&declared);
+        let mut view = look(&installed).await;
+        view.unfinished = unfinished_run(&self.world, &view).await;
+        // Blank hosts have never been backed up.
+        if self.start != Start::Fresh {
+            view.backups.push(KnownBackup {
+                id: BACKUP.to_owned(),
+                path: BACKUP.to_owned(),
+                revision: self.world.model().control[BACKUP].facts().revision,
+                ..KnownBackup::default()
+            });
+        }
+        gather_evidence(&self.world, &mut view, QUESTIONS, true).await;
+        view
+    }
+
+    /// `allowed` has the operator's overrides, and `tried` the runs that this repair has made in vain.
+    pub fn status(&self, allowed: &[String], tried: &[Remedy]) -> Status {
+        let view = self.runtime.block_on(self.examine());
+        let findings = diagnose(&view);
+        let selection = select(remedies(&view, &findings, tried), allowed, |remedy| {
+            let refused = |reason| NotChosen {
+                runbook: remedy.job.runbook().to_owned(),
+                reason,
+            };
+            let names = remedy.may_override.iter().map(|(name, _)| *name);
+            let given = names.filter(|name| allowed.iter().any(|own| own == name));
+            let planned = self.planned(&command_for(&remedy.job).overrides(given));
+            let planned = planned.map_err(|errors| refused(errors[0].to_string()))?;
+            let needed = remedy.overrides_for(&planned.plan).map_err(refused)?;
+            Ok(Tried {
+                overrides: needed.iter().map(|(name, _)| (*name).to_owned()).collect(),
+                keys: KeyOutcome::new(&remedy, &planned.plan, &planned.view, &view),
+                remedy,
+            })
+        });
+        let mut steps = selection.next_steps(&view, &findings, "");
+        if let Some(run) = stopped_run(&view) {
+            steps = with_stopped_run(run, steps);
+        }
+        Status {
+            steps,
+            view,
+            findings,
+            selection,
+        }
+    }
+}
+
+/// A request on a site.
+pub struct Refused<'a>(pub &'a Site, pub &'a Command);
+
+impl Refused<'_> {
+    fn outcome(&self, command: &Command) -> Outcome {
+        match self.0.plan(command) {
+            Ok(plan) if plan.converged.is_some() => Outcome::DoesNothing,
+            Ok(_) => Outcome::Runs,
+            Err(obstacles) => Outcome::Refused(obstacles),
+        }
+    }
+}
+
+impl Trials for Refused<'_> {
+    fn request(&self) -> Command {
+        self.1.clone()
+    }
+
+    fn plan_again(&mut self, variables: &[String], overrides: &[String]) -> Outcome {
+        let command = self.request().variables(variables.to_vec());
+        self.outcome(&command.overrides(overrides))
+    }
+
+    fn plan_job(&mut self, job: &Job) -> (Command, Outcome) {
+        (command_for(job), self.outcome(&command_for(job)))
+    }
+
+    fn diagnose(&mut self) -> Option<Diagnosis> {
+        let status = self.0.status(&[], &[]);
+        Some(Diagnosis {
+            needs_own_screen: !status.selection.choices.is_empty()
+                || status.selection.task.is_some(),
+            doubt: status.selection.doubt,
+            findings: status.findings,
+            steps: status.steps,
+            repair: REPAIR.on(""),
+        })
+    }
+}
