@@ -8,6 +8,15 @@ use std::time::Duration;
 use crate::data::{count, deployed, ends_with, put, start_empty};
 use crate::local_cluster::LocalCluster;
 
+const SEND: &str = r#"runbook send {
+  about "Copies a new backup to a host."
+  edition 1
+  param to: backup = new "where to save it"
+  step "Save" on first(group(etcd)) { save-snapshot to to }
+  ensure snapshot-verified
+  step "Send" on first(group(etcd)) { upload to to "/var/tmp/runbook-{run.id}/snapshot.db" }
+}
+"#;
 const BACKUP: [&str; 4] = ["exec", "backup.etcdrb", "-i", "1.inv"];
 const RESTORE: [&str; 8] = [
     "exec",
@@ -64,11 +73,10 @@ fn encrypts_without_the_private_key_and_restores_with_it() {
     ] {
         cluster.sandbox.runbook(command).assert_stderr(10, &no_key);
     }
-    // It would save a backup and then fail to read it, after the members have stopped.
-    let recover = ["exec", "recover-majority.etcdrb", "-i", "3.inv", "-C"];
-    let despite_quorum = ["--override", "attested-dead", "--reason=test"];
-    let recover = [&recover[..], &despite_quorum].concat();
-    cluster.sandbox.runbook(&recover).assert_stderr(
+    // It would save a backup and then fail to read it.
+    cluster.sandbox.write("send.etcdrb", SEND.as_bytes());
+    let send = ["exec", "send.etcdrb", "-i", "1.inv", "-C"];
+    cluster.sandbox.runbook(&send).assert_stderr(
         10,
         &["`backup_identity`: the run has to read the backup that it saves"],
     );
@@ -81,7 +89,7 @@ fn encrypts_without_the_private_key_and_restores_with_it() {
     cluster.etcdctl(&["put", "key", "new"]);
     cluster
         .sandbox
-        .runbook(&recover)
+        .runbook(&send)
         .assert_stderr(10, &["has to read the backup", "No such file"]);
 
     // Relative to the inventory.

@@ -179,6 +179,11 @@ impl Backup {
         }
     }
 
+    /// Whether it isn't encrypted, or the private key is at hand.
+    pub fn is_readable_without_asking(&self, keys: &BackupKeys) -> bool {
+        self.stored.recipients.is_empty() || keys.can_decrypt_without_asking()
+    }
+
     /// Compares the file with the SHA-256 of what was stored.
     ///
     /// # Errors

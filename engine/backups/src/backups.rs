@@ -97,16 +97,43 @@ impl Backups {
     ///
     /// # Errors
     /// If it can't be written. Then nothing is listed.
-    pub fn add(&self, snapshot: &mut File, mut manifest: Manifest) -> Result<Backup, BackupError> {
+    pub fn add(&self, snapshot: &mut File, manifest: Manifest) -> Result<Backup, BackupError> {
+        self.add_before(snapshot, manifest, |_| false)
+    }
+
+    /// Like [`Self::add`], for the snapshot that a cluster was rebuilt from. The new cluster may have
+    /// backups by now, and they have to remain the latest.
+    pub(crate) fn add_late(
+        &self,
+        snapshot: &mut File,
+        manifest: Manifest,
+    ) -> Result<Backup, BackupError> {
+        let since = manifest.position() + 1..=Timestamp::now().as_second();
+        self.add_before(snapshot, manifest, |other| {
+            let taken_s = other.taken_at().map(Timestamp::as_second);
+            taken_s.is_some_and(|taken_s| since.contains(&taken_s))
+        })
+    }
+
+    /// The new backup follows all others, except those that are `is_later`.
+    fn add_before(
+        &self,
+        snapshot: &mut File,
+        mut manifest: Manifest,
+        is_later: impl Fn(&Manifest) -> bool,
+    ) -> Result<Backup, BackupError> {
         let recipients = recipients(&self.keys)?;
         let signing_key = signing_key(
             &self.keys,
             manifest.taken_at().unwrap_or_else(Timestamp::now),
         )?;
         let names = self.names()?;
-        let listing = self.recent(&names, Purpose::Adding)?;
+        let mut listing = self.recent(&names, Purpose::Adding)?;
         self.check_protection(&listing)?;
         manifest.previous = listing.chain.ends();
+        for backups in [&mut listing.backups, &mut listing.others] {
+            backups.retain(|other| !is_later(&other.manifest));
+        }
         let newest = listing.backups.first().map(|b| b.manifest.position());
         let mut before = listing.predecessor(&manifest);
         before

@@ -10,6 +10,7 @@ use runbook_text::command::{BACKUPS, KEYS};
 use crate::backup::{Doubt, Unusable};
 use crate::protection::Unread;
 use crate::search::SearchError;
+use crate::silence::Silence;
 use crate::temporary_file::temporary_dir;
 
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +43,8 @@ pub enum BackupError {
         /// The server's code for the error, if it has answered.
         code: Option<String>,
     },
+    #[error(transparent)]
+    Silent(#[from] Silence),
     #[error("the server of `{}` {what} conditional writes (`{header}`), which keep a backup from being overwritten", url.display())]
     NoConditions {
         url: PathBuf,
@@ -221,6 +224,7 @@ impl BackupError {
             Self::Bucket { help, .. }
             | Self::NoCredentials { help, .. }
             | Self::InvalidSetting { help, .. } => help,
+            Self::Silent(silence) => silence.help,
             Self::Search(error) => error.help(),
             Self::Source { .. } => {
                 "check the path and its permissions; on a host, `--become` reads it as root"

@@ -12,7 +12,7 @@ static ANSWERS: AtomicU64 = AtomicU64::new(0);
 
 /// How many requests the servers of buckets have fulfilled so far. While this grows, a long listing
 /// isn't stuck.
-pub fn answered_requests() -> u64 {
+pub(crate) fn answered_requests() -> u64 {
     ANSWERS.load(Ordering::Relaxed)
 }
 

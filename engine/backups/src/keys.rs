@@ -33,6 +33,10 @@ pub struct BackupKeys {
     pub without_conditions: bool,
     /// `backup_keep`, which new backups record.
     pub keep: Option<String>,
+    /// Where [held backups](crate::HeldBackup) wait. Without it, they go to the store at once.
+    pub held_dir: Option<PathBuf>,
+    /// The inventory sets `backup_store`, so a missing directory isn't created.
+    pub has_named_store: bool,
     pub unread: Unread,
     pub memory: Memory,
 }

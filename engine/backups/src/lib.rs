@@ -34,6 +34,7 @@ mod failures;
 mod frames;
 mod hashing_copy;
 mod hashing_writer;
+mod held;
 mod history;
 mod http;
 mod keep_rules;
@@ -55,6 +56,7 @@ mod run_backup;
 mod search;
 mod secrets;
 mod signature;
+mod silence;
 mod store;
 mod temporary_file;
 mod upload;
@@ -69,9 +71,9 @@ pub use database::{
     describe_database, describe_file, leases_in_file, members_on_disk, search_file,
 };
 pub use error::BackupError;
+pub use held::HeldBackup;
 pub use history::record::{BackupNotes, TimelineRecord};
 pub use history::timeline::Timeline;
-pub use http::answered_requests;
 pub use keep_rules::{InvalidKeepRules, KeepRules};
 pub use key_evidence::compare_histories;
 pub use keys::BackupKeys;
@@ -91,5 +93,6 @@ pub use search::{
     read_whole,
 };
 pub use secrets::{SealedSecrets, SecretFiles};
+pub use silence::Silence;
 pub use store::{Store, is_url};
 pub use temporary_file::{TemporaryFile, free_bytes, temporary_dir};

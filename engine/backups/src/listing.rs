@@ -249,6 +249,7 @@ impl Backups {
         listing.unusable.sort_by(|a, b| b.id.cmp(&a.id));
         // A damaged backup keeps its own reason.
         listing.unusable.dedup_by(|a, b| a.id == b.id);
+        keys.memory.set_silence(store, None);
         Ok(listing)
     }
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::backup::{Backup, name_of};
 use crate::chain::ManifestLink;
 use crate::checkout::is_same_inventory;
+use crate::held::HeldBackup;
 use crate::history::content::ContentRecord;
 use crate::history::legacy;
 use crate::history::record::{BackupNotes, TimelineRecord};
@@ -162,6 +163,9 @@ impl Manifest {
 
     /// The manifest of a file, which may be in a store.
     pub fn of(snapshot: &Path, keys: &BackupKeys) -> Option<Self> {
+        if let Some(held) = HeldBackup::find(snapshot, keys) {
+            return held.manifest();
+        }
         let found = keys.memory.searched(snapshot).and_then(Result::ok);
         let snapshot = found.as_ref().map_or(snapshot, |found| found.origin());
         let in_store = match RunBackup::parse(snapshot) {

@@ -10,6 +10,7 @@ use crate::download::LastDownload;
 use crate::error::BackupError;
 use crate::plain_snapshot::PlainSnapshot;
 use crate::search::SearchError;
+use crate::silence::Silence;
 use crate::store::Store;
 
 /// Each cluster has its own. The default only remembers searches and the last download.
@@ -20,6 +21,7 @@ pub struct Memory {
     pub(crate) download: LastDownload,
     machines: Arc<Mutex<Option<Vec<String>>>>,
     searches: Arc<Mutex<HashMap<PathBuf, Result<PlainSnapshot, SearchError>>>>,
+    silent_stores: Arc<Mutex<HashMap<PathBuf, Silence>>>,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +74,34 @@ impl Memory {
         };
         let mut searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
         Ok(searches.entry(path.to_owned()).or_insert(found).clone()?)
+    }
+
+    /// Whether this command has given up on a store that didn't respond.
+    pub fn has_silent_store(&self) -> bool {
+        let all = self
+            .silent_stores
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        !all.is_empty()
+    }
+
+    pub(crate) fn silence(&self, store: &Store) -> Option<Silence> {
+        let all = self
+            .silent_stores
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        all.get(store.place()).cloned()
+    }
+
+    pub(crate) fn set_silence(&self, store: &Store, silence: Option<Silence>) {
+        let mut all = self
+            .silent_stores
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        match silence {
+            Some(silence) => all.insert(store.place().to_owned(), silence),
+            None => all.remove(store.place()),
+        };
     }
 
     fn known(&self, store: &Store) -> Option<MutexGuard<'_, Known>> {

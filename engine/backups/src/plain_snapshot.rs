@@ -13,6 +13,7 @@ use crate::backup::Backup;
 use crate::content::{Content, Kind, UNKNOWN, is_unknown, read_head};
 use crate::download::open_url;
 use crate::error::BackupError;
+use crate::held::HeldBackup;
 use crate::keys::BackupKeys;
 use crate::run_backup::RunBackup;
 use crate::search::{FileTree, LocalTree, Search, SearchError};
@@ -142,12 +143,17 @@ impl PlainSnapshot {
             Ok(digest)
         };
         let digest = append_hash().map_err(|error| file.failed(error))?;
-        Ok(Self {
+        Ok(Self::from_hashed(file, digest))
+    }
+
+    /// `digest` has seen all bytes of the file.
+    pub fn from_hashed(file: Arc<TemporaryFile>, digest: StreamDigest) -> Self {
+        Self {
             path: file.path(),
             origin: file.path(),
             copy: Some((file, digest)),
             passed_over: None,
-        })
+        }
     }
 
     pub(crate) fn copy(content: Content<'_>, origin: &Path) -> Result<Self, BackupError> {
@@ -250,6 +256,9 @@ pub fn verify_hashed(
 
 /// The stored file, and its backup if that must be signed.
 fn locate(path: &Path, keys: &BackupKeys) -> Result<(PathBuf, Option<Backup>), BackupError> {
+    if let Some(held) = HeldBackup::find(path, keys) {
+        return Ok((held.file().to_owned(), None));
+    }
     let path = match RunBackup::parse(path) {
         Some(of_run) => of_run.find_readable(keys)?.path,
         None => path.to_owned(),

@@ -56,7 +56,7 @@ impl RunBackup {
     /// As for [`Self::find`], or if the backup can't be decrypted without a question.
     pub fn find_readable(&self, keys: &BackupKeys) -> Result<Backup, BackupError> {
         let backup = self.find(keys)?;
-        if !backup.stored.recipients.is_empty() && !keys.can_decrypt_without_asking() {
+        if !backup.is_readable_without_asking(keys) {
             return Err(BackupError::Encrypted(backup.path));
         }
         Ok(backup)

@@ -517,6 +517,15 @@ pub enum Action {
         secrets: Option<SecretSources>,
         #[serde(default, skip_serializing_if = "BackupPurpose::is_routine")]
         purpose: BackupPurpose,
+        /// A backup for a store stays in a private file on the control host until
+        /// [`Action::StoreBackup`], so that a recovery doesn't depend on the store.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_held: bool,
+    },
+    /// Moves a held backup into its store. If that fails, it keeps the private file and only warns.
+    StoreBackup {
+        /// As in [`Action::SaveSnapshot`].
+        dest: String,
     },
     /// Copies a stopped member's data to an empty directory, compares it, and renames the old directory.
     MoveDataDir {

@@ -110,6 +110,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         Action::IssueCertificates { .. }
         | Action::RotateCa { .. }
         | Action::SaveSnapshot { .. }
+        | Action::StoreBackup { .. }
         | Action::RestoreKeys { .. }
         | Action::Download { .. }
         | Action::ChangeCluster { .. } => {}

@@ -61,6 +61,7 @@ macro_rules! service_fields {
             | Action::RestoreDataDir { .. }
             | Action::RehearseMember { .. }
             | Action::SaveSnapshot { .. }
+            | Action::StoreBackup { .. }
             | Action::ChangeCluster { .. }
             | Action::RestoreKeys { .. }
             | Action::Download { .. }

@@ -100,5 +100,5 @@ pub use stored_secrets::{SecretError, secrets_at_hand, supply_secrets};
 pub use verbs::{certificate_requests, has_other_certificates};
 pub use walk::{
     adds_members, controls_members, converts_members, guards as guards_of, may_start_anew,
-    moves_peers, restores_keys, rotates_ca, sets_members_up,
+    moves_peers, recovers_from_disk, restores_keys, rotates_ca, sets_members_up,
 };

@@ -104,7 +104,7 @@ fn visit_paths(action: &mut Action, mut visit: impl FnMut(&mut String)) {
         } => donors.backups.iter_mut().chain([dest]).collect(),
         Action::SaveSnapshot { dest: path, .. } => vec![path],
         Action::RestoreSecrets { dir, aside, .. } => vec![dir, aside],
-        Action::Download { dest, .. } => vec![dest],
+        Action::StoreBackup { dest } | Action::Download { dest, .. } => vec![dest],
         Action::RestoreKeys { restore, .. } => vec![&mut restore.source, &mut restore.backup],
         Action::IssueCertificates { dir, aside, .. }
         | Action::RotateCa { dir, aside, .. }

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::Parameter;
+use runbook_dsl::expr::Expr;
 use runbook_inventory::Problem;
 use runbook_model::backup_name::{Wanted, is_url};
 use runbook_model::host::HostName;
@@ -299,7 +300,12 @@ fn find_backup(
         Wanted::Latest if crate::walk::restores_keys(request.checked) => &Wanted::KeySource,
         other => other,
     };
-    let found = request.files.backup(wanted, request.run);
+    let name = Expr::Name(parameter.name.value.clone());
+    let found = if *wanted == Wanted::New && crate::walk::recovers_through(request.checked, &name) {
+        request.files.held_backup(request.run)
+    } else {
+        request.files.backup(wanted, request.run)
+    };
     found.map_err(|BackupProblem { why, help }| {
         PlanErrorKind::Backup {
             name: parameter.name.value.clone(),

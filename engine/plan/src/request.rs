@@ -83,6 +83,22 @@ pub trait Files {
         })
     }
 
+    /// Like [`Files::backup`] for a new one that is held until the cluster serves. The store needn't
+    /// work.
+    fn held_backup(&self, run: &str) -> Result<String, BackupProblem> {
+        self.backup(&Wanted::New, run)
+    }
+
+    /// Why the store wouldn't take a new backup now.
+    fn obstacle_to_storing(&self) -> Option<BackupProblem> {
+        None
+    }
+
+    /// Why the store's backups can't be compared with the run's data.
+    fn unread_store(&self) -> Option<String> {
+        None
+    }
+
     /// The backups that may have more than a surviving member.
     fn backups_to_compare(&self) -> Vec<KnownBackup> {
         Vec::new()

@@ -325,6 +325,30 @@ pub(crate) fn saved_snapshots(runbook: &CheckedRunbook) -> impl Iterator<Item = 
         .filter_map(|call| call.arguments.get("dest"))
 }
 
+/// Whether the runbook saves a member's disk to this path, and rebuilds the cluster from it. Such a
+/// backup is held on the control node until the cluster serves.
+pub(crate) fn recovers_through(runbook: &CheckedRunbook, path: &Expr) -> bool {
+    let with_path = |verb, argument| {
+        let calls = steps(runbook.body())
+            .into_iter()
+            .flat_map(|step| &step.calls);
+        calls.filter(move |call| {
+            let value = call.arguments.get(argument).map(|node| &node.value);
+            call.verb == verb && value == Some(path)
+        })
+    };
+    let saves: Vec<_> = with_path(Verb::SaveSnapshot, "dest").collect();
+    !saves.is_empty()
+        && saves.iter().all(|call| call.arguments.contains_key("from"))
+        && with_path(Verb::Upload, "source").next().is_some()
+        && uses(runbook, Verb::Restore)
+}
+
+/// Whether the runbook rebuilds the cluster from a member's disk.
+pub fn recovers_from_disk(runbook: &CheckedRunbook) -> bool {
+    saved_snapshots(runbook).any(|path| recovers_through(runbook, &path.value))
+}
+
 /// Whether any step uses the verb `restore-keys`.
 pub fn restores_keys(runbook: &CheckedRunbook) -> bool {
     uses(runbook, Verb::RestoreKeys)

@@ -3,8 +3,8 @@
 use runbook_model::plan::{Plan, PlanItem, PlanStep};
 
 use crate::blocks::Block;
+use crate::repeated_steps::{is_repeatable, steps_to_repeat};
 use crate::state::{RunState, StepState, WorkPhase};
-use crate::trials::{is_repeatable_trial, trials_to_repeat};
 
 /// The cleanups whose work has begun and that haven't succeeded since, the innermost first.
 pub fn due_cleanups<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
@@ -90,7 +90,7 @@ pub fn steps_that_may_run(plan: &Plan, state: &RunState, is_rollback: bool) -> V
             .is_some_and(|cleanup| left.contains(&cleanup))
     });
     set_ups
-        .chain(trials_to_repeat(plan, state))
+        .chain(steps_to_repeat(plan, state))
         .chain(due_cleanups(plan, state))
         .map(number)
         .chain(left.clone())
@@ -103,7 +103,7 @@ pub(crate) fn next_set_up<'p>(plan: &'p Plan, state: &RunState) -> Option<&'p Pl
     let mut earlier = plan.items.iter().take(state.cursor).filter_map(as_step);
     earlier.find(|step| {
         !state.is_passed(step.number)
-            && (step.role.taken_back_by.is_some() || is_repeatable_trial(plan, step))
+            && (step.role.taken_back_by.is_some() || is_repeatable(plan, step))
     })
 }
 

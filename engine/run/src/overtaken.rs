@@ -129,6 +129,7 @@ fn affects_cluster(planned: &PlannedAction, run: &str) -> bool {
     let only_reads = matches!(
         planned.action,
         Action::SaveSnapshot { .. }
+            | Action::StoreBackup { .. }
             | Action::MeasureDisk { .. }
             | Action::Shell {
                 read_only: true,

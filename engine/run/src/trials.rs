@@ -11,7 +11,7 @@ use crate::state::RunState;
 ///
 /// None once something has been stopped after the trial. Then time counts, and the restore itself
 /// notices a result that has changed.
-pub fn trials_to_repeat<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
+pub(crate) fn trials_to_repeat<'p>(plan: &'p Plan, state: &RunState) -> Vec<&'p PlanStep> {
     let has_begun_outage = |step: &PlanStep| {
         let mut hosts = state
             .steps
@@ -44,7 +44,7 @@ fn is_outage(action: &Action) -> bool {
         )
 }
 
-fn actions(step: &PlanStep) -> impl Iterator<Item = &Action> {
+pub(crate) fn actions(step: &PlanStep) -> impl Iterator<Item = &Action> {
     step.work
         .iter()
         .flat_map(|work| &work.actions)

@@ -211,6 +211,8 @@ fn apply(model: &mut Model, name: &HostName, order: &Order, action: &Action) -> 
             upload(model, name, action)
         }
         Action::SaveSnapshot { .. } => data::save_snapshot(model, action),
+        // The model has one place for the control node's snapshots.
+        Action::StoreBackup { .. } => Ok(false),
         Action::IssueCertificates { dir, .. } => Ok(issue_certificates(model, dir)),
         Action::RotateCa { dir, to, .. } => Ok(set_ca(model, dir, &format!("a CA, {to:?}"))),
         Action::RestoreSecrets { dir, .. } => Ok(set_ca(model, dir, "the backup's CA")),

@@ -233,11 +233,15 @@ pub(crate) fn save_snapshot(model: &mut Model, action: &Action) -> ActionResult 
         member,
         dest,
         from_disk_with,
+        is_held,
         ..
     } = action
     else {
         return Ok(false);
     };
+    if *is_held && model.control.contains_key(dest) {
+        return Ok(true);
+    }
     let on_disk = || {
         let services = model.hosts.get(member)?.services.values();
         let mut dirs = services.filter_map(|service| Some(&service.etcd.as_ref()?.data_dir));

@@ -9,6 +9,7 @@ mod directory;
 mod encryption;
 #[path = "../../../../tests/support/environment.rs"]
 mod environment;
+mod held;
 mod owners;
 #[path = "../../../../tests/support/ports.rs"]
 mod ports;

@@ -49,7 +49,7 @@ impl Data {
         self.compacted = self.revision;
     }
 
-    fn snapshot(&self) -> Vec<u8> {
+    pub fn snapshot(&self) -> Vec<u8> {
         let entries =
             self.records
                 .iter()

@@ -278,9 +278,11 @@ impl Action {
                 onto,
                 secrets,
                 purpose,
+                is_held,
                 ..
             } => {
                 let format = newest([
+                    (7, *is_held),
                     (2, from_disk_with.is_some()),
                     (3, onto.is_some() || secrets.is_some()),
                     (
@@ -299,6 +301,9 @@ impl Action {
                     resources.extend(local(path, LocalUse::ReadBackup));
                 }
                 (ControlHost, format, true, resources)
+            }
+            Action::StoreBackup { dest } => {
+                (ControlHost, 7, false, local(dest, LocalUse::StoredBackup))
             }
             Action::Download { source, dest } => (
                 ControlHost,

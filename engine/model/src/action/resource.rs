@@ -97,6 +97,8 @@ pub enum ScratchUse {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum LocalUse<'a> {
     SavedBackup,
+    /// The backup moves from a private file into its store.
+    StoredBackup,
     ReadBackup,
     Downloaded(&'a DownloadSource),
     /// The path is the directory with the CA.

@@ -1,10 +1,7 @@
 //! Whether a cluster's backups are recent, succeed, and were rehearsed.
 
-use std::sync::mpsc::{RecvTimeoutError, sync_channel};
-use std::time::Duration;
-
 use jiff::Timestamp;
-use runbook_backups::{BackupError, BackupKeys, Backups, Listing, answered_requests};
+use runbook_backups::{BackupError, BackupKeys, Backups, Listing};
 use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::stored::DiskReading;
@@ -14,7 +11,6 @@ use super::backup_attempts::last_attempt;
 use crate::context::{Context, Failure, summary_of};
 use crate::inputs::rehearsals::{last_in_store, proven_restores};
 
-const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 /// A backup that is further in the future would hide that no new ones are taken.
 const CLOCK_TOLERANCE_S: i64 = 3600;
 
@@ -25,24 +21,19 @@ pub struct Seen {
     pub revision: i64,
 }
 
-/// Also returns the backups that a recovery has to consider.
+/// Also returns the backups that a recovery has to consider. Unless it `waits`, it gives up on a store
+/// that is silent for a few seconds.
 pub fn read(
     backups: Backups,
     settings: &BackupSettings,
     seen: Seen,
     is_patient: bool,
+    waits: bool,
     context: &Context,
 ) -> (BackupStatus, Vec<KnownBackup>) {
     let store = backups.store().place().to_owned();
     let keys = backups.keys().clone();
-    let (listing, failures) = list(
-        backups,
-        if is_patient {
-            Duration::MAX
-        } else {
-            SILENCE_LIMIT
-        },
-    );
+    let (listing, failures) = list(&backups, waits);
     let refusal = listing.as_ref().map(|listing| listing.refusal().cloned());
     let unreadable = match refusal {
         Ok(refusal) => refusal.map(|backup| explain(&BackupError::Unusable(backup))),
@@ -86,30 +77,16 @@ pub fn unreadable(failure: &Failure) -> BackupStatus {
 
 /// The error says why the store can't be read. The times of failed attempts are known even to a user
 /// who may not read the backups.
-fn list(backups: Backups, limit: Duration) -> (Result<Listing, String>, Vec<Timestamp>) {
-    let (sender, receiver) = sync_channel(1);
-    let place = backups.store().place().display().to_string();
-    // `status` must not wait for a server that is down.
-    std::thread::spawn(move || {
-        let answer = match backups.failures() {
-            Ok(failures) => (backups.list_recent(), failures),
-            Err(error) => (Err(error), Vec::new()),
-        };
-        drop(sender.send(answer));
-    });
-    loop {
-        let answered = answered_requests();
-        match receiver.recv_timeout(limit) {
-            Ok((listing, failures)) => return (listing.map_err(|error| explain(&error)), failures),
-            Err(RecvTimeoutError::Timeout) if answered_requests() > answered => {}
-            Err(_) => {
-                let why = format!(
-                    "`{place}` gave no response within {} s; `status --deep` waits for the reason",
-                    limit.as_secs()
-                );
-                return (Err(why), Vec::new());
-            }
-        }
+fn list(backups: &Backups, waits: bool) -> (Result<Listing, String>, Vec<Timestamp>) {
+    let ask = |backups: &Backups| Ok((backups.failures()?, backups.list_recent()));
+    let answer = if waits {
+        ask(backups)
+    } else {
+        backups.promptly(ask)
+    };
+    match answer {
+        Ok((failures, listing)) => (listing.map_err(|error| explain(&error)), failures),
+        Err(error) => (Err(explain(&error)), Vec::new()),
     }
 }
 

@@ -209,11 +209,20 @@ async fn observe_and_diagnose(
             revision: 0,
         },
     };
-    let (backups, known) = read_backups(request, seen, is_deep, context).unzip();
-    if !given.contains_key(SNAPSHOT) {
-        view.backups = known.unwrap_or_default();
-    }
-    gather_evidence(&world, &mut view, QUESTIONS, is_deep).await;
+    let mut waits = depth == Depth::Deep;
+    let backups = loop {
+        let (backups, known) = read_backups(request, seen, is_deep, waits, context).unzip();
+        if !given.contains_key(SNAPSHOT) {
+            view.backups = known.unwrap_or_default();
+        }
+        gather_evidence(&world, &mut view, QUESTIONS, is_deep).await;
+        // A repair only waits for a silent store if no member has intact data.
+        let is_silent = context.cluster.backups.has_silent_store();
+        if waits || !is_deep || !is_silent || has_intact_data(&view) {
+            break backups;
+        }
+        waits = true;
+    };
     if request.connection.is_logged {
         for line in found::explain(&view) {
             context.inform(escape(&line));
@@ -238,10 +247,16 @@ async fn observe_and_diagnose(
     })
 }
 
+fn has_intact_data(view: &View) -> bool {
+    let mut copies = view.specs.keys().filter_map(|host| view.usable_data(host));
+    copies.any(|copy| copy.base.is_none() && !copy.is_blank())
+}
+
 fn read_backups(
     request: &ClusterRequest,
     seen: Seen,
     is_patient: bool,
+    waits: bool,
     context: &Context,
 ) -> Option<(BackupStatus, Vec<KnownBackup>)> {
     let inventory = read(&request.inventory, context).ok()?;
@@ -258,7 +273,7 @@ fn read_backups(
         Err(failure) => return Some((backup_status::unreadable(&failure), Vec::new())),
     };
     Some(backup_status::read(
-        backups, &settings, seen, is_patient, context,
+        backups, &settings, seen, is_patient, waits, context,
     ))
 }
 

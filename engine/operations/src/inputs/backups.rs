@@ -148,6 +148,8 @@ pub fn keys(settings: &BackupSettings, context: &Context) -> BackupKeys {
         ask_passphrase: context.passphrases(),
         keep: settings.keep.clone(),
         without_conditions: settings.without_conditions,
+        held_dir: Some(context.environment.state_dir.join("held")),
+        has_named_store: settings.store.is_some(),
         unread: Unread {
             recipients: settings.unknown.recipients.clone(),
             signing_key: settings.unknown.signing_key.clone(),
@@ -200,7 +202,11 @@ pub fn try_bucket(plan: &Plan, keys: &BackupKeys) -> Result<(), Failure> {
         .flat_map(|step| &step.work)
         .flat_map(|work| &work.actions);
     let backup = actions.find_map(|planned| match &planned.action {
-        Action::SaveSnapshot { dest, .. } => RunBackup::parse(Path::new(dest)),
+        Action::SaveSnapshot {
+            dest,
+            is_held: false,
+            ..
+        } => RunBackup::parse(Path::new(dest)),
         _ => None,
     });
     Ok(backup.map_or(Ok(()), |backup| backup.store.try_bucket(keys))?)

@@ -4,20 +4,16 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
-use std::sync::mpsc::sync_channel;
 use std::sync::{Mutex, OnceLock, PoisonError};
-use std::time::Duration;
 
 use jiff::Timestamp;
-use runbook_backups::{BackupError, BackupKeys, Backups, Listing, Wanted, is_url};
+use runbook_backups::{BackupError, BackupKeys, Backups, Listing, RunBackup, Wanted, is_url};
 use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
 use runbook_plan::{BackupProblem, FileDigest, Files};
 use runbook_text::limited;
 
 use super::destinations;
-
-const LISTING_LIMIT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 struct FoundBackup {
@@ -34,6 +30,7 @@ pub struct LocalFiles {
     latest: OnceLock<Result<Option<KnownBackup>, String>>,
     found_backups: Mutex<BTreeMap<Wanted, Result<FoundBackup, BackupProblem>>>,
     compared: OnceLock<Result<Vec<KnownBackup>, String>>,
+    obstacle: OnceLock<Option<BackupProblem>>,
 }
 
 impl LocalFiles {
@@ -81,9 +78,9 @@ impl LocalFiles {
             .found_backups
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let pending = known.get(&Wanted::New).and_then(|found| {
-            runbook_backups::RunBackup::parse(found.as_ref().ok()?.path.as_ref())
-        });
+        let pending = known
+            .get(&Wanted::New)
+            .and_then(|found| RunBackup::parse(found.as_ref().ok()?.path.as_ref()));
         pending.is_some_and(|backup| backup.find_recent(&self.backup_keys()).is_ok())
     }
 
@@ -94,11 +91,36 @@ impl LocalFiles {
             .unwrap_or_default())
     }
 
-    fn find_backup(&self, wanted: &Wanted, run: &str) -> Result<FoundBackup, BackupProblem> {
-        let backups = self.backups.as_ref().ok_or_else(|| BackupProblem {
+    /// For the runs that can do without the store: they must not wait for a bucket that is down.
+    fn known_backups(&self, choose: impl FnOnce(Listing) -> Vec<KnownBackup>) -> Vec<KnownBackup> {
+        let read = || {
+            let Some(backups) = &self.backups else {
+                return Ok(Vec::new());
+            };
+            let listing = backups.promptly(Backups::list_recent);
+            listing.map(choose).map_err(|error| error.to_string())
+        };
+        // `unread_store` reports a store that can't be read.
+        self.compared.get_or_init(read).clone().unwrap_or_default()
+    }
+
+    fn required_backups(&self) -> Result<&Backups, BackupProblem> {
+        self.backups.as_ref().ok_or_else(|| BackupProblem {
             why: "there is no cluster whose backups could be used".to_owned(),
             help: "choose the group of its members with --group, or name a file".to_owned(),
-        })?;
+        })
+    }
+
+    fn check_store(&self) -> Result<(), BackupProblem> {
+        let backups = self.required_backups()?;
+        // A passphrase can only be asked for before the run's progress is drawn.
+        backups.keys().unlock_signing_key().map_err(problem)?;
+        let pending = backups.promptly(|backups| backups.new_backup("any"));
+        destinations::check_creatable(&pending.map_err(problem)?.path()).map(drop)
+    }
+
+    fn find_backup(&self, wanted: &Wanted, run: &str) -> Result<FoundBackup, BackupProblem> {
+        let backups = self.required_backups()?;
         if *wanted == Wanted::New {
             let path = backups.new_backup(run).map_err(problem)?.path();
             return Ok(FoundBackup {
@@ -217,31 +239,30 @@ impl Files for LocalFiles {
         found.clone().map(|found| found.path)
     }
 
-    fn backups_to_compare(&self) -> Vec<KnownBackup> {
-        let read = || {
-            Ok(self
-                .recent_backups()?
-                .into_compared(&self.backup_keys(), |_| true))
+    fn held_backup(&self, run: &str) -> Result<String, BackupProblem> {
+        let pending = RunBackup {
+            store: self.required_backups()?.store().clone(),
+            run: run.to_owned(),
         };
-        // `skipped_backups` reports a store that can't be read.
-        self.compared.get_or_init(read).clone().unwrap_or_default()
+        Ok(pending.path().display().to_string())
+    }
+
+    fn obstacle_to_storing(&self) -> Option<BackupProblem> {
+        self.obstacle
+            .get_or_init(|| self.check_store().err())
+            .clone()
+    }
+
+    fn unread_store(&self) -> Option<String> {
+        self.compared.get()?.as_ref().err().cloned()
+    }
+
+    fn backups_to_compare(&self) -> Vec<KnownBackup> {
+        self.known_backups(|listing| listing.into_compared(&self.backup_keys(), |_| true))
     }
 
     fn backups_to_name(&self) -> Vec<KnownBackup> {
-        let read = || {
-            let Some(backups) = self.backups.clone() else {
-                return Ok(Vec::new());
-            };
-            let (sender, receiver) = sync_channel(1);
-            // The restore of a file must not wait for a bucket that is down.
-            std::thread::spawn(move || drop(sender.send(backups.list_recent())));
-            let listing = receiver
-                .recv_timeout(LISTING_LIMIT)
-                .map_err(|_| format!("it gave no response within {} s", LISTING_LIMIT.as_secs()))?;
-            let listing = listing.map_err(|error| error.to_string())?;
-            Ok(listing.into_named(&self.backup_keys()))
-        };
-        self.compared.get_or_init(read).clone().unwrap_or_default()
+        self.known_backups(|listing| listing.into_named(&self.backup_keys()))
     }
 
     fn latest_backup(&self) -> Result<Option<KnownBackup>, String> {
@@ -278,12 +299,7 @@ impl Files for LocalFiles {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let found = known.values().flatten();
-        let unread = self.compared.get().and_then(|read| read.as_ref().err());
-        let unread = unread.map(|why| format!("if there is one: {why}"));
-        found
-            .flat_map(|found| found.skipped.clone())
-            .chain(unread)
-            .collect()
+        found.flat_map(|found| found.skipped.clone()).collect()
     }
 
     fn is_chosen_backup(&self, path: &str) -> bool {

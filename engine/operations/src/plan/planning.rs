@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use runbook_backups::{BackupError, Wanted};
+use runbook_backups::{BackupError, Backups, Wanted};
 use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{CheckedRunbook, Parameter};
 use runbook_inventory::{Arguments, Inventory, Overrides};
@@ -60,10 +60,9 @@ impl Inputs {
             // The default backup store depends on the name.
             inputs = Self::read_offline(request, dry, context)?;
         }
-        if let Some(backups) = inputs
-            .files
-            .backups()
-            .filter(|_| inputs.may_choose_backup())
+        if let Some(backups) = inputs.files.backups()
+            && inputs.may_choose_backup()
+            && !inputs.goes_on_without(backups)
         {
             machines::identify(backups, &request.cluster(), context);
         }
@@ -96,6 +95,15 @@ impl Inputs {
         let mut parameters = self.checked.parameters().iter();
         (runbook_plan::restores_data(&self.checked) || runbook_plan::restores_keys(&self.checked))
             && parameters.any(|p| *p.ty.item() == Type::Backup && !is_named(p))
+    }
+
+    /// Whether the store is silent, and the run is a recovery, which doesn't wait for it.
+    fn goes_on_without(&self, backups: &Backups) -> bool {
+        runbook_plan::recovers_from_disk(&self.checked)
+            && matches!(
+                backups.promptly(Backups::list_recent),
+                Err(BackupError::Silent(_))
+            )
     }
 
     /// Whether the hosts have another name for the cluster. A runbook for other hosts doesn't ask them.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use runbook_backups::{BackupKeys, RunBackup};
+use runbook_backups::{BackupKeys, HeldBackup, RunBackup};
 use runbook_model::action::Action;
 use runbook_model::cluster::MemberQuery;
+use runbook_model::event::RunEnd;
 use runbook_model::guard::MEMBER_TIMEOUT_MS;
 use runbook_model::host::HostName;
 use runbook_model::plan::Plan;
@@ -46,8 +47,35 @@ pub(super) fn show(
     }
 }
 
+/// A run that stops before it stores its backup leaves the snapshot on the control node.
+pub(super) fn warn_of_held_backups(
+    plan: &Plan,
+    end: &RunEnd,
+    world: &RealWorld,
+    context: &Context,
+) {
+    // These runs have tried to store it, and have warned if they couldn't.
+    if matches!(end, RunEnd::Done { .. } | RunEnd::RolledBack { .. }) {
+        return;
+    }
+    for planned in plan.actions() {
+        if let Action::StoreBackup { dest } = &planned.action
+            && let Some(held) = HeldBackup::find(Path::new(dest), world.backup_keys())
+        {
+            let file = escape(&held.file().display().to_string());
+            context.warn(format!(
+                "the run's snapshot is in {file} on the control node, unencrypted: keep it until the run has ended, and delete it if it's still there then"
+            ));
+        }
+    }
+}
+
 /// None if the backup isn't there, because its step was left out or a later one has moved it.
 fn saved_backup(dest: &Path, keys: &BackupKeys) -> Option<String> {
+    if let Some(held) = HeldBackup::find(dest, keys) {
+        let file = escape(&held.file().display().to_string());
+        return Some(format!("backup: not stored; its snapshot is in {file}"));
+    }
     let (name, size) = match RunBackup::parse(dest) {
         Some(pending) => {
             let backup = pending.find_recent(keys).ok()?;

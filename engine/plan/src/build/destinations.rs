@@ -22,6 +22,13 @@ impl PlanBuilder<'_> {
             return None;
         }
         let files = self.prepared.request.files;
+        let is_held = matches!(action, Action::SaveSnapshot { is_held: true, .. });
+        if is_held && let Some(BackupProblem { why, help }) = files.obstacle_to_storing() {
+            self.warn(format!(
+                "if the store can't take the backup after the recovery, it stays on the control node, unencrypted: {why}; {help}"
+            ));
+            return None;
+        }
         match files.check_creatable(dest) {
             Ok(Some(dir)) => self.warn(format!(
                 "the run creates the directory {dir} on the control node"

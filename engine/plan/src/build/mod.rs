@@ -10,6 +10,7 @@ mod exposure;
 mod file_faults;
 mod forecast;
 mod foreseen;
+mod held_backups;
 mod host_values;
 pub(crate) mod implied_guards;
 mod later_backups;
@@ -458,6 +459,7 @@ impl<'a> PlanBuilder<'a> {
     fn plan_body(&mut self) -> PlanResult<()> {
         let runbook = self.prepared.request.checked;
         self.plan_lines(runbook.body())?;
+        self.store_remaining_backups();
         self.check_final_trust();
         // A failure can come at any point, so its steps can't count on what the others do.
         let after_run = std::mem::replace(&mut self.prediction, Prediction::new(self.observed));

@@ -57,6 +57,7 @@ impl PlanBuilder<'_> {
         } else {
             self.items.push(planned);
         }
+        self.store_backups_once_serving();
         Ok(())
     }
 

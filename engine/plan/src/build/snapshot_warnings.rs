@@ -10,6 +10,7 @@ use runbook_snapshot::{LEASE_TTL_S, MinorVersion};
 
 use crate::prepare::PreparedRequest;
 use crate::rehearse::restores_data;
+use crate::request::Request;
 use crate::verbs::other_ca_warning;
 use crate::verbs::secrets::installed_config;
 use crate::walk;
@@ -59,6 +60,18 @@ pub(super) fn of_file(path: &str, view: &View) -> Vec<String> {
         ));
     }
     out
+}
+
+/// What a run that replaces the cluster's data couldn't learn from the store.
+pub(super) fn uncompared_backups(request: &Request<'_>) -> Option<String> {
+    let why = request.files.unread_store()?;
+    Some(if walk::recovers_from_disk(request.checked) {
+        format!(
+            "the survivor wasn't compared with the latest backup, which may have later writes: {why}"
+        )
+    } else {
+        format!("a newer backup can't be used, if there is one: {why}")
+    })
 }
 
 /// etcd reads much older snapshots, but supports upgrades by one minor version only.

@@ -55,6 +55,7 @@ pub(super) fn collect(
     }
     let skipped = prepared.request.files.skipped_backups().into_iter();
     out.extend(skipped.map(|backup| format!("a newer backup can't be used, {backup}")));
+    out.extend(snapshot_warnings::uncompared_backups(&prepared.request));
     for value in values.values() {
         if let Value::Snapshot(path) = value {
             out.extend(snapshot_warnings::of_file(path, view));

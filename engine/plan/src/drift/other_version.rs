@@ -127,9 +127,13 @@ fn with_digest(mut action: Action) -> Action {
     {
         *content = FileContent::Text(digest);
     }
-    // They don't say what a backup is for, either.
-    if let Action::SaveSnapshot { purpose, .. } = &mut action {
+    // They don't say what a backup is for, either, and they store it at once.
+    if let Action::SaveSnapshot {
+        purpose, is_held, ..
+    } = &mut action
+    {
         *purpose = Default::default();
+        *is_held = false;
     }
     action
 }
@@ -154,6 +158,8 @@ fn changes(plan: &Plan) -> BTreeMap<DriftLocation, Resources> {
         for work in step.work.iter().filter(|_| step.skipped.is_none()) {
             let actions = work.actions.iter();
             let actions = actions.filter(|planned| !matches!(planned.change, Change::None { .. }));
+            let actions =
+                actions.filter(|planned| !matches!(planned.action, Action::StoreBackup { .. }));
             for (index, planned) in actions.enumerate() {
                 let name = format!("change {number}.{}", index + 1);
                 let location = DriftLocation::Host(work.host.clone());

@@ -78,6 +78,8 @@ impl Prediction {
                 self.view.snapshots.remove(dest);
                 self.view.created_files.insert(dest.clone());
             }
+            // Plans give the backup the same name before and after.
+            Action::StoreBackup { .. } => {}
             Action::IssueCertificates { dir, makes, .. } => self.issue_certificates(dir, makes),
             Action::RestoreSecrets {
                 source, dir, files, ..

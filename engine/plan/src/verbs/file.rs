@@ -266,6 +266,7 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
     let dest = call.required_text("dest")?;
     paths::check_absolute(&dest)?;
     if PendingBackup::parse(Path::new(&source)).is_some()
+        && !super::snapshot::is_held(context, "source")
         && let Err(problem) = call.run.files.check_new_backup_is_readable()
     {
         return Err(PlanErrorKind::Backup {

@@ -7,12 +7,14 @@ use runbook_model::backup_name::PendingBackup;
 use runbook_model::data::ReplayBase;
 use runbook_model::facts::{ProbeRequest, V2Query};
 use runbook_model::guard::Guard;
+use runbook_model::host::MemberSpec;
 use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_model::units;
 
 use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, secrets};
 use crate::backup_purpose::purpose_of;
 use crate::error::{PlanErrorKind, PlanResult};
+use crate::walk::recovers_through;
 
 pub(super) fn needs(call: &VerbCall<'_>) -> PlanResult<ProbeRequest> {
     Ok(ProbeRequest {
@@ -43,16 +45,7 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
     let from_disk = may_read_disk && !is_complete;
     let etcd = context.facts.tool("etcd").filter(|_| from_disk);
     let onto = etcd.and(data).and_then(|data| data.base);
-    let source = match (etcd, &onto) {
-        (_, Some(base @ ReplayBase::Salvage { .. })) => format!("{}, from {base},", spec.name),
-        (_, Some(base)) => format!("the WAL of {}, applied to {base},", spec.name),
-        (Some(_), None) => format!(
-            "{} of {}",
-            spec.data_copy.as_deref().unwrap_or("the disk"),
-            spec.name
-        ),
-        (None, None) => spec.name.clone(),
-    };
+    let source = describe_source(spec, etcd.is_some(), onto.as_ref());
     let pending = PendingBackup::parse(Path::new(&dest));
     let (secrets, notes) = pending.and_then(|_| secrets::sources(context)).unzip();
     let with = secrets
@@ -61,7 +54,12 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         .unwrap_or_default();
     let mut notes = notes.unwrap_or_default();
     notes.extend(secrets::missing_for_new_host(context, secrets.is_some()));
+    let is_held = pending.is_some() && is_held(context, "dest");
     let (place, change) = match pending {
+        Some(_) if is_held => (
+            "in a private file".to_owned(),
+            format!("absent -> {size}{with}"),
+        ),
         Some(of_run) => (
             format!("as a new backup in {}", of_run.store.display()),
             format!("absent -> {size}, compressed{with}"),
@@ -71,6 +69,8 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             format!("absent -> {size}, and {dest}.json next to it"),
         ),
     };
+    // A run may be rolled back because the member's disk is failing, so its snapshot is kept.
+    let undo = is_held.then(|| Action::StoreBackup { dest: dest.clone() });
     let mut work = Work::from(vec![ActionDraft {
         summary: format!("save a snapshot of {source} {place} on the control node"),
         change: changes(change),
@@ -81,8 +81,9 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
             onto,
             secrets,
             purpose: purpose_of(context.line, call.run.checked),
+            is_held,
         },
-        undo: Vec::new(),
+        undo: undo.into_iter().collect(),
     }]);
     work.notes = notes;
     require_one_cluster(context, &mut work);
@@ -98,6 +99,27 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         ));
     }
     Ok(work)
+}
+
+/// Whether a backup in this argument of the verb waits on the control node until the cluster serves.
+pub(super) fn is_held(context: &VerbContext<'_>, argument: &str) -> bool {
+    let path = context.line.arguments.get(argument);
+    path.is_some_and(|path| recovers_through(context.call.run.checked, &path.value))
+}
+
+fn describe_source(spec: &MemberSpec, is_from_disk: bool, onto: Option<&ReplayBase>) -> String {
+    let name = &spec.name;
+    match onto {
+        Some(base @ ReplayBase::Salvage { .. }) => format!("{name}, from {base},"),
+        Some(base) => format!("the WAL of {name}, applied to {base},"),
+        None if is_from_disk => {
+            format!(
+                "{} of {name}",
+                spec.data_copy.as_deref().unwrap_or("the disk")
+            )
+        }
+        None => name.clone(),
+    }
 }
 
 fn require_one_cluster(context: &VerbContext<'_>, work: &mut Work) {

@@ -272,7 +272,9 @@ fn local_phrase(plan: &Plan, usage: LocalUse<'_>, naming: Naming) -> Option<Stri
         }
         LocalUse::Certificates(CertificateChange::NewCa) => "replaces the CA",
         LocalUse::Certificates(CertificateChange::FromBackup) => "restores secrets",
-        LocalUse::Certificates(CertificateChange::AsBefore) | LocalUse::ReadBackup => return None,
+        LocalUse::Certificates(CertificateChange::AsBefore)
+        | LocalUse::StoredBackup
+        | LocalUse::ReadBackup => return None,
     };
     Some(text.to_owned())
 }

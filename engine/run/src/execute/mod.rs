@@ -411,7 +411,7 @@ impl<W: World> Executor<W> {
         }
         self.reconcile().await?;
         Box::pin(self.reopen_cleanups()).await?;
-        self.reopen_trials()?;
+        self.reopen_steps()?;
         if self.state.rollback.is_some()
             && let Some(failure) = self.finish_started_work().await?
         {

@@ -45,9 +45,9 @@ impl<W: World> Executor<W> {
         Ok(())
     }
 
-    pub(super) fn reopen_trials(&mut self) -> Result<(), RunError> {
-        let trials = crate::trials_to_repeat(&self.plan, &self.state);
-        let steps: Vec<_> = trials.iter().map(|step| step.number).collect();
+    pub(super) fn reopen_steps(&mut self) -> Result<(), RunError> {
+        let repeated = crate::steps_to_repeat(&self.plan, &self.state);
+        let steps: Vec<_> = repeated.iter().map(|step| step.number).collect();
         if steps.is_empty() {
             return Ok(());
         }

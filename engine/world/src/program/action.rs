@@ -140,6 +140,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
         | Action::RestoreSecrets { .. }
         | Action::ReinstateCertificates { .. }
         | Action::SaveSnapshot { .. }
+        | Action::StoreBackup { .. }
         | Action::RestoreKeys { .. }
         | Action::Download { .. }
         | Action::ChangeCluster { .. } => {

@@ -87,6 +87,7 @@ const fn is_control_action(action: &Action) -> bool {
             | Action::RestoreSecrets { .. }
             | Action::ReinstateCertificates { .. }
             | Action::SaveSnapshot { .. }
+            | Action::StoreBackup { .. }
             | Action::RestoreKeys { .. }
             | Action::Download { .. }
             | Action::ChangeCluster { .. }

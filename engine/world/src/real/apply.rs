@@ -196,7 +196,9 @@ const fn saves_snapshot(action: &Action) -> bool {
 
 /// Whether an action only reads, or only works with the run's own files.
 fn spares_members(action: &Action, run: &str) -> bool {
-    saves_snapshot(action) || action.is_scratch_work(run)
+    saves_snapshot(action)
+        || matches!(action, Action::StoreBackup { .. })
+        || action.is_scratch_work(run)
 }
 
 /// Whether the member may be in another cluster afterwards.

@@ -3,24 +3,15 @@
 use std::path::Path;
 use std::time::Duration;
 
-use runbook_model::action::BackupPurpose;
 use runbook_model::action::{Action, Outcome};
-use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
-use runbook_model::host::HostName;
-use runbook_model::snapshot::SecretSources;
 use runbook_pki::{PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate};
 use runbook_run::ChangeTarget;
 use runbook_run::world::{Order, Progress, World as _};
-use tokio::time::timeout_at;
 
 use super::apply::OrderExecutor;
 use super::observe::now_ms;
-use super::replay::Recovery;
-use super::replayer::Replayer;
 use super::secrets;
-use super::upload_stream::transfer_reporter;
-use crate::etcd::{Destination, save_from_disk};
 
 /// How long a snapshot stream may stall.
 pub(super) const SNAPSHOT_IDLE_LIMIT: Duration = Duration::from_secs(30);
@@ -33,25 +24,8 @@ impl OrderExecutor<'_> {
             action @ (Action::IssueCertificates { .. }
             | Action::RotateCa { .. }
             | Action::ReinstateCertificates { .. }) => update_certificates(action.clone()).await,
-            Action::SaveSnapshot {
-                member,
-                dest,
-                from_disk_with,
-                onto,
-                secrets,
-                purpose,
-            } => {
-                let etcd = from_disk_with.as_deref();
-                Box::pin(self.save_snapshot(
-                    member,
-                    dest,
-                    etcd,
-                    onto.as_ref(),
-                    secrets.as_ref(),
-                    *purpose,
-                ))
-                .await
-            }
+            action @ Action::SaveSnapshot { .. } => Box::pin(self.save_snapshot(action)).await,
+            Action::StoreBackup { dest } => Box::pin(self.store_backup(dest)).await,
             Action::RestoreSecrets {
                 source,
                 dir,
@@ -109,77 +83,6 @@ impl OrderExecutor<'_> {
         self.world
             .keep_journal(self.host, cluster, run, journal)
             .await
-    }
-
-    /// A snapshot that this run has already saved is reused; an incomplete one is taken again.
-    async fn save_snapshot(
-        &self,
-        member: &HostName,
-        dest: &str,
-        from_disk_with: Option<&str>,
-        onto: Option<&ReplayBase>,
-        secrets: Option<&SecretSources>,
-        purpose: BackupPurpose,
-    ) -> Outcome {
-        let world = self.world;
-        let Some(spec) = world.specs.get(member) else {
-            return failed(format!("`{member}` has no etcd member"));
-        };
-        let mut source = world.source_cluster(spec);
-        source.purpose = purpose;
-        if let Some(sources) = secrets {
-            let warn = |text| drop(self.progress.send(Progress::Warning(text)));
-            match Box::pin(world.seal_secrets(spec, sources, dest, warn)).await {
-                Ok(sealed) => source.secrets = Some(sealed),
-                Err(why) => return failed(why),
-            }
-        }
-        let destination = Destination {
-            path: Path::new(dest),
-            source: &source,
-            run: &self.order.run,
-            keys: &world.state.settings.backup_keys,
-            replace: false,
-            idle: SNAPSHOT_IDLE_LIMIT,
-        };
-        let progress = self.progress.clone();
-        let mut report = transfer_reporter(progress);
-        let saving = async {
-            let Some(etcd) = from_disk_with else {
-                let on_disk = Box::pin(world.known_database(spec)).await;
-                let saving = world
-                    .members
-                    .save_known(spec, destination, on_disk, &mut report);
-                return saving.await;
-            };
-            let limit = Duration::from_millis(self.order.timeout_ms);
-            let run = &self.order.run;
-            let recovered = Box::pin(world.recover(Recovery {
-                spec,
-                etcd: Replayer::Member(etcd),
-                onto,
-                run,
-                limit,
-            }));
-            let recovered = async { recovered.await.map_err(|error| error.to_string()) };
-            save_from_disk(spec, destination, recovered).await
-        };
-        match timeout_at(self.deadline, saving).await {
-            Ok(Ok(saved)) => {
-                if let Some(text) = saved.manifest.corruption_warning() {
-                    drop(self.progress.send(Progress::Warning(text)));
-                }
-                world.state.snapshots.note_saved(Path::new(dest), &saved);
-                Outcome::Done {
-                    changed: saved.changed,
-                }
-            }
-            Ok(Err(error)) => failed(format!("{error}: {}", error.help())),
-            Err(_) => failed(format!(
-                "it exceeded its time limit of {} s",
-                self.order.timeout_ms.div_ceil(1000)
-            )),
-        }
     }
 }
 

@@ -67,6 +67,7 @@ mod replayer;
 mod reports;
 mod salvage;
 mod salvage_steps;
+mod save_backup;
 mod secrets;
 mod segments;
 mod sent_snapshots;

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::Timestamp;
-use runbook_backups::{BackupError, BackupKeys, Manifest, PlainSnapshot, RunBackup, TemporaryFile};
+use runbook_backups::{
+    BackupError, BackupKeys, HeldBackup, Manifest, PlainSnapshot, RunBackup, TemporaryFile,
+};
 use runbook_model::cluster::Alarm;
 use runbook_model::host::MemberSpec;
 use runbook_model::snapshot::{CheckedLogin, SnapshotFacts, SnapshotSource, SnapshotUsers};
@@ -74,6 +76,15 @@ impl UnpackedSnapshots {
         }
     }
 
+    /// Lets the run read a new backup from the file that was verified.
+    pub(super) fn note_copy(&self, path: &Path, saved: &SavedSnapshot) {
+        if let Some(copy) = &saved.copy {
+            self.verified.note(copy, &saved.snapshot);
+            let mut copies = self.copies.lock().unwrap_or_else(PoisonError::into_inner);
+            copies.insert(path.to_owned(), Arc::new(copy.clone()));
+        }
+    }
+
     /// Reads a new backup from its store. If it unpacks to the bytes that were verified, it needs
     /// no copy, and is neither hashed nor walked again.
     fn read_back(
@@ -82,28 +93,20 @@ impl UnpackedSnapshots {
         sha256: Option<&str>,
         keys: &BackupKeys,
     ) -> Option<SnapshotReport> {
-        let SavedSnapshot {
-            snapshot,
-            copy,
-            manifest,
-            ..
-        } = self
+        let saved = self
             .saved
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .remove(path)?;
+        let snapshot = &saved.snapshot;
         let backup = RunBackup::parse(path)?.find_readable(keys).ok()?;
-        if backup.manifest.stored != manifest.stored
+        if backup.manifest.stored != saved.manifest.stored
             || sha256.is_some_and(|expected| expected != snapshot.sha256())
             || !backup.unpacks_to(snapshot.checksum()?, keys).ok()?
         {
             return None;
         }
-        if let Some(copy) = copy {
-            self.verified.note(&copy, &snapshot);
-            let mut copies = self.copies.lock().unwrap_or_else(PoisonError::into_inner);
-            copies.insert(path.to_owned(), Arc::new(copy));
-        }
+        self.note_copy(path, &saved);
         Some(snapshot.report().clone())
     }
 
@@ -183,7 +186,16 @@ pub(super) fn snapshot_facts(
         facts.has_unusable_manifest = manifest.is_none() && Manifest::path(path).exists();
         if let Some(manifest) = manifest {
             facts.taken_s = manifest.taken_at().map(Timestamp::as_second);
-            facts.source = Some(source(manifest, settings));
+            // A recovery brings back no secrets, so it mustn't ask for the key that opens them.
+            let is_held = HeldBackup::find(path, keys).is_some();
+            let secrets = if is_held { None } else { manifest.secrets };
+            facts.source = Some(source(
+                Manifest {
+                    secrets,
+                    ..manifest
+                },
+                settings,
+            ));
         }
         facts
     };

@@ -323,6 +323,7 @@ async fn works_with_authentication() {
             keys: &NO_KEYS,
             replace: false,
             idle: limit,
+            held: None,
         };
         let saved = save_snapshot(
             &routes,

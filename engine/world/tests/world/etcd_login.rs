@@ -187,6 +187,7 @@ async fn changes_a_cluster() {
             run: "r1",
             replace: false,
             idle: LIMIT,
+            held: None,
         };
         let saved = members.save_snapshot(&specs[0], to, &mut |_, _| {}).await;
         let manifest = saved.unwrap().manifest;

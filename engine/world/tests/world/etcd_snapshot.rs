@@ -47,6 +47,7 @@ fn destination(path: &Path) -> Destination<'_> {
         keys: &NO_KEYS,
         replace: false,
         idle: Duration::from_secs(10),
+        held: None,
     }
 }
 

@@ -12,7 +12,7 @@ mod uses;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use runbook_backups::{Backups, RunBackup, TemporaryFile};
+use runbook_backups::{Backups, HeldBackup, RunBackup, TemporaryFile};
 use runbook_model::action::Action;
 use runbook_model::advice::command::ROLLBACK;
 use runbook_model::facts::sha256;
@@ -166,11 +166,15 @@ impl RunFiles<'_> {
             && let Some(pending) = RunBackup::parse(Path::new(path))
             && let Some(backups) = self.backups()?
         {
-            return Ok(backups
-                .new_backup(&pending.run)?
-                .path()
-                .display()
-                .to_string());
+            let here = if is_held(path, plan) {
+                RunBackup {
+                    store: backups.store().clone(),
+                    ..pending
+                }
+            } else {
+                backups.new_backup(&pending.run)?
+            };
+            return Ok(here.path().display().to_string());
         }
         let journal = runs_dir(self.context).path(&plan.run);
         let name = Path::new(path).file_name().unwrap_or_default();
@@ -218,6 +222,13 @@ impl RunFiles<'_> {
             return self.candidates_to_cut(earlier);
         }
         let mut candidates = Vec::new();
+        if HeldBackup::find(Path::new(path), self.hosts.world.backup_keys()).is_some() {
+            let held = FileUse {
+                is_saved_later: true,
+                ..FileUse::default()
+            };
+            candidates.extend(self.new_path(path, &held, plan).map(PathBuf::from));
+        }
         let backups = usage.is_snapshot.then(|| self.backups().ok()?).flatten();
         let pending = RunBackup::parse(Path::new(path));
         let is_same = |backup: &runbook_backups::Backup| match &usage.sha256 {
@@ -226,6 +237,10 @@ impl RunFiles<'_> {
                 .as_ref()
                 .is_some_and(|p| p.run == backup.manifest.run),
         };
+        let backups = backups.filter(|backups| {
+            // The hosts have a held backup, too, so it's no use waiting for its store.
+            !is_held(path, plan) || backups.promptly(Backups::list_recent).is_ok()
+        });
         if let Some(backups) = backups {
             let recent = backups
                 .list_recent()
@@ -307,4 +322,10 @@ impl RunFiles<'_> {
             }),
         }
     }
+}
+
+/// Whether the run keeps this backup on its control node until the cluster serves.
+fn is_held(path: &str, plan: &Plan) -> bool {
+    let mut actions = plan.actions().map(|planned| &planned.action);
+    actions.any(|action| matches!(action, Action::StoreBackup { dest } if dest == path))
 }

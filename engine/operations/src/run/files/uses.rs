@@ -25,19 +25,14 @@ pub(super) struct FileUse {
 }
 
 impl RunFiles<'_> {
-    fn repeated_trials(&self) -> impl Iterator<Item = &PlanStep> {
+    fn repeated_steps(&self) -> impl Iterator<Item = &PlanStep> {
         let plan = self.state.plan.iter().filter(|_| !self.is_undone);
-        plan.flat_map(|plan| runbook_run::trials_to_repeat(plan, self.state))
+        plan.flat_map(|plan| runbook_run::steps_to_repeat(plan, self.state))
     }
 
     /// Whether the run still has to do a host's part of a step.
     fn is_pending(&self, step: &PlanStep, host: &HostName) -> bool {
-        let mut actions = step.work.iter().flat_map(|work| &work.actions);
-        if actions.any(|planned| planned.action.is_kept_trial())
-            && self
-                .repeated_trials()
-                .any(|trial| trial.number == step.number)
-        {
+        if self.repeated_steps().any(|own| own.number == step.number) {
             return true;
         }
         let progress = self.state.steps.get(&step.number).map(|s| s.host(host));
@@ -71,7 +66,7 @@ impl RunFiles<'_> {
         let requires = plan.requires.iter().filter(|_| self.state.steps.is_empty());
         let mut guards: Vec<_> = requires.collect();
         guards.extend(
-            self.repeated_trials()
+            self.repeated_steps()
                 .flat_map(|step| step.requires.iter().chain(&step.ensures)),
         );
         for item in plan.items.iter().skip(self.state.cursor) {
@@ -169,6 +164,8 @@ impl ActionTurn<'_> {
                     LocalUse::SavedBackup => (true, true),
                     LocalUse::ReadBackup => (true, false),
                     LocalUse::Downloaded(_) => (false, true),
+                    // Without its file, the step only warns.
+                    LocalUse::StoredBackup => return,
                     // `certificates.rs` finds that directory.
                     LocalUse::Certificates(_) => return,
                 };

@@ -82,7 +82,8 @@ fn is_preparation(action: &Action) -> bool {
         | Action::DaemonReload
         | Action::TrialRestore { .. }
         | Action::RemoveTrial { .. }
-        | Action::SaveSnapshot { .. } => true,
+        | Action::SaveSnapshot { .. }
+        | Action::StoreBackup { .. } => true,
         Action::CopyFile { .. }
         | Action::PutBack { .. }
         | Action::RotateCa { .. }

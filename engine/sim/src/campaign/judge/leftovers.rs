@@ -123,6 +123,7 @@ fn changed_item(action: &Action) -> Option<&str> {
         | Action::RestoreDataDir { .. }
         | Action::RehearseMember { .. }
         | Action::SaveSnapshot { .. }
+        | Action::StoreBackup { .. }
         | Action::RestoreKeys { .. }
         | Action::Download { .. }
         | Action::MoveDataDir { .. }

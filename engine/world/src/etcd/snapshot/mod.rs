@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_client::Client;
-use runbook_backups::{BackupKeys, Manifest, PlainSnapshot, SealedSecrets};
+use runbook_backups::{BackupKeys, HeldBackup, Manifest, PlainSnapshot, SealedSecrets};
 use runbook_model::action::BackupPurpose;
 use runbook_model::cluster::HashKv;
 use runbook_model::facts::DataDirOrigin;
@@ -26,7 +26,7 @@ use super::route::{Forward, Routes};
 pub use error::SaveError;
 use part_file::PartFile;
 use proof::{Arrived, prove};
-use store::{open_store, reuse_existing, store};
+use store::{Place, reuse_existing, store};
 pub(super) use stream::temporary_snapshot;
 use stream::{connect_alone, receive};
 
@@ -72,6 +72,8 @@ pub struct Destination<'a> {
     pub replace: bool,
     /// How long the stream may stall.
     pub idle: Duration,
+    /// Set if a [`RunBackup`] is to wait there, and not go to its store yet.
+    pub held: Option<&'a HeldBackup>,
 }
 
 /// A database from a member's disk, with the hash that makes it a snapshot.
@@ -101,8 +103,11 @@ pub struct SavedSnapshot {
     pub snapshot: VerifiedSnapshot,
     /// False if this run had already saved it.
     pub changed: bool,
-    /// The plain file of a backup that was made from a disk. A recovery goes on to restore it.
+    /// The plain file of a backup that is held, or was made from a disk. A recovery goes on to
+    /// restore it.
     pub copy: Option<PlainSnapshot>,
+    /// Why a backup that was to be held went to its store instead.
+    pub not_held: Option<String>,
 }
 
 /// Streams a member's snapshot to a file, and gives the file its final name only after verifying
@@ -115,7 +120,7 @@ pub async fn save_snapshot<F: Forward>(
     earlier: EarlierAnswers,
     progress: TransferProgress<'_>,
 ) -> Result<SavedSnapshot, SaveError> {
-    let backups = open_store(spec, destination).await?;
+    let place = Place::open(spec, destination).await?;
     if let Some(saved) = reuse_existing(destination).await? {
         return Ok(saved);
     }
@@ -148,7 +153,11 @@ pub async fn save_snapshot<F: Forward>(
         let part = PartFile::create(destination.path)?;
         part.check_room(u64::try_from(status.db_size()).unwrap_or(0))?;
         let digest = receive(&connection, spec, &part, destination.idle, progress).await?;
-        (part, Arrived::Hashed(digest))
+        if destination.held.is_some() {
+            (part.into_complete(digest.clone()), Arrived::Hashed(digest))
+        } else {
+            (part, Arrived::Hashed(digest))
+        }
     };
     let taken_at = now();
     let (snapshot, proven) = prove(&connection, spec, &part.path(), arrived, earlier.hash).await?;
@@ -167,7 +176,7 @@ pub async fn save_snapshot<F: Forward>(
         proven_by_member: proven,
         ..Manifest::default()
     };
-    store(backups, part, snapshot, spec, destination, manifest).await
+    store(place, part, snapshot, spec, destination, manifest).await
 }
 
 /// Saves a database from a member's disk as a snapshot like any other. `salvage` gets it, with the
@@ -177,7 +186,7 @@ pub async fn save_from_disk(
     destination: Destination<'_>,
     salvage: impl Future<Output = Result<(DiskSnapshot, Arc<Wal>), String>>,
 ) -> Result<SavedSnapshot, SaveError> {
-    let backups = open_store(spec, destination).await?;
+    let place = Place::open(spec, destination).await?;
     if let Some(saved) = reuse_existing(destination).await? {
         return Ok(saved);
     }
@@ -198,7 +207,7 @@ pub async fn save_from_disk(
         taken_at: now(),
         ..Manifest::default()
     };
-    store(backups, part, snapshot, spec, destination, manifest).await
+    store(place, part, snapshot, spec, destination, manifest).await
 }
 
 fn now() -> String {

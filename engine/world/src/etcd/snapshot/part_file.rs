@@ -3,9 +3,11 @@
 use std::fs::File;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use runbook_backups::{Manifest, PlainSnapshot, RunBackup, TemporaryFile};
 use runbook_model::units::bytes;
+use runbook_snapshot::StreamDigest;
 use runbook_text::file::{dir_of, replace, sync_dir_of};
 use tempfile::{Builder, NamedTempFile};
 
@@ -75,6 +77,15 @@ impl PartFile {
             bytes(needed)
         );
         Err(self.error("write", std::io::Error::new(ErrorKind::StorageFull, why)))
+    }
+
+    /// Lets a temporary file outlast the save. `digest` has seen all its bytes.
+    pub(super) fn into_complete(self, digest: StreamDigest) -> Self {
+        let Self::Temporary(file) = self else {
+            return self;
+        };
+        let plain = PlainSnapshot::from_hashed(Arc::new(file), digest);
+        Self::Fetched(plain)
     }
 
     pub(super) fn into_fetched(self) -> Option<PlainSnapshot> {

@@ -1,8 +1,8 @@
 //! Puts a verified snapshot into its file or its store, with its manifest.
 
 use runbook_backups::{
-    Backup, BackupError, BackupNotes, Backups, Cluster, Manifest, PlainSnapshot, RunBackup,
-    TimelineRecord,
+    Backup, BackupError, BackupNotes, Backups, Cluster, HeldBackup, Manifest, PlainSnapshot,
+    RunBackup, TimelineRecord,
 };
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::host::MemberSpec;
@@ -11,15 +11,81 @@ use runbook_snapshot::{Allow, VerifiedSnapshot};
 use super::part_file::PartFile;
 use super::{Destination, SaveError, SavedSnapshot, run_blocking};
 
+/// Where a snapshot goes.
+pub(super) enum Place<'a> {
+    File,
+    Store(Box<Backups>),
+    Held(&'a HeldBackup),
+}
+
+impl<'a> Place<'a> {
+    /// A backup that is held doesn't touch its store.
+    pub(super) async fn open(
+        spec: &MemberSpec,
+        destination: Destination<'a>,
+    ) -> Result<Self, SaveError> {
+        match (destination.held, RunBackup::parse(destination.path)) {
+            (Some(held), _) => Ok(Self::Held(held)),
+            (None, Some(pending)) => {
+                let backups = open_store(pending, spec, destination).await?;
+                Ok(Self::Store(Box::new(backups)))
+            }
+            (None, None) => Ok(Self::File),
+        }
+    }
+}
+
 /// Gives a verified snapshot its place. `of_member` has the fields that only the member knows.
 pub(super) async fn store(
-    backups: Option<Backups>,
+    place: Place<'_>,
     part: PartFile,
     snapshot: VerifiedSnapshot,
     spec: &MemberSpec,
     destination: Destination<'_>,
     of_member: Manifest,
 ) -> Result<SavedSnapshot, SaveError> {
+    let mut manifest = describe(&snapshot, spec, destination, of_member);
+    let mut not_held = None;
+    let backups = match place {
+        Place::File => {
+            part.finish(destination.path, destination.replace, &manifest)?;
+            return Ok(SavedSnapshot {
+                manifest,
+                snapshot,
+                changed: true,
+                copy: None,
+                not_held,
+            });
+        }
+        Place::Store(backups) => Some(*backups),
+        Place::Held(held) => match hold(held, &part, &manifest).await? {
+            Ok(()) => None,
+            // A full home directory must not end a recovery whose store works.
+            Err(error) => {
+                not_held = Some(error.to_string());
+                let opened = open_store(held.pending().clone(), spec, destination).await;
+                Some(opened.map_err(|_| error)?)
+            }
+        },
+    };
+    if let Some(backups) = backups {
+        manifest = add_to_store(backups, &part, manifest).await?;
+    }
+    Ok(SavedSnapshot {
+        manifest,
+        snapshot,
+        changed: true,
+        copy: part.into_fetched(),
+        not_held,
+    })
+}
+
+fn describe(
+    snapshot: &VerifiedSnapshot,
+    spec: &MemberSpec,
+    destination: Destination<'_>,
+    of_member: Manifest,
+) -> Manifest {
     let (database, source) = (snapshot.database(), destination.source);
     let cluster_id = u64::from_str_radix(&of_member.cluster_id, 16).unwrap_or(0);
     let is_own = |receipt: &DataDirOrigin| receipt.is_of(cluster_id, database.current_revision());
@@ -29,18 +95,21 @@ pub(super) async fn store(
     };
     let starts = source.starts.iter().filter(|(name, _)| is_member(name));
     let unbroken_since = starts.map(|(_, start)| *start).min();
-    let manifest = Manifest {
+    let pending = RunBackup::parse(destination.path);
+    Manifest {
         cas: source.cas.clone(),
         secrets: source.secrets.clone(),
         // A store finds each backup of a run by this name.
-        run: RunBackup::parse(destination.path)
-            .map_or_else(|| destination.run.to_owned(), |pending| pending.run),
+        run: pending
+            .as_ref()
+            .map_or(destination.run, |pending| &pending.run)
+            .to_owned(),
         cluster: source.name_of(spec),
         hosts: source.hosts.clone(),
         inventory: source.inventory.clone(),
         machines: source.machines.clone(),
         had_v2_keys: source.has_v2_keys,
-        timeline: backups.as_ref().map(|_| TimelineRecord {
+        timeline: pending.as_ref().map(|_| TimelineRecord {
             restored_from: source
                 .receipts
                 .iter()
@@ -48,7 +117,7 @@ pub(super) async fn store(
                 .map(|receipt| receipt.snapshot_sha256.clone()),
             ..TimelineRecord::default()
         }),
-        notes: backups.as_ref().map(|_| BackupNotes {
+        notes: pending.as_ref().map(|_| BackupNotes {
             purpose: source.purpose,
             name: spec.cluster.clone(),
             keep: destination.keys.keep.clone(),
@@ -65,34 +134,26 @@ pub(super) async fn store(
         auth_enabled: database.auth.enabled,
         ..of_member
     }
-    .with_format();
-    let (manifest, copy) = match backups {
-        Some(backups) => (
-            add_to_store(backups, &part, manifest).await?,
-            part.into_fetched(),
-        ),
-        None => {
-            part.finish(destination.path, destination.replace, &manifest)?;
-            (manifest, None)
-        }
-    };
-    Ok(SavedSnapshot {
-        manifest,
-        snapshot,
-        changed: true,
-        copy,
-    })
+    .with_format()
 }
 
-/// Refuses a store that another cluster uses before anything is written to it. None if the
-/// destination is a file.
-pub(super) async fn open_store(
+async fn hold(
+    held: &HeldBackup,
+    part: &PartFile,
+    manifest: &Manifest,
+) -> Result<Result<(), BackupError>, SaveError> {
+    let held = held.clone();
+    let manifest = manifest.clone();
+    let path = part.path();
+    run_blocking(&part.path(), move || held.write(&path, &manifest)).await
+}
+
+/// Refuses a store that another cluster uses before anything is written to it.
+async fn open_store(
+    of_run: RunBackup,
     spec: &MemberSpec,
     destination: Destination<'_>,
-) -> Result<Option<Backups>, SaveError> {
-    let Some(of_run) = RunBackup::parse(destination.path) else {
-        return Ok(None);
-    };
+) -> Result<Backups, SaveError> {
     let cluster = Cluster {
         name: destination.source.name_of(spec),
         hosts: destination.source.hosts.clone(),
@@ -101,7 +162,7 @@ pub(super) async fn open_store(
     let backups = Backups::new(of_run.store, cluster, destination.keys.clone());
     let open = move || {
         backups.prepare()?;
-        Ok(Some(backups))
+        Ok(backups)
     };
     run_blocking(destination.path, open).await?
 }
@@ -126,16 +187,21 @@ pub(super) async fn reuse_existing(
     let exists = || SaveError::Exists {
         path: destination.path.to_owned(),
     };
-    let manifest = match RunBackup::parse(&path) {
-        Some(of_run) => match find(of_run, destination).await? {
-            Ok(backup) => backup.manifest,
-            Err(BackupError::NotFound { .. }) => return Ok(None),
+    let manifest = match (destination.held, RunBackup::parse(&path)) {
+        (Some(held), _) => held.manifest(),
+        (None, Some(of_run)) => match find(of_run, destination).await? {
+            Ok(backup) => Some(backup.manifest),
+            Err(BackupError::NotFound { .. }) => None,
             Err(error) => return Err(error.into()),
         },
-        None if path.exists() && !destination.replace => Manifest::load(&path)
-            .filter(|manifest| manifest.run == destination.run)
-            .ok_or_else(exists)?,
-        None => return Ok(None),
+        (None, None) if path.exists() && !destination.replace => {
+            let own = Manifest::load(&path).filter(|manifest| manifest.run == destination.run);
+            Some(own.ok_or_else(exists)?)
+        }
+        (None, None) => None,
+    };
+    let Some(manifest) = manifest else {
+        return Ok(None);
     };
     let sha256 = runbook_snapshot::parse_sha256(&manifest.sha256).map_err(|_| exists())?;
     let keys = destination.keys.clone();
@@ -144,7 +210,10 @@ pub(super) async fn reuse_existing(
         Ok(plain.verify(Some(&sha256), Allow::default()).ok())
     });
     let snapshot = match verified.await? {
-        Ok(verified) => verified.ok_or_else(exists)?,
+        Ok(Some(verified)) => verified,
+        // The private file is this run's own, so it may be replaced.
+        Ok(None) if destination.held.is_some() => return Ok(None),
+        Ok(None) => return Err(exists()),
         // Without the private key, another one is saved.
         Err(BackupError::Encrypted(_)) => return Ok(None),
         Err(error) => return Err(error.into()),
@@ -154,6 +223,7 @@ pub(super) async fn reuse_existing(
         snapshot,
         changed: false,
         copy: None,
+        not_held: None,
     }))
 }
 
