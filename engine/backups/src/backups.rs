@@ -21,6 +21,7 @@ use crate::listing::Purpose;
 use crate::manifest::Manifest;
 use crate::packing::pack;
 use crate::prune::Pruned;
+use crate::revisions::RevisionRecord;
 use crate::run_backup::RunBackup;
 use crate::signature::{sign, signing_key};
 use crate::store::Store;
@@ -92,8 +93,8 @@ impl Backups {
         })
     }
 
-    /// Stores a verified snapshot. The manifest's `stored`, `sorts_at`, `previous`, `timeline` and
-    /// `notes` are filled in.
+    /// Stores a verified snapshot. The manifest's `stored`, `sorts_at`, `previous`, `timeline`,
+    /// `notes`, `content` and `revisions` are filled in.
     ///
     /// # Errors
     /// If it can't be written. Then nothing is listed.
@@ -142,6 +143,7 @@ impl Backups {
         let newest = newest.max(before.as_ref().map(|before| before.manifest.position()));
         let ahead = newest.filter(|newest| *newest >= manifest.position());
         manifest.sorts_at = ahead.map(|newest| newest.saturating_add(1));
+        manifest.revisions = RevisionRecord::read(snapshot);
         let copy = snapshot
             .try_clone()
             .map_err(|error| BackupError::file("write", self.store.place(), error))?;

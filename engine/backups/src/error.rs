@@ -9,6 +9,7 @@ use runbook_text::command::{BACKUPS, KEYS};
 
 use crate::backup::{Doubt, Unusable};
 use crate::protection::Unread;
+use crate::revisions::MissingRevision;
 use crate::search::SearchError;
 use crate::silence::Silence;
 use crate::temporary_file::temporary_dir;
@@ -127,6 +128,8 @@ pub enum BackupError {
     },
     #[error("there is no {which} in `{}`", store.display())]
     NotFound { which: String, store: PathBuf },
+    #[error(transparent)]
+    MissingRevision(Box<MissingRevision>),
     #[error("no {which} in `{}` can be restored: {}", store.display(), reasons.join("; "))]
     AllUnusable {
         which: String,
@@ -224,6 +227,7 @@ impl BackupError {
             Self::Bucket { help, .. }
             | Self::NoCredentials { help, .. }
             | Self::InvalidSetting { help, .. } => help,
+            Self::MissingRevision(missing) => missing.help(),
             Self::Silent(silence) => silence.help,
             Self::Search(error) => error.help(),
             Self::Source { .. } => {

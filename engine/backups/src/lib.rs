@@ -52,6 +52,7 @@ mod plain_snapshot;
 mod protection;
 mod provider;
 mod prune;
+mod revisions;
 mod run_backup;
 mod search;
 mod secrets;
@@ -86,6 +87,7 @@ pub use passphrase::UnlockedKeys;
 pub use plain_snapshot::{PlainSnapshot, verify_hashed, verify_snapshot};
 pub use protection::Unread;
 pub use prune::Pruned;
+pub use revisions::{MissingRevision, RevisionRecord};
 pub use run_backup::RunBackup;
 pub use runbook_model::backup_name::Wanted;
 pub use search::{

@@ -17,6 +17,7 @@ use crate::history::content::ContentRecord;
 use crate::history::legacy;
 use crate::history::record::{BackupNotes, TimelineRecord};
 use crate::keys::BackupKeys;
+use crate::revisions::RevisionRecord;
 use crate::run_backup::RunBackup;
 use crate::secrets::SealedSecrets;
 use crate::store::is_url;
@@ -98,6 +99,9 @@ pub struct Manifest {
     /// None outside of a store, before 0.5, and during a compaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<ContentRecord>,
+    /// None outside of a store, and before 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revisions: Option<RevisionRecord>,
 }
 
 /// A compressed file, as it must be to be used.
@@ -144,6 +148,7 @@ impl Manifest {
         Format::TIMELINE.check(json["timeline"]["format"].as_u64().unwrap_or(1))?;
         Format::BACKUP_NOTES.check(json["notes"]["format"].as_u64().unwrap_or(1))?;
         Format::BACKUP_CONTENT.check(json["content"]["format"].as_u64().unwrap_or(1))?;
+        Format::BACKUP_REVISIONS.check(json["revisions"]["format"].as_u64().unwrap_or(1))?;
         Format::MANIFEST.check(json["format"].as_u64().unwrap_or(1))
     }
 

@@ -131,6 +131,6 @@ fn time_of(id: &str) -> Option<Timestamp> {
     format!("{date}T{}Z", time.replace('-', ":")).parse().ok()
 }
 
-fn revision_of(id: &str) -> Option<u64> {
+pub(crate) fn revision_of(id: &str) -> Option<u64> {
     id.split_once("Z-r")?.1.parse().ok()
 }

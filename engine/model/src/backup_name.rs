@@ -24,6 +24,13 @@ pub enum Wanted {
     Id(String),
 }
 
+impl Wanted {
+    /// Whether the operator has left the choice to `runbook`.
+    pub const fn is_latest(&self) -> bool {
+        matches!(self, Self::Latest | Self::KeySource)
+    }
+}
+
 /// The name of a runbook that restores keys, as the IDs of its runs have it. By this, the `prune`
 /// of an earlier release knows the backup that an undo needs.
 pub fn key_restore_name(runbook: &str) -> String {

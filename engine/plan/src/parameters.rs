@@ -114,7 +114,8 @@ pub(crate) fn with_inventory(
     }
     for parameter in request.checked.parameters() {
         if let Type::RevisionOf(backup) = parameter.ty.item() {
-            parameters.apply_revision(&parameter.name.value, backup);
+            let applied = parameters.apply_revision(request, &parameter.name.value, backup);
+            problems.extend(applied.err().map(|problem| problem.at(parameter.name.span)));
         }
     }
     let order: Vec<&String> = request
@@ -131,16 +132,31 @@ pub(crate) fn with_inventory(
 
 impl Parameters {
     /// Makes a backup's parameter name it at a revision, if that is set. The plan still lists the
-    /// backup itself.
-    fn apply_revision(&mut self, name: &str, backup: &str) {
+    /// backup itself, which the revision chooses unless it was named.
+    fn apply_revision(
+        &mut self,
+        request: &Request<'_>,
+        name: &str,
+        backup: &str,
+    ) -> PlanResult<()> {
         let Some(&Value::Int(revision)) = self.common.get(name) else {
-            return;
+            return Ok(());
         };
         for values in self.by_host.values_mut().chain([&mut self.common]) {
-            if let Some(Value::Text(snapshot)) = values.get_mut(backup) {
-                *snapshot = EarlierRevision { snapshot, revision }.to_string();
+            let Some(Value::Text(snapshot)) = values.get_mut(backup) else {
+                continue;
+            };
+            let other = request.files.backup_with_revision(snapshot, revision);
+            if let Some(other) = other.map_err(|problem| backup_error(name, problem))? {
+                for listed in self.listed.iter_mut().filter(|p| p.name == backup) {
+                    listed.value = listed.value.replace(snapshot.as_str(), &other);
+                    listed.from = format!("the backup with revision {revision}");
+                }
+                *snapshot = other;
             }
+            *snapshot = EarlierRevision { snapshot, revision }.to_string();
         }
+        Ok(())
     }
 
     fn set_common(&mut self, name: &str, value: Value, from: String) {
@@ -306,14 +322,12 @@ fn find_backup(
     } else {
         request.files.backup(wanted, request.run)
     };
-    found.map_err(|BackupProblem { why, help }| {
-        PlanErrorKind::Backup {
-            name: parameter.name.value.clone(),
-            why,
-            help,
-        }
-        .into()
-    })
+    found.map_err(|problem| backup_error(&parameter.name.value, problem))
+}
+
+fn backup_error(parameter: &str, BackupProblem { why, help }: BackupProblem) -> SpannedError {
+    let name = parameter.to_owned();
+    PlanErrorKind::Backup { name, why, help }.into()
 }
 
 fn bad_value(parameter: &Parameter, raw: &Json, from: &str) -> PlanErrorKind {

@@ -83,6 +83,16 @@ pub trait Files {
         })
     }
 
+    /// The backup to use instead of the one at `path`, if that was chosen as `latest` and lacks the
+    /// revision.
+    fn backup_with_revision(
+        &self,
+        _path: &str,
+        _revision: i64,
+    ) -> Result<Option<String>, BackupProblem> {
+        Ok(None)
+    }
+
     /// Like [`Files::backup`] for a new one that is held until the cluster serves. The store needn't
     /// work.
     fn held_backup(&self, run: &str) -> Result<String, BackupProblem> {

@@ -17,7 +17,7 @@ const MULTIPLIER: u32 = 0x0100_0193;
 pub struct ContentRecord {
     pub format: u32,
     /// Only checksums of snapshots with the same compaction can be compared.
-    oldest_revision: i64,
+    pub(crate) oldest_revision: i64,
     checksum: u32,
     /// The backup before this one, if the revisions that both have differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -13,6 +13,7 @@ mod held;
 mod owners;
 #[path = "../../../../tests/support/ports.rs"]
 mod ports;
+mod revisions;
 #[path = "../../../../tests/support/s3.rs"]
 mod s3;
 mod signatures;

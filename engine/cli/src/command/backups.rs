@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
-use runbook_backups::{Backup, Chosen, Doubt, Listing, Pruned, Unusable};
+use runbook_backups::{Backup, Chosen, Doubt, Listing, Manifest, Pruned, Unusable};
 use runbook_model::advice::command::REHEARSE;
 use runbook_model::data::DISCARD_DATA;
 use runbook_model::units::{age, bytes, duration};
@@ -257,6 +257,7 @@ fn table(backups: &[Backup]) -> String {
         "ENCRYPTED",
         "ETCD",
         "MEMBER",
+        "REVISIONS",
     ];
     header.extend(has_signers.then_some("SIGNED BY"));
     let header: Vec<String> = header.into_iter().map(str::to_owned).collect();
@@ -275,12 +276,22 @@ fn table(backups: &[Backup]) -> String {
             },
             escape(&manifest.version),
             escape(&manifest.member),
+            revisions(manifest),
         ];
         row.extend(backup.signer.as_deref().map(escape));
         row
     });
     let rows: Vec<_> = std::iter::once(header).chain(rows).collect();
     runbook_text::table::text(&rows)
+}
+
+/// The manifests of some earlier releases don't say where the history begins.
+fn revisions(manifest: &Manifest) -> String {
+    let last = manifest.last_revision();
+    match manifest.oldest_revision() {
+        Some(oldest) => format!("{oldest}-{last}"),
+        None => format!("?-{last}"),
+    }
 }
 
 fn last_proof(store: &Path, proven: &ProvenRestores) -> String {
@@ -307,6 +318,7 @@ fn to_json(listing: &Listing, proven: &ProvenRestores) -> serde_json::Value {
         json!({
             "id": b.id, "file": b.path, "signer": b.signer, "manifest": b.manifest,
             "proven_restore": proof_of(b, proven),
+            "oldest_revision": b.manifest.oldest_revision(),
         })
     });
     let unusable = listing.unusable.iter();
@@ -331,7 +343,7 @@ fn get(args: &GetArgs, context: &Context) -> CommandResult {
     let (backups, _) = of_cluster(&args.cluster.request(), context)?;
     let Chosen {
         backup, skipped, ..
-    } = choose(&backups, &args.backup, context)?;
+    } = choose(&backups, &args.backup, args.revision, context)?;
     for Unusable { id, why, .. } in &skipped {
         eprintln!("{id} is skipped: {}", escape(why));
     }

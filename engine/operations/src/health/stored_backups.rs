@@ -32,7 +32,12 @@ pub fn list_backups(cluster: &ClusterRequest, context: &Context) -> Result<Store
 }
 
 /// The backup that the command line names, and the newer ones that can't be used.
-pub fn choose(backups: &Backups, text: &str, context: &Context) -> Result<Chosen, Failure> {
+pub fn choose(
+    backups: &Backups,
+    text: &str,
+    revision: Option<i64>,
+    context: &Context,
+) -> Result<Chosen, Failure> {
     let wanted = match SnapshotName::from(text).location() {
         Location::Store(wanted) if *wanted != Wanted::New => wanted.clone(),
         _ => {
@@ -45,7 +50,7 @@ pub fn choose(backups: &Backups, text: &str, context: &Context) -> Result<Chosen
             ));
         }
     };
-    let chosen = backups.choose(&wanted, Timestamp::now())?;
+    let chosen = backups.choose_for_revision(&wanted, revision, Timestamp::now())?;
     if let Some(why) = chosen.suspicion() {
         context.warn(why);
     }
@@ -62,9 +67,8 @@ pub fn verify_backups(
 ) -> Result<Vec<Unusable>, Failure> {
     let (backups, _) = of_cluster(cluster, context)?;
     let (chosen, mut damaged) = match name {
-        Some(name) => {
-            choose(&backups, name, context).map(|chosen| (vec![chosen.backup], chosen.skipped))?
-        }
+        Some(name) => choose(&backups, name, None, context)
+            .map(|chosen| (vec![chosen.backup], chosen.skipped))?,
         None => backups
             .list()
             .map(|listing| (listing.backups, listing.unusable))?,

@@ -7,7 +7,9 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use jiff::Timestamp;
-use runbook_backups::{BackupError, BackupKeys, Backups, Listing, RunBackup, Wanted, is_url};
+use runbook_backups::{
+    Backup, BackupError, BackupKeys, Backups, Listing, RunBackup, Wanted, is_url,
+};
 use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
 use runbook_plan::{BackupProblem, FileDigest, Files};
@@ -19,7 +21,11 @@ use super::destinations;
 struct FoundBackup {
     path: String,
     skipped: Vec<String>,
+    /// Set if it was chosen as `latest`.
+    latest: Option<Backup>,
 }
+
+type Replacement = Result<Option<String>, BackupProblem>;
 
 /// The real file system. Each file is read only once, so that a plan is consistent for all hosts.
 #[derive(Debug, Default)]
@@ -30,6 +36,8 @@ pub struct LocalFiles {
     latest: OnceLock<Result<Option<KnownBackup>, String>>,
     found_backups: Mutex<BTreeMap<Wanted, Result<FoundBackup, BackupProblem>>>,
     compared: OnceLock<Result<Vec<KnownBackup>, String>>,
+    /// By the latest backup's path and a revision: the backup to use instead.
+    by_revision: Mutex<BTreeMap<(String, i64), Replacement>>,
     obstacle: OnceLock<Option<BackupProblem>>,
 }
 
@@ -126,6 +134,7 @@ impl LocalFiles {
             return Ok(FoundBackup {
                 path: path.display().to_string(),
                 skipped: Vec::new(),
+                latest: None,
             });
         }
         let chosen = backups.choose(wanted, Timestamp::now()).map_err(problem)?;
@@ -148,6 +157,7 @@ impl LocalFiles {
         Ok(FoundBackup {
             path: chosen.backup.path.display().to_string(),
             skipped: skipped.chain(of_other).collect(),
+            latest: wanted.is_latest().then_some(chosen.backup),
         })
     }
 }
@@ -239,6 +249,31 @@ impl Files for LocalFiles {
         found.clone().map(|found| found.path)
     }
 
+    fn backup_with_revision(&self, path: &str, revision: i64) -> Replacement {
+        let found = self
+            .found_backups
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let at_path = found.values().flatten().filter(|found| found.path == path);
+        let Some(latest) = at_path.filter_map(|found| found.latest.as_ref()).next() else {
+            return Ok(None);
+        };
+        let choose = || {
+            let other = self.required_backups()?.with_revision(latest, revision);
+            Ok(other
+                .map_err(problem)?
+                .map(|other| other.path.display().to_string()))
+        };
+        let mut known = self
+            .by_revision
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        known
+            .entry((path.to_owned(), revision))
+            .or_insert_with(choose)
+            .clone()
+    }
+
     fn held_backup(&self, run: &str) -> Result<String, BackupProblem> {
         let pending = RunBackup {
             store: self.required_backups()?.store().clone(),
@@ -307,7 +342,16 @@ impl Files for LocalFiles {
             .found_backups
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+        let by_revision = self
+            .by_revision
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         known.values().flatten().any(|found| found.path == path)
+            || by_revision
+                .values()
+                .flatten()
+                .flatten()
+                .any(|other| other == path)
     }
 
     fn absolute(&self, path: &str) -> String {

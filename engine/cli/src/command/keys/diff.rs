@@ -2,7 +2,9 @@
 
 use clap::Args;
 use runbook_keys::{Difference, Keyspace, differences};
+use runbook_model::backup_name::Wanted;
 use runbook_model::keys::LIVE;
+use runbook_model::snapshot_name::{Location, SnapshotName};
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_report::text::indent;
 use runbook_snapshot::KeyVersion;
@@ -38,9 +40,19 @@ pub struct DiffArgs {
 }
 
 pub fn run(args: &DiffArgs, context: &Context) -> CommandResult {
-    let from = args.source.open(&args.source.from, context)?;
+    let from = args
+        .source
+        .open(&args.source.from, args.source.revision, context)?;
     let before = from.at(args.source.revision)?;
-    let other = (args.to != args.source.from).then(|| args.source.open(&args.to, context));
+    // With `latest`, each side's revision chooses its own backup.
+    let is_chosen_again = *SnapshotName::from(args.to.as_str()).location()
+        == Location::Store(Wanted::Latest)
+        && match args.to_revision {
+            Some(revision) => from.history.find_revision(Some(revision)).is_err(),
+            None => args.source.revision.is_some(),
+        };
+    let is_other = args.to != args.source.from || is_chosen_again;
+    let other = is_other.then(|| args.source.open(&args.to, args.to_revision, context));
     let other = other.transpose()?;
     let to = other.as_ref().unwrap_or(&from);
     let sides = [before, to.at(args.to_revision)?];

@@ -54,12 +54,18 @@ impl SourceArgs {
         context: &Context,
         read: impl FnOnce(&Source, Keyspace<'_>) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let source = self.open(&self.from, context)?;
+        let source = self.open(&self.from, self.revision, context)?;
         let keyspace = source.at(self.revision)?;
         source.checking(|| read(&source, keyspace))
     }
 
-    pub fn open(&self, from: &str, context: &Context) -> Result<Source, Failure> {
+    /// With `latest`, the revision chooses the backup.
+    pub fn open(
+        &self,
+        from: &str,
+        revision: Option<i64>,
+        context: &Context,
+    ) -> Result<Source, Failure> {
         let encryption = self
             .encryption_config
             .as_deref()
@@ -73,7 +79,7 @@ impl SourceArgs {
                 Box::new(file),
             )
         } else {
-            let (name, plain) = self.open_stored(from, context)?;
+            let (name, plain) = self.open_stored(from, revision, context)?;
             (name, plain.path().to_owned(), Box::new(plain))
         };
         Ok(Source {
@@ -87,6 +93,7 @@ impl SourceArgs {
     fn open_stored(
         &self,
         from: &str,
+        revision: Option<i64>,
         context: &Context,
     ) -> Result<(String, PlainSnapshot), Failure> {
         let name = SnapshotName::from_typed(from, |path| Path::new(path).exists());
@@ -118,7 +125,7 @@ impl SourceArgs {
             }
         };
         let backups = self.backups(context)?;
-        let chosen = backups.choose(wanted, Timestamp::now())?;
+        let chosen = backups.choose_for_revision(wanted, revision, Timestamp::now())?;
         for Unusable { id, why, .. } in &chosen.skipped {
             eprintln!("{id} is skipped: {}", escape(why));
         }
