@@ -299,6 +299,8 @@ pub struct OwnFiles {
     pub paths: Vec<String>,
     /// Identifies the file to copy: the digest of its first [`Self::HEAD_BYTES`].
     pub head_sha256: String,
+    /// Set if the changes were found by reading that very file, which then had this stamp.
+    pub stamp: Option<String>,
     /// The ranges in which the upload differs from that file.
     pub changes: Vec<std::ops::Range<u64>>,
 }
@@ -361,6 +363,7 @@ fn upload_arguments(file: &FileUpload<'_>) -> Result<String, BadValue> {
     arguments.push(file.trailing_hash.unwrap_or_default().to_owned());
     if let Some(own) = file.own {
         arguments.push(own.head_sha256.clone());
+        arguments.push(own.stamp.clone().unwrap_or_else(|| "none".to_owned()));
         arguments.extend(
             own.paths
                 .iter()

@@ -44,7 +44,7 @@ pub(super) struct FetchedDatabase {
     pub path: String,
     pub changed_s: Option<i64>,
     /// From before the transfer, so a file that was written meanwhile is never used again.
-    stamp: String,
+    pub stamp: String,
     hashed: StreamDigest,
     examined: OnceLock<Result<Examined, DiskError>>,
     pub salvaged: Mutex<Option<MemberSalvage>>,

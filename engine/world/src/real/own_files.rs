@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read as _};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 use std::sync::Arc;
 
 use runbook_model::facts::V2Query;
@@ -59,17 +60,22 @@ impl Candidates {
         let file = File::open(path).ok()?;
         let head = read_head(&file)?;
         runbook_snapshot::declared_size(&head)?;
-        let changed = self.database.and_then(|database| {
+        let changed = self.database.as_ref().and_then(|database| {
             let old = database.file.reopen().ok()?;
             let old_head = read_head(&old).filter(|old_head| *old_head != head)?;
             let changes = changes(old.take(database.size), file, size).ok()??;
             Some((old_head, changes))
         });
+        // Otherwise, only their first bytes suggest that the two files are alike.
+        let compared = self
+            .database
+            .filter(|database| changed.is_some() || database.file.path() == Path::new(path));
         let hash = size - HASH_BYTES..size;
         let (head, changes) = changed.unwrap_or((head, vec![hash]));
         Some(OwnFiles {
             paths: self.paths,
             head_sha256: hex::encode(Sha256::digest(head)),
+            stamp: compared.map(|database| database.stamp.clone()),
             changes,
         })
     }

@@ -10,7 +10,7 @@ use runbook_backups::Codec;
 use runbook_model::action::{Action, FileContent, Outcome};
 use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
-use runbook_snapshot::Sha256;
+use runbook_snapshot::{Sha256, VerifiedSnapshot};
 use tokio::io::AsyncWriteExt;
 use tokio::time::Instant;
 
@@ -41,6 +41,14 @@ pub(super) struct UploadSource {
 }
 
 impl UploadSource {
+    fn with_trailing_hash(self, verified: Option<&VerifiedSnapshot>) -> Self {
+        let same = verified.filter(|file| file.has_trailing_hash() && file.sha256() == self.sha256);
+        Self {
+            trailing_hash: same.map(|file| file.report().image_sha256.clone()),
+            ..self
+        }
+    }
+
     fn with_own(self, candidates: Candidates) -> Self {
         let is_large = self.content.is_none();
         let own = is_large.then(|| candidates.compare(&self.path, self.size));
@@ -133,23 +141,22 @@ impl OrderExecutor<'_> {
                     let path = snapshots
                         .path_to_send(&source, size, keys)
                         .map_err(UploadSourceError::Snapshot)?;
-                    let sha256 = sha256.or_else(|| snapshots.verified.sha256(&path));
-                    return open_source(index, path.display().to_string(), sha256, size);
+                    let known = snapshots.verified.known(&path);
+                    let sha256 = sha256.or_else(|| Some(known.as_ref()?.sha256().to_owned()));
+                    let opened = open_source(index, path.display().to_string(), sha256, size)?;
+                    return Ok(opened.with_trailing_hash(known.as_ref()));
                 }
                 let warn = |text| drop(progress.send(Progress::Warning(text)));
                 let sent = snapshots
                     .to_restore(&source, sha256.as_deref(), &removal, keys, warn)
                     .map_err(UploadSourceError::Snapshot)?;
-                let mut opened = open_source(
+                let opened = open_source(
                     index,
                     sent.path().display().to_string(),
                     Some(sent.sha256().to_owned()),
                     Some(sent.report().size),
                 )?;
-                if sent.has_trailing_hash() {
-                    opened.trailing_hash = Some(sent.report().image_sha256.clone());
-                }
-                Ok(opened)
+                Ok::<_, UploadSourceError>(opened.with_trailing_hash(Some(&sent)))
             };
             let with_own = move || open().map(|source| source.with_own(candidates));
             let reason = match tokio::task::spawn_blocking(with_own).await {

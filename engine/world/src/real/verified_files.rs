@@ -25,11 +25,11 @@ impl VerifiedFiles {
         known.extend(stamp.map(|stamp| (copy.path().to_owned(), (stamp, verified.clone()))));
     }
 
-    /// The SHA-256 of a file that was verified, and is unchanged.
-    pub(super) fn sha256(&self, path: &Path) -> Option<String> {
+    /// None unless the file was verified, and is unchanged.
+    pub(super) fn known(&self, path: &Path) -> Option<VerifiedSnapshot> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (then, verified) = known.get(path)?;
-        (Some(*then) == Stamp::of(path)).then(|| verified.sha256().to_owned())
+        (Some(*then) == Stamp::of(path)).then(|| verified.clone())
     }
 
     /// Reads the file, unless it was valid and can't have changed since.

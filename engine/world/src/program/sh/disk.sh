@@ -59,8 +59,7 @@ send_database() {
   { [ -r "$1" ] && facts=$(stat -L -c '%s %Y' -- "$1"); } || refuse "$1 can't be read"
   frame stat "$facts"
   if [ "$2" = stamp ]; then
-    # Every transaction changes one of the first two pages, even if the file's times stay the same.
-    frame stamp "$(nproc)" "$({ stat -L -c '%d %i %y %z' -- "$1"; head -c 131072 -- "$1"; } | cksum | tr ' ' -)" "$1"
+    frame stamp "$(nproc)" "$(stamp_of "$1")" "$1"
     return
   fi
   block=${2%:*} number=${2#*:}

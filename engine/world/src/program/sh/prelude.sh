@@ -105,3 +105,7 @@ digest() {
   if command -v openssl >/dev/null; then sum=$(openssl dgst -sha256 -r); else sum=$(sha256sum); fi
   printf '%s' "${sum%% *}"
 }
+
+# stamp_of DATABASE: differs after any write. Every transaction changes one of the first two pages, even
+# if the file's times stay the same.
+stamp_of() { { stat -L -c '%d %i %y %z' -- "$1"; head -c 131072 -- "$1"; } | cksum | tr ' ' -; }

@@ -146,18 +146,42 @@ append_segments() {
   return 0
 }
 
-# copy_own SIZE HEAD FILE...: starts PART as a copy of the file of this host whose first 128 KiB have the
-# digest HEAD.
+# copy_own SIZE HEAD STAMP FILE...: starts PART as a copy of the file of this host whose first 128 KiB have
+# the digest HEAD. Sets IS_EXACT if that file still has the STAMP with which the control host fetched it.
 copy_own() {
-  bytes=$1 first=$2
-  shift 2
+  bytes=$1 first=$2 stamp=$3
+  shift 3
   for own; do
     [ -f "$own" ] && [ "$(head -c 131072 -- "$own" | digest)" = "$first" ] || continue
     rm -f -- "$PART"
-    (umask 077 && cp --reflink=auto --no-preserve=mode -- "$own" "$PART" && truncate -s "$bytes" -- "$PART") 2>/dev/null && return 0
+    if flushing "$PART" "$bytes" copy_to_part "$own" "$bytes"; then
+      [ "$(stamp_of "$own")" != "$stamp" ] || IS_EXACT=1
+      return 0
+    fi
     rm -f -- "$PART"
   done
   return 1
+}
+
+# copy_to_part FILE SIZE
+copy_to_part() {
+  (umask 077 && cp --reflink=auto --no-preserve=mode -- "$1" "$PART" && truncate -s "$2" -- "$PART") 2>/dev/null
+}
+
+# take_own DEST SHA256 SIZE MODE OWNER GROUP TRAILING_HASH HEAD STAMP FILE...: makes PART of one of the FILEs
+# and its changes. Fails, and leaves no PART, if the result isn't the upload.
+take_own() {
+  o_dest=$1 o_sha256=$2 o_size=$3 o_hash=$7 IS_EXACT=
+  shift 7
+  copy_own "$o_size" "$@" || return 1
+  read_changes || { rm -f -- "$PART"; fail "\`$o_dest\` arrived incomplete, or cannot be written (is the disk full?)"; }
+  # Any other copy may differ for a harmless reason, and is then replaced. A failed trial would end the run.
+  if [ -z "$o_hash" ] || [ -z "$IS_EXACT" ]; then
+    has_digest "$o_sha256"
+  elif ! ends_with "$o_hash"; then
+    rm -f -- "$PART"
+    return 1
+  fi
 }
 
 # Writes blocks into PART, each after a line with its length and offset, up to a length of 0.
@@ -188,9 +212,9 @@ ends_with() {
   [ "$(tail -c 32 -- "$PART" | od -An -v -tx1 | tr -d ' \n')" = "$1" ]
 }
 
-# take_large DEST SHA256 SIZE MODE OWNER GROUP TRAILING_HASH [HEAD FILE...]: requests the missing part of
-# a large file, or only how it differs from one of the FILEs. TRAILING_HASH is empty unless etcd's tool
-# verifies the file next.
+# take_large DEST SHA256 SIZE MODE OWNER GROUP TRAILING_HASH [HEAD STAMP FILE...]: requests the missing
+# part of a large file, or only how it differs from one of the FILEs. TRAILING_HASH is empty unless
+# etcd's tool verifies the file next.
 take_large() {
   if is_there "$@"; then
     frame have "$I"
@@ -203,14 +227,11 @@ take_large() {
   BYTES=0
   [ ! -f "$PART" ] || size_of "$PART"
   check_room $(($3 - BYTES)) "$1"
-  if [ $# -gt 7 ] && (size=$3 && shift 7 && copy_own "$size" "$@"); then
-    read_changes || { rm -f -- "$PART"; fail "\`$1\` arrived incomplete, or cannot be written (is the disk full?)"; }
-    if has_digest "$2"; then
-      frame have "$I"
-      wrote "$2" "$1"
-      put "$PART" "$1" "$4" "$5" "$6"
-      return
-    fi
+  if [ $# -gt 7 ] && take_own "$@"; then
+    frame have "$I"
+    wrote "$2" "$1"
+    put "$PART" "$1" "$4" "$5" "$6"
+    return
   fi
   offset=0 prefix=none
   if [ -f "$PART" ] && [ ! -L "$PART" ]; then
