@@ -56,7 +56,9 @@ impl HeldBackup {
         Manifest::load(&self.file)
     }
 
-    /// Keeps a temporary file that no one writes to anymore, so that it survives a power cut.
+    /// Keeps a temporary file that no one writes to anymore. The cluster is down, so this doesn't wait
+    /// for the disk. The manifest shows if a power cut has torn the file, and the hosts still have
+    /// its data then.
     ///
     /// # Errors
     /// If it can't be written. Then nothing is left.
@@ -66,7 +68,7 @@ impl HeldBackup {
             let dir = dir_of(&self.file);
             DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
             sync_dir_of(dir)?;
-            link_or_copy(snapshot, &self.file)?.sync_all()?;
+            link_or_copy(snapshot, &self.file)?;
             let mut text = serde_json::to_vec_pretty(manifest)?;
             text.push(b'\n');
             replace(&Manifest::path(&self.file), &text, 0o600)
@@ -101,6 +103,11 @@ impl HeldBackup {
             inventory: manifest.inventory.clone(),
         };
         let backups = Backups::new(store, cluster, keys.clone());
+
+        // The file has to last if the store fails.
+        File::open(&self.file)
+            .and_then(|file| file.sync_all())
+            .map_err(|error| BackupError::file("sync", &self.file, error))?;
 
         // The store may have come back with the cluster.
         keys.memory.set_silence(backups.store(), None);
@@ -137,17 +144,16 @@ impl HeldBackup {
 }
 
 /// On the same file system, a temporary file only has to get a name.
-fn link_or_copy(from: &Path, to: &Path) -> io::Result<File> {
+fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
     let mut source = File::open(from)?;
     source.set_permissions(Permissions::from_mode(0o600))?;
     match linkat(CWD, from, CWD, to, AtFlags::SYMLINK_FOLLOW).map_err(io::Error::from) {
-        Ok(()) => Ok(source),
+        Ok(()) => Ok(()),
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(error),
         Err(_) => {
             let mut options = OpenOptions::new();
             let mut copy = options.write(true).create_new(true).mode(0o600).open(to)?;
-            io::copy(&mut source, &mut copy)?;
-            Ok(copy)
+            io::copy(&mut source, &mut copy).map(drop)
         }
     }
 }

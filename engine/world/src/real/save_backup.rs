@@ -153,6 +153,12 @@ impl OrderExecutor<'_> {
                 }
                 return Outcome::Done { changed: true };
             }
+            Ok(Ok(Err(StoreError::Corrupt(error @ VerifyError::Rejected { .. })))) => {
+                self.warn(format!(
+                    "the backup wasn't stored, because {file} on the control node is corrupt: {error}; {TAKE_ANOTHER}, and then delete that file"
+                ));
+                return Outcome::Done { changed: false };
+            }
             Ok(Ok(Err(error))) => error.to_string(),
             Ok(Err(error)) => error.to_string(),
             Err(_) => self.time_limit_text(),

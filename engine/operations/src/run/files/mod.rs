@@ -138,7 +138,7 @@ impl RunFiles<'_> {
                     escape(on_host),
                     escape(path)
                 ));
-                return Ok(candidate);
+                return Ok(self.mend_held(path, usage, candidate).await);
             }
         }
         let digest = usage
@@ -158,6 +158,23 @@ impl RunFiles<'_> {
             )),
             format!("{place}{}. Nothing was changed", self.or_roll_back()),
         ))
+    }
+
+    /// A power cut may tear a held backup. With the host's copy in its place, the run can still store
+    /// it. Returns the path to use.
+    async fn mend_held(&self, path: &str, usage: &FileUse, copy: String) -> String {
+        let held = HeldBackup::find(Path::new(path), self.hosts.world.backup_keys());
+        let Some((manifest, held)) = held.as_ref().and_then(HeldBackup::manifest).zip(held) else {
+            return copy;
+        };
+        let planned = FileUse {
+            sha256: Some(manifest.sha256.clone()),
+            ..usage.clone()
+        };
+        let is_mended = !self.is_adopted
+            && held.write(Path::new(&copy), &manifest).is_ok()
+            && self.has_content(path, &planned).await;
+        if is_mended { path.to_owned() } else { copy }
     }
 
     /// Where a run from another machine saves a snapshot. Paths that it won't use end up here, too.
