@@ -146,7 +146,7 @@ fn shows_what_a_backup_has_and_what_happened_since() {
         sandbox,
         "backups get latest -i 1.inv -o no.db --revision 999",
     );
-    future.assert_stderr(10, &["there is no revision 999"]);
+    future.assert_stderr(10, &["has revision 999; the nearest one before it is"]);
     assert!(
         !sandbox
             .tree()

@@ -213,7 +213,7 @@ fn restores_the_cluster_to_a_revision_of_a_backup() {
     let restore = "restore -i 1.inv -e leases=keep --override restore-over-live --reason test";
     assert!(!stdout(sandbox, &format!("plan {restore}")).contains("/revision="));
     run(sandbox, &format!("plan {restore} -e revision=999"))
-        .assert_stderr(10, &["there is no revision 999"]);
+        .assert_stderr(10, &["has revision 999; the nearest one before it"]);
 
     let backups: Value =
         serde_json::from_str(&stdout(sandbox, "backups -i 1.inv --format json")).unwrap();
