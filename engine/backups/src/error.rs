@@ -228,7 +228,7 @@ impl BackupError {
             | Self::NoCredentials { help, .. }
             | Self::InvalidSetting { help, .. } => help,
             Self::MissingRevision(missing) => missing.help(),
-            Self::Silent(silence) => silence.help,
+            Self::Silent(silence) => return silence.help.clone(),
             Self::Search(error) => error.help(),
             Self::Source { .. } => {
                 "check the path and its permissions; on a host, `--become` reads it as root"

@@ -3,6 +3,8 @@
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
+use runbook_text::command::STATUS;
+
 use crate::backups::Backups;
 use crate::error::BackupError;
 use crate::http::answered_requests;
@@ -14,7 +16,7 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 #[error("{why}")]
 pub struct Silence {
     why: String,
-    pub(crate) help: &'static str,
+    pub(crate) help: String,
 }
 
 impl Backups {
@@ -62,7 +64,7 @@ impl Backups {
                 self.store().place().display(),
                 SILENCE_LIMIT.as_secs()
             ),
-            help: "`status --deep` waits for the reason",
+            help: format!("{} waits for the reason", STATUS.with("--deep")),
         }
     }
 }
