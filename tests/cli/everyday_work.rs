@@ -204,7 +204,7 @@ fn a_printed_rollback_has_the_secret_of_its_cleanup() {
             .any(|line| line.contains("runbook rollback") && line.contains("-e @secrets.yml")),
         "{review}"
     );
-    let words = printed.split_whitespace().take_while(|word| *word != "#");
+    let words = printed.lines().next().unwrap().split_whitespace();
     assert!(fixture.has_file("new"));
     fixture
         .sandbox

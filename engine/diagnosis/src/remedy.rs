@@ -118,6 +118,12 @@ const OPEN_ACCESS: Override = (
     "authentication is off afterwards, and any writes that only other copies have are lost",
 );
 
+/// A single member that serves has no other copy to lose writes of.
+const LATE_WRITES: Override = (
+    DISCARD.0,
+    "writes that clients make between its snapshot and its stop are lost",
+);
+
 const WITH_HOOKS: Override = (
     STOP_HOOK,
     "the pods' `preStop` hooks run, and can't be undone",
@@ -187,7 +193,11 @@ impl Remedy {
             needed.retain(|known| *known != DISCARD);
             needed.push(OPEN_ACCESS);
         } else if discards && !needed.contains(&DISCARD) {
-            needed.push(DISCARD);
+            needed.push(if plan.members.len() == 1 && !loses {
+                LATE_WRITES
+            } else {
+                DISCARD
+            });
         }
         // The guards only ask whether the unreachable members could form a quorum.
         if self.gives_up_hosts && needed.iter().all(|(name, _)| *name != ATTESTED_DEAD.0) {

@@ -59,7 +59,7 @@ impl Member<'_> {
             return Some(finding);
         };
         let summary = match (listed.name.as_str(), listed.is_learner) {
-            ("", _) => "it was added to the cluster, but never started",
+            ("", _) => "it was added to the cluster, but has never joined",
             (_, true) if !self.spec.is_learner => "learner, can't vote yet",
             _ => return None,
         };

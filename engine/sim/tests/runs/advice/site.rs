@@ -165,6 +165,12 @@ impl Site {
         };
         let installed = look(&declared).await.installed_members(&declared);
         let mut view = look(&installed).await;
+        // A real host's probe has the last line of its history.
+        for (host, facts) in &mut view.hosts {
+            if let (Ok(facts), Ok(kept)) = (facts, self.world.kept_history(host, "etcd").await) {
+                facts.last_run = kept.files.concat().pop().map(Box::new);
+            }
+        }
         view.unfinished = unfinished_run(&self.world, &view).await;
         // Blank hosts have never been backed up.
         if self.start != Start::Fresh {
