@@ -111,6 +111,11 @@ impl RealWorld {
             for (spec, status) in &members {
                 let read = || Box::pin(self.read_config(source, spec, status, reading));
                 let mut config = read().await;
+                // A promotion may only reach the database file with the next write, so that file can show a vote,
+                // but not the lack of one.
+                if let (Source::Database, Ok(config)) = (source, &mut config) {
+                    config.learners.clear();
+                }
                 if config
                     .as_ref()
                     .is_ok_and(|config| !config.learners.is_disjoint(listed))
