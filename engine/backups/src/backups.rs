@@ -192,11 +192,7 @@ impl Backups {
         stored.recipients.clone_from(&self.keys.recipients);
         manifest.stored = Some(stored.clone());
         if let Some(marker) = names.new_marker(&manifest) {
-            self.store
-                .create(&marker, &self.keys, |file| file.write_all(b"\n"))?;
-            self.keys
-                .memory
-                .add_prefix(&self.store, marker.split('/').next().unwrap_or_default());
+            self.add_marker(&marker)?;
         }
         let link = self.add_manifest(&id, &manifest, signing_key.as_ref(), Some(&name))?;
         self.keys.memory.add_prefix(&self.store, &id);
@@ -208,6 +204,14 @@ impl Backups {
             signer: None,
             link,
         })
+    }
+
+    fn add_marker(&self, marker: &str) -> Result<(), BackupError> {
+        self.store
+            .create(marker, &self.keys, |file| file.write_all(b"\n"))?;
+        let prefix = marker.split('/').next().unwrap_or_default();
+        self.keys.memory.add_prefix(&self.store, prefix);
+        Ok(())
     }
 
     /// With its manifest, the backup exists.
