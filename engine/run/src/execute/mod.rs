@@ -373,6 +373,11 @@ impl<W: World> Executor<W> {
         let Some(runs) = &self.options.local_lock else {
             return Ok(Vec::new());
         };
+        // StatefulSets in different namespaces share a name. Their Leases tell them apart.
+        let members = &self.plan.members;
+        if !members.is_empty() && members.values().all(|member| member.is_pod) {
+            return Ok(Vec::new());
+        }
         let mut clusters: BTreeSet<&str> =
             self.plan.locks_by_host().into_values().flatten().collect();
         clusters.insert(&self.plan.cluster);
