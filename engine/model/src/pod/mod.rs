@@ -5,6 +5,7 @@ mod maintenance;
 mod order;
 mod silence;
 mod start;
+mod template;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -18,12 +19,13 @@ use crate::secret::SecretText;
 use crate::view::View;
 
 pub use maintenance::{
-    DISK_UNREAD, FINALIZER, JoinMethod, PROGRAM_DIR, PodJoin, PodObstacle, PodWork, STOP_HOOK,
-    TOOLS_IMAGE,
+    DISK_UNREAD, FINALIZER, JoinMethod, OWN_RECOVERY_TASK, PROGRAM_DIR, PodJoin, PodObstacle,
+    PodWork, STOP_HOOK, TOOLS_IMAGE,
 };
 
 pub use order::{OrderReason, OrderedSet, PodOrder, Readiness};
 pub use start::{PodStart, START_TIME_S};
+pub use template::PodTemplate;
 
 /// How `kubectl` reaches a pod, from Ansible's `ansible_kubectl_*` variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +126,16 @@ pub struct PodFacts {
     /// Set if its StatefulSet was read, and hasn't finished a rollout: the new template's image.
     #[serde(default, skip_serializing)]
     pub rollout_image: Option<String>,
+    /// The hash of the template that it was created from.
+    #[serde(default, skip_serializing)]
+    pub revision: String,
+    /// Set if its StatefulSet was read, and doesn't have all pods on one template.
+    #[serde(default, skip_serializing)]
+    pub template: Option<PodTemplate>,
+    /// Set if its StatefulSet was read, and the next pod's image would replace restored data with a
+    /// snapshot of its own: the shell command that turns this off.
+    #[serde(default, skip_serializing)]
+    pub end_own_recovery: Option<String>,
     /// Whether it has a `preStop` hook that may do anything.
     #[serde(default, skip_serializing)]
     pub has_stop_hook: bool,

@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use http::Method;
 use runbook_model::host::MemberSpec;
-use runbook_model::pod::{KubectlFault, PodFacts, PodObstacle, PodWork};
+use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodFacts, PodObstacle, PodWork};
+use runbook_model::shell::quote;
 use runbook_model::version::Version;
 use serde_json::{Value, json};
 
@@ -23,6 +24,7 @@ use crate::text::{escape, escape_line};
 const MAX_AGE: Duration = Duration::from_secs(2);
 const ROLE_HELP: &str = "give this user the Role for restores in docs/guides/statefulsets.md";
 const CLUSTER_STATE: &str = "ETCD_INITIAL_CLUSTER_STATE";
+const OWN_RECOVERY: &str = "ETCD_DISASTER_RECOVERY";
 const PEER_FILES: [&str; 6] = [
     "peer-cert-file",
     "peer-key-file",
@@ -82,7 +84,7 @@ impl Pod {
             return vec![found];
         }
         let (restore, join) = tokio::join!(
-            Self::check_restore(container),
+            self.check_restore(template.pod),
             self.check_join(template, facts, spec)
         );
         let found = [(PodWork::Restore, restore), (PodWork::Join, join)].into_iter();
@@ -226,13 +228,30 @@ impl Pod {
         deleted.map_err(|error| denial("the deletion of its pod", &error))
     }
 
-    async fn check_restore(container: &Container<'_>) -> Checked {
-        let recovery = container.variable("ETCD_DISASTER_RECOVERY").await;
-        unless(
-            !matches!(recovery.as_deref(), Some("yes" | "true" | "1")),
-            "with `ETCD_DISASTER_RECOVERY`, its image would replace the restored data",
-            "turn `disasterRecovery` off in the chart, or restore as the chart describes",
-        )
+    async fn check_restore(&self, pod: &Value) -> Checked {
+        let set = self.stateful_set(pod).await?;
+        match self.end_own_recovery(pod, &set).await {
+            Some(command) => Err(obstacle(
+                format!("with `{OWN_RECOVERY}`, its image would replace the restored data"),
+                format!("{OWN_RECOVERY_TASK}: {command}"),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The restored data meets the next pod, and a held pod keeps its old definition.
+    pub(super) async fn end_own_recovery(&self, pod: &Value, set: &Value) -> Option<String> {
+        let next = rollout::next_pod(pod, set).unwrap_or_else(|| pod.clone());
+        let container = Container::of(self, &next).ok()?;
+        let recovery = container.variable(OWN_RECOVERY).await?;
+        ["yes", "true", "1"].contains(&recovery.as_str()).then(|| {
+            let name = quote(text(&set["metadata"]["name"]));
+            format!(
+                "{} set env statefulset {name} -c {} {OWN_RECOVERY}=no",
+                self.kubectl_command(),
+                quote(container.name())
+            )
+        })
     }
 
     /// Without a PVC, the next pod has to join with its own settings.

@@ -128,6 +128,8 @@ impl Pod {
             return;
         };
         pod.ordered_set = self.ordered_set(&set).await;
+        pod.template = self.template(object, &set);
+        pod.end_own_recovery = self.end_own_recovery(object, &set).await;
         if rollout::is_unfinished(&set) {
             pod.rollout_image = Some(state::read(&set["spec"]["template"], &pod.container).image);
         }

@@ -1,9 +1,11 @@
 //! The pod that a StatefulSet will create in place of the current one.
 
+use runbook_model::pod::PodTemplate;
+use runbook_model::shell::quote;
 use serde_json::Value;
 
 use super::stateful_set::pod_names;
-use super::{items, text};
+use super::{Pod, items, text};
 
 /// Whether the controller has pods left to update. A `partition` keeps the first pods as they are.
 pub(super) fn is_unfinished(set: &Value) -> bool {
@@ -16,6 +18,45 @@ fn partition(set: &Value) -> u64 {
     set["spec"]["updateStrategy"]["rollingUpdate"]["partition"]
         .as_u64()
         .unwrap_or(0)
+}
+
+impl Pod {
+    /// None if no rollout concerns the pod.
+    pub(super) fn template(&self, pod: &Value, set: &Value) -> Option<PodTemplate> {
+        let kubectl = self.kubectl_command();
+        let delete = format!("{kubectl} delete pod {}", quote(&self.name));
+        let revision = &pod["metadata"]["labels"]["controller-revision-hash"];
+        let is_old = *revision == set["status"]["currentRevision"];
+        let is_new = *revision == set["status"]["updateRevision"];
+        match (is_old, is_new) {
+            (true, true) => None,
+            (true, false) => Some(PodTemplate::Old {
+                is_next: is_unfinished(set) && set["spec"]["updateStrategy"]["type"] != "OnDelete",
+            }),
+            (false, true) => Some(PodTemplate::New {
+                roll_back: roll_back(&kubectl, set),
+                delete,
+            }),
+            (false, false) => Some(PodTemplate::Withdrawn { delete }),
+        }
+    }
+}
+
+/// Helm would apply its release again at the next upgrade, so it has to do the rollback itself.
+fn roll_back(kubectl: &str, set: &Value) -> String {
+    let metadata = &set["metadata"];
+    match metadata["annotations"]["meta.helm.sh/release-name"].as_str() {
+        Some(release) => {
+            let helm = kubectl
+                .replacen("kubectl", "helm", 1)
+                .replace("--context=", "--kube-context=");
+            format!("{helm} rollback {}", quote(release))
+        }
+        None => format!(
+            "{kubectl} rollout undo statefulset {}",
+            quote(text(&metadata["name"]))
+        ),
+    }
 }
 
 /// None if the next pod has the same definition as this one.
@@ -53,6 +94,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_owner_of_a_statefulset_rolls_it_back() {
+        let kubectl = "kubectl -n shop --context=prod";
+        let mut set = json!({"metadata": {"name": "etcd"}});
+        assert_eq!(
+            roll_back(kubectl, &set),
+            "kubectl -n shop --context=prod rollout undo statefulset etcd"
+        );
+        set["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "kv"});
+        assert_eq!(
+            roll_back(kubectl, &set),
+            "helm -n shop --kube-context=prod rollback kv"
+        );
+    }
 
     #[test]
     fn only_pods_from_the_partition_on_get_the_new_template() {

@@ -34,6 +34,7 @@ pub(super) fn read(object: &Value, container: &str) -> PodFacts {
             .find(|found| found["name"] == container)
             .map(|found| shown(&found["image"]))
             .unwrap_or_default(),
+        revision: shown(&metadata["labels"]["controller-revision-hash"]),
         phase: shown(&status["phase"]),
         state,
         message: cause

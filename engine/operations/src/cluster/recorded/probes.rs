@@ -140,6 +140,9 @@ fn to_json(facts: &HostFacts) -> Value {
         json["pod"]["readiness"] = json!(pod.readiness);
         json["pod"]["ordered_set"] = json!(pod.ordered_set);
         json["pod"]["rollout_image"] = json!(pod.rollout_image);
+        json["pod"]["revision"] = json!(pod.revision);
+        json["pod"]["template"] = json!(pod.template);
+        json["pod"]["end_own_recovery"] = json!(pod.end_own_recovery);
         if let Some(exit) = &pod.last_exit {
             json["pod"]["last_exit"]["ran_s"] = json!(exit.ran_s);
         }
