@@ -93,6 +93,8 @@ pub enum Cause {
     UnitFails,
     /// The kubelet doesn't get as far as running etcd.
     PodFails,
+    /// A StatefulSet's new template keeps it from starting, or is about to restart it.
+    UnfinishedRollout,
     /// Members don't accept each other's connections.
     PeerRefused,
     /// Someone has moved the manifest of another pod of the control plane away.
@@ -165,6 +167,7 @@ impl Cause {
             Self::Restarted => "restarted",
             Self::UnitFails => "unit-fails",
             Self::PodFails => "pod-fails",
+            Self::UnfinishedRollout => "unfinished-rollout",
             Self::PeerRefused => "peer-refused",
             Self::ManifestMoved => "manifest-moved",
             Self::UnusedCopy => "unused-copy",

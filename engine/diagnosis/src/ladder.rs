@@ -63,12 +63,8 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
     if view.is_out_of_reach() {
         return Remedies::default();
     }
-    if let Some(order) = situation.blocking_order() {
-        return Remedies {
-            task: Some("the StatefulSet can't start enough pods for a quorum with `OrderedReady`: switch it to `Parallel`, which restarts no pod".to_owned()),
-            task_command: order.switch_command().map(str::to_owned),
-            ..Remedies::default()
-        };
+    if let Some(remedies) = situation.stateful_set_task() {
+        return remedies;
     }
     if view.other_cluster.is_some() {
         return separate(view);

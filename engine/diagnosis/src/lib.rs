@@ -24,6 +24,7 @@ mod pod;
 mod pod_remedies;
 mod rebuild;
 mod remedy;
+mod rollout;
 mod situation;
 mod split_brain;
 mod supervisors;
@@ -37,6 +38,7 @@ pub use ladder::remedies;
 pub use pod::is_starting;
 pub use rebuild::DISCARD;
 pub use remedy::{Doubt, Override, Remedies, Remedy, Rival};
+pub use rollout::pending_rollout;
 pub use split_brain::{SplitBrain, split_brain};
 pub use waiting::obstacles;
 
@@ -124,6 +126,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
         .values()
         .flat_map(of_member)
         .chain(performance::elections(view))
+        .chain(pending_rollout(view))
         .chain(split_brain(view).map(|split| split.finding))
         .chain(kubernetes::expired_certificates(view))
         .chain(by_hand::unused_copies(view));
@@ -290,6 +293,7 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
             && (!is_healthy
                 || tries_peers
                 || is_electing
+                || rollout::has_several_templates(view)
                 || !view.refused_certificates.is_empty()
                 || has_history(spec, view)
                 || split_brain::is_at_risk(&spec.host, view)

@@ -12,7 +12,7 @@ use crate::clues::quote;
 use crate::log::{RECENT_S, complaint};
 use crate::member::cannot_start;
 use crate::peers::refusal;
-use crate::{Cause, Finding};
+use crate::{Cause, Finding, rollout};
 
 pub(crate) const HAS_FINALIZER: &str = "its pod has runbook's finalizer";
 
@@ -68,7 +68,7 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
         .with_task(format!(
             "wait two minutes, or run {REPAIR} without `-C`, which waits for the pod"
         )),
-        SilentCause::Down => down(pod, log, view.now),
+        SilentCause::Down => rollout::blame(down(pod, log, view.now), &spec.host, view),
         SilentCause::Timeout | SilentCause::Refused | SilentCause::Error => {
             finding.with_task(format!("if this lasts, {}", describe(pod)))
         }

@@ -5,12 +5,12 @@ use runbook_model::advice::Job;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
-use runbook_model::pod::{KubectlFault, PodOrder, Readiness};
+use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodOrder, Readiness};
 
-use crate::Cause;
 use crate::pod::is_starting;
-use crate::remedy::{Remedy, names, owned};
+use crate::remedy::{Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
+use crate::{Cause, rollout};
 
 impl<'a> Situation<'a> {
     /// The one rule for pods that have failed: read their PVCs, and let the data decide.
@@ -61,8 +61,37 @@ impl<'a> Situation<'a> {
         order.start(hosts).is_ok()
     }
 
+    /// What a person has to change in the StatefulSet before any pod is held.
+    pub(crate) fn stateful_set_task(&self) -> Option<Remedies> {
+        let view = self.view;
+        let with_command = |task: Option<&str>, command: String| Remedies {
+            task: task.map(str::to_owned),
+            task_command: Some(command),
+            ..Remedies::default()
+        };
+        // One command rolls all pods back. The next look finds the other pods that are stuck.
+        let mut stuck = self
+            .hosts(|cause| cause == Cause::UnfinishedRollout)
+            .into_iter();
+        if let Some(command) = stuck.find_map(|host| rollout::way_back(host, view)) {
+            return Some(with_command(None, command));
+        }
+        if let Some(order) = self.blocking_order() {
+            let task = "the StatefulSet can't start enough pods for a quorum with `OrderedReady`: switch it to `Parallel`, which restarts no pod";
+            return Some(with_command(Some(task), order.switch_command()?.to_owned()));
+        }
+
+        // Reading the PVCs would hold all pods for a rebuild that is then refused.
+        let holds_all = self
+            .read_pvcs()
+            .is_some_and(|remedy| remedy.job == Job::ReadClaims);
+        let mut pods = view.specs.keys().filter_map(|host| view.pod(host));
+        let command = pods.find_map(|pod| pod.end_own_recovery.clone())?;
+        holds_all.then(|| with_command(Some(OWN_RECOVERY_TASK), command))
+    }
+
     /// Set if no repair can begin until the StatefulSet starts its pods in parallel.
-    pub(crate) fn blocking_order(&self) -> Option<PodOrder<'a>> {
+    fn blocking_order(&self) -> Option<PodOrder<'a>> {
         let view = self.view;
         let order = PodOrder::from_view(view)?;
         order.switch_command()?;

@@ -57,6 +57,7 @@ impl Cause {
             | Self::PortTaken
             | Self::DangerousSetting
             | Self::NotMounted
+            | Self::UnfinishedRollout
             | Self::KubeletStopped => Need::Person,
             Self::BadSetting
             | Self::NoPermission

@@ -60,6 +60,7 @@ const fn is_obstacle(cause: Cause) -> bool {
         | Cause::Killed
         | Cause::UnitFails
         | Cause::PodFails
+        | Cause::UnfinishedRollout
         | Cause::PeerRefused => true,
         Cause::Stopped
         | Cause::DamagedLog

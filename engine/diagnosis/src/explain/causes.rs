@@ -180,6 +180,11 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "correct the pod's manifest, image or volumes",
     ),
     (
+        Cause::UnfinishedRollout,
+        "Only pods with a StatefulSet's new template fail. As a warning: a rollout is about to restart pods.",
+        "roll the StatefulSet back, and delete the failing pod",
+    ),
+    (
         Cause::DiskFull,
         "The member's disk has less than 128 MiB free, or no free inodes.",
         "free space, then `start`",

@@ -1,6 +1,6 @@
 //! What `repair` shows before its question and at its end: only what the operator decides on.
 
-use runbook_diagnosis::{Cause, Finding};
+use runbook_diagnosis::{Cause, Finding, pending_rollout};
 use runbook_model::advice::command::STATUS;
 use runbook_model::quorum::Quorum;
 use runbook_model::units::age;
@@ -141,6 +141,9 @@ pub fn result_text(view: &View, trial: ClientTrial, is_untouched: bool, style: S
     let verdict = match age_s {
         _ if trial.takes_writes == Some(false) => {
             format!("no cause was found; {STATUS} looks again")
+        }
+        _ if pending_rollout(view).is_some() => {
+            "the members serve now, but the rollout isn't finished".to_owned()
         }
         _ if view.is_empty_cluster() => {
             "the cluster is healthy, but empty: it has no keys".to_owned()
