@@ -6,22 +6,24 @@ use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodOrder, Readiness};
+use runbook_model::view::View;
 
 use crate::pod::is_starting;
 use crate::remedy::{Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
 use crate::{Cause, rollout};
 
+pub(crate) fn has_unread_pvc(host: &HostName, view: &View) -> bool {
+    view.is_read_in_run(host) && view.pod(host).is_some_and(|pod| !pod.is_ephemeral)
+}
+
 impl<'a> Situation<'a> {
     /// The one rule for pods that have failed: read their PVCs, and let the data decide.
     pub(crate) fn read_pvcs(&self) -> Option<Remedy> {
         let view = self.view;
-        let has_unread_pvc = |host: &HostName| {
-            view.is_read_in_run(host) && view.pod(host).is_some_and(|pod| !pod.is_ephemeral)
-        };
         let mut failed = self.in_state(MemberState::Lost);
         failed.retain(|host| {
-            has_unread_pvc(host)
+            has_unread_pvc(host, view)
                 && view
                     .cluster
                     .members
@@ -34,7 +36,7 @@ impl<'a> Situation<'a> {
             return view
                 .specs
                 .keys()
-                .any(has_unread_pvc)
+                .any(|host| has_unread_pvc(host, view))
                 .then(|| Remedy::new(Job::ReadClaims, effect));
         }
         // These were read before their start, and the replacement compares their data again.

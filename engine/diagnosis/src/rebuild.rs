@@ -15,6 +15,7 @@ use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::View;
 
 use crate::dead_hosts::ATTESTED_DEAD;
+use crate::pod_remedies::has_unread_pvc;
 use crate::remedy::{Override, Remedies, Remedy, Rival};
 
 pub(crate) const DECIDE: &str = "decide whose data is right, and run the command for that choice; the other data is moved away, and kept";
@@ -82,6 +83,8 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
         return;
     }
     match sources.as_slice() {
+        // The PVCs may have data, and the first run reads them.
+        [] if view.specs.keys().any(|host| has_unread_pvc(host, view)) => return,
         [] => {
             let task = "no host that responds has usable data, and no backup was found: pass a snapshot with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`";
             let is_blank = hosts_without_etcd(view).len() == view.specs.len();

@@ -20,10 +20,20 @@ fn keys(count: u64) -> String {
     format!("{count} {}", if count == 1 { "key" } else { "keys" })
 }
 
-fn headline(view: &View, findings: &[Finding], style: Style) -> String {
-    let now @ Quorum {
+/// Every pod of a StatefulSet is meant to be a member, even while the cluster doesn't list it.
+fn serving(view: &View) -> String {
+    let Quorum {
         healthy, voters, ..
     } = view.working_quorum();
+    if view.has_pods() && view.specs.len() > voters {
+        format!("{healthy} of {} pods serve", view.specs.len())
+    } else {
+        format!("{healthy} of {voters} members serve")
+    }
+}
+
+fn headline(view: &View, findings: &[Finding], style: Style) -> String {
+    let now = view.working_quorum();
     let has_alarm = findings
         .iter()
         .any(|found| matches!(found.cause, Cause::Nospace | Cause::Corrupt));
@@ -35,7 +45,7 @@ fn headline(view: &View, findings: &[Finding], style: Style) -> String {
         }
         Some(false) | None => return quorum_text(view, style),
     };
-    let line = format!("{state} ({healthy} of {voters} members serve)");
+    let line = format!("{state} ({})", serving(view));
     (if now.holds() && !has_alarm {
         style.warn(line)
     } else {
@@ -119,9 +129,6 @@ pub fn state_text(view: &View, findings: &[Finding], has_run: bool, style: Style
 
 /// The last word about a cluster whose members all serve. `is_untouched` if no run was needed.
 pub fn result_text(view: &View, trial: ClientTrial, is_untouched: bool, style: Style) -> String {
-    let Quorum {
-        healthy, voters, ..
-    } = view.working_quorum();
     let writes = match trial.takes_writes {
         Some(true) => "writes work",
         Some(false) => "a write has just FAILED",
@@ -155,7 +162,7 @@ pub fn result_text(view: &View, trial: ClientTrial, is_untouched: bool, style: S
         None if is_untouched => "the cluster is healthy; nothing to do".to_owned(),
         None => "the cluster is healthy".to_owned(),
     };
-    let first = format!("{writes}: {healthy} of {voters} members serve{count}");
+    let first = format!("{writes}: {}{count}", serving(view));
     [first, verdict]
         .map(|text| paragraph("", &text, style) + "\n")
         .concat()
