@@ -146,7 +146,10 @@ impl Pods {
             variables,
             flags: String::new(),
         };
-        let found = stateful_set::read(&pods.request(base), context)?;
+        // The command itself checks the other values of `-e`, such as `snapshot`.
+        let mut request = pods.request(base);
+        request.inventory.variables.has_parameters = true;
+        let found = stateful_set::read(&request, context)?;
         pods.names = found.pods;
         pods.flags = args.flags(name, &found.namespace);
         pods.variables.insert(NAMESPACE, found.namespace);

@@ -5,8 +5,9 @@ use std::path::Path;
 
 use jiff::Timestamp;
 use runbook_backups::BackupError;
+use runbook_model::host::HostName;
 use runbook_model::snapshot::KnownBackup;
-use runbook_model::snapshot_name::{Location, SnapshotName};
+use runbook_model::snapshot_name::{HostPath, Location, SnapshotName};
 use runbook_model::view::View;
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
@@ -27,6 +28,13 @@ pub(crate) fn is_path(text: &str) -> bool {
         parse(text).location(),
         Location::Store(_) | Location::InvalidTime
     )
+}
+
+/// Whether it is on a pod that a repair holds first anyway, and can't be read before that.
+pub(crate) fn waits_for_hold(name: &str, view: &View) -> bool {
+    let name = parse(name);
+    let is_unread = |file: &HostPath| view.is_read_in_run(&HostName::new(&file.host));
+    name.on_host().is_some_and(is_unread) && view.cluster.serving().next().is_none()
 }
 
 /// The result's id names the same snapshot for `restore.etcdrb`.

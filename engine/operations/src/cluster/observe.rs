@@ -183,7 +183,9 @@ async fn observe_hosts(
             gather_member_lists(&world, &mut view).await;
         }
         // The snapshot may be on any of the hosts.
-        if let Some(path) = snapshot.take_if(|_| !finds_hosts || other_members(&view).is_empty()) {
+        if let Some(path) = snapshot.take_if(|_| !finds_hosts || other_members(&view).is_empty())
+            && !named_snapshot::waits_for_hold(path, &view)
+        {
             backups.push(named_snapshot::read(path, &cluster, &view, &world, context).await?);
         }
         view.backups.clone_from(&backups);
