@@ -6,6 +6,7 @@ use runbook_model::host::{
     Connection, DEFAULT_CLIENT_PORT, DEFAULT_DATA_DIR, DEFAULT_UNIT, Install, MemberSpec, Origins,
     Scheme, ServiceManager,
 };
+use runbook_model::pod::secret_key;
 use runbook_text::literal::is_sha256;
 use serde_json::Value;
 
@@ -98,8 +99,8 @@ impl<'a> MemberReader<'a> {
             wal_dir: paths.wal_dir,
             data_copy: self.path("etcd_data_copy", PathPurpose::Found),
             pki_dir: paths.pki_dir,
-            client_cert: self.path("etcd_client_cert", PathPurpose::Read),
-            client_key: self.path("etcd_client_key", PathPurpose::Read),
+            client_cert: self.credential("etcd_client_cert"),
+            client_key: self.credential("etcd_client_key"),
             username: self.vars.text(&["etcd_username"]).map(|found| found.text),
             password_file: self.password_file(),
             config: paths.config,
@@ -284,6 +285,16 @@ impl<'a> MemberReader<'a> {
             self.report_at(&[name], kind);
         }
         word.unwrap_or_default()
+    }
+
+    /// A file on the member's host, or a key of a Secret in its pod's namespace.
+    fn credential(&mut self, name: &'static str) -> Option<String> {
+        let text = self.vars.text(&[name])?.text;
+        if secret_key(&text).is_some() {
+            Some(text)
+        } else {
+            self.path(name, PathPurpose::Read)
+        }
     }
 
     /// A path on the host: absolute, or, for a local host, relative to the inventory.

@@ -39,6 +39,19 @@ pub struct KubectlOptions {
     pub environment: Vec<(String, SecretText)>,
 }
 
+/// The name and key in `secret:NAME/KEY`, which stands for a file that no pod has to mount.
+pub fn secret_key(text: &str) -> Option<(&str, &str)> {
+    let is_name = |word: &str| {
+        !word.is_empty()
+            && !word.starts_with('.')
+            && word
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+    };
+    let (name, key) = text.strip_prefix("secret:")?.split_once('/')?;
+    (is_name(name) && is_name(key)).then_some((name, key))
+}
+
 /// What kind of failure `kubectl` has reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -12,6 +12,7 @@ use runbook_model::cluster::MemberQuery;
 use runbook_model::confirmation::{OtherCluster, is_cluster_of_one};
 use runbook_model::data::{CopyQuery, CopySearch};
 use runbook_model::facts::ProbeRequest;
+use runbook_model::guard::{Guard, evaluate};
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::member_list::{member_sources, other_members};
@@ -56,6 +57,40 @@ pub fn observe_cluster(request: &ClusterRequest, context: &Context) -> Result<Vi
     Ok(context
         .block_on(observe_all(request, Inquiry::default(), None, context))?
         .view)
+}
+
+/// Makes one call that needs the role `root`, as a backup does. etcd answers many others for anyone.
+pub fn denied_access(
+    request: &ClusterRequest,
+    context: &Context,
+) -> Result<Option<Failure>, Failure> {
+    let query = MemberQuery {
+        hash_at: Some(0),
+        ..MemberQuery::default()
+    };
+    let inquiry = Inquiry {
+        query,
+        has_vitals: false,
+    };
+    let view = context
+        .block_on(observe_all(request, inquiry, None, context))?
+        .view;
+    let members = view.specs.keys().cloned().collect();
+    let verdict = evaluate(&Guard::AccessGranted { members }, &view);
+    if verdict.holds() {
+        return Ok(None);
+    }
+    let secret = if view.has_pods() {
+        ". To take that from a Secret, set `etcd_client_cert=secret:NAME/tls.crt` and `etcd_client_key=secret:NAME/tls.key`"
+    } else {
+        ""
+    };
+    let help = format!("{}{secret}", verdict.help().unwrap_or_default());
+    Ok(Some(Failure::with_message(
+        exit::REFUSED,
+        escape(verdict.headline()),
+        help,
+    )))
 }
 
 /// If the inventory is only a list of hosts, one member is enough: the others are found, and included

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use runbook_etcd::{CONFIG_FILE, CertificateFiles, Format, PodCommand, SettingsFile};
-use runbook_model::pod::{KubectlFault, PodFacts};
+use runbook_model::pod::{KubectlFault, PodFacts, secret_key};
 use serde_json::Value;
 
 use super::kubectl::{Kind, KubectlError};
@@ -252,8 +252,11 @@ pub(super) fn mount_of<'a>(
 fn file_sources<'a>(
     object: &'a Value,
     container: &'a Value,
-    path: &str,
+    path: &'a str,
 ) -> Option<Vec<(Kind, &'a str, String)>> {
+    if let Some((name, key)) = secret_key(path) {
+        return Some(vec![(Kind::Secret, name, key.to_owned())]);
+    }
     let (mount, volume) = mount_of(object, container, path)?;
     let rest = Path::new(path).strip_prefix(text(&mount["mountPath"]));
     let in_volume = Path::new(text(&mount["subPath"])).join(rest.ok()?);

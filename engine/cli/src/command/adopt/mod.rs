@@ -13,6 +13,7 @@ use clap::Args;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostError;
 use runbook_model::pod::KubectlFault;
+use runbook_operations::cluster::observe::denied_access;
 
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::view::View;
@@ -32,6 +33,7 @@ use super::{CommandResult, status};
 use crate::args::stateful_set::{Pods, StatefulSetArgs};
 use crate::args::{ConnectionArgs, VariableArgs};
 use crate::ui::output::print;
+use crate::ui::output::print_failure;
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
@@ -225,6 +227,11 @@ fn show_status(cluster: &ClusterRequest, context: &Context) -> CommandResult {
 }
 
 fn show_runbooks(cluster: &ClusterRequest, view: &View, context: &Context) -> Result<(), Failure> {
+    if let Some(denial) = denied_access(cluster, context)? {
+        print("\nNo runbook works yet, because etcd refuses this login:\n")?;
+        print_failure(&denial);
+        return Ok(());
+    }
     print(&format!(
         "\n{}",
         runbook_table(&plan_all(cluster, view, context)?)

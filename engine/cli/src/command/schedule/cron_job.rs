@@ -9,7 +9,7 @@ use runbook_model::advice::command::STATUS;
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::PodFacts;
 use runbook_model::secret::MASK;
-use runbook_operations::cluster::observe::observe_cluster;
+use runbook_operations::cluster::observe::{denied_access, observe_cluster};
 use runbook_operations::cluster::stateful_set::{BackupJob, DEFAULT_JOB_NAME, backup_job};
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::backups;
@@ -66,6 +66,12 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
         Ok((spec, view.pod(&spec.host).ok_or_else(no_pod)?))
     });
     let members = members.collect::<Result<Vec<_>, Failure>>()?;
+    // With a Secret of its own, the job may log in although the control node can't.
+    if job.secret.is_none()
+        && let Some(denial) = denied_access(&cluster, context)?
+    {
+        return Err(denial);
+    }
     let namespace = members.first().map(|(_, pod)| &pod.namespace);
     let inventory = inventory(&backups.cluster().name, &members, &settings, &store);
     let BackupJob { name, pod, .. } =
