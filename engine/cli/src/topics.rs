@@ -119,7 +119,7 @@ const INVENTORY_VARIABLES: &[Entry] = &[
     ),
     (
         "etcd_client_cert",
-        "A client certificate on the host, which the control node uses if it has none in `pki_dir`.",
+        "A client certificate on the host, which the control node uses if it has none in `pki_dir`. For pods, also `secret:NAME/KEY`.",
     ),
     (
         "etcd_client_key",

@@ -7,6 +7,7 @@ mod found_copies;
 mod hidden;
 mod ladder;
 mod rescue;
+mod rollouts;
 #[allow(dead_code, reason = "the guards' tests use the rest")]
 #[path = "../../../model/tests/guards/support.rs"]
 mod support;
