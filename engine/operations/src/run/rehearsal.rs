@@ -245,7 +245,7 @@ fn clean_up(
                 format!("not everything that `{run}` left behind could be removed"),
                 format!(
                     "{show} shows what failed; run the same command again to retry",
-                    show = SHOW.with(&format!("{run}"))
+                    show = SHOW.with(&run)
                 ),
             ));
         }

@@ -103,27 +103,7 @@ impl PkiError {
     /// What to do about it.
     pub fn help(&self) -> String {
         match self {
-            PkiError::Invalid { fault, .. } => match fault {
-                CertificateFault::Expired { .. } | CertificateFault::NotYetValid { .. } => {
-                    "replace it with a valid certificate, or check the control node's clock"
-                }
-                CertificateFault::WrongName { .. } => {
-                    "reissue it with these subject alternative names, or change the addresses in the inventory"
-                }
-                CertificateFault::UnknownIssuer { .. } => {
-                    "put the CA that issued it into `ca.crt`, or reissue it with the CA that is there"
-                }
-                CertificateFault::WrongUsage { .. } => {
-                    "server and peer certificates need serverAuth and clientAuth; client certificates need clientAuth"
-                }
-                CertificateFault::KeyMismatch => {
-                    "replace them with a certificate and its matching key"
-                }
-                CertificateFault::EncryptedKey => {
-                    "remove the passphrase: `openssl pkcs8 -topk8 -nocrypt -in OLD -out NEW`"
-                }
-                _ => "replace it with a valid PEM file, or remove it so that runbook creates one",
-            },
+            PkiError::Invalid { fault, .. } => help_for(fault),
             PkiError::NoKey { .. } => {
                 "add the key, or remove the certificate so that runbook creates a new pair"
             }
@@ -187,5 +167,27 @@ impl PkiError {
             PkiError::BadName { .. } => "use letters, digits, `.`, `_` and `-` in member names",
             PkiError::File { .. } => "check that the directory exists and that you own it",
         }.to_owned()
+    }
+}
+
+const fn help_for(fault: &CertificateFault) -> &'static str {
+    match fault {
+        CertificateFault::Expired { .. } | CertificateFault::NotYetValid { .. } => {
+            "replace it with a valid certificate, or check the control node's clock"
+        }
+        CertificateFault::WrongName { .. } => {
+            "reissue it with these subject alternative names, or change the addresses in the inventory"
+        }
+        CertificateFault::UnknownIssuer { .. } => {
+            "put the CA that issued it into `ca.crt`, or reissue it with the CA that is there"
+        }
+        CertificateFault::WrongUsage { .. } => {
+            "server and peer certificates need serverAuth and clientAuth; client certificates need clientAuth"
+        }
+        CertificateFault::KeyMismatch => "replace them with a certificate and its matching key",
+        CertificateFault::EncryptedKey => {
+            "remove the passphrase: `openssl pkcs8 -topk8 -nocrypt -in OLD -out NEW`"
+        }
+        _ => "replace it with a valid PEM file, or remove it so that runbook creates one",
     }
 }

@@ -10,7 +10,7 @@ use crate::text::paragraph;
 
 #[derive(Clone, Debug)]
 pub enum Answer {
-    Run(Choice),
+    Run(Box<Choice>),
     /// A copy on a host, and the value for `-e` that names it.
     Copy {
         path: String,
@@ -28,9 +28,10 @@ impl Answer {
         }
     }
 
-    const fn keys(&self) -> &KeyOutcome {
+    fn keys(&self) -> &KeyOutcome {
         match self {
-            Self::Run(Choice { keys, .. }) | Self::Copy { keys, .. } => keys,
+            Self::Run(choice) => &choice.keys,
+            Self::Copy { keys, .. } => keys,
         }
     }
 
@@ -63,7 +64,7 @@ impl Advice {
             .into_iter()
             .chain(self.choices.clone());
         let copies = found::answers(&self.found, &self.choices).filter(|_| self.has_rival);
-        let mut answers: Vec<_> = runs.map(Answer::Run).chain(copies).collect();
+        let mut answers: Vec<_> = runs.map(Box::new).map(Answer::Run).chain(copies).collect();
         let is_best = |answer: &Answer| match answer {
             Answer::Copy { argument, .. } => Some(argument) == self.best_copy.as_ref(),
             Answer::Run(choice) => choice.remedy.keeps_all && !self.has_rival,
