@@ -48,7 +48,9 @@ impl From<ConnectError> for MemberProbe {
 /// How members refuse a client that they have identified. Without a login, etcd takes the common name
 /// of the client certificate for a user, who may not exist.
 fn lacks_permission(message: &str) -> bool {
-    message.contains("permission denied") || message.contains("user name not found")
+    ["permission denied", "user name not found", "user not found"]
+        .iter()
+        .any(|why| message.contains(why))
 }
 
 /// How members refuse a client without a valid login.
