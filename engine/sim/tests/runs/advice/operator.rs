@@ -12,8 +12,8 @@ use runbook_model::event::RunEnd;
 use runbook_report::style::Style;
 
 use runbook_model::host::HostName;
-use runbook_run::{RunOptions, RunsDir, execute, resume};
-use tempfile::TempDir;
+use runbook_run::{RunOptions, execute, resume, summarize};
+use runbook_sim::MemoryJournal;
 
 use super::draw::Draw;
 use super::site::{Refused, Site, Status};
@@ -48,8 +48,7 @@ pub struct Story {
 
 pub struct Operator {
     site: Site,
-    /// Only a journal in a file is copied to the hosts, where `status` finds it.
-    runs: TempDir,
+    journal: MemoryJournal,
     lines: Vec<String>,
     followed: Vec<String>,
 }
@@ -69,7 +68,7 @@ impl Operator {
     pub fn play(draw: &Draw) -> Story {
         let mut operator = Self {
             site: Site::new(draw.start),
-            runs: TempDir::new().unwrap(),
+            journal: MemoryJournal::new(),
             lines: Vec::new(),
             followed: Vec::new(),
         };
@@ -93,7 +92,7 @@ impl Operator {
         let Site { runtime, world, .. } = &self.site;
         if let Some((shipped, steps)) = draw.stopped {
             let plan = self.site.plan(&command_of(shipped)).unwrap();
-            let journal = Box::new(RunsDir::new(self.runs.path()).create(&plan.run).unwrap());
+            let journal = Box::new(self.journal.reopen());
             let asked = AtomicUsize::new(0);
             let options = RunOptions {
                 ask_step: Some(Arc::new(move |_| {
@@ -106,6 +105,8 @@ impl Operator {
                 .unwrap()
                 .end;
             assert_eq!(end, RunEnd::Interrupted, "{draw:?}");
+            let summary = summarize(&self.journal.records()).filter(|run| run.is_half_done);
+            self.site.stopped.replace(summary);
         }
         for (damage, name) in &draw.damages {
             let other = (1..=2).map(host).find(|other| other != name).unwrap();
@@ -121,7 +122,7 @@ impl Operator {
             self.lines.push(format!("$ {request}"));
             let (steps, obstacle) = match self.site.exec(request) {
                 Ok(RunEnd::Done { .. }) => return Ok(Ending::Done),
-                Ok(RunEnd::Locked { holder }) => (self.site.status(&[], &[]).steps, holder),
+
                 Ok(end) => {
                     self.lines.push(format!("{end:?}"));
                     return Ok(Ending::Failed(request.operands[0].clone()));
@@ -180,7 +181,7 @@ impl Operator {
         self.lines.push(format!("$ {command}"));
         match command.subcommand {
             REPAIR => self.repair(&command.overrides),
-            RESUME => self.resume(&command.operands[0]),
+            RESUME => self.resume(),
             EXEC => {
                 let is_request = command.operands == request.operands;
                 let added = command
@@ -227,10 +228,11 @@ impl Operator {
         }
     }
 
-    fn resume(&mut self, run: &str) -> Result<Progress, String> {
+    fn resume(&mut self) -> Result<Progress, String> {
         self.followed.push("resume".to_owned());
-        let (journal, records) = RunsDir::new(self.runs.path()).open(run).unwrap();
-        let journal = Box::new(journal);
+        self.site.stopped.take();
+        let records = self.journal.records();
+        let journal = Box::new(self.journal.reopen());
         let run = async { resume(self.site.world.clone(), journal, &records, run_options()).await };
         match self.site.runtime.block_on(run).map(|finished| finished.end) {
             Ok(RunEnd::Done { .. }) => Ok(Progress::Some),

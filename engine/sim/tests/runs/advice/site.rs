@@ -1,6 +1,6 @@
 //! What `exec`, `status` and `repair` do, on simulated hosts.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
@@ -16,13 +16,14 @@ use runbook_model::advice::command::{Command, EXEC, REPAIR};
 use runbook_model::advice::{Job, NextSteps};
 use runbook_model::event::RunEnd;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, member_probe};
+use runbook_model::history::{RunSummary, UnfinishedRun};
 use runbook_model::plan::Plan;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::{Needs, View};
 use runbook_plan::{PlanError, PlannedCluster};
 use runbook_report::status::KeyOutcome;
 use runbook_run::world::Observe as _;
-use runbook_run::{gather_evidence, observe, refusal, unfinished_run};
+use runbook_run::{gather_evidence, observe, refusal};
 use runbook_sim::SimWorld;
 use tokio::runtime::{Builder, Runtime};
 
@@ -46,6 +47,8 @@ pub struct Site {
     inventory: Inventory,
     start: Start,
     plans: Cell<usize>,
+    /// The run that has stopped halfway. Simulated hosts keep no history.
+    pub stopped: RefCell<Option<RunSummary>>,
 }
 
 pub struct Tried {
@@ -96,6 +99,7 @@ impl Site {
             inventory,
             start,
             plans: Cell::new(0),
+            stopped: RefCell::default(),
         }
     }
 
@@ -145,6 +149,8 @@ impl Site {
         if plan.converged.is_some() {
             return Ok(RunEnd::Done { changed: false });
         }
+        // This run overtakes it.
+        self.stopped.take();
         Ok(self.runtime.block_on(execute_plan(&self.world, plan)))
     }
 
@@ -165,13 +171,11 @@ impl Site {
         };
         let installed = look(&declared).await.installed_members(&declared);
         let mut view = look(&installed).await;
-        // A real host's probe has the last line of its history.
-        for (host, facts) in &mut view.hosts {
-            if let (Ok(facts), Ok(kept)) = (facts, self.world.kept_history(host, "etcd").await) {
-                facts.last_run = kept.files.concat().pop().map(Box::new);
-            }
-        }
-        view.unfinished = unfinished_run(&self.world, &view).await;
+        view.unfinished = self.stopped.borrow().clone().map(|summary| UnfinishedRun {
+            run: summary.run.clone(),
+            summary: Some(summary),
+            ..UnfinishedRun::default()
+        });
         // Blank hosts have never been backed up.
         if self.start != Start::Fresh {
             view.backups.push(KnownBackup {
