@@ -331,7 +331,10 @@ fn all_texts() -> Vec<Text> {
         .iter()
         .flat_map(|dir| files(dir, "rs"))
     {
-        if file.contains("/tests/") || file.ends_with("/tests.rs") {
+        if file.contains("/tests/")
+            || file.ends_with("/tests.rs")
+            || file.ends_with("/printed_commands.rs")
+        {
             continue;
         }
         out.extend(mentions(&source).map(|text| Text {

@@ -15,7 +15,7 @@ const MOST_PLANS: usize = 4;
 
 const FOLLOW_HELP: &str = "do what the refusal above says, and run the same command again";
 const DECIDE: &str = "remove the cause of the refusal above, or accept it and run the alternative";
-const NO_WAY: &str = "runbook knows no way past this refusal: change what it names, if you can";
+const NO_WAY: &str = "no way past this refusal is known: change what it names, if you can";
 
 /// What a command would do now.
 pub enum Outcome {

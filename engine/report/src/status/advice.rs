@@ -4,7 +4,7 @@ use runbook_diagnosis::advice::NotChosen;
 use runbook_diagnosis::distribution::Procedure;
 use runbook_diagnosis::{Cause, Doubt, Finding, Remedy, not_checked};
 use runbook_model::advice::command::Command;
-use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_model::advice::{Job, NextSteps, Suggestion};
 use runbook_model::view::View;
 use serde::{Serialize, Serializer};
 
@@ -99,6 +99,15 @@ impl Choice {
         let effect = paragraph("  it ", &self.remedy.effect, style);
         [effect].into_iter().chain(losses).collect()
     }
+}
+
+/// Not a command: the command for only this run is an alternative.
+fn job_text(job: &Job) -> String {
+    let arguments = job
+        .arguments()
+        .into_iter()
+        .map(|pair| format!(" -e {pair}"));
+    job.runbook().to_owned() + &arguments.collect::<String>()
 }
 
 fn as_text<S: Serializer>(command: &Command, serializer: S) -> Result<S::Ok, S::Error> {
@@ -238,7 +247,7 @@ impl Advice {
             lines.push(format!(
                 "{} {}",
                 style.bold("repair starts with:"),
-                run.remedy.job.runbook()
+                escape(&job_text(&run.remedy.job))
             ));
             lines.extend(Choice::from(run.clone()).description(style));
             if !run.overrides.is_empty() {

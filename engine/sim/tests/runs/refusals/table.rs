@@ -193,7 +193,7 @@ pub const REFUSED: &[RefusalCase] = &[
     row(RESTORE, DownMember, 3, &["The cluster still has quorum"]),
     row(RECOVER_MAJORITY, DeadMajority, 4, &["`etcd2`, `etcd3` may still be running (partitioned or hung)", "--override attested-dead"]),
     row(RECOVER_MAJORITY, DeadHost, 3, &["The cluster still has quorum. Repairing its failed members"]),
-    row(RECOVER_MAJORITY, Fresh, 10, &["no member has data that can be read", "`runbook repair` searches the hosts"]),
+    row(RECOVER_MAJORITY, Fresh, 10, &["no member has data that can be read", "the cluster needs a backup"]),
     row(BACKUP, Fresh, 3, &["No member responds"]),
     row(("scale-down", &[("member", "etcd9")]), Formed(3, 3), 10, &["the inventory has no host `etcd9`", "it has etcd1, etcd2, etcd3"]),
     row(("scale-down", &[("member", "etcd1,etcd2,etcd3")]), Formed(3, 3), 10, &["is empty", "choose other hosts, or fewer"]),
