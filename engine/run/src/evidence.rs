@@ -140,6 +140,8 @@ async fn add_answers(probes: Probes, view: &mut View) {
             if let (Some(pod), Some(again)) = (&mut facts.pod, answer.pod) {
                 pod.unread.extend(again.unread);
                 pod.ordered_set = again.ordered_set;
+                pod.template = again.template;
+                pod.end_own_recovery = again.end_own_recovery;
             }
         }
     }
