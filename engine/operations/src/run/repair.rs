@@ -158,10 +158,13 @@ impl<'a> Repair<'a> {
                     state,
                 })
             }
-            Some(_) => Err(Failure::with_message(
+            Some((run, _)) => Err(Failure::with_message(
                 exit::REFUSED,
                 "this run needs an override, so it wasn't started",
-                None,
+                format!(
+                    "to accept that, add `--override {} --reason TEXT`",
+                    run.overrides.join(" --override ")
+                ),
             )),
         };
         (advice, next)
