@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use miette::Diagnostic as _;
+use runbook_diagnosis::advice::Obstacle;
 use runbook_dsl::checked::{CheckedRunbook, SourceText};
 use runbook_dsl::{Loader, LoaderError};
 use runbook_inventory::Overrides;
@@ -125,7 +126,14 @@ pub fn exec_shipped(
         };
         let refusal = runbook_run::refusal(&plan, &view);
         let text = match &refusal {
-            Some(_) => refused(&plan, Style::PLAIN),
+            // The command goes on to plan these offers, which `advice` tests.
+            Some(_) => {
+                let obstacles = Obstacle::from_plan(&plan, &view).into_iter();
+                let offers = obstacles.flat_map(|obstacle| obstacle.offers);
+                offers.fold(refused(&plan, Style::PLAIN), |text, offer| {
+                    format!("{text}{offer}\n")
+                })
+            }
             None => human(&plan, Style::PLAIN, Detail::BRIEF),
         };
         // The executor must refuse the plan, too: it checks the guards on a fresh view.
