@@ -2,10 +2,12 @@
 //! member that fails for an unknown reason has one, too.
 
 use runbook_model::cluster::{MemberProbe, SilentCause};
+use runbook_model::etcd_log::SLOW_SYNC;
 use runbook_model::host::HostName;
 use runbook_model::inspection::{Inspection, Subject};
 use runbook_model::view::View;
 
+use crate::log::RECENT_S;
 use crate::performance::slow_disk;
 use crate::remedy::Remedy;
 use crate::supervisors::keeps_failing;
@@ -167,10 +169,18 @@ impl<'a> Situation<'a> {
             .flat_map(Inspection::defects)
             .next()
             .is_some();
+        // The log may show a slow sync before the metrics do.
+        let logs_slow_sync = |host| {
+            let mut lines = view
+                .facts(host)
+                .into_iter()
+                .flat_map(|facts| &facts.log.lines);
+            lines.any(|line| line.age_s <= RECENT_S && line.text.contains(SLOW_SYNC))
+        };
         let has_slow_disk = view
             .specs
             .keys()
-            .any(|host| slow_disk(host, view).is_some());
+            .any(|host| slow_disk(host, view).is_some() || logs_slow_sync(host));
         // A member that replies with an error has said what it lacks, such as a usable key.
         let reports_error = view.cluster.members.values().any(|probe| {
             matches!(
