@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use miette::{MietteDiagnostic, Severity};
 use runbook_backups::BackupKeys;
 use runbook_diagnosis::kubernetes::kubeadm_certificate;
 use runbook_dsl::checked::CheckedRunbook;
@@ -60,10 +61,11 @@ pub fn observe_cluster(request: &ClusterRequest, context: &Context) -> Result<Vi
 }
 
 /// Makes one call that needs the role `root`, as a backup does. etcd answers many others for anyone.
+/// Returns a warning if etcd denies it.
 pub fn denied_access(
     request: &ClusterRequest,
     context: &Context,
-) -> Result<Option<Failure>, Failure> {
+) -> Result<Option<MietteDiagnostic>, Failure> {
     let query = MemberQuery {
         hash_at: Some(0),
         ..MemberQuery::default()
@@ -86,11 +88,10 @@ pub fn denied_access(
         ""
     };
     let help = format!("{}{secret}", verdict.help().unwrap_or_default());
-    Ok(Some(Failure::with_message(
-        exit::REFUSED,
-        escape(verdict.headline()),
-        help,
-    )))
+    let warning = MietteDiagnostic::new(escape(verdict.headline()));
+    Ok(Some(
+        warning.with_help(help).with_severity(Severity::Warning),
+    ))
 }
 
 /// If the inventory is only a list of hosts, one member is enough: the others are found, and included

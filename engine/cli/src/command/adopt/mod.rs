@@ -10,6 +10,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use miette::Diagnostic;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostError;
 use runbook_model::pod::KubectlFault;
@@ -33,7 +34,6 @@ use super::{CommandResult, status};
 use crate::args::stateful_set::{Pods, StatefulSetArgs};
 use crate::args::{ConnectionArgs, VariableArgs};
 use crate::ui::output::print;
-use crate::ui::output::print_failure;
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
@@ -229,7 +229,7 @@ fn show_status(cluster: &ClusterRequest, context: &Context) -> CommandResult {
 fn show_runbooks(cluster: &ClusterRequest, view: &View, context: &Context) -> Result<(), Failure> {
     if let Some(denial) = denied_access(cluster, context)? {
         print("\nNo runbook works yet, because etcd refuses this login:\n")?;
-        print_failure(&denial);
+        context.warn_about([&denial as &dyn Diagnostic]);
         return Ok(());
     }
     print(&format!(

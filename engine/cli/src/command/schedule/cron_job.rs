@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use miette::Diagnostic;
 use runbook_backups::is_url;
 use runbook_inventory::BackupSettings;
 use runbook_model::advice::command::STATUS;
@@ -68,9 +69,10 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
     let members = members.collect::<Result<Vec<_>, Failure>>()?;
     // With a Secret of its own, the job may log in although the control node can't.
     if job.secret.is_none()
-        && let Some(denial) = denied_access(&cluster, context)?
+        && let Some(mut denial) = denied_access(&cluster, context)?
     {
-        return Err(denial);
+        denial.message = format!("this CronJob's backups will fail: {}", denial.message);
+        context.warn_about([&denial as &dyn Diagnostic]);
     }
     let namespace = members.first().map(|(_, pod)| &pod.namespace);
     let inventory = inventory(&backups.cluster().name, &members, &settings, &store);
