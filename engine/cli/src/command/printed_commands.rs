@@ -99,3 +99,25 @@ fn every_command_names_a_statefulset_instead_of_its_pods() {
         assert!(names.iter().all(|name| parsed.contains(name)), "{parsed}");
     }
 }
+
+#[test]
+fn an_alternative_does_no_more_than_the_refused_command() {
+    let given = [
+        "exec restore --dry-run",
+        "exec restore --step",
+        "exec restore --start-at-step 'Stop etcd'",
+        "plan restore -o 'my change.plan'",
+        "plan restore -o change.plan --valid-for 2h --detailed-exitcode",
+    ];
+    for words in given {
+        let parsed = parse(&format!("runbook {words} -i prod.inv"));
+        let mut command = match &parsed {
+            Command::Exec(args) => args.command(),
+            Command::Plan(args) => args.command(),
+            other => panic!("{other:?}"),
+        };
+        command.options = " -i prod.inv".to_owned();
+        let again = parse(&command.operand("restore").to_string());
+        assert_eq!(format!("{again:?}"), format!("{parsed:?}"));
+    }
+}

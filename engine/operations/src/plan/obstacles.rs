@@ -13,7 +13,7 @@ use crate::context::{Failure, summary_of};
 const WITHOUT: &str = "without";
 
 /// `has_view` is whether the hosts were observed before the error.
-pub(super) fn of_error(error: &PlanError, has_view: bool) -> Obstacle {
+pub(super) fn from_error(error: &PlanError, has_view: bool) -> Obstacle {
     Obstacle {
         reason: error.to_string(),
         may_be_fault: has_view && error.kind().may_be_fault(),
@@ -23,7 +23,7 @@ pub(super) fn of_error(error: &PlanError, has_view: bool) -> Obstacle {
 }
 
 /// Any failure is an obstacle, even if it has no offers.
-pub(crate) fn of_failure(failure: Failure) -> Vec<Obstacle> {
+pub(crate) fn from_failure(failure: Failure) -> Vec<Obstacle> {
     if failure.obstacles.is_empty() {
         return vec![Obstacle {
             reason: summary_of(&failure),

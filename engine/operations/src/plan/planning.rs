@@ -271,7 +271,7 @@ fn failure(errors: Vec<PlanError>, has_view: bool) -> Failure {
     };
     let obstacles = errors
         .iter()
-        .map(|error| obstacles::of_error(error, has_view));
+        .map(|error| obstacles::from_error(error, has_view));
     Failure {
         obstacles: obstacles.collect(),
         ..Failure::all(code, errors)

@@ -4,7 +4,7 @@ mod fleet;
 mod format;
 
 use clap::Args;
-use runbook_model::advice::command::{EXEC, PLAN};
+use runbook_model::advice::command::{Command, EXEC, PLAN};
 use runbook_operations::cluster::observe::with_all_members;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::command_line::{exec_saved, footer};
@@ -106,6 +106,20 @@ impl ExecArgs {
         Ok(request)
     }
 
+    /// This command without its request. Whatever limits the run has to stay in a suggestion.
+    pub(super) fn command(&self) -> Command {
+        let mut command = EXEC.on("");
+        for (flag, is_given) in [("--dry-run", self.dry_run), ("--step", self.step)] {
+            if is_given {
+                command = command.flag(flag);
+            }
+        }
+        match &self.start_at_step {
+            Some(step) => command.option("--start-at-step", step),
+            None => command,
+        }
+    }
+
     fn start_options(&self) -> StartOptions<'_> {
         StartOptions {
             questions: Questions {
@@ -168,14 +182,9 @@ pub fn run(args: &ExecArgs, context: &Context) -> CommandResult {
         return list_hosts(&request, context);
     }
     let request = with_all_members(&request, context)?;
-    let command = if args.dry_run {
-        EXEC.on("").flag("--dry-run")
-    } else {
-        EXEC.on("")
-    };
     let refusals = Refusals {
         request: &request,
-        command,
+        command: args.command(),
         context,
     };
     refusals.advise_on(|| {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::builder::ArgPredicate;
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
-use runbook_model::advice::command::PLAN;
+use runbook_model::advice::command::{Command, PLAN};
 use runbook_model::plan::Plan;
 use runbook_operations::cluster::observe::with_all_members;
 use runbook_operations::context::{Context, Failure, exit};
@@ -30,6 +30,8 @@ use crate::ui::PlanFormat;
 use crate::ui::notices::describe_unfinished;
 use crate::ui::output::{print, stderr_style};
 use crate::ui::plans::{fleet_review, print_plan, print_saved};
+
+const DEFAULT_VALIDITY: &str = "24h";
 
 #[derive(Args, Clone, Debug)]
 #[command(
@@ -63,7 +65,7 @@ pub struct PlanArgs {
     #[arg(
         long,
         value_name = "DURATION",
-        default_value = "24h",
+        default_value = DEFAULT_VALIDITY,
         default_value_if("fleet", ArgPredicate::IsPresent, "7d"),
         default_value_if("fleet_groups", ArgPredicate::IsPresent, "7d"),
         requires = "out"
@@ -141,7 +143,7 @@ fn plan(args: &PlanArgs, runbook: &RunbookArgs, context: &Context) -> CommandRes
     };
     let refusals = Refusals {
         request: runbook,
-        command: PLAN.on(""),
+        command: args.command(),
         context,
     };
     refusals.advise_on(|| plan_hosts(args, valid_ms, detail, &refusals))
@@ -189,6 +191,21 @@ fn plan_hosts(
 }
 
 impl PlanArgs {
+    /// This command without its request.
+    pub(super) fn command(&self) -> Command {
+        let mut command = PLAN.on("");
+        if let Some(file) = &self.out {
+            command = command.option("-o", file.to_string_lossy());
+            if self.valid_for != DEFAULT_VALIDITY {
+                command = command.option("--valid-for", &self.valid_for);
+            }
+        }
+        if self.detailed_exitcode {
+            command = command.flag("--detailed-exitcode");
+        }
+        command
+    }
+
     /// `code` is that of a dry run.
     fn exit_code(&self, plan: &Plan, code: u8) -> u8 {
         let mut steps = plan.steps();
