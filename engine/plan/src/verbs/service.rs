@@ -6,6 +6,7 @@ use runbook_model::facts::{EtcdProcess, ProbeRequest, ServiceFacts};
 use runbook_model::installation::next_settings;
 use runbook_model::version::Version;
 
+use super::member::wal_dir;
 use super::runtime::{self, Service};
 use super::{VerbCall, VerbContext, Work, refuse};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
@@ -77,6 +78,11 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     let mut work = Work::from(vec![draft]);
     if state != ServiceState::Stopped && !context.may_have_new_files() {
         work.notes.extend(check_removed_files(context, &unit)?);
+    }
+    if let Some(spec) = unit.member
+        && state != ServiceState::Stopped
+    {
+        work.notes.extend(wal_dir::check_start(context, spec)?);
     }
     let is_missing =
         context.facts.services.get(&unit.name).is_some_and(|found| {

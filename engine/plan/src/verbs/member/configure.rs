@@ -9,7 +9,7 @@ use runbook_model::plan::Change;
 use runbook_model::system_dirs;
 use runbook_model::version::Version;
 
-use super::{constraints, convert, own_file, settings, wanted};
+use super::{constraints, convert, own_file, settings, wal_dir, wanted};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::verbs::{
     ActionDraft, VerbCall, VerbContext, Work, data, digest_only, runtime, with_content,
@@ -103,7 +103,7 @@ pub(in crate::verbs) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         ..Work::default()
     };
     work.actions.extend(create_data_dir(context, spec));
-    work.actions.extend(create_above_wal_dir(context, spec));
+    work.actions.extend(wal_dir::create_parent(context, spec));
     work.append(written);
     if work.only_lists_members
         && let Some(manifest) = runtime::watched_file(&context.installation(spec))
@@ -190,14 +190,6 @@ fn create_data_dir(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Actio
     // An existing empty directory may belong to someone else.
     let is_needed = context.may_be_blank || !matches!(draft.change, Change::None { .. });
     is_needed.then_some(draft)
-}
-
-/// etcd creates the directory of its log under another name first, so it must be allowed to write
-/// to the one above.
-fn create_above_wal_dir(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<ActionDraft> {
-    let wal_dir = spec.wal_dir.as_ref().filter(|_| has_no_data(context, spec));
-    let access = host_files::user_access(0o700, member::owner(spec, Some(context.facts)));
-    host_files::create_missing_directory(context.facts, paths::parent(wal_dir?), access)
 }
 
 pub(in crate::verbs) fn has_no_data(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {

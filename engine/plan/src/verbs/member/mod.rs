@@ -13,4 +13,5 @@ pub(super) mod peers;
 pub(super) mod setting;
 pub(super) mod settings;
 pub(super) mod tls;
+pub(super) mod wal_dir;
 mod wanted;

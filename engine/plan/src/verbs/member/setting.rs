@@ -89,7 +89,7 @@ fn other_way(flag: &str) -> Option<&'static str> {
             "set `etcd_name` for one host at a time, and run `replace.etcdrb` with that host as `member`"
         }
         "wal-dir" => {
-            "only a member on a new host can get another WAL directory: set `etcd_wal_dir` for that host, to a path whose parent etcd's user may write to, and name it as `with` in `replace.etcdrb`"
+            "only a member on a new host can get another WAL directory: set `etcd_wal_dir` for that host, and name it as `with` in `replace.etcdrb`"
         }
         "listen-peer-urls" | "initial-advertise-peer-urls" => {
             "set `etcd_address` or `etcd_peer_port` in the inventory, and then run `member-update.etcdrb`"
