@@ -36,7 +36,7 @@ pub use clues::public_settings;
 pub use finding::{Cause, Finding};
 pub use ladder::remedies;
 pub use pod::is_starting;
-pub use rebuild::DISCARD;
+pub use rebuild::{DISCARD, pass_snapshot};
 pub use remedy::{Doubt, Override, Remedies, Remedy, Rival};
 pub use rollout::pending_rollout;
 pub use split_brain::{SplitBrain, split_brain};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::advice::Job;
+use runbook_model::advice::command::{EXEC, REPAIR, STATUS};
 use runbook_model::agreement::Agreement;
 use runbook_model::data::copies::newest_data;
 use runbook_model::data::copy_list::unread_copies;
@@ -51,6 +52,11 @@ const WITHOUT_HASH: Override = (
     "you accept a copied database, which has no checksum",
 );
 
+/// The task if no data was found. It names its command, because it also ends the refusals of others.
+pub fn pass_snapshot() -> String {
+    format!("run {REPAIR} with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`")
+}
+
 /// Too few members can run again, so the cluster has to be made anew.
 pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
     out.task = view.specs.keys().find_map(|host| reading_task(host, view));
@@ -86,19 +92,22 @@ pub(crate) fn rebuild(view: &View, out: &mut Remedies) {
         // The PVCs may have data, and the first run reads them.
         [] if view.specs.keys().any(|host| has_unread_pvc(host, view)) => return,
         [] => {
-            let task = "no host that responds has usable data, and no backup was found: pass a snapshot with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`";
+            let restore = pass_snapshot();
             let is_blank = hosts_without_etcd(view).len() == view.specs.len();
-            let deploy = if is_blank {
-                "; if these hosts never had a cluster, `deploy.etcdrb` creates one"
+            out.task = Some(if is_blank {
+                let deploy = EXEC.with("deploy.etcdrb");
+                format!(
+                    "no host has etcd's data, and no backup was found: {deploy} creates a new cluster. To restore an old one instead, {restore}"
+                )
             } else {
-                ""
-            };
-            out.task = Some(format!("{task}{deploy}"));
+                format!("no host that responds has usable data, and no backup was found: {restore}")
+            });
         }
         [only] if is_locked_out(only, view) => {
             out.task = Some(format!(
-                "the user `root` is lost, so nobody could log in after a recovery: copy the data directory of {} to the control node, run `runbook snapshot salvage DIR -o salvaged.db --disable-auth`, and repair again with `-e snapshot=salvaged.db`",
-                only.source
+                "the user `root` is lost, so nobody could log in after a recovery: copy the data directory of {} to the control node, run `runbook snapshot salvage DIR -o salvaged.db --disable-auth`, and then {}",
+                only.source,
+                REPAIR.with("-e snapshot=salvaged.db")
             ));
             return;
         }
@@ -279,7 +288,10 @@ pub(crate) fn reading_task(host: &HostName, view: &View) -> Option<String> {
         )),
         Some(Ok(stored)) if !stored.is_partial => None,
         None if !view.data_dir(host)?.has_member => None,
-        _ => Some("the databases are too large to be compared in passing: add `--deep`".to_owned()),
+        _ => Some(format!(
+            "the databases are too large for a quick comparison: run {}",
+            STATUS.with("--deep")
+        )),
     }
 }
 

@@ -43,7 +43,7 @@ pub trait Trials {
 pub struct Diagnosis {
     pub findings: Vec<Finding>,
     pub steps: NextSteps,
-    /// Whether its tasks refer to commands or options that only `status` and `repair` have.
+    /// Whether its tasks refer to choices or commands that only `status` and `repair` list.
     pub needs_own_screen: bool,
     pub doubt: Option<Doubt>,
     /// `repair` for this cluster, without overrides.

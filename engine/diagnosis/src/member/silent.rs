@@ -62,7 +62,7 @@ impl Member<'_> {
         }
         if cause == SilentCause::Error && self.cannot_load_key() {
             let task = format!(
-                "put a matching certificate and key back into {} and {}; etcd reads them for each connection, and wouldn't survive a restart without them",
+                "check that {} and {} are a matching certificate and key, and that etcd's user may read them; etcd reads them for each connection, and wouldn't survive a restart without them",
                 self.spec.pki_file("server.crt"),
                 self.spec.pki_file("server.key")
             );

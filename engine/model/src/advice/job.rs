@@ -151,10 +151,11 @@ impl Job {
             Self::RecoverNospace { without } => vec![("without", list(without))],
             Self::MoveData { to } => vec![("to", Some(to.clone()))],
             Self::Upgrade { version } => vec![("version", Some(version.clone()))],
+            // By default, it skips a database that is small, however full its quota is.
+            Self::Maintain => vec![("reclaim", Some("0B".to_owned()))],
             Self::RecoverCorrupt
             | Self::RotateCerts
             | Self::SetQuota
-            | Self::Maintain
             | Self::Convert
             | Self::EnableTls
             | Self::ReadClaims => Vec::new(),

@@ -2,6 +2,7 @@
 //! the old data away first.
 
 use runbook_diagnosis::distribution::{Procedure, Recovery, SnapshotPlace, server};
+use runbook_diagnosis::pass_snapshot;
 use runbook_model::advice::NextSteps;
 use runbook_model::advice::command::{BACKUPS, REPAIR};
 use runbook_model::data::{DataCopy, Source};
@@ -26,7 +27,7 @@ const COPY: &str = "/root/etcd-snapshot";
 const PACKED: [&str; 8] = [".age", ".bz2", ".gz", ".tar", ".tgz", ".xz", ".zip", ".zst"];
 
 const FOLLOW: &str = "run these commands as root, in this order, and stop if one fails; then run the same command again";
-const NO_SOURCE: &str = "no server has intact data, and no usable snapshot was found: pass one with `-e snapshot=FILE` or `-e snapshot=HOST:/PATH`";
+const NO_SOURCE: &str = "no server has intact data, and no usable snapshot was found";
 
 /// None if the distribution's commands wouldn't help.
 pub(super) fn advise(
@@ -57,7 +58,7 @@ pub(super) fn advise(
             rejected
                 .into_iter()
                 .next()
-                .unwrap_or_else(|| NO_SOURCE.to_owned()),
+                .unwrap_or_else(|| format!("{NO_SOURCE}: {}", pass_snapshot())),
             None,
         ),
     })

@@ -72,7 +72,7 @@ impl RealTrials<'_> {
                 none if none.is_empty() => Outcome::Runs,
                 obstacles => Outcome::Refused(obstacles),
             },
-            Err(failure) => Outcome::Refused(obstacles::of_failure(failure)),
+            Err(failure) => Outcome::Refused(obstacles::from_failure(failure)),
         }
     }
 }
@@ -115,7 +115,7 @@ impl Trials for RealTrials<'_> {
         let examination = examine(&self.cluster, Depth::Quick, &self.context).ok()?;
         let advice = advise(&examination, &self.context);
         Some(Diagnosis {
-            needs_own_screen: !advice.choices.is_empty() || advice.task.is_some(),
+            needs_own_screen: advice.lists_commands(),
             steps: advice.steps,
             doubt: advice.doubt,
             repair: REPAIR.on(examination.flags(&self.context)),

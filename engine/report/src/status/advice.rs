@@ -197,6 +197,14 @@ fn procedure_lines(procedure: &Procedure, style: Style) -> Vec<String> {
 }
 
 impl Advice {
+    /// Whether a person has to pick from commands that aren't part of its last lines.
+    pub const fn lists_commands(&self) -> bool {
+        !self.choices.is_empty()
+            || self.has_rival
+            || self.procedure.is_some()
+            || self.other_cluster_command.is_some()
+    }
+
     /// For `status`.
     pub fn text(&self, style: Style) -> String {
         self.explanation(style) + &self.last_lines(style)
