@@ -94,25 +94,32 @@ const VERSIONS: [&str; 3] = ["3.5.36", "3.6.17", "3.7.4"];
 const RUN_IDS: [&str; 3] = ["first-run", "second-run", "joint-run"];
 
 impl Start {
-    pub fn build(self) -> (Inventory, Model) {
-        let (members, hosts) = match self {
-            Self::Fresh => (0, 3),
-            Self::SpareHosts => (3, 5),
-            _ => (3, 3),
-        };
-        let scheme = if self == Self::WithoutTls {
+    fn inventory(self, more: &str) -> Inventory {
+        let hosts = if self == Self::SpareHosts { 5 } else { 3 };
+        let sha256 = "ab".repeat(32);
+        let variables = format!(
+            "etcd_bin_dir=/usr/bin\netcd_install=archive\netcd_archive=/releases\netcd_archive_sha256={sha256}\nroot_password=secret\n{more}"
+        );
+        inventory_with(hosts, &variables)
+    }
+
+    /// An inventory that also has the members' scheme.
+    pub fn installed(self) -> Inventory {
+        self.inventory(if self == Self::WithoutTls {
             "etcd_scheme=http\n"
         } else {
             ""
-        };
+        })
+    }
+
+    /// The inventory leaves the scheme to the hosts, since a runbook changes it.
+    pub fn build(self) -> (Inventory, Model) {
+        let members = if self == Self::Fresh { 0 } else { 3 };
         let sha256 = "ab".repeat(32);
-        let variables = format!(
-            "etcd_bin_dir=/usr/bin\netcd_install=archive\netcd_archive=/releases\netcd_archive_sha256={sha256}\nroot_password=secret\n"
-        );
-        // The inventory leaves the scheme to the hosts, since a runbook changes it.
-        let installed = inventory_with(hosts, &format!("{variables}{scheme}"));
-        let inventory = inventory_with(hosts, &variables);
-        let specs = installed.members_of("etcd", &Overrides::default()).unwrap();
+        let specs = self
+            .installed()
+            .members_of("etcd", &Overrides::default())
+            .unwrap();
         let mut specs: BTreeMap<_, _> = specs.into_iter().map(|m| (m.host.clone(), m)).collect();
         let archive = |version| {
             let file = ControlFile {
@@ -141,7 +148,7 @@ impl Start {
             snapshots: vec!["/home/ops/backup.db".to_owned()],
             ..InitialState::default()
         };
-        (inventory, state.model())
+        (self.inventory(""), state.model())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The law of advice. Draw a cluster, a state and a request. If the request is refused, follow the
 //! advice, and repeat. Within four steps, the job is done, or the advice is a task that this test can't
 //! do, or runbook has said that there is no way. The same advice never returns in the same state, and
-//! no advised command is refused.
+//! no advised command is refused or has nothing to run.
 //!
 //! `DRAWS=5000` draws that many, and `DRAW=N` shows the story of one.
 
@@ -15,6 +15,7 @@ use rayon::prelude::*;
 
 use self::draw::Draw;
 use self::operator::Operator;
+use crate::refusals::exec::root;
 
 fn check(seeds: std::ops::Range<u64>) -> BTreeMap<String, usize> {
     let number = |name| std::env::var(name).ok().map(|text| text.parse().unwrap());
@@ -64,12 +65,52 @@ fn check(seeds: std::ops::Range<u64>) -> BTreeMap<String, usize> {
     followed
 }
 
+/// The runbooks that advice can name and no draw reaches, each with the lab's test that follows it.
+const EXAMPLES: [(&str, &str); 13] = [
+    ("convert", "advised-jobs"),
+    ("enable-tls", "advised-jobs"),
+    ("maintain", "advised-jobs"),
+    ("member-update", "advised-jobs"),
+    ("move-data", "advice"),
+    ("pods/read-claims", "claims"),
+    ("pods/read-failed", "claims"),
+    ("recover-corrupt", "advised-jobs"),
+    ("restore", "advised-jobs"),
+    ("rotate-certs", "advised-jobs"),
+    ("scale-down", "advised-jobs"),
+    ("set-quota", "advised-jobs"),
+    ("upgrade", "advised-jobs"),
+];
+
+fn has_example(runbook: &str) -> bool {
+    let Some((_, test)) = EXAMPLES.iter().find(|(name, _)| *name == runbook) else {
+        return false;
+    };
+    let text = std::fs::read_to_string(root().join("tests/lab/scenarios").join(test)).unwrap();
+    text.contains(runbook.trim_start_matches("pods/"))
+}
+
 #[test]
 fn advice_leads_somewhere() {
     let followed = check(0..208);
+    if std::env::var_os("DRAW").is_some() {
+        return;
+    }
+
     // A law that no draw reaches would hold, too.
-    for kind in ["repair", "resume", "override", "task"] {
+    for kind in ["resume", "override", "task"] {
         assert!(followed.keys().any(|own| own.starts_with(kind)), "{kind}");
+    }
+    let jobs = std::fs::read_to_string(root().join("engine/model/src/advice/job.rs")).unwrap();
+    let runbooks = jobs
+        .split('"')
+        .filter_map(|text| text.strip_suffix(".etcdrb"));
+    for runbook in runbooks {
+        let is_drawn = followed.contains_key(&format!("repair {runbook}.etcdrb"));
+        assert!(
+            is_drawn || has_example(runbook),
+            "no test follows {runbook}"
+        );
     }
 }
 

@@ -31,9 +31,10 @@ const PAUSE_MS: u64 = 6_000;
 pub enum Ending {
     NotRefused,
     Done,
-    /// A task that this test can't do, or the word that there is no way. It has the runbook, and what
-    /// refuses it.
-    NeedsPerson(String),
+    /// The start of a task that this test can't do.
+    Task(String),
+    /// The start of a refusal whose own help says what to do.
+    Help(String),
     /// The request itself has started and failed, which no advice had promised otherwise.
     Failed(String),
 }
@@ -62,6 +63,11 @@ fn command_of(shipped: &Shipped) -> Command {
 fn state_of(status: &Status) -> Vec<(Cause, Option<HostName>)> {
     let findings = status.findings.iter();
     findings.map(|one| (one.cause, one.host.clone())).collect()
+}
+
+/// Without the hosts and numbers that follow, so that the endings of many draws can be counted.
+fn start_of(text: &str) -> String {
+    text.split([':', '(']).next().unwrap().to_owned()
 }
 
 impl Operator {
@@ -127,13 +133,10 @@ impl Operator {
                     self.lines.push(format!("{end:?}"));
                     return Ok(Ending::Failed(request.operands[0].clone()));
                 }
-                Err(obstacles) => (
-                    self.advice(request, &obstacles),
-                    obstacles[0].reason.clone(),
-                ),
+                Err(obstacles) => (self.advice(request, &obstacles), obstacles[0].clone()),
             };
             let screen = runbook_report::next_steps::text(&steps, Style::PLAIN);
-            self.lines.extend([obstacle.clone(), screen]);
+            self.lines.extend([obstacle.reason.clone(), screen]);
             let status = self.site.status(&[], &[]);
             if !seen.insert((state_of(&status), steps.sentence())) {
                 return Err("the same advice has returned in the same state".to_owned());
@@ -142,11 +145,11 @@ impl Operator {
                 Progress::Finished => return Ok(Ending::Done),
                 Progress::Some => {}
                 Progress::None => {
-                    let guard = obstacle.split([':', '(']).next().unwrap();
-                    return Ok(Ending::NeedsPerson(format!(
-                        "{}: {guard}",
-                        request.operands[0]
-                    )));
+                    return match steps.tasks.first() {
+                        Some(task) => Ok(Ending::Task(start_of(task))),
+                        None if obstacle.has_help => Ok(Ending::Help(start_of(&obstacle.reason))),
+                        None => Err("nothing says how to go on".to_owned()),
+                    };
                 }
             }
         }
@@ -257,11 +260,16 @@ impl Operator {
                     .filter(|run| round == 0 || run.overrides.is_empty()),
             };
             let Some(run) = offered else {
-                return match &selection.task {
-                    _ if round > 0 => Ok(Progress::Some),
-                    Some(_) => Ok(Progress::None),
-                    None => Err(format!("`repair` has no run: {:?}", status.steps)),
-                };
+                if round > 0 || status.findings.is_empty() {
+                    return Ok(Progress::Some);
+                }
+                let Status {
+                    findings, steps, ..
+                } = &status;
+                return Err(format!(
+                    "`repair` has no run: {findings:?} {:?} {steps:?}",
+                    selection.not_chosen
+                ));
             };
             self.lines.push(format!("  {}", run.command()));
             self.followed

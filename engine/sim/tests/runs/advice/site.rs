@@ -44,7 +44,10 @@ static RUNBOOKS: LazyLock<BTreeMap<String, CheckedRunbook>> = LazyLock::new(|| {
 pub struct Site {
     pub runtime: Runtime,
     pub world: Arc<SimWorld>,
+    /// A real systemd shows the scheme of a stopped member, but a simulated one doesn't.
     inventory: Inventory,
+    /// For the runbook that changes the scheme.
+    without_scheme: Inventory,
     start: Start,
     plans: Cell<usize>,
     /// The run that has stopped halfway. Simulated hosts keep no history.
@@ -90,13 +93,14 @@ fn command_for(job: &Job) -> Command {
 
 impl Site {
     pub fn new(start: Start) -> Self {
-        let (inventory, model) = start.build();
+        let (without_scheme, model) = start.build();
         let mut builder = Builder::new_current_thread();
         let runtime = builder.enable_time().start_paused(true).build().unwrap();
         Self {
             world: runtime.block_on(async { Arc::new(SimWorld::new(model)) }),
             runtime,
-            inventory,
+            inventory: start.installed(),
+            without_scheme,
             start,
             plans: Cell::new(0),
             stopped: RefCell::default(),
@@ -115,11 +119,17 @@ impl Site {
         };
         let with_reason = |name: &String| (name.clone(), "accepted".to_owned());
         let run = format!("run-{}", self.plans.replace(self.plans.get() + 1));
+        let runbook = &command.operands[0];
+        let inventory = if runbook == Job::EnableTls.runbook() {
+            &self.without_scheme
+        } else {
+            &self.inventory
+        };
         let request = commands::Command {
             arguments: command.variables.iter().map(argument).collect(),
             overrides: command.overrides.iter().map(with_reason).collect(),
             run: &run,
-            ..commands::Command::new(&RUNBOOKS[&command.operands[0]], &self.inventory)
+            ..commands::Command::new(&RUNBOOKS[runbook], inventory)
         };
         self.runtime.block_on(request.planned(&self.world))
     }
@@ -253,7 +263,7 @@ impl Trials for Refused<'_> {
         let status = self.0.status(&[], &[]);
         Some(Diagnosis {
             needs_own_screen: !status.selection.choices.is_empty()
-                || status.selection.task.is_some(),
+                || status.selection.rival.is_some(),
             doubt: status.selection.doubt,
             findings: status.findings,
             steps: status.steps,
