@@ -75,10 +75,16 @@ impl Doubt {
     /// What to do, for an operator who is given commands.
     pub fn task(&self) -> String {
         match self {
-            Self::MayBeSlow => "members may only be slow, or the network may be at fault: look again in a minute, and if nothing has changed, run the command of the choice".to_owned(),
-            Self::MayComeBack(hosts) => format!("bring {hosts} back if you can (recommended), and run the same command again; otherwise, use one of the commands above"),
-Self::MayHaveLeft(hosts) => format!("if you have removed {hosts} on purpose, remove it from the inventory, too"),
-}
+            Self::MayBeSlow => "members may only be slow, or the network may be at fault: look \
+                again in a minute, and if nothing has changed, run the command of the choice"
+                .to_owned(),
+            Self::MayComeBack(hosts) => format!(
+                "bring {hosts} back if you can (recommended), and then try again; otherwise, use one of the commands above"
+            ),
+            Self::MayHaveLeft(hosts) => {
+                format!("if you have removed {hosts} on purpose, remove it from the inventory, too")
+            }
+        }
     }
 
     /// When the run is right after all.

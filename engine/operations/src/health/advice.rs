@@ -157,13 +157,13 @@ fn plan_remedies(
         doubt: selection.doubt,
         ..Advice::default()
     };
-    next_step::complete(&mut advice, selection.rival, examination, context);
     if let Some(shell) = task_command {
         advice.steps = NextSteps {
             tasks: advice.task.iter().cloned().collect(),
             ..NextSteps::run(Suggestion::shell(shell, Some(REPAIR.on(options))))
         };
     }
+    next_step::complete(&mut advice, selection.rival, examination, context);
     (advice, planned)
 }
 
@@ -205,7 +205,12 @@ fn blind_spot(examination: &Examination) -> Option<String> {
         ));
     }
     (view.lacks_voters() && hosts_without_etcd(view).len() == view.specs.len()).then(|| {
-format!("no etcd was found here: pass another member's address with `-i`, because a host that is set up alone starts a second cluster. Only if all hosts were reinstalled or reset, {} sets up blank hosts, and with kubeadm, run `kubeadm init` first", EXEC.with("restore.etcdrb"))
+        let restore = EXEC.with("restore.etcdrb");
+        format!(
+            "no etcd was found here: pass another member's address with `-i`, because a host that \
+             is set up alone starts a second cluster. Only if all hosts were reinstalled or reset, \
+             {restore} sets up blank hosts, and with kubeadm, run `kubeadm init` first"
+        )
     })
 }
 

@@ -37,26 +37,52 @@ pub(crate) fn next_commands(
         steps
     };
     match end {
-  RunEnd::Refused { .. } if tracker.failed_guard.is_some() => NextSteps::task("fix what the guard reports, then run the same command again"),
-  // The operator has declined, or the reason says what to do.
-  RunEnd::Done { .. } | RunEnd::Refused { .. } => NextSteps::default(),
-  RunEnd::Failed { .. } => resume(Some("fix the cause of the failure above")),
-  RunEnd::Unreachable { .. } => resume(Some("make the host reachable again")),
-  RunEnd::Interrupted => resume(None),
-  RunEnd::Unknown { .. } => NextSteps::run(Suggestion::new(command(RESUME), "checks the outcome on the hosts, then continues"))
-   .or(Suggestion::new(command(RESUME).flag("--repeat-unknown"), "also repeats what the hosts can't report")),
-  RunEnd::RolledBack { reason, .. } if reason.starts_with(REQUESTED_BY) => NextSteps::run(show("full details")),
-  RunEnd::RolledBack { .. } => NextSteps::task(match saved_snapshot(tracker, plan) {
-   Some(file) => format!("fix the cause, then run the same command with another file than `{file}`: that backup stays"),
-   None => "fix the cause, then run the same command again".to_owned(),
-  }).or(show("shows the full details first")),
-  RunEnd::Locked { .. } => NextSteps::task(format!("wait for that run to finish; {STATUS} shows how far it is, and what to do if its process has died")),
-  RunEnd::LockLost { .. } => NextSteps::task(format!("{STATUS} shows who has the cluster now, and whether this run can continue")),
-  RunEnd::Stuck { .. } => NextSteps {
-   tasks: vec![format!("fix what keeps the undo from working; `{}` lists what was done and what was not", show(""))],
-   ..NextSteps::run(Suggestion::new(command(ROLLBACK), "tries the undo again"))
-  }.or(Suggestion::new(command(UNLOCK), "after you've undone it by hand; the cluster stays locked until then")),
- }
+        RunEnd::Refused { .. } if tracker.failed_guard.is_some() => {
+            NextSteps::task("fix what the guard reports, then run the same command again")
+        }
+        // The operator has declined, or the reason says what to do.
+        RunEnd::Done { .. } | RunEnd::Refused { .. } => NextSteps::default(),
+        RunEnd::Failed { .. } => resume(Some("fix the cause of the failure above")),
+        RunEnd::Unreachable { .. } => resume(Some("make the host reachable again")),
+        RunEnd::Interrupted => resume(None),
+        RunEnd::Unknown { .. } => {
+            let check = Suggestion::new(
+                command(RESUME),
+                "checks the outcome on the hosts, then continues",
+            );
+            let repeat = command(RESUME).flag("--repeat-unknown");
+            NextSteps::run(check).or(Suggestion::new(
+                repeat,
+                "also repeats what the hosts can't report",
+            ))
+        }
+        RunEnd::RolledBack { reason, .. } if reason.starts_with(REQUESTED_BY) => {
+            NextSteps::run(show("full details"))
+        }
+        RunEnd::RolledBack { .. } => {
+            let other_file = saved_snapshot(tracker, plan)
+                .map(|file| format!("with another file than `{file}`: that backup stays"));
+            let how = other_file.as_deref().unwrap_or("again");
+            NextSteps::task(format!("fix the cause, then run the same command {how}"))
+                .or(show("shows the full details first"))
+        }
+        RunEnd::Locked { .. } => NextSteps::task(format!(
+            "wait for that run to finish; {STATUS} shows how far it is, and what to do if its process has died"
+        )),
+        RunEnd::LockLost { .. } => NextSteps::task(format!(
+            "{STATUS} shows who has the cluster now, and whether this run can continue"
+        )),
+        RunEnd::Stuck { .. } => {
+            let again = Suggestion::new(command(ROLLBACK), "tries the undo again");
+            let by_hand = "after you've undone it by hand; the cluster stays locked until then";
+            let mut steps = NextSteps::run(again).or(Suggestion::new(command(UNLOCK), by_hand));
+            steps.add_task(format!(
+                "fix what keeps the undo from working; `{}` lists what was done and what was not",
+                show("")
+            ));
+            steps
+        }
+    }
 }
 
 /// The file with a snapshot that this run saved. Not even a rollback removes it, and no run
