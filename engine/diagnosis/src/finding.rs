@@ -38,6 +38,8 @@ pub enum Cause {
     PortTaken,
     /// etcd refuses its settings, or its unit or program is missing.
     BadSetting,
+    /// Its etcd is older than its data.
+    OldBinary,
     /// Its next start would do harm.
     DangerousSetting,
     /// It has data, but the cluster no longer lists it.
@@ -135,6 +137,7 @@ impl Cause {
             Self::AddressChanged => "address-changed",
             Self::PortTaken => "port-taken",
             Self::BadSetting => "bad-setting",
+            Self::OldBinary => "old-binary",
             Self::DangerousSetting => "dangerous-setting",
             Self::Removed => "removed",
             Self::NotAMember => "not-a-member",

@@ -33,6 +33,7 @@ impl From<Fault> for Cause {
             Fault::DamagedLog => Self::DamagedLog,
             Fault::DamagedDatabase => Self::DamagedDatabase,
             Fault::BadSetting => Self::BadSetting,
+            Fault::OldBinary => Self::OldBinary,
         }
     }
 }

@@ -44,6 +44,7 @@ pub(crate) fn blame(finding: Finding, host: &HostName, view: &View) -> Finding {
         Cause::Crashes
             | Cause::PodFails
             | Cause::BadSetting
+            | Cause::OldBinary
             | Cause::NoPermission
             | Cause::WrongOwner
             | Cause::LowMemory

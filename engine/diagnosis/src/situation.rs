@@ -62,6 +62,7 @@ impl Cause {
             | Self::UnfinishedRollout
             | Self::KubeletStopped => Need::Person,
             Self::BadSetting
+            | Self::OldBinary
             | Self::NoPermission
             | Self::DiskFault
             | Self::LowMemory

@@ -50,6 +50,7 @@ const fn is_obstacle(cause: Cause) -> bool {
         | Cause::SlowDisk
         | Cause::PortTaken
         | Cause::BadSetting
+        | Cause::OldBinary
         | Cause::CutOff
         | Cause::HostUnreachable
         | Cause::ClockSkew

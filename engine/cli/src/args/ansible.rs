@@ -35,6 +35,10 @@ pub fn instead_of(option: &str) -> Option<&'static str> {
         "--flush-cache" | "--force-handlers" | "-M" | "--module-path" => {
             "there is no cache of facts, and there are no handlers and no modules; leave the option out"
         }
+        "--sudo" => "use `--become`",
+        "--force" => {
+            "`--yes` skips the questions, and a guard that may be overridden names its `--override`"
+        }
         _ => return None,
     })
 }

@@ -58,7 +58,8 @@ pub fn after_refusal(obstacles: &[Obstacle], trials: &mut impl Trials) -> NextSt
     {
         steps = for_faults(diagnosis);
     }
-    if !steps.has_way() {
+    // A task may be nothing more than to remove this very obstacle.
+    if steps.next.is_none() {
         add_job(obstacles, trials, &mut steps);
     }
     add_concessions(obstacles, trials, &mut steps);

@@ -245,6 +245,11 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "correct the setting, then `start`",
     ),
     (
+        Cause::OldBinary,
+        "etcd exits at startup because a newer version has written its data.",
+        "install the newer version again, then `start`; `downgrade` downgrades safely",
+    ),
+    (
         Cause::Crashes,
         "etcd exits for a reason that `runbook` doesn't recognize. The finding quotes etcd's log.",
         "`replace`, if the member keeps crashing or fails again after `start`",

@@ -73,11 +73,6 @@ const MEMBERS: &[KnownError] = &[
         advice: "`runbook status` shows where. Remove one of the two.",
     },
     KnownError {
-        messages: &["cannot be downgraded", "invalid downgrade"],
-        meaning: "This etcd binary is older than the cluster's data.",
-        advice: "Start the member with the newer version again. `runbook exec downgrade.etcdrb` downgrades safely.",
-    },
-    KnownError {
         messages: &[
             "failed to publish local member to cluster through raft",
             "publish error",

@@ -129,6 +129,9 @@ impl Member<'_> {
                 "give the host the address that etcd names again, or set `etcd_address` to one that it has"
             }
             Cause::BadSetting => "correct the setting that etcd names",
+            Cause::OldBinary => {
+                "install the newer version of etcd again, and start the member; `downgrade.etcdrb` can then downgrade the cluster safely"
+            }
             Cause::Crashes => FIND_CAUSE,
             _ => return Some(cannot_start(cause)),
         };
@@ -175,6 +178,7 @@ pub(crate) fn cannot_start(cause: Cause) -> Finding {
         Cause::NoPermission => "it has no permission for a file",
         Cause::AddressChanged => "the host doesn't have the address that it listens on",
         Cause::BadSetting => "etcd refuses its settings",
+        Cause::OldBinary => "its etcd is older than the version that wrote its data",
         _ => "the cause is unknown",
     };
     Finding::new(cause, format!("can't run: {why}"))

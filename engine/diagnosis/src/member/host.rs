@@ -49,14 +49,20 @@ impl Member<'_> {
             .into_iter()
             .filter_map(|dir| facts.disks.get(&dir));
         let disk = disks.find(|disk| disk.available < LEAST_FREE_BYTES)?;
+        let state = if disk.available < LEAST_FREE_BYTES / 8 {
+            "full"
+        } else {
+            "almost full"
+        };
         let summary = format!(
-            "its disk is full: {} are free on {}",
+            "its disk is {state}: {} are free on {}",
             bytes(disk.available),
             disk.mount
         );
+        // The member needs room to catch up, and must then still be above the limit.
         let task = format!(
             "free at least {} on {}, or enlarge it; don't delete anything in the data directory",
-            bytes(LEAST_FREE_BYTES - disk.available),
+            bytes(2 * LEAST_FREE_BYTES - disk.available),
             disk.mount
         );
         Some(Finding::new(Cause::DiskFull, summary).with_task(task))

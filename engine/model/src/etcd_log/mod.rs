@@ -23,6 +23,7 @@ pub enum Fault {
     DamagedLog,
     DamagedDatabase,
     BadSetting,
+    OldBinary,
 }
 
 /// The first pattern that a line has decides: a log that can't be opened for lack of permission
@@ -66,6 +67,10 @@ pub const FAULTS: &[(&str, Fault)] = &[
     ("invalid freelist page", Fault::DamagedDatabase),
     ("flag provided but not defined", Fault::BadSetting),
     ("failed to verify flags", Fault::BadSetting),
+    ("cannot be downgraded", Fault::OldBinary),
+    ("invalid downgrade", Fault::OldBinary),
+    // As in `version \"3.7.0\" is not supported`.
+    (".0\\\" is not supported", Fault::OldBinary),
 ];
 
 /// After these lines, earlier trouble is over.

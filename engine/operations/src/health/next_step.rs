@@ -128,11 +128,14 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Co
         .values()
         .any(|answer| matches!(answer, Err(HostError::SudoPassword { .. })));
     let lacks_certificate = context.cluster.may_use_host_certificate.get() == Some(&false);
+    let hides_data = |host| {
+        let is_user = view.facts(host).is_some_and(|facts| facts.user != "root");
+        let is_unreadable = view.data_dir(host).is_some_and(|dir| dir.is_unreadable);
+        is_user && is_unreadable && view.pod(host).is_none() && !view.is_led(host)
+    };
+    let needs_root = view.unreadable_warning().is_some() || view.specs.keys().any(hides_data);
     let flags = [
-        (
-            "--become",
-            !connection.r#become && view.unreadable_warning().is_some(),
-        ),
+        ("--become", !connection.r#become && needs_root),
         ("-K", needs_password && !connection.ask_become_pass),
         ("--yes", lacks_certificate && !context.ui.can_confirm()),
     ];
