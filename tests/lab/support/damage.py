@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from control_planes import ControlPlanes
+from hosts.base import etcd_archive
 from matrix import raise_alarm
 from measure import until
 from scenario import DATA, Lab
@@ -156,6 +157,15 @@ def clock_ahead(cluster, host):
 
 def forgotten_flag(cluster, host):
     cluster.lab.on(host, f"mkdir -p $(dirname {FORCE_FLAG}); printf '[Service]\\nEnvironment=ETCD_FORCE_NEW_CLUSTER=true\\n' >{FORCE_FLAG}; systemctl daemon-reload")
+
+
+def replace_etcd(lab, host, version):
+    """Restarts the member with another binary, as a package manager does."""
+    binary = etcd_archive(version)[0].parent / "bin/etcd"
+    lab.on(host, "systemctl stop etcd; rm /usr/local/bin/etcd")
+    with binary.open("rb") as content:
+        lab.inside(*lab.in_host(host), "install", "/dev/stdin", "/usr/local/bin/etcd", stdin=content, check=True)
+    lab.on(host, "systemctl reset-failed; systemctl start --no-block etcd")
 
 
 def powered_off(cluster, host):

@@ -179,10 +179,13 @@ fn clock_notes(context: &VerbContext<'_>) -> Vec<String> {
     let note = |spec: &MemberSpec| {
         let offset_ms = context.observed.facts(&spec.host)?.clock_offset_ms;
         let behind = units::duration(offset_ms.unsigned_abs() / 1000 * 1000);
-        (offset_ms < -runbook_pki::BACKDATE_S * 1000).then(|| format!(
-   "the clock of `{}` is {behind} behind the control node's, so its member will refuse new certificates until then: set the clock that is wrong first",
-   spec.host
-  ))
+        (offset_ms < -runbook_pki::BACKDATE_S * 1000).then(|| {
+            format!(
+                "the clock of `{}` is {behind} behind the control node's, so its member will refuse \
+                 new certificates until then: set the clock that is wrong first",
+                spec.host
+            )
+        })
     };
     context.call.run.members.iter().filter_map(note).collect()
 }

@@ -198,7 +198,8 @@ fn shared_names(view: &View, members: &[MemberSpec], file: &str) -> Option<Certi
     })
 }
 
-/// The names that this run puts into use, and that the certificates on the member's host lack.
+/// The names that this run puts into use or that peers miss, and that the certificates on the member's
+/// host lack.
 pub(super) fn lacking_names(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec<String> {
     let view = context.observed;
     let (mut for_clients, mut for_peers) = (spec.cert_names.clone(), Vec::new());
@@ -209,6 +210,12 @@ pub(super) fn lacking_names(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec
         if has_moved || moves::old_peer_endpoint(spec, view).is_some() {
             for_peers.push(spec.peer_address().to_owned());
         }
+    }
+    // As after someone has copied one member's certificates to the others.
+    let mut refused = view.refused_certificates.iter();
+    if refused.any(|one| one.owner == spec.host && one.is_unfit) {
+        for_clients.push(spec.address.clone());
+        for_peers.push(spec.peer_address().to_owned());
     }
     let lacks = |(file, wanted): (_, Vec<_>)| {
         Some(missing_names(&installed_names(view, spec, file)?, &wanted))
