@@ -57,7 +57,7 @@ def scripted_image(name: str, bin_dir: str, scripts: dict[str, str]) -> bytes:
 def _tool_files() -> dict[str, bytes]:
     listed = subprocess.run(["dpkg", "-L", "coreutils", "findutils", "grep", "sed", "gzip"], capture_output=True, text=True, check=True).stdout
     tools = re.findall(r"^(?:/usr)?/bin/(.+)", listed, re.MULTILINE)
-    programs = {f"bin/{tool}": str(shutil.which(tool, path="/usr/bin")) for tool in (*tools, "sh", "flock", "setsid", "getent")}
+    programs = {f"bin/{tool}": str(shutil.which(tool, path="/usr/bin")) for tool in (*tools, "awk", "sh", "flock", "setsid", "getent")}
     linked = subprocess.run(["ldd", *programs.values()], capture_output=True, text=True, check=False).stdout
     libraries = {path[1:]: path for path in (*re.findall(r"\s(/\S+) \(", linked), *re.findall(r".*libstdbuf.so", listed))}
     files = {path: Path(source).read_bytes() for path, source in (programs | libraries).items()}

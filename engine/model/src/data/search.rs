@@ -105,6 +105,10 @@ impl FoundPath {
 
     /// Who could have planted it: any user can put a database into `/tmp`.
     pub(super) fn untrusted_writer(&self, spec: &MemberSpec) -> Option<&str> {
+        // Whoever can write to one of a pod's volumes could also mount the member's own.
+        if spec.is_pod {
+            return None;
+        }
         let above = spec.data_dir.trim_end_matches(|c| c != '/');
         let is_beside =
             self.path.starts_with(above) && !["/", "/tmp/", "/var/tmp/"].contains(&above);
@@ -141,13 +145,13 @@ impl View {
 
 /// The searches that the probes haven't made yet.
 pub fn copy_queries(view: &View, extent: CopySearch) -> Vec<(HostName, CopyQuery)> {
-    if extent != CopySearch::Complete || view.has_pods() {
+    if extent != CopySearch::Complete {
         return Vec::new();
     }
     // With the directory that discovery is about to find, no host is searched twice.
     let installed = view.installed_members(&view.specs).into_iter();
     installed
-        .filter(|(host, _)| view.facts(host).is_some())
+        .filter(|(host, _)| view.facts(host).is_some() && !view.is_read_in_run(host))
         .map(|(host, spec)| (host, CopyQuery::new(&spec, extent)))
         .collect()
 }
@@ -173,12 +177,14 @@ pub fn sort_found(view: &mut View) {
     }
 }
 
-/// Members that share a machine all find the same files, and the store may be there, too.
+/// Members that share a machine or a PVC all find the same files, and the store may be there, too.
 fn is_new(view: &View, spec: &MemberSpec, found: &FoundPath) -> bool {
     let path = Path::new(&found.path);
     let neighbors = view.specs.values().filter(|other| {
         let both = view.facts(&spec.host).zip(view.facts(&other.host));
+        let pods = view.pod(&spec.host).zip(view.pod(&other.host));
         both.is_some_and(|(own, other)| own.is_same_machine(other))
+            || pods.is_some_and(|(own, other)| own.shares(other, path))
     });
     let is_in_use = neighbors.clone().any(|other| {
         other.data_dir == found.path

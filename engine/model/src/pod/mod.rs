@@ -7,8 +7,9 @@ mod silence;
 mod start;
 mod template;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::path::Path;
 
 use runbook_etcd::{CertificateFiles, client_certificates};
 use serde::{Deserialize, Serialize};
@@ -160,6 +161,9 @@ pub struct PodFacts {
     pub config_maps: BTreeSet<String>,
     #[serde(default, skip_serializing)]
     pub secrets: BTreeSet<String>,
+    /// The PVCs of etcd's container, by the directories at which they are mounted.
+    #[serde(skip)]
+    pub claims: BTreeMap<String, String>,
     /// Known only if the probe has asked for them.
     #[serde(default, skip_serializing)]
     pub obstacles: Vec<PodObstacle>,
@@ -187,6 +191,20 @@ pub struct ContainerExit {
 }
 
 impl PodFacts {
+    /// Whether both pods have this path on the same PVC, such as a chart's volume for snapshots.
+    pub fn shares(&self, other: &Self, path: &Path) -> bool {
+        self.namespace == other.namespace
+            && self.claim_of(path).is_some()
+            && self.claim_of(path) == other.claim_of(path)
+    }
+
+    fn claim_of(&self, path: &Path) -> Option<&String> {
+        // A directory is sorted before the directories in it.
+        let mut innermost_first = self.claims.iter().rev();
+        let found = innermost_first.find(|(mount, _)| path.starts_with(mount));
+        found.map(|(_, claim)| claim)
+    }
+
     /// The client certificates that the pod may have, if its member asks for one.
     pub fn client_certificates(&self) -> Vec<CertificateFiles> {
         let settings = &self.etcd.settings;
@@ -226,5 +244,23 @@ impl View {
 
     pub fn has_pods(&self) -> bool {
         self.specs.values().any(|spec| spec.is_pod)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_only_share_the_files_of_one_pvc() {
+        let [first, second] = ["data-etcd-0", "data-etcd-1"].map(|own| PodFacts {
+            claims: [("/data", own), ("/data/snapshots", "snapshots")]
+                .map(|(mount, claim)| (mount.to_owned(), claim.to_owned()))
+                .into(),
+            ..PodFacts::default()
+        });
+        let shares = |path| first.shares(&second, Path::new(path));
+        assert!(shares("/data/snapshots/a.db"));
+        assert!(!shares("/data/snapshots.db") && !shares("/tmp/a.db"));
     }
 }

@@ -3,6 +3,8 @@
 //! It runs on the member's node, where a `ReadWriteOnce` claim can be mounted twice. So a run reads the
 //! disk and tests its restore before it stops the member.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 
 use super::container::{command_of, field, mount_of};
@@ -30,11 +32,12 @@ const COPIED_FIELDS: [&str; 14] = [
     "tolerations",
 ];
 /// The volumes whose content is the same in another pod.
-const SHARED_VOLUMES: [&str; 7] = [
+const SHARED_VOLUMES: [&str; 8] = [
     "configMap",
     "csi",
     "downwardAPI",
     "hostPath",
+    "nfs",
     "persistentVolumeClaim",
     "projected",
     "secret",
@@ -61,6 +64,15 @@ impl<'a> Template<'a> {
         let (mount, volume) = mount_of(self.pod, self.container, path)?;
         let name = volume["persistentVolumeClaim"]["claimName"].as_str()?;
         Some((name, text(&mount["mountPath"]).trim_end_matches('/')))
+    }
+
+    /// The names of all claims, by where they are mounted.
+    pub fn claims(self) -> BTreeMap<String, String> {
+        let mounts = items(&self.container["volumeMounts"]);
+        let claims = mounts.filter_map(|mount| self.claim(text(&mount["mountPath"])));
+        claims
+            .map(|(name, mount)| (mount.to_owned(), name.to_owned()))
+            .collect()
     }
 
     /// Where the `emptyDir` that has a path is mounted.
@@ -267,6 +279,10 @@ mod tests {
         let template = Template { pod, container };
         assert_eq!(template.claim("/etcd/data"), Some(("data-etcd-0", "/etcd")));
         assert_eq!(template.claim("/etcd2"), None);
+        assert_eq!(
+            template.claims(),
+            [("/etcd".to_owned(), "data-etcd-0".to_owned())].into()
+        );
         assert!(!template.shares("/etcd/certs/peer.key"));
 
         let made = template.definition("debian", None);

@@ -154,6 +154,7 @@ async fn read_definition(
         .or(spec.map(|spec| spec.data_dir.as_str()));
     let metrics_urls = pod.etcd.settings.get("listen-metrics-urls");
     pod.readiness = order::readiness(object, metrics_urls.unwrap_or_default());
+    pod.claims = container.template().claims();
     pod.is_ephemeral =
         data_dir.is_some_and(|dir| container.template().ephemeral_mount(dir).is_some());
     let hook = container.stop_hook(data_dir.unwrap_or_default()).await;

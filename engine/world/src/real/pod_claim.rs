@@ -47,8 +47,15 @@ impl RealWorld {
     ) -> Result<HostFacts, HostError> {
         let spec = self.specs.get(pod.host());
         let (facts, link) = tokio::join!(pod.probe(request, spec), pod.find_shell(MAX_AGE));
-        let Some(link) = link else { return facts };
         let mut facts = facts?;
+        if request.copies.is_some() {
+            // The search replaces this.
+            facts
+                .copies
+                .stops
+                .push("its volumes can't be read".to_owned());
+        }
+        let Some(link) = link else { return Ok(facts) };
         let on_claim = ProbeRequest {
             files: request.files.clone(),
             unread_files: request.unread_files.clone(),
@@ -58,6 +65,7 @@ impl RealWorld {
             bin_dirs: vec![PROGRAM_DIR.to_owned()],
             data_dirs: request.data_dirs.clone(),
             v2_store: request.v2_store.clone(),
+            copies: request.copies.clone(),
             ..ProbeRequest::default()
         };
         let found = self.probe_by_shell(link, &on_claim).await;
@@ -77,6 +85,7 @@ impl RealWorld {
             disks: found.disks,
             data_dirs: found.data_dirs,
             has_v2_keys: found.has_v2_keys,
+            copies: found.copies,
             unreadable: found.unreadable,
             ..facts
         })
