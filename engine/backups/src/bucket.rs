@@ -16,6 +16,7 @@ use crate::bucket_client::{self, BucketClient, wait};
 use crate::bucket_error::{bucket_error, has_code, is_bucket_missing, is_taken};
 use crate::bucket_settings::is_bucket_name;
 use crate::error::BackupError;
+use crate::http::Answers;
 use crate::provider::Provider;
 use crate::upload::Upload;
 
@@ -28,11 +29,28 @@ const DAY_S: i64 = 86_400;
 #[derive(Clone, Debug)]
 pub struct Bucket {
     url: PathBuf,
+    answers: Answers,
 }
 
 impl Bucket {
-    pub(crate) const fn new(url: PathBuf) -> Self {
-        Self { url }
+    pub(crate) fn new(url: PathBuf) -> Self {
+        Self {
+            url,
+            answers: Answers::default(),
+        }
+    }
+
+    pub(crate) const fn answers(&self) -> &Answers {
+        &self.answers
+    }
+
+    fn run<T: Send + 'static>(
+        &self,
+        url: &Path,
+        doing: &'static str,
+        work: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Result<T, BackupError> {
+        run(url, doing, self.answers.counting(work))
     }
 
     pub(crate) fn url(&self) -> &Path {
@@ -42,7 +60,7 @@ impl Bucket {
     pub(crate) fn prefixes(&self) -> Result<Vec<String>, BackupError> {
         let (client, prefix) = connect(&self.url)?;
         let at = prefix.clone();
-        let listing = run(&self.url, "list", async move {
+        let listing = self.run(&self.url, "list", async move {
             client.list_with_delimiter(Some(&at)).await
         })?;
         let names = listing.common_prefixes.iter();
@@ -54,7 +72,7 @@ impl Bucket {
     pub(crate) fn read(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
         let url = self.url.join(name);
         let (client, key) = connect(&url)?;
-        let found = run(&url, "read", async move {
+        let found = self.run(&url, "read", async move {
             let Some(found) = unless_missing(client.get(&key).await)? else {
                 return Ok(None);
             };
@@ -73,7 +91,7 @@ impl Bucket {
     pub(crate) fn size(&self, name: &str) -> Result<Option<u64>, BackupError> {
         let url = self.url.join(name);
         let (client, key) = connect(&url)?;
-        let found = run(&url, "read", async move {
+        let found = self.run(&url, "read", async move {
             unless_missing(client.head(&key).await)
         })?;
         Ok(found.map(|found| found.size))
@@ -137,7 +155,7 @@ impl Bucket {
     pub(crate) fn leftovers(&self) -> Result<Vec<PathBuf>, BackupError> {
         let (client, prefix) = connect(&self.url)?;
         let at = prefix.clone();
-        let objects = run(&self.url, "list", async move {
+        let objects = self.run(&self.url, "list", async move {
             client.list(Some(&at)).try_collect::<Vec<_>>().await
         })?;
         let name = |key: &Key| {
@@ -167,7 +185,7 @@ impl Bucket {
 
     pub(crate) fn remove(&self, url: &Path) -> Result<(), BackupError> {
         let (client, key) = connect(url)?;
-        run(url, "remove", async move {
+        self.run(url, "remove", async move {
             unless_missing(client.delete(&key).await).map(drop)
         })
     }

@@ -1,5 +1,6 @@
 //! Sits between `object_store` and the network.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
@@ -8,12 +9,25 @@ use object_store::client::{
 };
 use object_store::{ClientOptions, HeaderValue};
 
-static ANSWERS: AtomicU64 = AtomicU64::new(0);
+tokio::task_local! {
+    /// Stores in the same bucket share one client, so only the task knows whose request it sends.
+    static ANSWERS: Answers;
+}
 
-/// How many requests the servers of buckets have fulfilled so far. While this grows, a long listing
-/// isn't stuck.
-pub(crate) fn answered_requests() -> u64 {
-    ANSWERS.load(Ordering::Relaxed)
+/// Counts the requests of one store that its server has fulfilled. While the count grows, a long
+/// listing isn't stuck. Clones share the count.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Answers(Arc<AtomicU64>);
+
+impl Answers {
+    pub(crate) fn count(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    /// Counts the answers to all requests that `work` sends.
+    pub(crate) fn counting<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        ANSWERS.scope(self.clone(), work)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -54,8 +68,30 @@ impl HttpService for Service {
         }
         let response = self.network.execute(request).await?;
         if response.status().is_success() {
-            ANSWERS.fetch_add(1, Ordering::Relaxed);
+            // No one watches the count during a download or an upload.
+            let _ = ANSWERS.try_with(|answers| answers.0.fetch_add(1, Ordering::Relaxed));
         }
         Ok(response)
     }
+}
+
+/// Sends a request to a server that fulfills it at once.
+#[cfg(test)]
+pub(crate) async fn fulfilled_request() {
+    #[derive(Debug)]
+    struct Server;
+
+    #[async_trait]
+    impl HttpService for Server {
+        async fn call(&self, _: HttpRequest) -> Result<HttpResponse, HttpError> {
+            Ok(HttpResponse::new(Vec::new().into()))
+        }
+    }
+
+    let service = Service {
+        network: HttpClient::new(Server),
+        completes_conditionally: false,
+    };
+    let request = HttpRequest::new(Vec::new().into());
+    service.call(request).await.unwrap();
 }
