@@ -37,7 +37,7 @@ pub fn read(
     let refusal = listing.as_ref().map(|listing| listing.refusal().cloned());
     let unreadable = match refusal {
         Ok(refusal) => refusal.map(|backup| explain(&BackupError::Unusable(backup))),
-        Err(why) => Some(why.clone()),
+        Err(error) => Some(explain(error)),
     };
     let listing = listing.ok().filter(|_| unreadable.is_none());
     let newest_at = listing.as_ref().map(newest);
@@ -75,9 +75,8 @@ pub fn unreadable(failure: &Failure) -> BackupStatus {
     }
 }
 
-/// The error says why the store can't be read. The times of failed attempts are known even to a user
-/// who may not read the backups.
-fn list(backups: &Backups, waits: bool) -> (Result<Listing, String>, Vec<Timestamp>) {
+/// The times of failed attempts are known even to a user who may not read the backups.
+fn list(backups: &Backups, waits: bool) -> (Result<Listing, BackupError>, Vec<Timestamp>) {
     let ask = |backups: &Backups| Ok((backups.failures()?, backups.list_recent()));
     let answer = if waits {
         ask(backups)
@@ -85,8 +84,8 @@ fn list(backups: &Backups, waits: bool) -> (Result<Listing, String>, Vec<Timesta
         backups.promptly(ask)
     };
     match answer {
-        Ok((failures, listing)) => (listing.map_err(|error| explain(&error)), failures),
-        Err(error) => (Err(explain(&error)), Vec::new()),
+        Ok((failures, listing)) => (listing, failures),
+        Err(error) => (Err(error), Vec::new()),
     }
 }
 
