@@ -1,6 +1,7 @@
 //! Saves one member's snapshot on the control host: streams it, verifies it, and writes a manifest
 //! next to it. A backup store gets it compressed.
 
+mod batch_writer;
 mod error;
 mod part_file;
 mod proof;

@@ -1,7 +1,6 @@
 //! Receives a member's snapshot through etcd's API.
 
-use std::fs::File;
-use std::io::{self, Write as _};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,17 +9,14 @@ use runbook_backups::TemporaryFile;
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::StreamDigest;
 use runbook_text::activity::Activity;
-use tokio::task::spawn_blocking;
 
+use super::batch_writer::BatchWriter;
 use super::part_file::PartFile;
 use super::{CALL_LIMIT, SaveError, TransferProgress};
 use crate::etcd::connection::MemberConnection;
 use crate::etcd::credentials::Credentials;
 use crate::etcd::error::CallError;
 use crate::etcd::route::{Forward, Routes, Sharing};
-
-/// Messages that are written at once. etcd puts 32 KiB into each.
-const BATCH_MESSAGES: usize = 32;
 
 /// A connection that no other one can break.
 pub(super) async fn connect_alone<F: Forward>(
@@ -78,11 +74,7 @@ pub(super) async fn receive(
         })
         .await
         .map_err(call_error)?;
-    let mut output = Output {
-        file: part.file().map_err(write_error)?,
-        digest: StreamDigest::default(),
-        batch: Vec::new(),
-    };
+    let mut output = BatchWriter::new(part.file().map_err(write_error)?, SnapshotResponse::blob);
     let (mut done, mut total) = (0_u64, 0_u64);
     loop {
         // The client's own timeouts don't apply to streams.
@@ -101,12 +93,9 @@ pub(super) async fn receive(
         done += message.blob().len() as u64;
         total = done + message.remaining_bytes();
         progress(done, total);
-        output.batch.push(message);
-        if output.batch.len() == BATCH_MESSAGES {
-            output = output.write_batch().await.map_err(write_error)?;
-        }
+        output.push(message).await.map_err(write_error)?;
     }
-    let Output { file, digest, .. } = output.write_batch().await.map_err(write_error)?;
+    let (file, digest) = output.finish().await.map_err(write_error)?;
     if matches!(part, PartFile::Named(_)) {
         tokio::fs::File::from_std(file)
             .sync_all()
@@ -114,24 +103,4 @@ pub(super) async fn receive(
             .map_err(write_error)?;
     }
     Ok(digest)
-}
-
-/// Hashes and writes messages where they are. A buffered file of tokio would copy each byte twice.
-struct Output {
-    file: File,
-    digest: StreamDigest,
-    batch: Vec<SnapshotResponse>,
-}
-
-impl Output {
-    async fn write_batch(mut self) -> io::Result<Self> {
-        let write = move || {
-            for message in self.batch.drain(..) {
-                self.digest.update(message.blob());
-                self.file.write_all(message.blob())?;
-            }
-            Ok(self)
-        };
-        spawn_blocking(write).await?
-    }
 }
