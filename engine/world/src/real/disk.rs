@@ -34,7 +34,7 @@ impl RealWorld {
                 self.fetch_with_log(spec, DatabasePart::None, 0).await?
             }
             DiskQuery::Header => self.fetch_with_log(spec, header, LAST_ENTRY).await?,
-            DiskQuery::DatabaseHeader => self.fetch(spec, header, None, self.transfer()).await?,
+            DiskQuery::DatabaseHeader => self.fetch_part(spec, header).await?,
             DiskQuery::Entries(first, last) => {
                 let transfer = Transfer {
                     last_entry: Some(last),
@@ -49,11 +49,7 @@ impl RealWorld {
                 sent.changed_s = fetched.changed_s;
                 fetched.examined().await?.0
             }
-            (None, Some(first)) => {
-                let size = sent.size;
-                self.read_in_blocks(spec, size, first, |history| describe(history, size))
-                    .await?
-            }
+            (None, Some(first)) => self.read_header(spec, sent.size, first).await?,
             (None, None) => StoredData::default(),
         };
         stored.is_partial = query != DiskQuery::Whole;
@@ -74,6 +70,24 @@ impl RealWorld {
         Ok(stored)
     }
 
+    /// A large database takes several more blocks than the `first`, one after another. A recovery
+    /// has already fetched all of them.
+    async fn read_header(
+        &self,
+        spec: &MemberSpec,
+        size: u64,
+        first: Vec<u8>,
+    ) -> Result<StoredData, DiskError> {
+        if size > BLOCK_BYTES
+            && let Some(known) = Box::pin(self.known_database(spec)).await
+        {
+            let history = KeyHistory::open(known.plain.path());
+            return Ok(describe(history.map_err(text), size));
+        }
+        self.read_in_blocks(spec, size, first, |history| describe(history, size))
+            .await
+    }
+
     /// Fetches blocks of the database until `read` has all that it needs.
     pub(super) async fn read_in_blocks<T>(
         &self,
@@ -89,9 +103,21 @@ impl RealWorld {
                 return Ok(stored);
             };
             let part = DatabasePart::Block(BLOCK_BYTES, number);
-            let sent = self.fetch(spec, part, None, self.transfer()).await?;
+            let sent = self.fetch_part(spec, part).await?;
             blocks.add(number, sent.block.ok_or(DiskError::Removed)?);
         }
+    }
+
+    /// Fetches a part of the database, without the log.
+    pub(super) async fn fetch_part(
+        &self,
+        spec: &MemberSpec,
+        part: DatabasePart,
+    ) -> Result<Sent, DiskError> {
+        let sent = self.receive_briefly(&spec.host, |context| {
+            program::send_data(context, spec, part, None, &[])
+        });
+        Box::pin(sent).await
     }
 
     /// Fetches a part of the database, and the log from the file with the entry `log_from` on.

@@ -93,6 +93,40 @@ impl RealWorld {
         }
     }
 
+    /// Like [`Self::receive`], for a program that takes no input, compresses nothing, and is read to
+    /// its end. Such a program needs no login of its own.
+    pub(super) async fn receive_briefly(
+        &self,
+        host: &HostName,
+        compile: impl Fn(&ProgramContext<'_>) -> Result<String, BadValue>,
+    ) -> Result<Sent, DiskError> {
+        let link = self.state.link(host)?;
+        let nonce = frame::nonce()?;
+        let program = compile(&self.context(&nonce, host, "", ""))?;
+        let mut channel = link.run(&program).await?;
+        let transfer = self.transfer();
+        let files = Files {
+            output: buffered(&mut channel.output),
+            part: None,
+            written: None,
+            base: None,
+            nonce: &nonce,
+            idle: transfer.idle,
+        };
+        match files.read(transfer.log, None).await {
+            Ok(sent) => {
+                link.release(channel);
+                Ok(sent)
+            }
+            // The shell may have lost its connection while it was idle.
+            Err(DiskError::EndsEarly | DiskError::ConnectionLost(_)) => {
+                drop(channel);
+                Box::pin(self.receive(host, self.transfer(), compile)).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     pub(super) async fn receive(
         &self,
         host: &HostName,

@@ -126,9 +126,7 @@ impl RealWorld {
         &self,
         spec: &MemberSpec,
     ) -> Result<(Sent, Option<Arc<FetchedDatabase>>), DiskError> {
-        let sent = self
-            .fetch(spec, DatabasePart::Stamp, None, self.transfer())
-            .await?;
+        let sent = self.fetch_part(spec, DatabasePart::Stamp).await?;
         let known = self.state.settings.fetched_databases.last(spec).await;
         let now = sent.stamp.as_ref().map(|stamp| &stamp.digest);
         let known = known.filter(|known| Some(&known.stamp) == now);

@@ -180,10 +180,7 @@ impl RealWorld {
 
     async fn config_in_database(&self, spec: &MemberSpec) -> Result<RaftConfig, String> {
         let header = DatabasePart::Block(BLOCK_BYTES, 0);
-        let sent = self
-            .fetch(spec, header, None, self.transfer())
-            .await
-            .map_err(text)?;
+        let sent = self.fetch_part(spec, header).await.map_err(text)?;
         let Some(first) = sent.block else {
             return Ok(RaftConfig::default());
         };
