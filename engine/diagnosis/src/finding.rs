@@ -220,6 +220,11 @@ impl Finding {
         }
     }
 
+    /// Whether its task comes before any run. A run may well end a symptom.
+    pub(crate) const fn is_obstacle(&self) -> bool {
+        self.task.is_some() && !self.cause.is_only_symptom()
+    }
+
     pub(crate) fn on(mut self, host: &HostName) -> Self {
         self.host = Some(host.clone());
         self

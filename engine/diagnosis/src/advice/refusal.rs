@@ -93,7 +93,16 @@ fn for_faults(diagnosis: Diagnosis) -> NextSteps {
     let needs_decision = steps.next.as_ref().map_or(needs_own_screen, gives_up);
     match doubt {
         Some(doubt) => steps.alternatives = vec![Suggestion::new(repair, doubt.condition())],
-        None if needs_decision => steps = NextSteps::run(repair),
+        None if needs_decision => {
+            // The other tasks are about the decision.
+            let obstacles = findings.iter().filter(|found| found.is_obstacle());
+            let own: Vec<_> = obstacles.filter_map(|found| found.task.as_ref()).collect();
+            steps.tasks.retain(|task| own.contains(&task));
+            steps = NextSteps {
+                tasks: steps.tasks,
+                ..NextSteps::run(repair)
+            };
+        }
         None => {}
     }
     NextSteps {

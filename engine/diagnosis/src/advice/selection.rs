@@ -132,12 +132,10 @@ impl<P: PlannedRemedy> Selection<P> {
             None => steps.next = repair.or_else(|| Some(self.harmless_choice()?.command().into())),
         }
 
-        // A run would fail on an obstacle, but may well end a symptom.
-        let is_obstacle = |found: &Finding| found.task.is_some() && !found.cause.is_only_symptom();
         let has_run = steps.next.is_some();
         let open = findings
             .iter()
-            .filter(|found| !self.covers(found) && (!has_run || is_obstacle(found)));
+            .filter(|found| !self.covers(found) && (!has_run || found.is_obstacle()));
         for task in open.filter_map(|found| found.task.as_ref()) {
             steps.add_task(task);
         }
@@ -146,7 +144,7 @@ impl<P: PlannedRemedy> Selection<P> {
         }
 
         // The task for an obstacle already says why runs are refused.
-        if !has_run && self.task.is_none() && !findings.iter().any(is_obstacle) {
+        if !has_run && self.task.is_none() && !findings.iter().any(Finding::is_obstacle) {
             for NotChosen { runbook, reason } in &self.not_chosen[self.unplanned..] {
                 steps.add_task(format!("fix what keeps {runbook} from running: {reason}"));
             }

@@ -114,6 +114,13 @@ fn advice_leads_somewhere() {
     }
 }
 
+#[test]
+fn draws_that_once_failed_lead_somewhere() {
+    for seed in [292, 1020, 1157, 3757] {
+        check(seed..seed + 1);
+    }
+}
+
 #[runbook_test::needs(full_run)]
 #[test]
 fn advice_leads_somewhere_in_thousands_of_draws() {
