@@ -13,7 +13,7 @@ use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, KeyOutcome, sort_by_loss};
 use runbook_report::text::escape;
 
-use super::examination::Examination;
+use super::examination::{Examination, activity_on_pods};
 use super::{distribution, next_step};
 use crate::context::{Context, Failure, exit};
 
@@ -112,6 +112,7 @@ fn plan_remedies(
     let Examination { view, findings, .. } = examination;
     let options = examination.flags(context);
     let task_command = found.task_command.take();
+    let _activity = activity_on_pods("planning the repair", view);
     let selection = select(found, &allowed.overrides, |remedy| {
         match try_remedy(
             &request_for(examination, &remedy, allowed),

@@ -17,6 +17,7 @@ use runbook_monitor::BackupStatus;
 use runbook_report::text::escape;
 use runbook_run::{gather_evidence, unfinished_run};
 use runbook_snapshot::census;
+use runbook_text::activity::Activity;
 
 use super::backup_status;
 use super::backup_status::Seen;
@@ -161,6 +162,11 @@ pub fn examine(
     context.block_on(observe_and_diagnose(request, depth, context))
 }
 
+/// Work through kubectl takes seconds, so it is shown. On hosts, ssh or sudo may ask a question meanwhile.
+pub(super) fn activity_on_pods(what: &'static str, view: &View) -> Option<Activity> {
+    view.has_pods().then(|| Activity::start(what, 0))
+}
+
 async fn observe_and_diagnose(
     request: &ClusterRequest,
     depth: Depth,
@@ -215,7 +221,9 @@ async fn observe_and_diagnose(
         if !given.contains_key(SNAPSHOT) {
             view.backups = known.unwrap_or_default();
         }
+        let activity = activity_on_pods("examining the pods", &view);
         gather_evidence(&world, &mut view, QUESTIONS, is_deep).await;
+        drop(activity);
         // A repair only waits for a silent store if no member has intact data.
         let is_silent = context.cluster.backups.has_silent_store();
         if waits || !is_deep || !is_silent || has_intact_data(&view) {

@@ -16,9 +16,9 @@ use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::Pod;
 use super::kubectl::{KubectlError, Retries};
 use super::listener::Listener;
+use super::{Pod, text};
 use crate::etcd::{ConnectError, PodConnection, Sharing};
 
 /// How long the pod gets to close its side of a connection.
@@ -64,6 +64,15 @@ impl Pod {
     }
 
     async fn start_forward(&self, port: u16) -> Result<PortForward, KubectlError> {
+        // kubectl would only find this out again, and each query of a held pod would start one.
+        let found = self.read(Duration::ZERO).await?;
+        let phase = text(&found["status"]["phase"]);
+        if phase != "Running" {
+            return Err(KubectlError::failed(format!(
+                "its pod isn't running ({phase})"
+            )));
+        }
+
         let (pod, ports) = (format!("pod/{}", self.name), format!(":{port}"));
         let words = ["port-forward", "--address=127.0.0.1", &pod, &ports];
         let mut retries = Retries::default();

@@ -9,6 +9,7 @@ use http::Method;
 use runbook_model::facts::HostError;
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::{KubectlFault, TOOLS_IMAGE};
+use runbook_text::activity::Activity;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -117,6 +118,7 @@ impl Pod {
         };
         let mut found = self.maintenance_pod(Duration::ZERO).await?;
         if !found.as_ref().is_some_and(is_usable) {
+            let _activity = Activity::start("starting a maintenance pod", 0);
             self.delete_maintenance_pod().await?;
             let definition = self.admitted_definition(template, spec, ids).await?;
             let create =
