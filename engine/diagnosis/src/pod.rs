@@ -207,10 +207,21 @@ pub(crate) fn restarts(pod: &PodFacts, now: i64) -> Option<Finding> {
     )
 }
 
+/// Bitnami's script leaves a file on the shared volume once it has seen no quorum. While that file is
+/// there, each pod that starts deletes its data.
+fn restores_itself(finding: &Finding, view: &View) -> bool {
+    let facts = finding.host.as_ref().and_then(|host| view.facts(host));
+    let mut tail = facts.into_iter().flat_map(|facts| &facts.log.tail);
+    view.quorum().holds() && tail.any(|line| line.contains("Restoring etcd cluster from snapshot"))
+}
+
 /// Replaces a task that is meant for hosts, and gives one to findings that a run would repair there.
 pub(crate) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
     let task = match finding.cause {
         _ if !view.has_pods() => return finding,
+        Cause::Crashes | Cause::NoData if restores_itself(&finding, view) => {
+            "its image restores one of the chart's snapshots at each start, although the other members serve, and so undoes any repair: delete `/snapshots/.disaster_recovery` through a pod that serves"
+        }
         Cause::NearQuota => &format!(
             "if compaction and defragmentation free too little, delete keys or raise `quota-backend-bytes` in the StatefulSet; {keys} shows the largest prefixes",
             keys = KEYS.with("top --from live")

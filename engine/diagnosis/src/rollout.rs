@@ -69,7 +69,10 @@ pub(crate) fn blame(finding: Finding, host: &HostName, view: &View) -> Finding {
 
 /// For a cluster whose members may all serve at this moment.
 pub fn pending_rollout(view: &View) -> Option<Finding> {
-    let is_next = |pod: &PodFacts| pod.template == Some(PodTemplate::Old { is_next: true });
+    // A held pod gets the new template when it is released.
+    let is_next = |pod: &PodFacts| {
+        pod.held_by.is_none() && pod.template == Some(PodTemplate::Old { is_next: true })
+    };
     let old = pods(view).filter(|(_, pod)| is_next(pod));
     let old: Vec<_> = old.map(|(host, _)| host.as_str()).collect();
     (!old.is_empty()).then(|| {

@@ -11,7 +11,7 @@ use crate::{Cause, Finding};
 
 const UNCOUNTED: &str = "the cluster serves, and the keys that it would lose couldn't be counted: only run the command of a choice if you don't need its present data";
 
-const NO_RUN: &str = "fix the cause that is shown above: runbook has no run that would";
+const NO_RUN: &str = "fix the cause that is shown above: no run can do that";
 
 /// A remedy whose plan no guard refuses.
 pub trait PlannedRemedy {

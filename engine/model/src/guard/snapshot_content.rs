@@ -117,9 +117,8 @@ pub(super) fn grants_access(path: &str, accepts_certificates: bool, view: &View)
             problems.join("; ")
         ),
         format!(
-            "set `etcd_username` and `etcd_password_file` to a user of the snapshot with the role `root` ({}) and its password at that time; \
-             stop members first that still run with another password. With the override, the data is restored, but the run fails when it \
-             checks the members, and starts no API server",
+            "add `-e etcd_username=USER -e etcd_password_file=FILE`, for a user of the snapshot with the role `root` ({}) and its password \
+             at that time, or set both in the inventory; stop members first that still run with another password",
             list(&roots)
         ),
     )

@@ -243,6 +243,12 @@ impl<'a> Repair<'a> {
             remedy,
             state,
         } = next;
+        // A run that fails after Ctrl-C must not be followed by the next one.
+        if self.runs.is_empty() {
+            self.context.watch_interrupt()?;
+        }
+        self.context.check_not_interrupted()?;
+
         planned.plan.warnings.append(&mut self.answers);
         let (run, runbook) = (planned.plan.run.clone(), planned.plan.runbook.clone());
         let questions = Questions {

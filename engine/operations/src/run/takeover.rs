@@ -208,7 +208,14 @@ fn overtaken_help(
 ) -> String {
     let mut inventory = request.hosts.inventory_or_default();
     inventory.inventory.clone_from(&hosts.sources);
-    let flags = cluster_flags(&inventory, &request.hosts.connection, &hosts.group);
+    // The journal has a StatefulSet's pods, which `-i` would take for hosts.
+    let has_pods = hosts.members.values().any(|member| member.is_pod);
+    let is_list = hosts.sources.iter().any(|source| source.ends_with(','));
+    let flags = if has_pods && is_list && inventory.variables.stateful_set.is_none() {
+        String::new()
+    } else {
+        cluster_flags(&inventory, &request.hosts.connection, &hosts.group)
+    };
     let instead = match hosts.members.is_empty() {
         true => "Start a new run, which plans for the hosts as they are now".to_owned(),
         false => format!(

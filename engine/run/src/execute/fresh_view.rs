@@ -85,7 +85,11 @@ impl<W: World> Executor<W> {
         needs.hosts.clear();
         needs.disks = DiskReading::None;
         needs.votes = VoteReading::Cached;
-        let is_electing = |view: &View| view.cluster.serving().any(|(_, s)| s.leader == 0);
+        // If the cluster had no quorum and no step brings it back, no election can succeed.
+        let may_elect = self.plan.quorum_before.holds()
+            || self.plan.steps().any(|step| step.quorum_after.holds());
+        let is_electing =
+            |view: &View| may_elect && view.cluster.serving().any(|(_, s)| s.leader == 0);
         let is_expected_back =
             self.state.rollback.is_some() && self.plan.quorum_before.healthy == specs.len();
         let since = Instant::now();
