@@ -136,6 +136,7 @@ pub fn is_starting(host: &HostName, view: &View) -> bool {
         return false;
     };
     match cause {
+        _ if pod.is_being_replaced(view.now) => true,
         SilentCause::Down => {
             pod.state == "ContainerCreating"
                 || pod.start(&facts.log, view.now) == PodStart::InProgress
@@ -215,11 +216,31 @@ fn restores_itself(finding: &Finding, view: &View) -> bool {
     view.quorum().holds() && tail.any(|line| line.contains("Restoring etcd cluster from snapshot"))
 }
 
+fn lacks_certificate(finding: &Finding, view: &View) -> bool {
+    let probe = finding
+        .host
+        .as_ref()
+        .and_then(|host| view.cluster.members.get(host));
+    matches!(
+        probe,
+        Some(MemberProbe::Silent {
+            cause: SilentCause::NoCertificate,
+            ..
+        })
+    )
+}
+
 /// Replaces a task that is meant for hosts, and gives one to findings that a run would repair there.
 pub(crate) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
     let task = match finding.cause {
         _ if !view.has_pods() => return finding,
-        Cause::Crashes | Cause::NoData if restores_itself(&finding, view) => {
+        Cause::Crashes
+        | Cause::NoData
+        | Cause::NotAMember
+        | Cause::OtherCluster
+        | Cause::Removed
+            if restores_itself(&finding, view) =>
+        {
             "its image restores one of the chart's snapshots at each start, although the other members serve, and so undoes any repair: delete `/snapshots/.disaster_recovery` through a pod that serves"
         }
         Cause::NearQuota => &format!(
@@ -228,6 +249,9 @@ pub(crate) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
         ),
         Cause::FewFiles => {
             "etcd accepts no more clients once 150 are left: find the client that leaks connections"
+        }
+        Cause::NoAnswer if lacks_certificate(&finding, view) => {
+            "name a client certificate in a Secret, with `etcd_client_cert=secret:NAME/tls.crt` and `etcd_client_key=secret:NAME/tls.key`, or set `pki_dir` to a directory with ca.crt, client.crt and client.key"
         }
         Cause::CertificateExpired => "renew the certificates with the tool that issued them",
         Cause::AddressChanged => {

@@ -57,7 +57,7 @@ pub(crate) fn blame(finding: Finding, host: &HostName, view: &View) -> Finding {
             "delete the pod, which only then gets the StatefulSet's present template; its PVC stays"
         }
         Some(PodTemplate::New { .. } | PodTemplate::Old { .. }) | None => {
-            "correct the StatefulSet or roll it back, and then delete the pod; its PVC stays"
+            "correct the StatefulSet or roll it back, and then delete the pod; its PVC stays. After several failed upgrades with Helm, give `helm rollback` a revision that worked, from `helm history`"
         }
     };
     let summary = "down: its pod fails with the template of a rollout, and the older pods serve";

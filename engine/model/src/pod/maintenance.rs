@@ -20,7 +20,7 @@ pub const PROGRAM_DIR: &str = "/runbook/bin";
 /// The override that lets a run stop pods that have a `preStop` hook.
 pub const STOP_HOOK: &str = "stop-hook";
 /// For Bitnami's image, which restores from the chart's own snapshots.
-pub const OWN_RECOVERY_TASK: &str = "the image's own recovery would undo a restore, so turn it off until the repair is done: with `kubectl`, not with Helm, which would delete the PVC with the chart's snapshots";
+pub const OWN_RECOVERY_TASK: &str = "the image's own recovery would undo a restore, so turn it off until the repair is done: with `kubectl`, not with Helm, which would delete the PVC with the chart's snapshots; before you turn it on again, delete `/snapshots/.disaster_recovery`";
 pub const DISK_UNREAD: &str = "a pod's disk can only be read during a run";
 
 /// Why a run can't do something with a pod.

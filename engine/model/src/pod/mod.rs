@@ -161,6 +161,9 @@ pub struct PodFacts {
     pub config_maps: BTreeSet<String>,
     #[serde(default, skip_serializing)]
     pub secrets: BTreeSet<String>,
+    /// When its grace period ends if it is being deleted, and else when it was created.
+    #[serde(skip)]
+    pub due_s: Option<i64>,
     /// The PVCs of etcd's container, by the directories at which they are mounted.
     #[serde(skip)]
     pub claims: BTreeMap<String, String>,

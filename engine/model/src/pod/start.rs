@@ -10,6 +10,8 @@ use crate::facts::LogFacts;
 pub const START_TIME_S: i64 = 120;
 /// The kubelet forgets earlier failures once a container has run for this many seconds.
 const STABLE_S: i64 = 600;
+/// Seconds in which a kubelet reports that it has removed a pod, or has begun to start one.
+const REPLACEMENT_S: i64 = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodStart {
@@ -31,6 +33,13 @@ impl PodFacts {
         } else {
             PodStart::InProgress
         }
+    }
+
+    /// Whether its StatefulSet is replacing it right now, as after a change of the template.
+    pub fn is_being_replaced(&self, now: i64) -> bool {
+        self.held_by.is_none()
+            && matches!(self.state.as_str(), "Terminating" | "Pending")
+            && self.due_s.is_some_and(|due_s| now < due_s + REPLACEMENT_S)
     }
 
     /// When the container started or, if it waits for a restart, when it ended.
@@ -70,6 +79,24 @@ mod tests {
     use super::PodStart::{Failed, InProgress, NotAttempted};
     use super::*;
     use crate::pod::ContainerExit;
+
+    #[test]
+    fn a_replacement_takes_seconds() {
+        let pod = |state: &str| PodFacts {
+            state: state.to_owned(),
+            due_s: Some(100),
+            ..PodFacts::default()
+        };
+        for state in ["Terminating", "Pending"] {
+            assert!(pod(state).is_being_replaced(101) && !pod(state).is_being_replaced(160));
+        }
+        assert!(!pod("Unschedulable").is_being_replaced(101));
+        let held = PodFacts {
+            held_by: Some("a run".to_owned()),
+            ..pod("Terminating")
+        };
+        assert!(!held.is_being_replaced(101));
+    }
 
     #[test]
     fn neither_exit_code_nor_readiness_decides() {

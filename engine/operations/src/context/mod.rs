@@ -110,6 +110,11 @@ impl Context {
         let _ = self.cluster.may_use_host_certificate.set(true);
     }
 
+    /// Whether a member has a client certificate that the operator hasn't allowed this command to use.
+    pub fn lacks_host_certificate(&self) -> bool {
+        self.cluster.may_use_host_certificate.get() == Some(&false)
+    }
+
     /// The command's only value of this type. All clusters of a fleet see it, so a cache in it
     /// needs keys that tell clusters apart.
     pub(crate) fn shared<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {

@@ -127,7 +127,7 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Co
         .hosts
         .values()
         .any(|answer| matches!(answer, Err(HostError::SudoPassword { .. })));
-    let lacks_certificate = context.cluster.may_use_host_certificate.get() == Some(&false);
+    let lacks_certificate = context.lacks_host_certificate();
     let hides_data = |host| {
         let is_user = view.facts(host).is_some_and(|facts| facts.user != "root");
         let is_unreadable = view.data_dir(host).is_some_and(|dir| dir.is_unreadable);

@@ -203,17 +203,23 @@ impl<'a> Container<'a> {
             format!("{path} comes from no Secret or ConfigMap"),
         );
         for (kind, name, key) in file_sources(self.object, self.spec, path).unwrap_or_default() {
-            let object = self
-                .get(kind, name)
-                .await
-                .map_err(|failure| error = failure)
-                .unwrap_or_default();
+            let object = match self.get(kind, name).await {
+                Ok(object) => object,
+                Err(failure) => {
+                    error = failure;
+                    continue;
+                }
+            };
             let found = object["data"][&key].as_str().and_then(|data| match kind {
                 Kind::Secret => String::from_utf8(BASE64_STANDARD.decode(data).ok()?).ok(),
                 _ => Some(data.to_owned()),
             });
             if let Some(text) = found {
                 return Ok(text);
+            }
+            if secret_key(path).is_some() {
+                let what = format!("the Secret {name} has no key {key}");
+                error = KubectlError::new(KubectlFault::NotFound, what);
             }
         }
         Err(error)

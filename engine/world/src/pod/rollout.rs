@@ -24,7 +24,10 @@ impl Pod {
     /// None if no rollout concerns the pod.
     pub(super) fn template(&self, pod: &Value, set: &Value) -> Option<PodTemplate> {
         let kubectl = self.kubectl_command();
-        let delete = format!("{kubectl} delete pod {}", quote(&self.name));
+        let delete = format!(
+            "{kubectl} delete pod {} --ignore-not-found",
+            quote(&self.name)
+        );
         let revision = &pod["metadata"]["labels"]["controller-revision-hash"];
         let is_old = *revision == set["status"]["currentRevision"];
         let is_new = *revision == set["status"]["updateRevision"];
@@ -52,9 +55,11 @@ fn roll_back(kubectl: &str, set: &Value) -> String {
                 .replace("--context=", "--kube-context=");
             format!("{helm} rollback {}", quote(release))
         }
+        // The previous template may have failed, too.
         None => format!(
-            "{kubectl} rollout undo statefulset {}",
-            quote(text(&metadata["name"]))
+            "{kubectl} rollout undo statefulset {} --to-revision=\"$({kubectl} get controllerrevision {} -o 'jsonpath={{.revision}}')\"",
+            quote(text(&metadata["name"])),
+            quote(text(&set["status"]["currentRevision"]))
         ),
     }
 }
@@ -98,10 +103,11 @@ mod tests {
     #[test]
     fn the_owner_of_a_statefulset_rolls_it_back() {
         let kubectl = "kubectl -n shop --context=prod";
-        let mut set = json!({"metadata": {"name": "etcd"}});
+        let mut set =
+            json!({"metadata": {"name": "etcd"}, "status": {"currentRevision": "etcd-7d"}});
         assert_eq!(
-            roll_back(kubectl, &set),
-            "kubectl -n shop --context=prod rollout undo statefulset etcd"
+            roll_back("kubectl", &set),
+            r#"kubectl rollout undo statefulset etcd --to-revision="$(kubectl get controllerrevision etcd-7d -o 'jsonpath={.revision}')""#
         );
         set["metadata"]["annotations"] = json!({"meta.helm.sh/release-name": "kv"});
         assert_eq!(

@@ -51,6 +51,7 @@ pub(super) fn read(object: &Value, container: &str) -> PodFacts {
                 ran_s: run_time_s(exit).unwrap_or(0),
             })
         }),
+        due_s: seconds(&metadata["deletionTimestamp"]).or(seconds(&metadata["creationTimestamp"])),
         held_by: has_finalizer(object).then(|| shown(&metadata["annotations"][HELD_BY])),
         ..PodFacts::default()
     }

@@ -213,6 +213,13 @@ fn check_found(view: &View, cluster: &ClusterRequest, context: &Context) -> Resu
     let Some((code, why)) = obstacle(view) else {
         return Ok(());
     };
+    if view.member_list().is_none() && context.lacks_host_certificate() {
+        return Err(Failure::with_message(
+            code,
+            "the members can't be queried without a client certificate, so there is nothing to write",
+            "add `--yes` to use the certificate that is named above".to_owned(),
+        ));
+    }
     show_status(cluster, context)?;
     Err(Failure::with_message(
         code,
