@@ -107,7 +107,7 @@ const INVENTORY_VARIABLES: &[Entry] = &[
     ),
     (
         "etcd_wal_dir",
-        "Directory for the WAL, such as one on a faster disk. etcd must be allowed to write to the directory above. Default: in the data directory.",
+        "Directory for the WAL, such as one on a faster disk. It can't be a mount point, and etcd must be allowed to write to the directory above. Default: in the data directory.",
     ),
     (
         "etcd_config",

@@ -55,3 +55,19 @@ fn a_template_that_one_pod_serves_with_is_not_blamed() {
     assert_eq!(diagnose(&view)[0].cause, Cause::PodFails);
     assert!(pending_rollout(&view).unwrap().summary.ends_with("etcd1"));
 }
+
+#[test]
+fn an_image_that_restores_a_snapshot_beside_a_quorum_is_the_cause() {
+    let mut view = rollout(1, &new_template());
+    let facts = facts(&mut view, 3);
+    facts.log.ends_with_crash = true;
+    facts.log.tail = vec!["INFO  ==> Restoring etcd cluster from snapshot".to_owned()];
+    facts.pod = Some(Box::new(PodFacts {
+        state: "Running".to_owned(),
+        started_s: Some(0),
+        ..PodFacts::default()
+    }));
+    let findings = diagnose(&view);
+    let task = findings[0].task.as_deref().unwrap_or_default();
+    assert!(task.contains(".disaster_recovery"), "{findings:?}");
+}
