@@ -167,6 +167,11 @@ pub(super) fn activity_on_pods(what: &'static str, view: &View) -> Option<Activi
     view.has_pods().then(|| Activity::start(what, 0))
 }
 
+async fn add_evidence(world: &Arc<RealWorld>, view: &mut View, is_deep: bool) {
+    let _activity = activity_on_pods("examining the pods", view);
+    gather_evidence(world, view, QUESTIONS, is_deep).await;
+}
+
 async fn observe_and_diagnose(
     request: &ClusterRequest,
     depth: Depth,
@@ -221,9 +226,7 @@ async fn observe_and_diagnose(
         if !given.contains_key(SNAPSHOT) {
             view.backups = known.unwrap_or_default();
         }
-        let activity = activity_on_pods("examining the pods", &view);
-        gather_evidence(&world, &mut view, QUESTIONS, is_deep).await;
-        drop(activity);
+        add_evidence(&world, &mut view, is_deep).await;
         // A repair only waits for a silent store if no member has intact data.
         let is_silent = context.cluster.backups.has_silent_store();
         if waits || !is_deep || !is_silent || has_intact_data(&view) {

@@ -71,7 +71,7 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
     if job.secret.is_none()
         && let Some(mut denial) = denied_access(&cluster, context)?
     {
-        denial.message = format!("this CronJob's backups will fail: {}", denial.message);
+        denial.message = format!("this CronJob's backups may fail: {}", denial.message);
         context.warn_about([&denial as &dyn Diagnostic]);
     }
     let namespace = members.first().map(|(_, pod)| &pod.namespace);
