@@ -16,7 +16,8 @@ use crate::support::Sandbox;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 /// Options of other programs that texts mention.
-const FOREIGN_OPTIONS: [&str; 45] = [
+const FOREIGN_OPTIONS: [&str; 46] = [
+    "--ignore-not-found",
     "--purge",
     "--decrypt",
     "--cascade",
