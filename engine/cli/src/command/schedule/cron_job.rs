@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use miette::Diagnostic;
+use miette::{Diagnostic, MietteDiagnostic, Severity};
 use runbook_backups::is_url;
 use runbook_inventory::BackupSettings;
 use runbook_model::advice::command::STATUS;
@@ -69,10 +69,9 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
     let members = members.collect::<Result<Vec<_>, Failure>>()?;
     // With a Secret of its own, the job may log in although the control node can't.
     if job.secret.is_none()
-        && let Some(mut denial) = denied_access(&cluster, context)?
+        && let Some(warning) = access_warning(denied_access(&cluster, context))?
     {
-        denial.message = format!("this CronJob's backups may fail: {}", denial.message);
-        context.warn_about([&denial as &dyn Diagnostic]);
+        context.warn_about([&warning as &dyn Diagnostic]);
     }
     let namespace = members.first().map(|(_, pod)| &pod.namespace);
     let inventory = inventory(&backups.cluster().name, &members, &settings, &store);
@@ -94,6 +93,31 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
         print(&format!("---\n{}", yaml(&object)?))?;
     }
     Ok(exit::OK)
+}
+
+/// The CronJob doesn't depend on the check of its credentials, so a check that fails is only a warning.
+fn access_warning(
+    denial: Result<Option<MietteDiagnostic>, Failure>,
+) -> Result<Option<MietteDiagnostic>, Failure> {
+    match denial {
+        Ok(None) => Ok(None),
+        Ok(Some(mut denial)) => {
+            denial.message = format!("this CronJob's backups may fail: {}", denial.message);
+            Ok(Some(denial))
+        }
+        Err(failure) if failure.code == exit::INTERRUPTED => Err(failure),
+        Err(failure) => {
+            let reasons: Vec<_> = failure.reports.iter().map(ToString::to_string).collect();
+            let warning = MietteDiagnostic::new(format!(
+                "couldn't check whether etcd accepts this CronJob's credentials: {}",
+                reasons.join("; ")
+            ));
+            let help = "check that its first Job succeeds";
+            Ok(Some(
+                warning.with_help(help).with_severity(Severity::Warning),
+            ))
+        }
+    }
 }
 
 fn yaml(value: &Value) -> Result<String, Failure> {
@@ -299,4 +323,22 @@ fn cron_job(job: &CronJobArgs, pod: &Value) -> Value {
         "concurrencyPolicy": "Forbid",
         "jobTemplate": {"spec": {"backoffLimit": 2, "activeDeadlineSeconds": DEADLINE_S, "template": pod}},
     }})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_check_that_fails_is_a_warning_unless_it_was_interrupted() {
+        let failed = Failure::input("kubectl got no response", None);
+        let warning = access_warning(Err(failed)).ok().flatten().unwrap();
+        assert_eq!(warning.severity, Some(Severity::Warning));
+        assert_eq!(
+            warning.message,
+            "couldn't check whether etcd accepts this CronJob's credentials: kubectl got no response"
+        );
+        let interrupted = Failure::with_message(exit::INTERRUPTED, "interrupted", None);
+        assert!(access_warning(Err(interrupted)).is_err());
+    }
 }
