@@ -6,7 +6,7 @@ use runbook_etcd::Settings;
 use runbook_etcd::redaction::is_public;
 
 use super::host_tests::DialedPeer;
-use super::{Answer, Inspection, Subject, TestAnswers};
+use super::{Answer, Inspection, POD_NOT_STARTED, Subject, TestAnswers};
 use crate::facts::{Connect, Endpoint, HostError};
 use crate::host::HostName;
 use crate::inspection::host_tests::dialed_peers;
@@ -44,7 +44,7 @@ impl View {
                 (Some(Ok(tried)), _) => self.answers_about(host, hosts, tried, refusal),
                 (Some(Err(error)), _) | (None, Some(Err(error))) => unchecked(error.to_string()),
                 _ if self.specs.get(host).is_some_and(|spec| spec.is_pod) => {
-                    unchecked("only a restart tests a pod's start".to_owned())
+                    unchecked(POD_NOT_STARTED.to_owned())
                 }
                 _ if self.is_led(host) => unchecked("its process wasn't found".to_owned()),
                 _ => continue,

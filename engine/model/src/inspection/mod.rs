@@ -13,6 +13,8 @@ pub use host_tests::{HostTest, MemberFiles, Test, TestAnswers, TestRequest};
 use crate::guard::Verdict;
 use crate::host::HostName;
 
+const POD_NOT_STARTED: &str = "only a restart tests a pod's start";
+
 /// One thing that is asked about a member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -125,6 +127,16 @@ impl Inspection {
                 }),
                 Answer::Good | Answer::Unchecked(_) => None,
             })
+    }
+
+    /// Notes that the member serves after a run has started its pod, which is the test of that start.
+    pub fn add_pod_start(&mut self, host: &HostName) {
+        let answers = self.0.get_mut(host);
+        if let Some(answer) = answers.and_then(|all| all.get_mut(&Subject::Host))
+            && matches!(answer, Answer::Unchecked(why) if why == POD_NOT_STARTED)
+        {
+            *answer = Answer::Good;
+        }
     }
 
     /// What couldn't be checked, as `the next start on HOSTS: REASON`.
@@ -252,6 +264,25 @@ mod tests {
             assert!(!now.verdict(&members, None).holds());
             assert!(now.verdict(&[], None).holds());
         }
+    }
+
+    #[test]
+    fn a_pod_that_was_started_needs_no_restart_as_a_test() {
+        let unchecked = |why: &str| Answer::Unchecked(why.to_owned());
+        let mut now = inspection(&[
+            ("started", Subject::Host, unchecked(POD_NOT_STARTED)),
+            ("untouched", Subject::Host, unchecked(POD_NOT_STARTED)),
+            ("unread", Subject::Host, unchecked("forbidden")),
+        ]);
+        now.add_pod_start(&HostName::new("started"));
+        now.add_pod_start(&HostName::new("unread"));
+        assert_eq!(
+            now.unchecked(),
+            [
+                "the next start on unread: forbidden".to_owned(),
+                format!("the next start on untouched: {POD_NOT_STARTED}")
+            ]
+        );
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use runbook_model::action::ServiceState;
+use runbook_model::action::{Action, ServiceState};
 use runbook_model::event::Event;
 use runbook_model::guard::{Guard, Verdict, evaluate};
 use runbook_model::host::HostName;
@@ -158,6 +158,22 @@ impl<W: World> Executor<W> {
         Ok(self.inspect(needs, counts).await?.err())
     }
 
+    fn has_started_pod(&self, host: &HostName) -> bool {
+        let is_done = |step: &&PlanStep| {
+            let state = self.state.steps.get(&step.number);
+            state.is_some_and(|state| state.host(host).is_done())
+        };
+        let work = self
+            .plan
+            .steps()
+            .filter(is_done)
+            .flat_map(|step| &step.work);
+        work.filter(|work| work.host == *host)
+            .flat_map(|work| &work.actions)
+            .filter(|planned| planned.changes_host())
+            .any(|planned| matches!(planned.action, Action::Pod { state, .. } if state != ServiceState::Stopped))
+    }
+
     /// Inspects the members that serve at the end. Unless the plan has promised that they do, all
     /// defects are only warnings.
     pub(super) async fn inspect_at_end(
@@ -188,7 +204,11 @@ impl<W: World> Executor<W> {
         let found = describe(defects(&view).filter(is_of_serving));
         let found =
             found.map(|why| format!("etcd runs, but may not serve after its next start: {why}"));
-        let unchecked = view.inspection.iter().flat_map(Inspection::unchecked);
+        let mut inspection = view.inspection.clone().unwrap_or_default();
+        for host in serving.iter().filter(|host| self.has_started_pod(host)) {
+            inspection.add_pod_start(host);
+        }
+        let unchecked = inspection.unchecked().into_iter();
         let texts = found
             .into_iter()
             .chain(unchecked.map(|what| format!("not checked: {what}")));
