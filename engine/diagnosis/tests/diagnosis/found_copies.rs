@@ -10,6 +10,7 @@ use runbook_model::data::search::{
 use runbook_model::data::{CopySearch, CopyState, DataCopy, Source, found};
 use runbook_model::data::{FileContent, FoundKind, FoundPath, Kept, Stake};
 use runbook_model::guard::Guard;
+use runbook_model::pod::PodFacts;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::stored::{DiskQuery, DiskReading, StoredData, StoredDatabase, StoredLog};
 use runbook_model::view::{Needs, View};
@@ -120,6 +121,81 @@ fn what_a_user_could_have_planted_needs_a_person() {
         name_copy(&mut view, path);
         assert_eq!(decision(&view), (true, None));
     }
+}
+
+/// Makes the first host a held pod that runs as the user 1001, with a PVC and a `hostPath` in it.
+fn make_pod(view: &mut View) {
+    view.specs.get_mut(&host(1)).unwrap().is_pod = true;
+    let claims = [("/pvc", Some("snapshots".to_owned())), ("/pvc/node", None)];
+    facts(view, 1).user = "1001".to_owned();
+    facts(view, 1).pod = Some(
+        PodFacts {
+            has_shell: true,
+            held_by: Some("a run".to_owned()),
+            phase: "Failed".to_owned(),
+            claims: claims.map(|(mount, name)| (mount.to_owned(), name)).into(),
+            ..PodFacts::default()
+        }
+        .into(),
+    );
+}
+
+#[test]
+fn in_a_pod_only_the_files_on_a_pvc_are_trusted_whoever_owns_them() {
+    for (path, owner, is_trusted) in [
+        ("/pvc/x", "1002", true),
+        ("/pvc/node/x", "1002", false),
+        ("/nfs/x", "anyone", false),
+        ("/nfs/x", "1001", true),
+        ("/nfs/x", "root", true),
+    ] {
+        let mut view = all_wiped();
+        make_pod(&mut view);
+        add_snapshot(&mut view, path, owner, 1, "ab");
+        let doubt = (!is_trusted).then(|| format!("{owner} could have written it"));
+        assert_eq!(copy_list(&view)[0].caveat, doubt, "{path} {owner}");
+    }
+}
+
+#[test]
+fn a_snapshot_with_writes_that_the_backup_lacks_needs_a_person_in_a_pod_as_on_a_host() {
+    for is_pod in [false, true] {
+        let mut view = all_wiped();
+        if is_pod {
+            make_pod(&mut view);
+        }
+        view.backups.push(KnownBackup {
+            revision: 2,
+            taken_s: Some(view.now - 9),
+            ..KnownBackup::default()
+        });
+        assert_eq!(decision(&view), (true, None), "{:?}", diagnose(&view));
+        add_snapshot(&mut view, "/pvc/x", "root", 1, "abc");
+        let (is_taken, rival) = decision(&view);
+        assert!(!is_taken && rival.is_some(), "{is_pod}");
+    }
+}
+
+#[test]
+fn corrupt_files_are_not_listed_alone_once_a_snapshot_is_named() {
+    let mut view = all_wiped();
+    let contents = [
+        ("/b/cut.db", FileContent::Damaged("it is cut".to_owned())),
+        ("/b/etcd.gpg", FileContent::Unreadable("gpg".to_owned())),
+    ];
+    for (path, content) in contents {
+        add_found(&mut view, path, FoundKind::Database, "root", 1);
+        view.found_files.insert((host(1), path.to_owned()), content);
+    }
+    assert_eq!(copy_list(&view).len(), 2);
+    view.backups.push(KnownBackup {
+        is_named: true,
+        revision: 2,
+        taken_s: Some(view.now - 9),
+        ..KnownBackup::default()
+    });
+    let listed: Vec<_> = copy_list(&view).into_iter().map(|row| row.path).collect();
+    assert_eq!(listed, ["etcd1:/b/etcd.gpg"]);
 }
 
 #[test]

@@ -34,6 +34,8 @@ pub struct UnreadCopy {
     pub path: String,
     pub modified_s: i64,
     pub why: String,
+    /// False if it is corrupt, or too old to be worth reading.
+    pub may_be_intact: bool,
     /// Whether it is likely to be a sound copy that a person can use.
     pub is_promising: bool,
 }
@@ -80,14 +82,18 @@ pub fn copy_list(view: &View) -> Vec<ListedCopy> {
         caveat: found::doubt_about(view, copy),
         argument: copy.argument(),
     };
-    let unread = unread_copies(view, found::newest_write_s(view))
-        .into_iter()
-        .map(|unread| ListedCopy {
-            path: unread.path,
-            written_s: Some(unread.modified_s),
-            caveat: Some(unread.why),
-            ..ListedCopy::default()
-        });
+    let mut unread = unread_copies(view, found::newest_write_s(view));
+    // The named snapshot and those that it contains aren't listed. Without them, a list of the corrupt
+    // files would say that the hosts have no intact snapshot.
+    if view.has_named_backup() && copies.is_empty() {
+        unread.retain(|unread| unread.may_be_intact);
+    }
+    let unread = unread.into_iter().map(|unread| ListedCopy {
+        path: unread.path,
+        written_s: Some(unread.modified_s),
+        caveat: Some(unread.why),
+        ..ListedCopy::default()
+    });
     copies.iter().enumerate().map(row).chain(unread).collect()
 }
 
@@ -114,11 +120,12 @@ pub fn unread_copies(view: &View, after_s: Option<i64>) -> Vec<UnreadCopy> {
             };
             let is_promising = may_be_sound
                 && is_likely_copy(view, host, found)
-                && found.untrusted_writer(spec).is_none();
+                && found.untrusted_writer(spec, view).is_none();
             all.push(UnreadCopy {
                 path,
                 modified_s: found.modified_s,
                 why,
+                may_be_intact: may_be_sound,
                 is_promising,
             });
         }

@@ -128,7 +128,7 @@ fn found_sources(view: &View, corrupt: &StoredData) -> Vec<String> {
         };
         let found = view.found_at(host, path);
         let is_trusted =
-            found.is_some_and(|found| found.untrusted_writer(&view.specs[host]).is_none());
+            found.is_some_and(|found| found.untrusted_writer(&view.specs[host], view).is_none());
         let log = corrupt.log.as_ref();
         let name = copy.source.to_string();
         if is_trusted && view.backups.iter().all(|backup| backup.path != name) {

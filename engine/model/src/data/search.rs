@@ -104,17 +104,23 @@ impl FoundPath {
     }
 
     /// Who could have planted it: any user can put a database into `/tmp`.
-    pub(super) fn untrusted_writer(&self, spec: &MemberSpec) -> Option<&str> {
-        // Whoever can write to one of a pod's volumes could also mount the member's own.
-        if spec.is_pod {
+    pub(super) fn untrusted_writer(&self, spec: &MemberSpec, view: &View) -> Option<&str> {
+        // Whoever can mount one of a pod's PVCs could also mount the member's own. But users outside
+        // of Kubernetes can write to other volumes, such as `nfs` and `hostPath`.
+        let pod = view.pod(&spec.host);
+        if pod.is_some_and(|pod| pod.claim_of(Path::new(&self.path)).is_some()) {
             return None;
         }
+
+        // A maintenance pod runs as the member's user.
+        let pod_user = pod.and(view.facts(&spec.host)).map(|facts| &facts.user);
         let above = spec.data_dir.trim_end_matches(|c| c != '/');
         let is_beside =
             self.path.starts_with(above) && !["/", "/tmp/", "/var/tmp/"].contains(&above);
         // In a container, and with `DynamicUser`, etcd's user has only a number.
         let is_etcds = |name: &str| {
-            is_beside && (self.path.starts_with(&spec.data_dir) || name.parse::<u32>().is_ok())
+            let fits_place = self.path.starts_with(&spec.data_dir) || name.parse::<u32>().is_ok();
+            (is_beside && fits_place) || pod_user.is_some_and(|user| user == name)
         };
         let mut writers = self.writers.iter().map(String::as_str);
         writers.find(|name| !["root", "etcd", &spec.user].contains(name) && !is_etcds(name))
@@ -222,7 +228,7 @@ pub fn directories_to_read(view: &View) -> Vec<(PathOnHost, DiskQuery)> {
                 && Some(&found.path) != spec.data_copy.as_ref()
         });
         let (trusted, others): (Vec<_>, Vec<_>) =
-            dirs.partition(|dir| dir.untrusted_writer(spec).is_none());
+            dirs.partition(|dir| dir.untrusted_writer(spec, view).is_none());
         for dir in trusted.into_iter().chain(others).take(MOST_DIRECTORIES) {
             // The end of a log can have 64 MB.
             let skips_log =

@@ -164,9 +164,9 @@ pub struct PodFacts {
     /// When its grace period ends if it is being deleted, and else when it was created.
     #[serde(skip)]
     pub due_s: Option<i64>,
-    /// The PVCs of etcd's container, by the directories at which they are mounted.
+    /// The directories at which etcd's container mounts a volume, with its name if it is a PVC.
     #[serde(skip)]
-    pub claims: BTreeMap<String, String>,
+    pub claims: BTreeMap<String, Option<String>>,
     /// Known only if the probe has asked for them.
     #[serde(default, skip_serializing)]
     pub obstacles: Vec<PodObstacle>,
@@ -201,11 +201,12 @@ impl PodFacts {
             && self.claim_of(path) == other.claim_of(path)
     }
 
-    fn claim_of(&self, path: &Path) -> Option<&String> {
+    /// The PVC that has this path. None for any other kind of volume.
+    pub(crate) fn claim_of(&self, path: &Path) -> Option<&String> {
         // A directory is sorted before the directories in it.
         let mut innermost_first = self.claims.iter().rev();
         let found = innermost_first.find(|(mount, _)| path.starts_with(mount));
-        found.map(|(_, claim)| claim)
+        found.and_then(|(_, claim)| claim.as_ref())
     }
 
     /// The client certificates that the pod may have, if its member asks for one.
@@ -257,13 +258,18 @@ mod tests {
     #[test]
     fn pods_only_share_the_files_of_one_pvc() {
         let [first, second] = ["data-etcd-0", "data-etcd-1"].map(|own| PodFacts {
-            claims: [("/data", own), ("/data/snapshots", "snapshots")]
-                .map(|(mount, claim)| (mount.to_owned(), claim.to_owned()))
-                .into(),
+            claims: [
+                ("/data", Some(own)),
+                ("/data/snapshots", Some("snapshots")),
+                ("/data/snapshots/node", None),
+            ]
+            .map(|(mount, claim)| (mount.to_owned(), claim.map(str::to_owned)))
+            .into(),
             ..PodFacts::default()
         });
         let shares = |path| first.shares(&second, Path::new(path));
         assert!(shares("/data/snapshots/a.db"));
         assert!(!shares("/data/snapshots.db") && !shares("/tmp/a.db"));
+        assert!(!shares("/data/snapshots/node/a.db"));
     }
 }

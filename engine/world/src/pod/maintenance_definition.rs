@@ -66,13 +66,14 @@ impl<'a> Template<'a> {
         Some((name, text(&mount["mountPath"]).trim_end_matches('/')))
     }
 
-    /// The names of all claims, by where they are mounted.
-    pub fn claims(self) -> BTreeMap<String, String> {
-        let mounts = items(&self.container["volumeMounts"]);
-        let claims = mounts.filter_map(|mount| self.claim(text(&mount["mountPath"])));
-        claims
-            .map(|(name, mount)| (mount.to_owned(), name.to_owned()))
-            .collect()
+    /// Where each volume is mounted, with its name if it is a PVC.
+    pub fn claims(self) -> BTreeMap<String, Option<String>> {
+        let mounts = items(&self.container["volumeMounts"]).map(|mount| {
+            let path = text(&mount["mountPath"]);
+            let name = self.claim(path).map(|(name, _)| name.to_owned());
+            (path.trim_end_matches('/').to_owned(), name)
+        });
+        mounts.collect()
     }
 
     /// Where the `emptyDir` that has a path is mounted.
@@ -279,10 +280,9 @@ mod tests {
         let template = Template { pod, container };
         assert_eq!(template.claim("/etcd/data"), Some(("data-etcd-0", "/etcd")));
         assert_eq!(template.claim("/etcd2"), None);
-        assert_eq!(
-            template.claims(),
-            [("/etcd".to_owned(), "data-etcd-0".to_owned())].into()
-        );
+        let claims = template.claims();
+        assert_eq!(claims["/etcd"].as_deref(), Some("data-etcd-0"));
+        assert_eq!(claims["/etcd/certs"], None);
         assert!(!template.shares("/etcd/certs/peer.key"));
 
         let made = template.definition("debian", None);

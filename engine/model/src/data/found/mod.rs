@@ -95,7 +95,7 @@ pub fn origin<'a>(view: &'a View, copy: &DataCopy<'_>) -> Option<Origin<'a>> {
         facts.is_named = spec.data_copy.as_deref() == Some(path);
     }
     let untrusted_writer = match view.found_at(host, path) {
-        Some(file) if !facts.is_named => file.untrusted_writer(spec),
+        Some(file) if !facts.is_named => file.untrusted_writer(spec, view),
         Some(_) | None => None,
     };
     Some(Origin {
