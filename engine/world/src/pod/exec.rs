@@ -1,4 +1,4 @@
-//! Starts a shell in a maintenance pod.
+//! Starts a shell or a command in a maintenance pod: through the proxy, or else with `kubectl exec`.
 
 use std::io;
 use std::process::Stdio;
@@ -8,23 +8,100 @@ use runbook_model::host::HostName;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 
-use super::kubectl::{Kubectl, Retries};
+use super::exec_socket::{self, RemoteCommand};
+use super::kubectl::{Kubectl, KubectlError, Retries};
 use super::maintenance_definition::TOOLS_CONTAINER;
-use crate::transport::Launcher;
+use crate::transport::{Launcher, PodShell};
 
 /// Its first byte proves that the pod runs the command. Until then, nothing is sent to it.
 const ANNOUNCE: [&str; 4] = ["/bin/sh", "-c", r#"echo; exec "$@""#, "sh"];
 
 pub(super) fn launcher(kubectl: Arc<Kubectl>, host: HostName, pod: String) -> Launcher {
-    let container = format!("--container={TOOLS_CONTAINER}");
-    let command = Arc::new(move || {
-        let words = ["exec", "--stdin", &pod, &container, "--"];
-        kubectl.command(&host, &words).map_err(io::Error::other)
-    });
     Box::new(move |words| {
-        let command = Arc::clone(&command);
-        Box::pin(async move { start(&*command, &words).await })
+        let (kubectl, host, pod) = (Arc::clone(&kubectl), host.clone(), pod.clone());
+        Box::pin(async move { launch(&kubectl, &host, &pod, &words).await })
     })
+}
+
+async fn launch(
+    kubectl: &Kubectl,
+    host: &HostName,
+    pod: &str,
+    words: &[String],
+) -> io::Result<PodShell> {
+    let borrowed: Vec<_> = words.iter().map(String::as_str).collect();
+    if let Some(command) = start_through_proxy(kubectl, host, pod, &borrowed).await {
+        return Ok(PodShell {
+            input: Box::pin(command.input),
+            output: Box::pin(command.output),
+            errors: Box::pin(command.errors),
+            kubectl: None,
+        });
+    }
+
+    let container = format!("--container={TOOLS_CONTAINER}");
+    let exec = || {
+        let words = ["exec", "--stdin", pod, &container, "--"];
+        kubectl.command(host, &words).map_err(io::Error::other)
+    };
+    let (mut child, said) = start(&exec, words).await?;
+    let streams = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let (Some(input), Some(output), Some(errors)) = streams else {
+        return Err(io::Error::other("no pipes"));
+    };
+    Ok(PodShell {
+        input: Box::pin(input),
+        output: Box::pin(output),
+        errors: Box::pin(io::Cursor::new(said).chain(errors)),
+        kubectl: Some(Box::new(child)),
+    })
+}
+
+/// Runs a command that takes no input and can be repeated. Returns its output if it has succeeded,
+/// and else its errors.
+pub(super) async fn run(
+    kubectl: &Kubectl,
+    host: &HostName,
+    pod: &str,
+    words: &[&str],
+) -> Result<Result<Vec<u8>, Vec<u8>>, KubectlError> {
+    if let Some(mut command) = start_through_proxy(kubectl, host, pod, words).await {
+        drop(command.input);
+        let (mut output, mut errors) = (Vec::new(), Vec::new());
+        tokio::try_join!(
+            command.output.read_to_end(&mut output),
+            command.errors.read_to_end(&mut errors)
+        )?;
+        let has_succeeded = command.has_succeeded.await.unwrap_or(false);
+        return Ok(if has_succeeded {
+            Ok(output)
+        } else {
+            Err(errors)
+        });
+    }
+
+    let container = format!("--container={TOOLS_CONTAINER}");
+    let mut command = Command::from(kubectl.command(host, &["exec", pod, &container, "--"])?);
+    command.args(words).stdin(Stdio::null());
+    let ended = command.process_group(0).kill_on_drop(true).output().await?;
+    Ok(if ended.status.success() {
+        Ok(ended.stdout)
+    } else {
+        Err(ended.stderr)
+    })
+}
+
+/// None unless the pod runs the command.
+async fn start_through_proxy(
+    kubectl: &Kubectl,
+    host: &HostName,
+    pod: &str,
+    words: &[&str],
+) -> Option<RemoteCommand> {
+    let words = [&ANNOUNCE, words].concat();
+    let mut command = Box::pin(exec_socket::open(kubectl, host, pod, &words)).await?;
+    command.output.read_u8().await.ok()?;
+    Some(command)
 }
 
 async fn start(

@@ -287,7 +287,7 @@ impl Kubectl {
         }
     }
 
-    async fn proxy(&self, host: &HostName) -> Result<Arc<Proxy>, KubectlError> {
+    pub async fn proxy(&self, host: &HostName) -> Result<Arc<Proxy>, KubectlError> {
         let mut last = self.session.proxy.lock().await;
         match &*last {
             Some((_, Ok(proxy))) if proxy.0.is_running() => return Ok(Arc::clone(proxy)),
@@ -304,7 +304,8 @@ impl Kubectl {
         prepare_socket_dir(dir).map_err(|error| KubectlError::failed(error.to_string()))?;
         let socket = dir.join(format!("k{:.12}", crate::frame::nonce()?));
         let option = format!("--unix-socket={}", socket.display());
-        let mut words = vec!["proxy", &option];
+        // By default, it also rejects `exec`.
+        let mut words = vec!["proxy", &option, "--reject-paths=^/api/.*/pods/.*/attach"];
         words.extend(
             self.session
                 .has_server_path()

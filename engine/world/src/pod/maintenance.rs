@@ -1,6 +1,5 @@
 //! Starts and deletes the pod in which a run works on a member's claim.
 
-use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -15,9 +14,9 @@ use tokio::time::{Instant, sleep};
 
 use super::container::Container;
 use super::kubectl::{Kind, KubectlError, is_busy};
-use super::maintenance_definition::{TOOLS_CONTAINER, Template};
+use super::maintenance_definition::Template;
 use super::maintenance_metadata::{LABEL, metadata};
-use super::{Pod, items, text};
+use super::{Pod, exec, items, text};
 use crate::transport::Link;
 
 const PREPARE: &str = include_str!("../program/sh/prepare_pod.sh");
@@ -32,6 +31,15 @@ const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 const PULL_FAILURES: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
 /// The kubelet pulls again after 10 seconds, and after 20 more.
 const PULL_RETRY_TIME: Duration = Duration::from_secs(60);
+
+/// What may still run in a maintenance pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ShellState {
+    /// All work of its run has ended, and so nothing in it uses the PVC.
+    Idle,
+    /// Only the kubelet can prove that all work has ended.
+    Unknown,
+}
 
 impl Pod {
     pub(super) fn maintenance_name(&self) -> String {
@@ -92,8 +100,12 @@ impl Pod {
         opened.map_err(|error| self.error(error))
     }
 
-    pub async fn close_shell(&self) -> Result<(), HostError> {
+    pub async fn close_shell(&self, state: ShellState) -> Result<(), HostError> {
         let _turn = self.prepared_uid.lock().await;
+        if state == ShellState::Idle {
+            // A policy may deny this. The usual deletion follows, and reports any other error.
+            let _ = Box::pin(self.drop_maintenance_pod()).await;
+        }
         let deleted = Box::pin(self.delete_maintenance_pod()).await;
         deleted.map_err(|error| self.error(error))
     }
@@ -216,18 +228,12 @@ impl Pod {
     /// A kubelet that has just started doesn't know its pods yet, although the API shows them as running.
     pub(super) async fn execute(&self, words: &[&str]) -> Result<Vec<u8>, KubectlError> {
         let (name, deadline) = (self.maintenance_name(), Instant::now() + KUBELET_LIMIT);
-        let container = format!("--container={TOOLS_CONTAINER}");
         loop {
-            let exec = ["exec", &name, &container, "--"];
-            let mut command =
-                tokio::process::Command::from(self.kubectl.command(&self.host, &exec)?);
-            command.args(words).stdin(Stdio::null());
-            let output = command.process_group(0).kill_on_drop(true).output();
-            let output = self.kubectl.in_time(output).await??;
-            if output.status.success() {
-                return Ok(output.stdout);
-            }
-            let error = KubectlError::parse(&String::from_utf8_lossy(&output.stderr));
+            let running = exec::run(&self.kubectl, &self.host, &name, words);
+            let error = match self.kubectl.in_time(running).await?? {
+                Ok(output) => return Ok(output),
+                Err(errors) => KubectlError::parse(&String::from_utf8_lossy(&errors)),
+            };
             if error.fault == KubectlFault::Forbidden {
                 return Err(error);
             }
@@ -264,6 +270,20 @@ impl Pod {
             self.patch(&self.maintenance_name(), &mark).await?;
         }
         Ok(ids)
+    }
+
+    /// Deletes it without a grace period, so that it is gone before the kubelet has ended it.
+    async fn drop_maintenance_pod(&self) -> Result<(), KubectlError> {
+        let Some(pod) = self.maintenance_pod(Duration::ZERO).await? else {
+            return Ok(());
+        };
+        let uid = &pod["metadata"]["uid"];
+        let options = json!({"preconditions": {"uid": uid}, "gracePeriodSeconds": 0});
+        let object = (Kind::Pod, text(&pod["metadata"]["name"]));
+        let written = self
+            .kubectl
+            .write(&self.host, Method::DELETE, object, &options);
+        written.await.map(drop)
     }
 
     /// Waits until it is gone, because its claim may be needed on another node.

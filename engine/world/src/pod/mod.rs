@@ -11,7 +11,7 @@
 //! | `obstacles` | whether a run can stop a pod and work on its claim |
 //! | `maintenance`, `maintenance_definition`, `maintenance_metadata` | the pod in which it works on the claim |
 //! | `backup_job` | the name and the pod of a CronJob for backups |
-//! | `exec` | a shell in that pod |
+//! | `exec`, `exec_socket` | a shell in that pod |
 //! | `hold` | stops and starts a member |
 //! | `notes` | an image's hook, and what its scripts remember on the claim |
 //! | `stateful_set`, `order`, `rollout` | the pods of a StatefulSet, and how it creates the next ones |
@@ -19,6 +19,7 @@
 mod backup_job;
 mod container;
 mod exec;
+mod exec_socket;
 mod forward;
 mod hold;
 mod kubectl;
@@ -53,6 +54,7 @@ pub use backup_job::{BackupJob, DEFAULT_JOB_NAME};
 pub use forward::PortForward;
 use kubectl::{Kubectl, KubectlError};
 pub use login::LoginOperator;
+pub(crate) use maintenance::ShellState;
 pub(crate) use maintenance_definition::STATE_ROOT;
 pub(crate) use probe::MAX_AGE;
 pub(crate) use records::RestoreReceipt;

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use runbook_model::pod::KubectlOptions;
@@ -16,6 +17,10 @@ use crate::settings::WorldSettings;
 
 /// kubectl uses this namespace if it runs in a pod and has no kubeconfig.
 const OWN_NAMESPACE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/namespace";
+
+const PROXY_VARIABLES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"];
+/// kubectl's own switch, for networks that break WebSockets.
+const WEBSOCKETS_VARIABLE: &str = "KUBECTL_REMOTE_COMMAND_WEBSOCKETS";
 
 /// The last attempt to start a proxy.
 type LastProxy = Option<(Instant, Result<Arc<Proxy>, KubectlError>)>;
@@ -33,7 +38,9 @@ pub(super) struct Session {
     /// A plugin that has failed isn't started again: it would ask its questions again.
     login: OnceLock<Result<(), KubectlError>>,
     namespace: OnceLock<String>,
-    pub proxy: tokio::sync::Mutex<LastProxy>,
+    pub proxy: Arc<tokio::sync::Mutex<LastProxy>>,
+    /// Whether a WebSocket through the proxy was refused.
+    has_refused_upgrade: AtomicBool,
     /// By pod and port.
     pub forwards: tokio::sync::Mutex<HashMap<(String, u16), SharedForward>>,
 }
@@ -60,13 +67,18 @@ impl KubectlSessions {
         if let Some(known) = all.iter().find(|known| known.options == *options) {
             return Arc::clone(known);
         }
+        // The inventory of a StatefulSet names the context in which it was just found.
+        let same = all.iter().find(|known| known.is_pinned_by(options));
         let new = Arc::new(Session {
             options: options.clone(),
             dir: settings.ssh_dir.clone(),
-            config: OnceLock::new(),
+            config: same.map(|known| known.config.clone()).unwrap_or_default(),
             login: OnceLock::new(),
             namespace: OnceLock::new(),
-            proxy: tokio::sync::Mutex::default(),
+            proxy: same
+                .map(|known| Arc::clone(&known.proxy))
+                .unwrap_or_default(),
+            has_refused_upgrade: AtomicBool::new(false),
             forwards: tokio::sync::Mutex::default(),
         });
         all.push(Arc::clone(&new));
@@ -95,6 +107,40 @@ impl Session {
         self.config()["current-context"]
             .as_str()
             .filter(|_| !is_named)
+    }
+
+    /// Whether the options only differ from its own by naming the context that it already uses.
+    fn is_pinned_by(&self, options: &KubectlOptions) -> bool {
+        let Some(context) = self.config.get().and_then(|_| self.current_context()) else {
+            return false;
+        };
+        let mut unpinned = options.clone();
+        let flag = format!("--context={context}");
+        unpinned.flags.retain(|own| *own != flag);
+        unpinned == self.options
+    }
+
+    /// Whether to try a WebSocket through the proxy. The proxy dials those connections in a way of its
+    /// own, so they are only used where that certainly leads to the same server.
+    pub fn may_upgrade(&self) -> bool {
+        let variable = |name: &str| {
+            let mut own = self.options.environment.iter();
+            match own.find(|(own, _)| *own == name) {
+                Some((_, value)) => value.expose().to_owned(),
+                None => std::env::var(name).unwrap_or_default(),
+            }
+        };
+        let has_http_proxy = !self.config()["clusters"][0]["cluster"]["proxy-url"].is_null()
+            || PROXY_VARIABLES
+                .iter()
+                .any(|name| !variable(name).is_empty());
+        let is_turned_off = variable(WEBSOCKETS_VARIABLE).eq_ignore_ascii_case("false");
+        let was_refused = self.has_refused_upgrade.load(Ordering::Relaxed);
+        !(has_http_proxy || self.has_server_path() || is_turned_off || was_refused)
+    }
+
+    pub fn stop_upgrading(&self) {
+        self.has_refused_upgrade.store(true, Ordering::Relaxed);
     }
 
     /// The namespace that kubectl would use.
@@ -163,7 +209,58 @@ fn flag_value<'a>(words: &'a [String], long: &str, short: &str) -> Option<&'a st
 
 #[cfg(test)]
 mod tests {
+    use runbook_model::secret::SecretText;
+    use serde_json::json;
+
     use super::*;
+
+    fn session(flags: &[&str], cluster: &Value, variable: (&str, &str)) -> Session {
+        let unset = PROXY_VARIABLES.into_iter().chain([WEBSOCKETS_VARIABLE]);
+        let variables = [variable].into_iter().chain(unset.map(|name| (name, "")));
+        let config = json!({"current-context": "prod", "clusters": [{"cluster": cluster}]});
+        Session {
+            options: KubectlOptions {
+                flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
+                container: None,
+                environment: variables
+                    .map(|(name, value)| (name.to_owned(), SecretText::new(value.to_owned())))
+                    .collect(),
+            },
+            dir: None,
+            config: config.into(),
+            login: OnceLock::new(),
+            namespace: OnceLock::new(),
+            proxy: Arc::default(),
+            has_refused_upgrade: AtomicBool::new(false),
+            forwards: tokio::sync::Mutex::default(),
+        }
+    }
+
+    #[test]
+    fn a_proxy_is_only_shared_within_its_context_and_namespace() {
+        let with = |flags: &[&str]| session(flags, &Value::Null, ("", ""));
+        let is_shared = |flags: &[&str]| with(&["-na"]).is_pinned_by(&with(flags).options);
+        assert!(is_shared(&["--context=prod", "-na"]));
+        assert!(!is_shared(&["--context=test", "-na"]));
+        assert!(!is_shared(&["--context=prod", "-nb"]));
+    }
+
+    #[test]
+    fn websockets_are_only_tried_on_a_direct_way_to_the_server() {
+        let (direct, nothing) = (json!({"server": "https://a:6443"}), ("", ""));
+        for (cluster, variable) in [
+            (&json!({"server": "https://a/k8s/clusters/b"}), nothing),
+            (&json!({"proxy-url": "socks5://b"}), nothing),
+            (&direct, ("https_proxy", "http://b")),
+            (&direct, (WEBSOCKETS_VARIABLE, "false")),
+        ] {
+            assert!(!session(&[], cluster, variable).may_upgrade());
+        }
+        let session = session(&[], &direct, nothing);
+        assert!(session.may_upgrade());
+        session.stop_upgrading();
+        assert!(!session.may_upgrade());
+    }
 
     #[test]
     fn the_last_spelling_of_a_flag_counts() {

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::host_access::HostAccess;
 use super::lock::{BrokenLock, LockTarget};
 use super::world::RealWorld;
-use crate::pod::{BackupJob, MAX_AGE, Pod, RestoreReceipt};
+use crate::pod::{BackupJob, MAX_AGE, Pod, RestoreReceipt, ShellState};
 use crate::program::LockCommand;
 
 impl RealWorld {
@@ -110,7 +110,7 @@ impl RealWorld {
         let answer = Box::pin(opened).await;
         if answer.is_err() && !was_held {
             // The first error says more.
-            let _ = self.leave_claim(pod).await;
+            let _ = self.leave_claim(pod, ShellState::Unknown).await;
             let _ = pod.release_lock(&lock.run, journal.turn).await;
         }
         answer
@@ -138,11 +138,14 @@ impl RealWorld {
         if self.maintained(target.host).is_some()
             && pod.holds_lock(target.run, journal.turn).await?
         {
-            // The next run removes a lock that stays on the claim.
-            let _ = self
-                .change_lock(target, LockCommand::Release, journal)
-                .await;
-            self.leave_claim(pod).await?;
+            // The next run removes a lock that stays on the claim. A run keeps its locks while the
+            // outcome of any work is unknown.
+            let released = self.change_lock(target, LockCommand::Release, journal);
+            let state = match released.await {
+                Ok(()) => ShellState::Idle,
+                Err(_) => ShellState::Unknown,
+            };
+            self.leave_claim(pod, state).await?;
         }
         pod.release_lock(target.run, journal.turn).await
     }
@@ -161,7 +164,7 @@ impl RealWorld {
         if pod.find_shell(Duration::ZERO).await.is_some() {
             broken.left = self.break_lock_by_shell(target, summary, paths).await?.left;
         }
-        self.leave_claim(pod).await?;
+        self.leave_claim(pod, ShellState::Unknown).await?;
         let facts = pod.probe(&ProbeRequest::default(), None).await.ok();
         let held = facts
             .and_then(|facts| facts.pod)
@@ -172,7 +175,7 @@ impl RealWorld {
 
     /// Copies the receipt of a restore to the Lease, and deletes the maintenance pod. That pod stays
     /// with a held member, so that `status` can read the disk and the journal.
-    async fn leave_claim(&self, pod: &Pod) -> Result<(), HostError> {
+    async fn leave_claim(&self, pod: &Pod, state: ShellState) -> Result<(), HostError> {
         if let Some((spec, link)) = self.maintained(pod.host()).zip(pod.link()) {
             let request = ProbeRequest {
                 data_dirs: vec![spec.data_dir.clone()],
@@ -191,7 +194,7 @@ impl RealWorld {
         if pod.is_held().await? {
             return Ok(());
         }
-        pod.close_shell().await
+        pod.close_shell(state).await
     }
 
     pub(super) async fn kept_run_of_pod(

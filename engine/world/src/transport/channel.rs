@@ -53,7 +53,7 @@ pub struct Channel {
 pub(super) enum ShellProcess {
     Ssh(Box<openssh::Child<Arc<Session>>>),
     Local(Box<tokio::process::Child>),
-    Kubectl(Box<tokio::process::Child>),
+    Kubectl(Option<Box<tokio::process::Child>>),
 }
 
 impl Channel {

@@ -46,9 +46,18 @@ pub enum LinkError {
     Lost(String),
 }
 
-/// Starts a command in a pod, with pipes. Also returns what it has read from the standard error.
+/// Starts a command in a pod.
 pub type Launcher =
-    Box<dyn Fn(Vec<String>) -> BoxFuture<'static, std::io::Result<(Child, Vec<u8>)>> + Send + Sync>;
+    Box<dyn Fn(Vec<String>) -> BoxFuture<'static, std::io::Result<PodShell>> + Send + Sync>;
+
+/// A command that was started in a pod.
+pub struct PodShell {
+    pub input: ChannelInput,
+    pub output: ChannelOutput,
+    pub errors: Pin<Box<dyn AsyncRead + Send>>,
+    /// None unless it has a `kubectl exec` of its own.
+    pub kubectl: Option<Box<Child>>,
+}
 
 /// The connection to one host.
 pub struct Link {
@@ -370,21 +379,23 @@ impl Link {
                 detail,
             })
         };
+        if let Some(launch) = &self.launcher {
+            let shell = launch(words.to_vec()).await;
+            return shell
+                .map(OpenShell::from)
+                .map_err(|e| failed(e.to_string()));
+        }
         if !self.uses_ssh() {
-            let started = match &self.launcher {
-                Some(launch) => launch(words.to_vec()).await,
-                None => Command::new(&words[0])
-                    .args(&words[1..])
-                    .env("PATH", path_with_system_dirs())
-                    .stdin(Stdio::piped())
-                    .stdout(Stdio::piped())
-                    .stderr(Stdio::piped())
-                    // We handle Ctrl-C ourselves.
-                    .process_group(0)
-                    .spawn()
-                    .map(|child| (child, Vec::new())),
-            };
-            let (mut child, said) = started.map_err(|e| failed(e.to_string()))?;
+            let mut child = Command::new(&words[0])
+                .args(&words[1..])
+                .env("PATH", path_with_system_dirs())
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                // We handle Ctrl-C ourselves.
+                .process_group(0)
+                .spawn()
+                .map_err(|e| failed(e.to_string()))?;
             let streams = (child.stdin.take(), child.stdout.take(), child.stderr.take());
             let (Some(input), Some(output), Some(errors)) = streams else {
                 return Err(failed("no pipes".to_owned()));
@@ -392,11 +403,8 @@ impl Link {
             return Ok(OpenShell {
                 input: Box::pin(input),
                 output: Box::pin(output),
-                errors: Box::pin(std::io::Cursor::new(said).chain(errors)),
-                process: match self.launcher {
-                    Some(_) => ShellProcess::Kubectl(Box::new(child)),
-                    None => ShellProcess::Local(Box::new(child)),
-                },
+                errors: Box::pin(errors),
+                process: ShellProcess::Local(Box::new(child)),
                 permit: None,
             });
         }
@@ -453,6 +461,18 @@ pub(super) struct OpenShell {
     pub errors: Pin<Box<dyn AsyncRead + Send>>,
     process: ShellProcess,
     permit: Option<tokio::sync::OwnedSemaphorePermit>,
+}
+
+impl From<PodShell> for OpenShell {
+    fn from(shell: PodShell) -> Self {
+        Self {
+            input: shell.input,
+            output: shell.output,
+            errors: shell.errors,
+            process: ShellProcess::Kubectl(shell.kubectl),
+            permit: None,
+        }
+    }
 }
 
 impl From<OpenShell> for Channel {

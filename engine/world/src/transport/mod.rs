@@ -25,7 +25,7 @@ pub use cipher::preferred_cipher;
 pub use command::BadConnection;
 pub use connection_event::ConnectionEvent;
 pub use known_logins::KnownLogins;
-pub use link::{Launcher, Link, LinkError};
+pub use link::{Launcher, Link, LinkError, PodShell};
 pub use master::{MAX_SOCKET_DIR_BYTES, prepare_socket_dir};
 pub use pipe::PipeError;
 pub use silent_hosts::SilentHosts;
