@@ -4,6 +4,8 @@
 use crate::{etcd, hosts};
 
 use std::collections::BTreeSet;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -12,6 +14,7 @@ use runbook_model::action::{Access, Action, Outcome, ProcessSpec, ServiceState};
 use runbook_model::facts::{DataDirOrigin, HostFacts, ProbeRequest, ServiceQuery};
 use runbook_model::host::ServiceManager;
 use runbook_run::world::{Observe, Order};
+use sha2::{Digest as _, Sha256};
 
 fn tool(name: &str) -> String {
     etcd::bin_dir("3.4.23").join(name).display().to_string()
@@ -145,6 +148,47 @@ async fn a_trial_restore_leaves_nothing() {
 }
 
 /// Works with a directory, and with a link to one (which can't be renamed, like a mount point).
+/// Only a hash shows a changed byte after the database's last page.
+#[runbook_test::needs(server, etcd_3_4)]
+#[tokio::test]
+async fn a_trial_checks_the_hash_of_a_large_snapshot_beside_the_tool() {
+    let lab = Lab::local().locked("r1").await;
+    let path = snapshot(&lab);
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes.truncate(bytes.len() - 32);
+    bytes.resize(16 << 20, 0);
+    let hash = Sha256::digest(&bytes);
+    bytes.extend(hash);
+
+    let (wrapper, calls) = (lab.path("etcdctl"), lab.path("calls"));
+    let script = format!(
+        "#!/bin/sh\necho \"$*\" >>{calls}\nexec {} \"$@\"\n",
+        tool("etcdctl")
+    );
+    std::fs::write(&wrapper, script).unwrap();
+    std::fs::set_permissions(&wrapper, Permissions::from_mode(0o755)).unwrap();
+    let mut action = trial(&lab, &lab.path("etcd.trial-r1"));
+    if let Action::TrialRestore { tool, .. } = &mut action {
+        *tool = wrapper;
+    }
+
+    std::fs::write(&path, &bytes).unwrap();
+    let outcomes = lab.apply(step(1, vec![action.clone()])).await.unwrap();
+    assert_eq!(outcomes, [done(false)]);
+    let called = std::fs::read_to_string(&calls).unwrap();
+    assert_eq!(called.lines().count(), 1, "{called}");
+    assert!(called.contains("--skip-hash-check"), "{called}");
+
+    bytes[15 << 20] ^= 1;
+    std::fs::write(&path, &bytes).unwrap();
+    let outcomes = lab.apply(step(2, vec![action])).await.unwrap();
+    let (_, reason, output) = failed(&outcomes[0]);
+    assert!(
+        reason.contains("cannot be restored on this host") && output.contains("sha256"),
+        "{reason}: {output}"
+    );
+}
+
 #[runbook_test::needs(server, etcd_3_4)]
 #[tokio::test]
 async fn archives_restores_and_reinstates_data() {

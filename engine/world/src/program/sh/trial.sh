@@ -10,11 +10,34 @@ remove_scratch() {
   fi
 }
 
-# differs_from_upload FILE: an upload isn't hashed if the tool verifies it. If the tool then fails, the
+# differs_from_upload FILE: an upload isn't hashed if its trial checks the hash. If that fails, the
 # operator has to know whether the backup or the transfer is at fault.
 differs_from_upload() {
   sent=$(grep -sF -- " $1" "${S%/*/*}/written") && [ -r "$1" ] || return 1
   case $sent in *"$(digest <"$1") $1"*) return 1 ;; esac
+}
+
+# has_own_hash FILE BYTES: whether the file ends with the SHA-256 of everything before it.
+has_own_hash() {
+  h_found=$(dd if="$1" bs=1M iflag=count_bytes count=$(($2 - 32)) status=none | digest)
+  [ -n "$h_found" ] && [ "$h_found" = "$(tail -c 32 -- "$1" | od -An -v -tx1 | tr -d ' \n')" ]
+}
+
+# restore_checked BYTES TOOL SNAPSHOT DATA_DIR ARGUMENTS...: like restore_tool. The tool spends most of its
+# time on the snapshot's hash, so openssl checks that of a large one meanwhile, in half the time. Only the
+# tool itself rejects a snapshot.
+restore_checked() {
+  c_bytes=$1
+  shift
+  case " $* " in *' --skip-hash-check=true '*) c_bytes=0 ;; esac
+  if [ "$c_bytes" -ge 16777216 ] && [ $((c_bytes % 512)) = 32 ] && command -v openssl >/dev/null; then
+    has_own_hash "$2" "$c_bytes" </dev/null >/dev/null 2>&1 &
+    c_pid=$!
+    restore_tool "$@" --skip-hash-check=true
+    ! wait "$c_pid" || return 0
+    must rm -rf -- "$3"
+  fi
+  restore_tool "$@"
 }
 
 # trial_restore TOOL SNAPSHOT SCRATCH ARGUMENTS...
@@ -30,7 +53,7 @@ trial_restore() {
   trap 'exit 143' TERM INT HUP
   printf '%s\n' "$S" >"$scratch/.runbook-scratch" || fail "\`$scratch\` cannot be written (is the disk full?)"
   t_bytes=$(stat -L -c %s -- "$t_snapshot" 2>/dev/null) || t_bytes=0
-  flushing "$scratch/data/member/snap/db" "$t_bytes" restore_tool "$t_tool" "$t_snapshot" "$scratch/data" "$@" ||
+  flushing "$scratch/data/member/snap/db" "$t_bytes" restore_checked "$t_bytes" "$t_tool" "$t_snapshot" "$scratch/data" "$@" ||
     fail "\`$scratch\` cannot be synced to disk"
   [ "$RESTORED" != 254 ] || fail "the trial restore created no \`member/snap/db\`" 0
   [ "$RESTORED" != 0 ] || return 0
@@ -62,8 +85,8 @@ is_sealed() {
   return 1
 }
 
-# keep_trial TOOL SNAPSHOT SCRATCH ARGUMENTS...: always starts over, so that the tool checks the
-# snapshot's hash again. Replacing an intact result with its equal is no change.
+# keep_trial TOOL SNAPSHOT SCRATCH ARGUMENTS...: always starts over, so that the snapshot's hash is
+# checked again. Replacing an intact result with its equal is no change.
 keep_trial() {
   k_tool=$1 k_snapshot=$2 k_scratch=$3
   shift 3
