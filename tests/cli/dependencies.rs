@@ -10,7 +10,7 @@ use crate::advice::files;
 
 /// Each crate and the crates of the workspace that it uses, other than in tests. The command
 /// itself may use every crate.
-const ALLOWED: [(&str, &[&str]); 21] = [
+const ALLOWED: [(&str, &[&str]); 22] = [
     ("text", &[]),
     ("etcd", &[]),
     ("snapshot", &[]),
@@ -21,6 +21,7 @@ const ALLOWED: [(&str, &[&str]); 21] = [
     ("capacity", &["model", "snapshot"]),
     ("diagnosis", &["etcd", "model", "text"]),
     ("fleet", &["model"]),
+    ("host", &["etcd", "model", "pki", "text"]),
     ("inventory", &["model", "text"]),
     ("keys", &["kubernetes", "snapshot"]),
     ("lsp", &["dsl", "model"]),
@@ -67,6 +68,7 @@ const ALLOWED: [(&str, &[&str]); 21] = [
         &[
             "backups",
             "etcd",
+            "host",
             "kubernetes",
             "model",
             "pki",

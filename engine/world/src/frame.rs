@@ -1,14 +1,11 @@
-//! Frames in an untrusted byte stream: how programs on hosts report their results.
-//!
-//! A frame begins with a newline, a nonce that only the program and this process know, and a head
-//! line. Its payload is everything up to the next frame. Everything before the first frame is
+//! Reads a script's [`Frame`]s from an untrusted byte stream. Everything before the first frame is
 //! noise, such as greetings and the output of startup files.
 
 use std::io;
 
+use runbook_host::Frame;
+use runbook_host::text::HeadTail;
 use tokio::io::{AsyncRead, AsyncReadExt};
-
-use crate::text::HeadTail;
 
 /// 128 bits in hex.
 pub const NONCE_LEN: usize = 32;
@@ -146,34 +143,6 @@ enum HeadMatch {
 
 fn find(bytes: &[u8], byte: u8) -> Option<usize> {
     bytes.iter().position(|b| *b == byte)
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Frame {
-    /// Tag and arguments.
-    pub head: Vec<String>,
-    /// At most [`PAYLOAD_LIMIT`] bytes.
-    pub payload: Vec<u8>,
-}
-
-impl Frame {
-    pub fn tag(&self) -> &str {
-        self.head.first().map_or("", String::as_str)
-    }
-
-    /// An argument, counted from 0, as a number.
-    pub fn number(&self, index: usize) -> Option<usize> {
-        self.head.get(index + 1)?.parse().ok()
-    }
-
-    pub fn text(&self) -> String {
-        String::from_utf8_lossy(&self.payload).into_owned()
-    }
-
-    /// Every program ends its output with this frame.
-    fn is_last(&self) -> bool {
-        self.head == ["end"]
-    }
 }
 
 /// Reads complete frames.

@@ -10,20 +10,18 @@
 //! |---|---|
 //! | `settings` | [`WorldSettings`]: how to reach hosts and members, and all limits |
 //! | `real` | [`RealWorld`]: sends orders and probes to hosts, and collects the results |
-//! | `program` | compiles orders and probes to shell programs, and parses their output |
 //! | `transport` | runs shells on hosts, over ssh or on this machine |
 //! | `pod` | reads pods, forwards their ports and locks them, with kubectl |
 //! | [`etcd`] | probes and changes members, and saves snapshots |
-//! | `frame`, `quote`, `text` | the format of programs' output, quoting, and escaping |
+//! | `frame` | splits the output of a script into frames |
+//!
+//! The scripts themselves, and the parsers of their answers, are in [`runbook_host`].
 
 pub mod etcd;
 mod frame;
 mod pod;
-mod program;
-mod quote;
 mod real;
 mod settings;
-mod text;
 mod transport;
 
 pub use pod::{BackupJob, DEFAULT_JOB_NAME, KubectlSessions, LoginOperator, StatefulSet};

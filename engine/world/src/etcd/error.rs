@@ -33,7 +33,7 @@ impl ConnectError {
 
 /// Untrusted text without terminal control characters.
 pub(crate) fn one_line(text: &str) -> String {
-    crate::text::escape(text.as_bytes()).replace('\n', " ")
+    runbook_host::text::escape(text.as_bytes()).replace('\n', " ")
 }
 
 impl From<ConnectError> for MemberProbe {

@@ -14,6 +14,7 @@ use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use runbook_host::text::{escape_line, truncate};
 use runbook_model::host::HostName;
 use runbook_model::pod::{KubectlFault, KubectlOptions};
 use serde_json::{Value, json};
@@ -25,7 +26,6 @@ use super::listener::Listener;
 use super::session::Session;
 use super::text;
 use crate::settings::WorldSettings;
-use crate::text::{escape_line, truncate};
 use crate::transport::{ConnectionEvent, prepare_socket_dir};
 
 /// Seconds for one call, which may start a cloud's login plugin. kubectl's own `--request-timeout`

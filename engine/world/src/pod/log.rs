@@ -3,6 +3,8 @@
 use http::Method;
 use jiff::Timestamp;
 use runbook_etcd::redaction::LogFilter;
+use runbook_host::is_leaderless;
+use runbook_host::text::escape_line;
 use runbook_model::etcd_log::log_patterns;
 use runbook_model::facts::{LogFacts, LogLine, Speaker};
 use runbook_model::pod::PodFacts;
@@ -10,8 +12,6 @@ use serde_json::Value;
 
 use super::Pod;
 use super::kubectl::{Kind, KubectlError};
-use crate::program::is_leaderless;
-use crate::text::escape_line;
 
 const TAIL_LINES: usize = 20;
 /// After these lines, a member has a leader.

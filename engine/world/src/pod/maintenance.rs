@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::Method;
+use runbook_host::PREPARE_POD;
 use runbook_model::facts::HostError;
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::{KubectlFault, TOOLS_IMAGE};
@@ -19,7 +20,6 @@ use super::maintenance_metadata::{LABEL, metadata};
 use super::{Pod, exec, items, text};
 use crate::transport::Link;
 
-const PREPARE: &str = include_str!("../program/sh/prepare_pod.sh");
 pub(super) const POLL: Duration = Duration::from_millis(200);
 /// Time to pull two images.
 const START_LIMIT: Duration = Duration::from_secs(300);
@@ -260,7 +260,7 @@ impl Pod {
 
     /// Returns the user and the group that the pod has to run as instead.
     async fn prepare(&self, mount: &str, run: &str) -> Result<Option<(u64, u64)>, KubectlError> {
-        let words = ["/bin/sh", "-c", PREPARE, "prepare", mount, run];
+        let words = ["/bin/sh", "-c", PREPARE_POD, "prepare", mount, run];
         let output = self.execute(&words).await?;
         let said = String::from_utf8_lossy(&output);
         let mut ids = said.split_whitespace().filter_map(|word| word.parse().ok());

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use runbook_host::POD_NOTES;
 use runbook_model::facts::HostError;
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::KubectlFault;
@@ -11,7 +12,6 @@ use serde_json::Value;
 use super::container::Container;
 use super::{Pod, items, text};
 
-const NOTES: &str = include_str!("../program/sh/pod_notes.sh");
 const IMAGES_HOOK: &str = "/opt/bitnami/scripts/etcd/prestop.sh";
 /// Older charts have the same hook in a ConfigMap.
 const CHARTS_HOOK: &str = "/scripts/prestop-hook.sh";
@@ -99,7 +99,7 @@ impl Pod {
                 found => found?,
             };
             if Container::of(self, &pod)?.stop_hook(&spec.data_dir).await == StopHook::Blockable {
-                self.execute(&["/bin/sh", "-c", NOTES, "notes", "block", &spec.data_dir])
+                self.execute(&["/bin/sh", "-c", POD_NOTES, "notes", "block", &spec.data_dir])
                     .await?;
             }
             Ok(())
@@ -117,7 +117,7 @@ impl Pod {
         let words = [
             "/bin/sh",
             "-c",
-            NOTES,
+            POD_NOTES,
             "notes",
             "renew",
             &spec.data_dir,
@@ -168,7 +168,7 @@ mod tests {
         );
         let run = |verb, id| {
             let status = Command::new("sh")
-                .args(["-c", NOTES, "notes", verb])
+                .args(["-c", POD_NOTES, "notes", verb])
                 .arg(&data)
                 .arg(id)
                 .status();

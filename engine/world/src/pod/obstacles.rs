@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use http::Method;
+use runbook_host::text::{escape, escape_line};
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodFacts, PodObstacle, PodWork};
 use runbook_model::shell::quote;
@@ -18,7 +19,6 @@ use super::kubectl::{Kind, KubectlError};
 use super::maintenance_definition::Template;
 use super::order::is_ready;
 use super::{Pod, items, rollout, text};
-use crate::text::{escape, escape_line};
 
 /// The pods of one observation share their StatefulSet and their nodes.
 const MAX_AGE: Duration = Duration::from_secs(2);

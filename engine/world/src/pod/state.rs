@@ -2,12 +2,12 @@
 
 use jiff::Timestamp;
 use runbook_etcd::redaction::LogFilter;
+use runbook_host::text::{escape_line, truncate};
 use runbook_model::pod::{ContainerExit, PodFacts};
 use serde_json::Value;
 
 use super::hold::{HELD_BY, has_finalizer};
 use super::{items, text};
-use crate::text::{escape_line, truncate};
 
 pub(super) fn read(object: &Value, container: &str) -> PodFacts {
     let (metadata, status) = (&object["metadata"], &object["status"]);

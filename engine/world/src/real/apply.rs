@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use runbook_host::{ForwardOrder, LockCommand, OrderPart, PartKey, ProgramContext};
 use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::host::{HostName, MemberSpec};
@@ -14,11 +15,10 @@ use tokio::time::Instant;
 
 use super::delivery::ProgramKind;
 use super::host_access::HostAccess;
-use super::lock::LockTarget;
+use super::lock::{LockTarget, journal_records};
 use super::receipt::HostReceipt;
 use super::world::RealWorld;
 use crate::frame;
-use crate::program::{self, ForwardOrder, LockCommand, OrderPart, PartKey, ProgramContext};
 
 /// Time for a write to succeed and to be readable on every member.
 const WRITE_LIMIT: Duration = Duration::from_secs(15);
@@ -32,7 +32,7 @@ impl World for RealWorld {
     ) -> Result<Vec<Outcome>, HostError> {
         self.fill_in_copies(&mut order.actions).await;
         if !host.is_here()
-            && let Err((at, error)) = program::check(&order.actions)
+            && let Err((at, error)) = runbook_host::check(&order.actions)
         {
             let mut outcomes = vec![Outcome::NotStarted; order.actions.len()];
             outcomes[at] = Outcome::Failed {
@@ -226,7 +226,7 @@ impl OrderExecutor<'_> {
         Box::pin(self.follow_pod()).await?;
         let actions = &self.order.actions;
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(actions.len());
-        for (number, part) in program::parts(actions).into_iter().enumerate() {
+        for (number, part) in runbook_host::parts(actions).into_iter().enumerate() {
             let key = self.part_key(number);
             let part_outcomes = match part {
                 OrderPart::Detached(range) => self.run_detached(&key, range, &outcomes).await,
@@ -287,7 +287,7 @@ impl OrderExecutor<'_> {
     pub(super) fn context<'a>(&'a self, nonce: &'a str) -> ProgramContext<'a> {
         let Order { cluster, run, .. } = self.order;
         ProgramContext {
-            journal: Some(&self.order.journal),
+            journal: journal_records(&self.order.journal),
             ..self.world.context(nonce, self.host, cluster, run)
         }
     }
@@ -328,7 +328,7 @@ impl OrderExecutor<'_> {
             .saturating_duration_since(Instant::now())
             .as_millis()
             .max(1);
-        let compiled = program::detached(
+        let compiled = runbook_host::detached(
             &self.context(&nonce),
             key,
             &numbered,
@@ -352,11 +352,11 @@ impl OrderExecutor<'_> {
         if let Some(lock) = &receipt.fenced {
             return Err(HostError::Fenced {
                 host: self.host.clone(),
-                lock: program::parse_lock(lock),
+                lock: runbook_host::parse_lock(lock),
             });
         }
         if let Some(error) = &receipt.error {
-            let reason = crate::text::escape_line(error.as_bytes());
+            let reason = runbook_host::text::escape_line(error.as_bytes());
             let mut outcomes = vec![Outcome::NotStarted; range.len()];
             outcomes[0] = Outcome::Failed {
                 status: None,

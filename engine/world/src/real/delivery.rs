@@ -118,7 +118,7 @@ impl OrderExecutor<'_> {
     ) -> DeliveryResult {
         let mut pieces = FramePieces::new(&mut channel.output, nonce);
         collector.has_answered = false;
-        let mut noise = crate::text::HeadTail::new(512);
+        let mut noise = runbook_host::text::HeadTail::new(512);
         while let Ok(Some(piece)) = pieces.next().await {
             match piece {
                 FramePiece::Head(head) => {

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use runbook_backups::{PlainSnapshot, TemporaryFile, describe_database, members_on_disk};
+use runbook_host::DatabasePart;
+use runbook_host::text::escape_line;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::keys::KeyName;
 use runbook_model::stored::{DiskQuery, LoggedWrite, StoredData, StoredDatabase, StoredLog, Write};
@@ -15,8 +17,6 @@ use super::snapshot::alarms;
 use super::verified_files::ALLOW;
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
-use crate::program::{self, DatabasePart};
-use crate::text::escape_line;
 
 /// Asks for the log's last file.
 const LAST_ENTRY: u64 = i64::MAX.unsigned_abs();
@@ -115,7 +115,7 @@ impl RealWorld {
         part: DatabasePart,
     ) -> Result<Sent, DiskError> {
         let sent = self.receive_briefly(&spec.host, |context| {
-            program::send_data(context, spec, part, None, &[])
+            runbook_host::send_data(context, spec, part, None, &[])
         });
         Box::pin(sent).await
     }
@@ -129,7 +129,7 @@ impl RealWorld {
         transfer: Transfer<'_>,
     ) -> Result<Sent, DiskError> {
         let sent = self.receive(&spec.host, transfer, |context| {
-            program::send_data(context, spec, part, log_from, &[])
+            runbook_host::send_data(context, spec, part, log_from, &[])
         });
         Box::pin(sent).await
     }
@@ -144,7 +144,7 @@ impl RealWorld {
         path: &str,
     ) -> Result<TemporaryFile, DiskError> {
         let sent = self.receive(host, self.transfer(), |context| {
-            program::send_upload(context, path)
+            runbook_host::send_upload(context, path)
         });
         sent.await?
             .database

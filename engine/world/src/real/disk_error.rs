@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use runbook_backups::BackupError;
+use runbook_host::BadValue;
 use runbook_model::advice::command::BACKUPS;
 use runbook_model::data::ReplayBase;
 use runbook_model::facts::HostError;
@@ -13,7 +14,6 @@ use runbook_snapshot::{MinorVersion, SalvageError};
 use tokio::task::JoinError;
 
 use super::snapshot::with_help;
-use crate::program::BadValue;
 use crate::transport::LinkError;
 
 /// The messages follow the name of a member or a file.

@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use async_compression::tokio::bufread::{GzipDecoder, ZstdDecoder};
 use runbook_backups::{MAX_TREE_FILES, TemporaryFile};
+use runbook_host::text::escape_line;
+use runbook_host::{BadValue, ProgramContext};
 use runbook_model::etcd_log::last_words;
 use runbook_model::host::HostName;
 use runbook_model::stored::PROBE_PREFIX;
@@ -22,8 +24,6 @@ use super::disk_blocks::BLOCK_BYTES;
 use super::disk_error::DiskError;
 use super::world::RealWorld;
 use crate::frame;
-use crate::program::{BadValue, ProgramContext};
-use crate::text::escape_line;
 use crate::transport::enlarge_pipe;
 
 const CHUNK_BYTES: usize = 256 << 10;

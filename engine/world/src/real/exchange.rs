@@ -1,11 +1,12 @@
 //! Runs a short program on a host, and collects its frames.
 
+use runbook_host::Frame;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 
 use super::receipt::connection_error;
 use super::world::RealWorld;
-use crate::frame::{self, Frame, FrameReader};
+use crate::frame::{self, FrameReader};
 use crate::transport::LinkError;
 
 /// Bytes of one answer. Journals of several turns, each with large files in its plan, fit.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use runbook_backups::TemporaryFile;
+use runbook_host::DatabasePart;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_snapshot::{StreamDigest, Wal};
 use tokio::sync::Mutex;
@@ -16,7 +17,6 @@ use super::remote_file::RemoteFile;
 use super::salvage::MemberSalvage;
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
-use crate::program::{self, DatabasePart};
 
 /// Enough for the end of a log and for all of it.
 const KEPT_LOGS: usize = 2;
@@ -103,7 +103,7 @@ impl RealWorld {
         let mut known = all.lock().await.get(&place).cloned().unwrap_or_default();
         let stamps: Vec<_> = known.iter().map(|(stamp, _)| stamp.as_str()).collect();
         let sent = self.receive(&spec.host, self.transfer(), |context| {
-            program::send_data(context, spec, part, Some(log_from), &stamps)
+            runbook_host::send_data(context, spec, part, Some(log_from), &stamps)
         });
         let mut sent = Box::pin(sent).await?;
         match (sent.log_stamp.take(), &sent.wal) {

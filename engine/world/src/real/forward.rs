@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openssh::{ForwardType, Session, Socket};
+use runbook_host::locate_container;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
 use tokio::sync::Mutex;
@@ -16,7 +17,6 @@ use super::receipt::connection_error;
 use super::world::RealWorldState;
 use crate::etcd::{ContainerPlace, Forward, PipeError, PodConnection, Sharing, Stream};
 use crate::frame::FrameReader;
-use crate::program::locate_container;
 use crate::transport::{LinkError, SilentHosts};
 
 /// Time for the ssh master to set up a forward.

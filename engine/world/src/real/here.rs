@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
+use runbook_host::text::HeadTail;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::program::OUTPUT_LIMIT;
 use runbook_model::program_values::{LateValues, ProgramReport, given_value};
@@ -15,7 +16,6 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 
 use super::apply::OrderExecutor;
-use crate::text::HeadTail;
 
 /// Bytes to keep of each stream.
 const STREAM_LIMIT: u64 = 16 << 20;

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use runbook_host::LockCommand;
 use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
@@ -15,7 +16,6 @@ use super::lock::{BrokenLock, LockTarget};
 use super::world::RealWorld;
 use crate::etcd::{Credentials, PodConnection, Sharing};
 use crate::pod::Pod;
-use crate::program::LockCommand;
 use crate::transport::Link;
 
 pub(super) enum HostAccess {

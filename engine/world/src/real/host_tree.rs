@@ -9,6 +9,7 @@ use std::time::Duration;
 use runbook_backups::{
     BackupError, BackupKeys, FileTree, MAX_TREE_FILES, PlainSnapshot, TREE_BLOCK_SIZE, TreeFile,
 };
+use runbook_host::{BadValue, ProgramContext};
 use runbook_model::host::HostName;
 use runbook_model::snapshot_name::HostPath;
 use tokio::runtime::Handle;
@@ -16,7 +17,6 @@ use tokio::runtime::Handle;
 use super::disk_files::Sent;
 use super::host_access::HostAccess;
 use super::world::RealWorld;
-use crate::program::{self, BadValue, ProgramContext};
 
 impl RealWorld {
     pub fn backup_keys(&self) -> &BackupKeys {
@@ -83,7 +83,7 @@ impl HostTree {
 impl FileTree for HostTree {
     fn list(&self, path: &Path) -> io::Result<Vec<TreeFile>> {
         let sent = self.ask(path, |context, path| {
-            program::list_files(context, path, MAX_TREE_FILES)
+            runbook_host::list_files(context, path, MAX_TREE_FILES)
         })?;
         let parse = |(size, rest): &(u64, String)| {
             let (modified_s, path) = rest.split_once(' ')?;
@@ -102,13 +102,13 @@ impl FileTree for HostTree {
 
     fn block(&self, path: &Path, number: u64) -> io::Result<Vec<u8>> {
         let sent = self.ask(path, |context, path| {
-            program::send_block(context, path, TREE_BLOCK_SIZE, number)
+            runbook_host::send_block(context, path, TREE_BLOCK_SIZE, number)
         })?;
         sent.block.ok_or_else(incomplete)
     }
 
     fn open(&self, path: &Path) -> io::Result<File> {
-        self.ask(path, program::send_upload)?
+        self.ask(path, runbook_host::send_upload)?
             .database
             .ok_or_else(incomplete)?
             .reopen()

@@ -1,5 +1,8 @@
 //! The cluster's lock on a host, and the journals and the history that are kept with it.
 
+use runbook_host::Frame;
+use runbook_host::text::escape_line;
+use runbook_host::{JournalRecords, LockCommand, ProgramContext, parse_lock};
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::format::Format;
 use runbook_model::history::RunSummary;
@@ -8,9 +11,6 @@ use runbook_run::world::{JournalUpdate, KeptHistory, KeptJournal, KeptRun};
 
 use super::exchange::garbled;
 use super::world::RealWorld;
-use crate::frame::Frame;
-use crate::program::{self, LockCommand, ProgramContext, parse_lock};
-use crate::text::escape_line;
 
 /// A run's lock on a host.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +30,15 @@ pub struct BrokenLock {
     pub left: Vec<String>,
     /// Set if the host is a pod that a finalizer still holds.
     pub release_command: Option<String>,
+}
+
+pub(super) fn journal_records(update: &JournalUpdate) -> JournalRecords<'_> {
+    JournalRecords {
+        turn: update.turn,
+        offset: update.offset,
+        text: &update.text,
+        summary: &update.summary,
+    }
 }
 
 impl RealWorld {
@@ -174,10 +183,10 @@ impl RealWorld {
     ) -> Result<Vec<Frame>, HostError> {
         let compile = |nonce: &str| {
             let context = ProgramContext {
-                journal: Some(journal),
+                journal: journal_records(journal),
                 ..self.context(nonce, host, cluster, run)
             };
-            program::lock(&context, command).map_err(|e| garbled(host, e))
+            runbook_host::lock(&context, command).map_err(|e| garbled(host, e))
         };
         let frames = self.exchange(host, &compile).await?;
         frames.iter().try_for_each(|f| check(host, f))?;

@@ -3,6 +3,7 @@
 
 use std::sync::PoisonError;
 
+use runbook_host::text::escape_line;
 use runbook_model::action::Outcome;
 use runbook_model::program_values::ProgramReport;
 use runbook_model::secret::{KnownSecrets, SecretText};
@@ -10,7 +11,6 @@ use runbook_run::world::Progress;
 use secrecy::ExposeSecret as _;
 
 use super::world::RealWorld;
-use crate::text::escape_line;
 
 /// The lines of all secrets, as they are and as output shows them.
 pub(super) struct Mask(pub(super) KnownSecrets);

@@ -1,6 +1,6 @@
 //! Implements the executor's traits [`runbook_run::world`] for real hosts.
 //!
-//! An order is cut into parts (see [`crate::program::parts`]), and each part becomes one program:
+//! An order is cut into parts (see [`runbook_host::parts`]), and each part becomes one program:
 //!
 //! | module | does |
 //! |---|---|

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use runbook_backups::{describe_file, leases_in_file, search_file};
+use runbook_host::{ContainerQuery, KnownTools, PassedTests, ProbeAnswers, ProbedMember};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{ClusterView, MemberProbe, MemberQuery, SilentCause};
 use runbook_model::data::{
@@ -28,7 +29,6 @@ use super::receipt::connection_error;
 use super::snapshot::snapshot_facts;
 use super::world::RealWorld;
 use crate::frame::{self, FrameReader};
-use crate::program::{self, ContainerQuery, KnownTools, PassedTests, ProbeAnswers, ProbedMember};
 use crate::transport::{Link, LinkError};
 
 /// Seconds that a host gets to download its package lists.
@@ -70,11 +70,11 @@ impl Observe for RealWorld {
     ) -> Result<TestAnswers, HostError> {
         let passed = self.state.passed_tests.get(host);
         let compile = |nonce: &str| {
-            program::member_tests(&self.context(nonce, host, "", ""), request, passed.as_ref())
+            runbook_host::member_tests(&self.context(nonce, host, "", ""), request, passed.as_ref())
                 .map_err(|error| garbled(host, error))
         };
         let frames = self.exchange(host, &compile).await?;
-        let answers = program::test_answers(request, &frames);
+        let answers = runbook_host::test_answers(request, &frames);
         let passed = PassedTests::from_answers(request, &answers, &frames);
         self.state.passed_tests.set(host, passed);
         Ok(answers)
@@ -356,7 +356,7 @@ impl RealWorld {
             .get(host)
             .cloned()
             .unwrap_or_default();
-        let program = program::probe(&context, request, member, &known_tools, &system)
+        let program = runbook_host::probe(&context, request, member, &known_tools, &system)
             .map_err(|e| garbled(e.to_string()))?;
         // Connect first, so that connecting doesn't count as a clock difference.
         link.connect().await?;

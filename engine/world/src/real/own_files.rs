@@ -8,6 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use runbook_host::OwnFiles;
 use runbook_model::facts::V2Query;
 use runbook_model::host::HostName;
 use runbook_model::snapshot_name::SnapshotName;
@@ -15,7 +16,6 @@ use sha2::{Digest as _, Sha256};
 
 use super::fetched_databases::FetchedDatabase;
 use super::world::RealWorld;
-use crate::program::OwnFiles;
 
 const BLOCK_BYTES: u64 = 16 << 10;
 /// Changes aren't compressed, so a file is sent whole if more than a sixteenth of it differs.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use runbook_host::PartKey;
 use runbook_model::action::{Action, Outcome, ServiceState};
 use runbook_model::facts::HostError;
 use runbook_model::host::MemberSpec;
@@ -14,7 +15,6 @@ use super::apply::OrderExecutor;
 use super::control_host::failed;
 use super::host_access::HostAccess;
 use crate::pod::Pod;
-use crate::program::PartKey;
 
 impl OrderExecutor<'_> {
     /// Starts the maintenance pod again if it was lost, or if the member has moved to another node.

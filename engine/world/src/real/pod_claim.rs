@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use runbook_host::LockCommand;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
@@ -16,7 +17,6 @@ use super::host_access::HostAccess;
 use super::lock::{BrokenLock, LockTarget};
 use super::world::RealWorld;
 use crate::pod::{BackupJob, MAX_AGE, Pod, RestoreReceipt, ShellState};
-use crate::program::LockCommand;
 
 impl RealWorld {
     /// The member, if the run works on its claim.

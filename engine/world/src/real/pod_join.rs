@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use runbook_host::PartKey;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::advice::command::STATUS;
 use runbook_model::change::ClusterChange;
@@ -15,7 +16,6 @@ use tokio::time::{Instant, sleep};
 use super::apply::OrderExecutor;
 use super::control_host::failed;
 use crate::pod::Pod;
-use crate::program::PartKey;
 
 const POLL: Duration = Duration::from_millis(500);
 /// With the kubelet's pauses, this many attempts take over two minutes.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use runbook_host::{PartKey, RebootMode};
 use runbook_model::action::Outcome;
 use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
@@ -9,7 +10,6 @@ use tokio::time::{Instant, sleep};
 
 use super::apply::OrderExecutor;
 use super::receipt::ReceiptStatus;
-use crate::program::{self, PartKey, RebootMode};
 
 const POLL: Duration = Duration::from_millis(500);
 
@@ -30,7 +30,7 @@ impl OrderExecutor<'_> {
         let _ = self.progress.send(Progress::Started(at));
         let since = Instant::now();
         loop {
-            let answer = self.read_receipt(|context| program::reboot(context, key, at, mode));
+            let answer = self.read_receipt(|context| runbook_host::reboot(context, key, at, mode));
             let state = match answer.await {
                 Ok(receipt) if receipt.receipt_status == ReceiptStatus::Available => {
                     return self.outcomes_from(&receipt, at..at + 1);

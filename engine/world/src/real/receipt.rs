@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use runbook_host::text::HeadTail;
 use runbook_model::action::Outcome;
 use runbook_model::facts::HostError;
 use runbook_model::program_values::{ProgramReport, given_value};
 
-use crate::text::HeadTail;
 use crate::transport::{Channel, Link};
 
 /// Bytes of a failed action's output to show at each end.
@@ -29,7 +29,7 @@ pub async fn connection_error(link: &Link, channel: &mut Channel, noise: &str) -
     let detail = if messages.is_empty() {
         "the connection ended".to_owned()
     } else {
-        crate::text::truncate(&messages.join("; "), 600)
+        runbook_host::text::truncate(&messages.join("; "), 600)
     };
     HostError::Garbled {
         host: link.host().clone(),
@@ -219,7 +219,7 @@ impl HostReceipt {
             kept: self
                 .kept
                 .get(&at)
-                .map(|path| crate::text::escape_line(path)),
+                .map(|path| runbook_host::text::escape_line(path)),
         })
     }
 
@@ -276,8 +276,10 @@ impl HostReceipt {
         match &self.failure {
             Some(failure) if failure.action == at && !failure.text.is_empty() => {
                 let text = failure.text.trim_end_matches('\n');
-                let reason =
-                    crate::text::truncate(crate::text::escape(text.as_bytes()).trim(), 600);
+                let reason = runbook_host::text::truncate(
+                    runbook_host::text::escape(text.as_bytes()).trim(),
+                    600,
+                );
                 Outcome::Failed {
                     status: failure.status,
                     reason,

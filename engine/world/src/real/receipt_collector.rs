@@ -134,7 +134,7 @@ impl<'a> ReceiptCollector<'a> {
         self.line_number += 1;
         if self.line_number > self.reported {
             self.reported = self.line_number;
-            let line = crate::text::escape_line(&self.line);
+            let line = runbook_host::text::escape_line(&self.line);
             let _ = self.progress.send(Progress::Line(line));
         }
         self.line.clear();

@@ -3,6 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use runbook_host::quote::NulByte;
+use runbook_host::{OrderPart, ProgramContext, RebootMode};
 use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::HostError;
 use runbook_run::world::Receipt;
@@ -11,8 +13,6 @@ use tokio::time::timeout;
 use super::apply::OrderExecutor;
 use super::delivery::DeliveryResult;
 use super::receipt::{HostReceipt, ReceiptStatus};
-use crate::program::{self, OrderPart, ProgramContext, RebootMode};
-use crate::quote::NulByte;
 use crate::transport::LinkError;
 
 impl OrderExecutor<'_> {
@@ -25,7 +25,10 @@ impl OrderExecutor<'_> {
         let mut started = false;
         // Actions on the control host since the last receipt.
         let mut pending = Vec::new();
-        for (number, part) in program::parts(&self.order.actions).into_iter().enumerate() {
+        for (number, part) in runbook_host::parts(&self.order.actions)
+            .into_iter()
+            .enumerate()
+        {
             let (range, is_upload) = match part.clone() {
                 OrderPart::Control(at) | OrderPart::Pod(at) => {
                     pending.push(at);
@@ -39,9 +42,9 @@ impl OrderExecutor<'_> {
             let receipt = self
                 .read_receipt(|context| match part {
                     OrderPart::Reboot(at, _) => {
-                        program::reboot(context, &key, at, RebootMode::Look)
+                        runbook_host::reboot(context, &key, at, RebootMode::Look)
                     }
-                    _ => program::receipt(context, &key),
+                    _ => runbook_host::receipt(context, &key),
                 })
                 .await?;
             match receipt.receipt_status {

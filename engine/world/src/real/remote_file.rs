@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use runbook_backups::TemporaryFile;
+use runbook_host::{Encoding, ProgramContext};
 use runbook_model::host::HostName;
 use runbook_snapshot::StreamDigest;
 use tokio::task::spawn_blocking;
@@ -14,7 +15,6 @@ use super::disk_error::DiskError;
 use super::disk_files::Transfer;
 use super::segments::Segment;
 use super::world::RealWorld;
-use crate::program::{self, Encoding, ProgramContext};
 
 /// A host compresses one stream on each core. sshd limits their number.
 const MAX_STREAMS: u64 = 4;
@@ -87,7 +87,7 @@ impl RemoteFile<'_> {
                 ..self.world.transfer()
             };
             let compile = |context: &ProgramContext<'_>| {
-                program::send_part(context, self.path, &part, encoding)
+                runbook_host::send_part(context, self.path, &part, encoding)
             };
             self.world.receive(self.host, transfer, compile).await
         });

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use runbook_host::{DatabasePart, Replay};
 use runbook_model::data::ReplayBase;
 use runbook_model::host::MemberSpec;
 use runbook_model::stored::{StoredData, StoredDatabase};
@@ -18,7 +19,6 @@ use super::fetched_databases::FetchedDatabase;
 use super::replayer::Replayer;
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
-use crate::program::{self, DatabasePart, Replay};
 
 /// What `save-snapshot ... from disk` works with.
 #[derive(Clone, Copy)]
@@ -197,7 +197,7 @@ impl RealWorld {
             ..self.transfer()
         };
         let sent = self.receive(&spec.host, transfer, |context| {
-            program::replay(context, spec, &replay)
+            runbook_host::replay(context, spec, &replay)
         });
         let sent = sent.await?;
         let file = Arc::new(sent.database.ok_or(DiskError::NotSent("database"))?);

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use runbook_backups::PlainSnapshot;
+use runbook_host::DatabasePart;
 use runbook_model::data::{Donors, Salvaged};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::snapshot_name::SnapshotName;
@@ -28,7 +29,6 @@ use super::replayer::Replayer;
 use super::salvage_steps::{SalvageInput, SalvagedDatabase, SourceFile};
 use super::world::RealWorld;
 use crate::etcd::DiskSnapshot;
-use crate::program::DatabasePart;
 
 const REPLAY_LIMIT: Duration = Duration::from_secs(30 * 60);
 

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::program::Encoding;
+use runbook_host::Encoding;
 
 /// A sample is this fraction of the transfer, which limits what the slower way can cost.
 const SAMPLE_DIVISOR: u64 = 16;

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use runbook_backups::Codec;
+use runbook_host::{FileUpload, OwnFiles, PartKey, SMALL_UPLOAD, UploadStep};
 use runbook_model::action::{Action, FileContent, Outcome};
 use runbook_model::facts::HostError;
 use runbook_run::world::Progress;
@@ -22,7 +23,6 @@ use super::receipt::connection_error;
 use super::receipt_collector::ReceiptCollector;
 use super::upload_stream::UploadStream;
 use crate::frame::{FramePiece, FramePieces};
-use crate::program::{self, FileUpload, OwnFiles, PartKey, SMALL_UPLOAD, UploadStep};
 use crate::transport::{Channel, ChannelInput};
 
 /// A file on the control host.
@@ -184,7 +184,7 @@ impl OrderExecutor<'_> {
             .clone()
             .filter_map(|index| {
                 let action = &self.order.actions[index];
-                let Some((dest, access)) = program::uploaded_file(action) else {
+                let Some((dest, access)) = runbook_host::uploaded_file(action) else {
                     return Some(UploadStep::Directory(index, action));
                 };
                 let source = remaining.next()?;
@@ -205,7 +205,7 @@ impl OrderExecutor<'_> {
                 }))
             })
             .collect();
-        let compiled = program::uploads(&self.context(&nonce), key, &steps);
+        let compiled = runbook_host::uploads(&self.context(&nonce), key, &steps);
         // INVARIANT: `apply` checked every action.
         let program = compiled.map_err(|(_, e)| HostError::Garbled {
             host: self.host.clone(),

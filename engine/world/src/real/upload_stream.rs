@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use runbook_backups::Codec;
+use runbook_host::Encoding;
 use runbook_run::world::Progress;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::mpsc::UnboundedSender;
@@ -13,7 +14,6 @@ use tokio::time::Instant;
 use super::file_sender::send_file;
 use super::packed_blocks::PackedFile;
 use super::segments::Segment;
-use crate::program::Encoding;
 use crate::transport::ChannelInput;
 
 /// Bytes between two progress reports.

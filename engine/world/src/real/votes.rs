@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use runbook_host::DatabasePart;
 use runbook_model::advice::command::STATUS;
 use runbook_model::cluster::{ClusterView, MemberStatus};
 use runbook_model::host::MemberSpec;
@@ -18,7 +19,6 @@ use super::disk_blocks::BLOCK_BYTES;
 use super::disk_files::text;
 use super::host_access::HostAccess;
 use super::world::RealWorld;
-use crate::program::{self, DatabasePart};
 
 const QUICK_SNAPSHOT_BYTES: u64 = 64 << 20;
 /// Time for a promotion to reach the database and the log. etcd commits every 100 ms.
@@ -234,7 +234,7 @@ impl RealWorld {
     /// Also returns the index of its last entry. A young cluster has no snapshot yet.
     async fn read_raft_snapshot(&self, spec: &MemberSpec) -> Result<(Membership, u64), String> {
         let sent = self.receive(&spec.host, self.transfer(), |context| {
-            program::send_raft_snapshot(context, spec)
+            runbook_host::send_raft_snapshot(context, spec)
         });
         match sent.await.map_err(text)?.database {
             Some(file) => Membership::from_snap_file(&std::fs::read(file.path()).map_err(text)?)
@@ -257,7 +257,7 @@ impl RealWorld {
             ids.join("|")
         );
         let sent = self.receive(&spec.host, self.transfer(), |context| {
-            program::search_log(context, spec, index, &update)
+            runbook_host::search_log(context, spec, index, &update)
         });
         Ok(sent.await.map_err(text)?.has_no_match)
     }

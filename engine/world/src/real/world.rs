@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use runbook_etcd::redaction::LogFilter;
+use runbook_host::{
+    ContainerQuery, JournalRecords, KnownSystem, KnownTools, PassedTests, ProgramContext,
+};
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
@@ -19,7 +22,6 @@ use super::source_cluster::SeenMembers;
 use super::votes::{KnownConfig, KnownVotes};
 use crate::etcd::Members;
 use crate::pod::Pod;
-use crate::program::{ContainerQuery, KnownSystem, KnownTools, PassedTests, ProgramContext};
 use crate::settings::WorldSettings;
 use crate::transport::Link;
 
@@ -162,7 +164,7 @@ impl RealWorld {
                 .and_then(|spec| spec.container.as_deref())
                 .unwrap_or(""),
             is_local: self.state.link(host).is_ok_and(|link| link.is_local()),
-            journal: None,
+            journal: JournalRecords::default(),
         }
     }
 

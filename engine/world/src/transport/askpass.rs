@@ -89,7 +89,7 @@ impl Questions {
         Ok(Question {
             wanted: wanted(text),
             asker: asker.parse().ok(),
-            text: crate::text::escape_line(text.trim().as_bytes()),
+            text: runbook_host::text::escape_line(text.trim().as_bytes()),
             stream,
         })
     }

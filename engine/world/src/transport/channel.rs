@@ -6,12 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openssh::Session;
+use runbook_host::text::HeadTail;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-
-use crate::text::HeadTail;
 
 pub trait InputPipe: AsyncWrite + AsFd + Send {}
 impl<T: AsyncWrite + AsFd + Send> InputPipe for T {}

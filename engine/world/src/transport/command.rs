@@ -140,7 +140,7 @@ pub fn check(connection: &Connection) -> Result<(), BadConnection> {
         }
         Err(BadConnection::NotAWord {
             what,
-            value: crate::text::escape_line(value.as_bytes()),
+            value: runbook_host::text::escape_line(value.as_bytes()),
         })
     };
     plain("address", &connection.address, is_plain)?;
@@ -151,7 +151,7 @@ pub fn check(connection: &Connection) -> Result<(), BadConnection> {
         plain("become user", &escalation.user, is_user)?;
         for flag in escalation.program.iter().chain(&escalation.flags) {
             if !is_plain(flag) {
-                let value = crate::text::escape_line(flag.as_bytes());
+                let value = runbook_host::text::escape_line(flag.as_bytes());
                 return Err(BadConnection::NotAWord {
                     what: "become flag",
                     value,

@@ -6,13 +6,13 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use runbook_host::text::truncate;
 use runbook_model::facts::HostError;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 use super::channel::Channel;
 use super::command::is_plain;
 use super::link::{Link, LinkError};
-use crate::text::truncate;
 
 /// Connects to `$1` on port `$2`, prints `$3`, and then copies in both directions. Of the programs
 /// that every host has, only bash can open sockets.

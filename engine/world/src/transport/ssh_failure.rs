@@ -91,7 +91,7 @@ impl SshLogs {
             rest.split_whitespace().next()
         });
         let locked = lines.into_iter().find(|key| is_encrypted(key));
-        locked.map(|key| crate::text::escape_line(key.as_bytes()))
+        locked.map(|key| runbook_host::text::escape_line(key.as_bytes()))
     }
 }
 
@@ -188,7 +188,7 @@ fn classify_proxy(
     // As in `ops@bastion: Permission denied (publickey).`
     let user = own.iter().find_map(|line| {
         let (login, _) = line.split_once(": Permission denied")?;
-        Some(crate::text::escape_line(
+        Some(runbook_host::text::escape_line(
             login.rsplit_once('@')?.0.as_bytes(),
         ))
     });
@@ -217,7 +217,7 @@ fn last_lines(log: &str) -> String {
     if text.is_empty() {
         "ssh exited without an error message".to_owned()
     } else {
-        crate::text::truncate(&crate::text::escape(text.as_bytes()), 400)
+        runbook_host::text::truncate(&runbook_host::text::escape(text.as_bytes()), 400)
     }
 }
 

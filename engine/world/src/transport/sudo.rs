@@ -18,10 +18,10 @@ pub async fn answer_prompt(
     password: &SecretText,
 ) -> Result<(), HostError> {
     let failed = |errors: &[u8]| {
-        let text = crate::text::escape(errors).replace(nonce, "");
+        let text = runbook_host::text::escape(errors).replace(nonce, "");
         sudo_error(host, &text).unwrap_or_else(|| HostError::Sudo {
             host: host.clone(),
-            detail: crate::text::truncate(text.trim(), 400),
+            detail: runbook_host::text::truncate(text.trim(), 400),
         })
     };
     let mut answered = false;
@@ -114,6 +114,6 @@ pub fn sudo_error(host: &HostName, errors: &str) -> Option<HostError> {
         .any(|r| errors.contains(r))
         .then(|| HostError::Sudo {
             host: host.clone(),
-            detail: crate::text::truncate(last.trim(), 400),
+            detail: runbook_host::text::truncate(last.trim(), 400),
         })
 }

@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 
 use super::ProbeAnswers;
 use crate::frame::Frame;
-use crate::program::names::normalize_path;
+use crate::names::normalize_path;
 use crate::text::escape_line;
 
 /// The output of `stat` for one path.

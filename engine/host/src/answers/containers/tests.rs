@@ -6,7 +6,7 @@ use runbook_model::host::{MemberSpec, Origins};
 use serde_json::{Value, json};
 
 use crate::frame::Frame;
-use crate::program::{ContainerQuery, KnownTools, ProbeAnswers, ProbedMember};
+use crate::{ContainerQuery, KnownTools, ProbeAnswers, ProbedMember};
 
 #[derive(Default)]
 struct Host {

@@ -23,6 +23,7 @@ mod api_server;
 mod clock;
 mod container;
 mod disk;
+mod frame;
 mod inspect;
 mod link;
 mod lock;
@@ -30,15 +31,17 @@ mod names;
 mod order;
 mod patch;
 mod probe;
+pub mod quote;
 mod rehearse;
+pub mod text;
 
-pub(crate) use answers::parse_lock;
-pub use answers::{KnownTools, ProbeAnswers, is_leaderless};
+pub use answers::{KnownTools, ProbeAnswers, is_leaderless, parse_lock};
 pub use container::{ContainerQuery, locate_container};
 pub use disk::{
     DatabasePart, Encoding, Replay, list_files, replay, search_log, send_block, send_data,
     send_part, send_raft_snapshot, send_upload,
 };
+pub use frame::Frame;
 pub use inspect::{PassedTests, member_tests, test_answers};
 pub use lock::{LockCommand, lock};
 pub use names::{BadValue, path_component};
@@ -51,12 +54,13 @@ pub use probe::{KnownSystem, ProbedMember, probe};
 mod tests;
 
 use runbook_model::format::Format;
-use runbook_run::world::JournalUpdate;
 
 use crate::quote::{NulByte, word};
 
 const PRELUDE: &str = include_str!("sh/prelude.sh");
 const MEMBER: &str = include_str!("sh/member.sh");
+pub const PREPARE_POD: &str = include_str!("sh/prepare_pod.sh");
+pub const POD_NOTES: &str = include_str!("sh/pod_notes.sh");
 const LOCK: &str = include_str!("sh/lock.sh");
 
 /// What every program needs to know.
@@ -66,7 +70,7 @@ pub struct ProgramContext<'a> {
     pub nonce: &'a str,
     /// Directory for locks and receipts on the host. None: the default.
     pub state_root: Option<&'a str>,
-    /// See [`crate::WorldSettings::search_path`].
+    /// The directories in which copies of the data are searched, separated by colons. None: everywhere.
     pub search_path: Option<&'a str>,
     /// The cluster whose lock and receipts are used; empty for none.
     pub cluster: &'a str,
@@ -83,7 +87,19 @@ pub struct ProgramContext<'a> {
     /// Whether the host is the control host.
     pub is_local: bool,
     /// What a program stores before it relies on the lock.
-    pub journal: Option<&'a JournalUpdate>,
+    pub journal: JournalRecords<'a>,
+}
+
+/// The records of a run's journal that a host still lacks.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct JournalRecords<'a> {
+    /// The number of this process among those of the run.
+    pub turn: u32,
+    /// Where the text belongs in the journal, in bytes.
+    pub offset: usize,
+    pub text: &'a str,
+    /// The run's line in the host's history, or empty.
+    pub summary: &'a str,
 }
 
 impl ProgramContext<'_> {
@@ -112,14 +128,13 @@ impl ProgramContext<'_> {
 
     /// The variables of `lock.sh`.
     fn lock_variables(&self) -> Result<String, NulByte> {
-        let none = JournalUpdate::default();
-        let journal = self.journal.unwrap_or(&none);
+        let journal = self.journal;
         Ok(format!(
             "TURN={}\nOFFSET={}\nRECORDS={}\nSUMMARY={}\n",
             journal.turn,
             journal.offset,
-            word(&journal.text)?,
-            word(&journal.summary)?
+            word(journal.text)?,
+            word(journal.summary)?
         ))
     }
 }

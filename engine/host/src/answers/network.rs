@@ -7,7 +7,7 @@ use runbook_model::facts::{Connect, RouteFacts};
 
 use super::ProbeAnswers;
 use crate::frame::Frame;
-use crate::program::probe::CONNECT_LIMIT_S;
+use crate::probe::CONNECT_LIMIT_S;
 
 impl ProbeAnswers<'_> {
     pub(super) fn read_connect(&mut self, frame: &Frame) {

@@ -15,7 +15,7 @@ impl ProbeAnswers<'_> {
 
 /// Parses a lock file: the run on the first line, JSON after it. If the JSON is invalid, the run is
 /// still known.
-pub(crate) fn parse_lock(text: &str) -> Option<LockFacts> {
+pub fn parse_lock(text: &str) -> Option<LockFacts> {
     let (run, json) = text.split_once('\n')?;
     let found = serde_json::from_str::<LockFacts>(json).ok();
     found.or_else(|| {

@@ -3,7 +3,7 @@
 use runbook_model::facts::ProbeRequest;
 use runbook_model::room::{Room, Rooms};
 
-use crate::program::probe::room_dirs;
+use crate::probe::room_dirs;
 
 /// None if the host couldn't measure every directory.
 pub(super) fn parse(text: &str, request: &ProbeRequest) -> Option<Rooms> {

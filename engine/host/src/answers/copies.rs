@@ -2,7 +2,7 @@
 
 use runbook_model::data::{FoundKind, FoundPath, SearchResult};
 
-use crate::program::names::normalize_path;
+use crate::names::normalize_path;
 use crate::text::escape_line;
 
 pub(super) fn parse_copies(text: &str) -> SearchResult {

@@ -11,7 +11,7 @@ use runbook_model::installation::has_member_settings;
 
 use super::ProbeAnswers;
 use crate::frame::Frame;
-use crate::program::probe::systemd_units;
+use crate::probe::systemd_units;
 
 /// The output of `tell_manifest`.
 #[derive(Clone)]
@@ -266,7 +266,7 @@ mod tests {
     use runbook_model::host::ServiceManager;
 
     use super::*;
-    use crate::program::KnownTools;
+    use crate::KnownTools;
 
     const MANIFEST: &str = "/m\n/m/etcd.yaml\n600 root root
 kind: Pod

@@ -9,7 +9,7 @@ use runbook_model::host::MemberSpec;
 
 use super::candidate::Candidate;
 use super::choice::EarlierMember;
-use crate::program::ProbedMember;
+use crate::ProbedMember;
 
 const CLIENT_URLS: &str = "listen-client-urls";
 const PEER_URLS: &str = "initial-advertise-peer-urls";

@@ -130,9 +130,9 @@ mod tests {
             let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
             files.filter_map(|f| fs::read_to_string(f).ok()).collect()
         };
-        let libraries = texts("src/program/sh").leak();
+        let libraries = texts("src/sh").leak();
         let libraries: Vec<_> = libraries.iter().map(String::as_str).collect();
-        let compilers = texts("src/program").concat().replace("\\n", " ");
+        let compilers = texts("src").concat().replace("\\n", " ");
         let linked = link(
             &libraries,
             &compilers.replace("sent_{call}", "sent_directory"),

@@ -17,9 +17,9 @@ use runbook_model::installation::BECOME_HELP;
 use self::candidate::{Candidate, OwnerUnit};
 use self::choice::EarlierMember;
 use super::ProbeAnswers;
+use crate::ProbedMember;
+use crate::container::{ContainerQuery, MemberImage};
 use crate::frame::Frame;
-use crate::program::ProbedMember;
-use crate::program::container::{ContainerQuery, MemberImage};
 use crate::text::{escape_line, truncate};
 
 /// Containers with these labels belong to a kubelet, or to a run.

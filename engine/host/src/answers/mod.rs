@@ -36,7 +36,7 @@ use containers::ContainerFrames;
 use etcd::EtcdFrames;
 use hardware::parse_fsync;
 use host::parse_os;
-pub(crate) use lock::parse_lock;
+pub use lock::parse_lock;
 use network::parse_addresses;
 use paths::Stat;
 use ports::{parse_proc_net, parse_ss};

@@ -3,9 +3,9 @@
 use runbook_model::facts::{EtcdServers, EtcdServersError};
 
 use super::ProbeAnswers;
+use crate::api_server;
 use crate::frame::Frame;
-use crate::program::api_server;
-use crate::program::probe::unit_of;
+use crate::probe::unit_of;
 
 impl ProbeAnswers<'_> {
     pub(super) fn read_api_server(&mut self, frame: &Frame) {

@@ -4,8 +4,8 @@ use runbook_model::facts::{BlockDevice, DiskFacts, FsyncFacts, LinkFacts};
 
 use super::ProbeAnswers;
 use crate::frame::Frame;
-use crate::program::names::normalize_path;
-use crate::program::probe::normalize_paths;
+use crate::names::normalize_path;
+use crate::probe::normalize_paths;
 
 impl ProbeAnswers<'_> {
     pub(super) fn read_disks(&mut self, text: &str) {

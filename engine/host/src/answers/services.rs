@@ -4,7 +4,7 @@ use runbook_model::facts::ServiceFacts;
 
 use super::ProbeAnswers;
 use crate::frame::Frame;
-use crate::program::probe::systemd_units;
+use crate::probe::systemd_units;
 
 impl ProbeAnswers<'_> {
     pub(super) fn read_units(&mut self, text: &str) {

@@ -10,7 +10,7 @@ use runbook_model::installation::{BECOME_HELP, has_member_settings};
 
 use super::candidate::Candidate;
 use super::unknown;
-use crate::program::ProbedMember;
+use crate::ProbedMember;
 
 pub(super) const IF_REMOVED: &str =
     "if the container was removed, create it without starting it, as `docker compose create` does";

@@ -10,8 +10,8 @@ use super::ProbeAnswers;
 use super::mounts::path_on_host;
 use super::ports::parse_proc_net;
 use crate::frame::Frame;
-use crate::program::names::normalize_path;
-use crate::program::probe::systemd_units;
+use crate::names::normalize_path;
+use crate::probe::systemd_units;
 
 /// The source of settings that were read from a running process.
 const RUNNING: &str = "running process";
