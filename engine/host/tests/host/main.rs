@@ -1,0 +1,7 @@
+//! Tests without a host: what the scripts say, and what is read from their answers.
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
+
+mod actions;
+mod answers;
+mod inputs;
+mod scripts;
