@@ -25,17 +25,20 @@ use crate::quote::{script_with, words};
 pub(super) const FILES: &str = concat!(
     include_str!("sh/files.sh"),
     include_str!("sh/keep.sh"),
-    include_str!("sh/room.sh"),
+    include_str!("probe/disks/room.sh"),
     include_str!("sh/labels.sh")
 );
 const SYSTEM: &str = include_str!("sh/system.sh");
 const PACKAGE: &str = concat!(
-    include_str!("sh/package_lists.sh"),
+    include_str!("probe/packages/package_lists.sh"),
     include_str!("sh/package.sh"),
     include_str!("sh/deb.sh"),
     include_str!("sh/rpm.sh")
 );
-const TREE: &str = concat!(include_str!("sh/tree_facts.sh"), include_str!("sh/tree.sh"));
+const TREE: &str = concat!(
+    include_str!("probe/files/tree_facts.sh"),
+    include_str!("sh/tree.sh")
+);
 const LINE: &str = include_str!("sh/line.sh");
 const SERVICE: &str = include_str!("sh/service.sh");
 static DATA_DIR: LazyLock<String> = LazyLock::new(|| {
@@ -54,7 +57,7 @@ const REHEARSE: &str = include_str!("sh/rehearse.sh");
 const MOVE_DATA: &str = include_str!("sh/move_data.sh");
 const STATIC_POD: &str = concat!(
     include_str!("sh/static_pod.sh"),
-    include_str!("sh/pod_identity.sh")
+    include_str!("probe/static_pods/pod_identity.sh")
 );
 const POD: &str = include_str!("sh/pod.sh");
 const MEASURE: &str = include_str!("sh/measure.sh");

@@ -10,7 +10,7 @@ use runbook_model::inspection::{
 use runbook_model::systemd::unit_name;
 use serde::{Deserialize, Serialize};
 
-use super::probe::{PROBE, call_indexed, compile_endpoints};
+use super::probe::{HOST_SCRIPTS, call_indexed, compile_endpoints};
 use super::{KnownTools, ProbeAnswers, ProgramContext, wrap_program};
 use crate::frame::Frame;
 use crate::quote::{NulByte, word, words};
@@ -99,7 +99,10 @@ pub fn member_tests(
         "fi\n{}wait\nframe end\n",
         compile_endpoints("connects", &request.endpoints)?
     );
-    Ok(wrap_program(&[PROBE, INSPECT], &calls))
+    Ok(wrap_program(
+        &[&HOST_SCRIPTS[..], &[INSPECT]].concat(),
+        &calls,
+    ))
 }
 
 /// A directory above a file may deny access to it, or get a new drop-in. Directories such as /etc

@@ -18,9 +18,6 @@
 //! | `names` | checks paths and names |
 
 mod action;
-mod answers;
-mod api_server;
-mod clock;
 mod container;
 mod disk;
 mod frame;
@@ -35,8 +32,6 @@ pub mod quote;
 mod rehearse;
 pub mod text;
 
-pub use answers::{KnownTools, ProbeAnswers, is_leaderless, parse_lock};
-pub use container::{ContainerQuery, locate_container};
 pub use disk::{
     DatabasePart, Encoding, Replay, list_files, replay, search_log, send_block, send_data,
     send_part, send_raft_snapshot, send_upload,
@@ -49,7 +44,10 @@ pub use order::{
     FileUpload, ForwardOrder, OrderPart, OwnFiles, PartKey, RebootMode, SMALL_UPLOAD, UploadStep,
     check, detached, parts, reboot, receipt, uploaded_file, uploads,
 };
-pub use probe::{KnownSystem, ProbedMember, probe};
+pub use probe::{
+    ContainerQuery, KnownSystem, KnownTools, ProbeAnswers, ProbedMember, is_leaderless,
+    locate_container, parse_lock, probe,
+};
 #[cfg(test)]
 mod tests;
 

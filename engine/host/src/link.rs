@@ -109,9 +109,6 @@ fn items(library: &'static str) -> Vec<Item> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-    use std::path::Path;
-
     use super::*;
 
     #[test]
@@ -120,25 +117,5 @@ mod tests {
         let main = "a '\n# data\n\ne() {\n}\n'";
         let linked = "X=1\na() {\n  b\n}\nb() { \"${X}_c\"; }\napt_c() { :; }\n";
         assert_eq!(link(&[library], main), format!("{linked}{main}"));
-    }
-
-    /// A function whose name is put together in another way would be missing on the host.
-    #[test]
-    fn every_function_is_called_by_a_name_that_can_be_found() {
-        let texts = |dir: &str| -> Vec<String> {
-            let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join(dir);
-            let files = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
-            files.filter_map(|f| fs::read_to_string(f).ok()).collect()
-        };
-        let libraries = texts("src/sh").leak();
-        let libraries: Vec<_> = libraries.iter().map(String::as_str).collect();
-        let compilers = texts("src").concat().replace("\\n", " ");
-        let linked = link(
-            &libraries,
-            &compilers.replace("sent_{call}", "sent_directory"),
-        );
-        for item in libraries.iter().flat_map(|text| items(text)) {
-            assert!(linked.contains(&item.text), "{:?}", item.name);
-        }
     }
 }

@@ -1,30 +1,3 @@
-use super::probe::SOURCES;
-
-#[test]
-fn probes_only_read() {
-    for source in SOURCES {
-        for line in source.lines().filter(|l| !l.trim_start().starts_with('#')) {
-            let without_null = line
-                .replace("2>&1", "")
-                .replace("2>/dev/null", "")
-                .replace(">/dev/null", "");
-            assert!(
-                !without_null.contains('>') || without_null.contains("sed -n"),
-                "a redirection in a probe: {line}"
-            );
-            let words: Vec<&str> = line
-                .split(|c: char| !c.is_ascii_alphanumeric() && !"-_$".contains(c))
-                .collect();
-            for writer in [
-                "rm", "mv", "cp", "ln", "mkdir", "touch", "tee", "chmod", "chown", "dd",
-                "truncate", "mkfifo", "sync",
-            ] {
-                assert!(!words.contains(&writer), "`{writer}` in a probe: {line}");
-            }
-        }
-    }
-}
-
 /// `mv` continues after a file that it can't rename.
 #[test]
 fn reports_each_of_several_renamed_files() {

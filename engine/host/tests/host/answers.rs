@@ -16,6 +16,8 @@ use crate::inputs::{NONCE, context, everything, files_in, member};
 
 /// Set by `tests/lab/record`: the name of a recording, the host, and its data directory.
 const RECORD_VARIABLE: &str = "RUNBOOK_TEST_RECORD";
+/// Other scripts print these with functions that they share with probes.
+const NOT_OF_PROBES: [&str; 2] = ["little-room", "place"];
 /// Longer lines of a golden file are cut.
 const LINE_CHARS: usize = 160;
 
@@ -162,6 +164,27 @@ fn facts_are_as_pinned() {
         }, {
             insta::assert_snapshot!(recording.name.clone(), recording.golden(""));
         });
+    }
+}
+
+#[test]
+fn every_tag_of_a_probe_is_recorded() {
+    let recordings = recordings();
+    let frames = recordings.iter().flat_map(|recording| &recording.frames);
+    let recorded: Vec<_> = frames.map(Frame::tag).collect();
+    for file in files_in("src/probe", "sh") {
+        let text = std::fs::read_to_string(&file).unwrap();
+        let code = text
+            .lines()
+            .filter(|line| !line.trim_start().starts_with('#'));
+        for rest in code.flat_map(|line| line.split("frame ").skip(1)) {
+            let tag = rest.split([' ', ';']).next().unwrap();
+            let is_known = recorded.contains(&tag) || NOT_OF_PROBES.contains(&tag);
+            assert!(
+                is_known || tag.contains('$'),
+                "no .frames file has `{tag}` of {file:?}: add it to one of the `rare-*` files"
+            );
+        }
     }
 }
 

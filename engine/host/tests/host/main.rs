@@ -4,4 +4,5 @@
 mod actions;
 mod answers;
 mod inputs;
+mod read_only;
 mod scripts;

@@ -1,0 +1,198 @@
+# Part of the probe: containers that may run etcd, and what defines them.
+
+ENGINE_LIMIT=10
+
+# Frames: `engines`, with the path of an engine if there is one.
+engines() {
+  frame engines
+  command -v docker || command -v podman || command -v /snap/bin/docker
+}
+
+# containers NAME: inspects the containers that mention etcd, and the one with this name.
+containers() {
+  has_compose=
+  for ENGINE in docker podman; do
+    if ! is_in_use; then
+      if [ "$ENGINE" = docker ] && grep -qs etcd /var/lib/docker/containers/*/config.v2.json; then frame engine-stopped; fi
+    elif listed=$(engine ps -a --no-trunc --format '{{.ID}} {{.Names}} {{.Image}} {{.Command}}' 2>&1); then
+      ids=$(printf '%s\n' "$listed" | grep -iF -e etcd -e "${1:-etcd}" | grep -oE '^[0-9a-f]{64}')
+      [ -n "$ids" ] || { etcd_images; continue; }
+      # shellcheck disable=SC2086 # They are hexadecimal.
+      inspected=$(engine container inspect $ids 2>/dev/null)
+      frame containers "$ENGINE"
+      printf '%s' "$inspected"
+      case $inspected in *com.docker.compose.project*) has_compose=1 ;; esac
+      [ "$ENGINE" = docker ] || fixed_restart_policy
+    else
+      frame engine-error "$ENGINE"
+      printf '%s' "$listed"
+    fi
+  done
+  [ -z "$has_compose" ] || compose_units
+  if [ -d /mnt/wsl/docker-desktop ] || [ -S "$HOME/.docker/desktop/docker.sock" ]; then frame docker-desktop; fi
+  frame rootless-storage
+  grep -ls etcd /home/*/.local/share/containers/storage/*-containers/containers.json /home/*/.local/share/docker/containers/*/config.v2.json
+  state
+  frame held-containers
+  ls -- "$BOOKS/held" 2>/dev/null
+  printf '%s\n' /etc/systemd/system/*.d/zz-runbook-*.conf | sed 's,.*/zz-runbook-,,; s,\.conf$,,'
+}
+
+# earlier_member CLUSTER/HOST: the container and the data directory of the member in the last run.
+earlier_member() {
+  state
+  note=$BOOKS/$1/container
+  # Backups need no root, so the note may be in the home of the user who has called sudo.
+  if [ ! -e "$note" ] && [ -n "$SUDO_USER" ]; then
+    note=$(getent passwd "$SUDO_USER" | cut -d: -f6)/.local/state/runbook/$1/container
+  fi
+  if [ -f "$note" ] && [ ! -L "$note" ] && [ -r "$note" ]; then
+    frame earlier-container
+    head -n 2 -- "$note"
+  elif [ -r "$BOOKS/$1/member" ]; then
+    frame earlier-member
+    head -n 1 -- "$BOOKS/$1/member"
+  fi
+}
+
+# Reports if Podman starts containers at boot, and is too old to turn that off for one of them.
+fixed_restart_policy() {
+  systemctl -q is-enabled podman-restart 2>/dev/null || return 0
+  engine update --help 2>&1 | grep -q -e --restart || frame fixed-restart-policy
+}
+
+# Reports the loaded units whose commands or scripts mention Compose.
+compose_units() {
+  [ "$systemd" = 1 ] || return 0
+  {
+    systemctl show -p Id -p MainPID -p WorkingDirectory -p ExecStartPre -p ExecStart -p ExecStop -p ExecStopPost '*.service'
+    echo
+  } 2>/dev/null | read_compose_units
+}
+
+read_compose_units() {
+  unit='' pid=0 dir='' commands=''
+  while IFS= read -r line; do
+    case $line in
+      Id=*) unit=${line#*=} ;;
+      MainPID=*) pid=${line#*=} ;;
+      WorkingDirectory=*) dir=${line#*=} ;;
+      Exec*'argv[]='*) line=${line#*'argv[]='} && commands=$commands${line%% ; ignore_errors=*}$NL ;;
+      '') tell_compose_unit && unit='' pid=0 dir='' commands='' ;;
+    esac
+  done
+}
+
+tell_compose_unit() {
+  set -f
+  for word in $commands; do
+    case $word in /*.sh | /*.bash | /usr/local/* | /opt/* | /srv/* | /root/* | /home/*) ;; *) continue ;; esac
+    if [ -f "$word" ] && [ -r "$word" ] && [ "$(head -c 2 -- "$word" | tr -d '\0')" = '#!' ]; then
+      commands=$commands$(head -c 65536 -- "$word")$NL
+    fi
+  done
+  set +f
+  case $commands in *[Cc]ompose* | *COMPOSE*) ;; *) return 0 ;; esac
+  frame compose-unit
+  printf '%s\n' "$unit" "$pid" "$dir" "$(readlink -- "/proc/$pid/cwd")" "$commands"
+  # systemd shows the commands with their variables, and the process has their values.
+  [ ! -r "/proc/$pid/cmdline" ] || tr '\0' ' ' <"/proc/$pid/cmdline"
+  return 0
+}
+
+# `docker compose down` removes a container, and leaves its image and its data.
+etcd_images() {
+  frame etcd-images
+  engine images --format '{{.Repository}}' 2>/dev/null | grep etcd
+}
+
+# container_units UNIT: the state and the text of this unit, and of the others that may start etcd
+# in a container.
+container_units() {
+  seen=' '
+  {
+    grep -lsi etcd /etc/systemd/system/*.service /run/systemd/generator/*.service
+    printf '%s\n' /etc/systemd/system/"$1" /run/systemd/generator/"$1" /lib/systemd/system/"$1" /lib/systemd/system/*etcd*.service
+  } | while IFS= read -r file; do
+    unit=${file##*/}
+    case $seen in *" $unit "*) continue ;; esac
+    # An alias is a link with another name.
+    case $(readlink -e -- "$file") in */"$unit") ;; *) continue ;; esac
+    seen="$seen$unit "
+    case $unit in *@.service) continue ;; "$1" | *etcd*) ;; *) grep -qE 'docker|podman' -- "$file" || continue ;; esac
+    frame container-unit
+    printf '%s\n' "${unit%.service}" "$(systemctl is-active -- "$unit")" "$(systemctl is-enabled -- "$unit")"
+    grep -hs '' -- "$file" /etc/systemd/system/"$unit".d/*.conf
+  done 2>/dev/null
+}
+
+# referenced_file INDEX PATH: prints nothing of a binary file.
+referenced_file() {
+  [ -f "$2" ] && [ -r "$2" ] || return 0
+  frame referenced "$1"
+  head -c 65536 -- "$2" | grep -I ''
+}
+
+# referenced_database INDEX DATA_DIR
+referenced_database() { [ ! -f "$2/member/snap/db" ] || frame referenced "$1"; }
+
+# referenced_object INDEX ENGINE KIND NAME
+referenced_object() {
+  ENGINE=$2
+  is_in_use || return 0
+  frame referenced "$1"
+  engine "$3" inspect -- "$4" 2>/dev/null
+}
+
+# tools_of_image ENGINE CONTAINER IMAGE DIR KNOWN...: KNOWN are the tools that needn't be run again.
+tools_of_image() {
+  ENGINE=$1 container=$2 dir=$4 print=image
+  is_in_use && image=$(engine image inspect -f '{{.Id}}' -- "$3" 2>/dev/null) || return 0
+  shift 4
+  for tool in etcd etcdctl etcdutl; do
+    at=$ENGINE:$(printf %.12s "${image#*:}"):$dir$tool
+    case " $* " in *" $at "*) tell_tool '' '' ;; *) describe_image_tool & ;; esac
+  done
+  wait
+}
+
+describe_image_tool() {
+  ask=version can=f
+  [ "$tool" != etcd ] || ask=--version
+  runs_as=$(engine container inspect -f '{{.State.Status}} {{.Image}}' -- "$container" 2>/dev/null)
+  version=$(ask_image_tool "$ask") || return 0
+  if [ "$tool" != etcd ]; then
+    usage=$(ask_image_tool snapshot restore --help) || return 0
+    case $usage in *--initial-cluster-token*) can=${can}r ;; esac
+    case $usage in *--bump-revision*--mark-compacted*) can=${can}b ;; esac
+  fi
+  tell_tool "$can" "$version"
+}
+
+# Only a member that doesn't run needs a temporary container.
+ask_image_tool() {
+  if [ "$runs_as" = "running $image" ] && said=$(engine exec -e ETCDCTL_API=3 "$container" "$dir$tool" "$@" 2>/dev/null); then
+    printf '%s' "$said"
+  else
+    launcher_of "$at"
+    sh -c "$LAUNCHER" "$at" "$@" 2>/dev/null </dev/null
+  fi
+}
+
+# read_container_log ENGINE CONTAINER: sets container_log, which `logs` and `evidence` prefer to the journal.
+read_container_log() {
+  ENGINE=$1
+  is_in_use && container_log=$(engine logs --timestamps --tail 3000 -- "$2" 2>&1) || container_log=
+}
+
+# locate_container NAME: the process, the network and the addresses of a container.
+locate_container() {
+  for ENGINE in docker podman; do
+    is_in_use || continue
+    if place=$(engine container inspect -f '{{.State.Pid}} {{.HostConfig.NetworkMode}}{{range .NetworkSettings.Networks}} {{.IPAddress}}{{end}}' -- "$1" 2>&1); then
+      frame place
+      printf '%s' "$place" | tail -n 1
+    fi
+  done
+  frame end
+}

@@ -1,0 +1,48 @@
+# Reads a member's data directory, and what runs have left beside it.
+
+# data_dir INDEX PATH
+# Frames: `used INDEX BYTES`; `data-dir INDEX HAS_MEMBER IS_EMPTY`, with its owner and its real path on a
+# line each; `unreadable-dir INDEX`; `locked-dir INDEX`; `origin INDEX MODIFIED`, with the receipt of a restore;
+# `old-trial INDEX`, with a path; `aside INDEX`, with `MODIFIED PATH` and a NUL for each old directory.
+data_dir() {
+  member=0
+  if [ -d "$2" ]; then
+    frame used "$1" "$(used=$(du -sxD -B1 -- "$2" 2>/dev/null) && printf '%s' "${used%%	*}")"
+    bare=1
+    [ ! -d "$2/member" ] || member=1
+    for entry in "$2"/* "$2"/.[!.]* "$2"/..?*; do
+      [ -e "$entry" ] || [ -L "$entry" ] || continue
+      case ${entry##*/} in .runbook-* | lost+found) ;; *) bare=0 ;; esac
+    done
+    frame data-dir "$1" "$member" "$bare"
+    stat -L -c %U -- "$2"
+    real_path "$2"
+    printf '%s\n' "$REAL_PATH"
+    [ "$member" = 1 ] || { [ -x "$2" ] && ls -- "$2" >/dev/null 2>&1; } || frame unreadable-dir "$1"
+    ! is_locked "$2" || frame locked-dir "$1"
+  elif is_hidden "$2"; then
+    frame unreadable-dir "$1"
+  fi
+  missing_mounts "$1" "$2" "$member"
+  origin_of "$2"
+  if [ -f "$ORIGIN" ] && [ -r "$ORIGIN" ]; then
+    frame origin "$1" "$(stat -L -c %Y -- "$ORIGIN")"
+    head -c 65536 -- "$ORIGIN"
+  fi
+  index=$1 path=$2
+  state
+  for entry in "$path".trial-* "$path"/.runbook-trial-*; do
+    is_own_trial "$entry" || continue
+    frame old-trial "$index"
+    printf %s "$entry"
+  done
+  set --
+  for entry in "$path".* "$path"/.runbook-aside-*; do
+    case ${entry##*/} in *.runbook-new | *.part | *.trial-*) continue ;; esac
+    if [ -d "$entry" ] && [ ! -L "$entry" ]; then set -- "$@" "$entry"; fi
+  done
+  if [ $# -gt 0 ]; then
+    frame aside "$index"
+    stat --printf='%Y %n\0' -- "$@"
+  fi
+}
