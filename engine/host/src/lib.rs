@@ -1,24 +1,21 @@
-//! Compiles orders and probes to POSIX shell programs, and parses the frames that they print. Pure:
-//! text in, text out.
+//! The shell scripts that run on hosts, and the parsers of their answers. Text in, text out: this
+//! crate knows neither SSH nor async code.
 //!
-//! Programs need `sh`, coreutils and, for services, systemd. Their fixed parts are the files in
-//! `sh/`. Data gets into them only as words quoted by [`crate::quote`].
+//! Scripts need `sh`, coreutils and, for services, systemd. Their functions are in the `.sh` files
+//! beside the code that calls them. Data only gets into a script as words quoted by [`quote`].
 //!
 //! | module | does |
 //! |---|---|
-//! | `order` | the program of an order: one for its actions, or one that receives files |
-//! | `action`, `rehearse` | the part of a program that carries out an action |
-//! | `probe` | the program that reads a host |
-//! | `answers`, `api_server`, `clock` | turn a probe's frames into facts |
-//! | `inspect` | the program that tests a running member |
-//! | `container` | what reads, stops and starts a member's container |
-//! | `disk` | the programs that send a member's data |
-//! | `lock` | the programs for locks, and for the hosts' journals and histories |
-//! | `link` | adds the functions of `sh/` that a program calls |
-//! | `names` | checks paths and names |
+//! | `probe` | reads a host, and turns the answer into facts; one folder for each topic |
+//! | `action` | the part of a script that carries out one action; one folder for each topic |
+//! | `order` | the scripts around actions: they start them, keep receipts, and receive files |
+//! | `lock` | locks, and the journals and histories on a host |
+//! | `inspect` | tests a running member |
+//! | `disk` | sends a member's data |
+//! | `link` | adds the functions that a script calls |
+//! | `frame`, `names`, `quote`, `text` | the format of answers, checks of paths and names, quoting, and escaping |
 
 mod action;
-mod container;
 mod disk;
 mod frame;
 mod inspect;
@@ -26,12 +23,11 @@ mod link;
 mod lock;
 mod names;
 mod order;
-mod patch;
 mod probe;
 pub mod quote;
-mod rehearse;
 pub mod text;
 
+pub use action::{POD_NOTES, PREPARE_POD};
 pub use disk::{
     DatabasePart, Encoding, Replay, list_files, replay, search_log, send_block, send_data,
     send_part, send_raft_snapshot, send_upload,
@@ -55,11 +51,7 @@ use runbook_model::format::Format;
 
 use crate::quote::{NulByte, word};
 
-const PRELUDE: &str = include_str!("sh/prelude.sh");
-const MEMBER: &str = include_str!("sh/member.sh");
-pub const PREPARE_POD: &str = include_str!("sh/prepare_pod.sh");
-pub const POD_NOTES: &str = include_str!("sh/pod_notes.sh");
-const LOCK: &str = include_str!("sh/lock.sh");
+const PRELUDE: &str = include_str!("prelude.sh");
 
 /// What every program needs to know.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ fn reports_each_of_several_renamed_files() {
     std::fs::create_dir_all(state.join("runs/r1")).unwrap();
     let mut script = [
         super::PRELUDE,
-        include_str!("sh/action.sh"),
+        include_str!("order/action.sh"),
         super::action::FILES,
     ]
     .concat();
@@ -70,7 +70,7 @@ fn sends_only_what_has_changed_and_everything_without_cmp() {
             "cmp() { return 127; }\n"
         };
         let call = "N=n\nsend_changes old new\n";
-        let script = [super::PRELUDE, include_str!("sh/disk.sh"), missing, call].concat();
+        let script = [super::PRELUDE, include_str!("disk/disk.sh"), missing, call].concat();
         let output = std::process::Command::new("/bin/sh")
             .args(["-c", &script])
             .current_dir(&dir)

@@ -37,10 +37,11 @@ pub use self::logs::is_leaderless;
 pub(crate) use self::network::compile_endpoints;
 pub use self::system::KnownSystem;
 pub use self::tools::KnownTools;
-use crate::container::ENGINE;
+use crate::action::ENGINE;
 use crate::frame::Frame;
+use crate::lock::MEMBER;
 use crate::quote::NulByte;
-use crate::{MEMBER, ProgramContext, wrap_program};
+use crate::{ProgramContext, wrap_program};
 
 /// The functions that read the host itself. The tests of a member use them, too.
 pub(crate) const HOST_SCRIPTS: [&str; 16] = [

@@ -8,7 +8,7 @@ use runbook_model::host::MemberSpec;
 use runbook_model::systemd::unit_name;
 
 use super::SCRIPTS;
-use crate::container::ENGINE;
+use crate::action::ENGINE;
 use crate::names::path_component;
 use crate::quote::{NulByte, word, words};
 use crate::{KnownTools, wrap_program};

@@ -5,12 +5,12 @@ use std::ops::Range;
 use runbook_model::facts::V2Query;
 use runbook_model::host::MemberSpec;
 
-use super::container::{ENGINE, tool_word};
-use super::names::{BadValue, normalize_path};
-use super::{ProgramContext, wrap_program};
+use crate::action::{ENGINE, tool_word};
+use crate::names::{BadValue, normalize_path};
 use crate::quote::words;
+use crate::{ProgramContext, wrap_program};
 
-const DISK: &str = include_str!("sh/disk.sh");
+const DISK: &str = include_str!("disk.sh");
 
 fn program(context: &ProgramContext<'_>, call: &[String]) -> Result<String, BadValue> {
     let (assignments, call) = (context.assignments()?, words(call)?);

@@ -1,40 +1,32 @@
 //! Compiles what stops and starts a member's container.
 
-use runbook_model::action::{Action, ServiceState};
-use runbook_model::container::JoiningTwin;
+use runbook_model::action::ServiceState;
+use runbook_model::container::{Container, JoiningTwin};
 use runbook_model::systemd::unit_name;
 
-use super::names::{BadValue, check_name, normalize_path};
+use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::words;
 
-pub(super) const ENGINE: &str = include_str!("sh/engine.sh");
-pub(super) const CONTAINER: &str = concat!(
-    include_str!("sh/container.sh"),
-    include_str!("sh/compose.sh")
-);
+pub(crate) const ENGINE: &str = include_str!("engine.sh");
+pub(super) const CONTAINER: &str =
+    concat!(include_str!("container.sh"), include_str!("compose.sh"));
 
 /// A tool of the host by its absolute path, or of an image as `ENGINE:IMAGE:PROGRAM`.
-pub(super) fn tool_word(tool: &str) -> Result<String, BadValue> {
+pub(crate) fn tool_word(tool: &str) -> Result<String, BadValue> {
     match tool.split_once(':') {
         Some(("docker" | "podman", _)) => Ok(tool.to_owned()),
         _ => normalize_path(tool),
     }
 }
 
-pub(super) fn compile_action(action: &Action) -> Result<String, BadValue> {
-    // INVARIANT: `compile` calls this with this action only.
-    let Action::Container {
-        container,
-        data_dir,
-        state,
-        is_held,
-        join,
-        wait_s,
-        ..
-    } = action
-    else {
-        unreachable!("not a container")
-    };
+pub(super) fn compile(
+    container: &Container,
+    data_dir: &str,
+    state: ServiceState,
+    is_held: bool,
+    join: Option<&JoiningTwin>,
+    wait_s: u64,
+) -> Result<String, BadValue> {
     let unit = container
         .unit
         .as_ref()
@@ -49,14 +41,10 @@ pub(super) fn compile_action(action: &Action) -> Result<String, BadValue> {
         &wait_s.to_string(),
         &compose_units.collect::<Result<Vec<_>, _>>()?.join(" "),
     ])?;
-    let join = join
-        .as_deref()
-        .map(compile_join)
-        .transpose()?
-        .unwrap_or_default();
+    let join = join.map(compile_join).transpose()?.unwrap_or_default();
     let start = "release_container\nstart_container\nresume_compose_units start";
     let calls = match state {
-        ServiceState::Stopped if *is_held => "hold_container\nhalt_container\nmask_generated_unit",
+        ServiceState::Stopped if is_held => "hold_container\nhalt_container\nmask_generated_unit",
         ServiceState::Stopped => "halt_container\nrelease_container\nresume_compose_units stay",
         ServiceState::Running | ServiceState::Reloaded => start,
         ServiceState::Restarted => &format!("halt_container\n{start}"),

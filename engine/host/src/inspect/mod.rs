@@ -10,16 +10,13 @@ use runbook_model::inspection::{
 use runbook_model::systemd::unit_name;
 use serde::{Deserialize, Serialize};
 
-use super::probe::{HOST_SCRIPTS, call_indexed, compile_endpoints};
-use super::{KnownTools, ProbeAnswers, ProgramContext, wrap_program};
 use crate::frame::Frame;
+use crate::probe::{HOST_SCRIPTS, call_indexed, compile_endpoints};
 use crate::quote::{NulByte, word, words};
 use crate::text::escape_line;
+use crate::{KnownTools, ProbeAnswers, ProgramContext, wrap_program};
 
-pub(super) const INSPECT: &str = concat!(
-    include_str!("sh/inspect.sh"),
-    include_str!("sh/tls_files.sh")
-);
+const INSPECT: &str = concat!(include_str!("inspect.sh"), include_str!("tls_files.sh"));
 
 /// The tests that a member has passed. The host skips them while all of their inputs are identical.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,20 +1,22 @@
-//! Compiles orders to shell programs.
+//! Compiles orders to shell programs: one that carries out actions and leaves a receipt, or one that
+//! receives files.
 
 use runbook_model::action::{Access, Action, FileContent};
 
-use super::action::{FILES, access_words, compile, compile_file_action, export_secrets};
-use super::link::link;
-use super::names::{BadValue, check_name, normalize_path};
-use super::{LOCK, PRELUDE, ProgramContext, wrap_program};
+use crate::action::{FILES, access_words, compile, export_secrets};
+use crate::link::link;
+use crate::lock::LOCK;
+use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::{NulByte, word, words};
+use crate::{PRELUDE, ProgramContext, wrap_program};
 
-const ACTION: &str = include_str!("sh/action.sh");
-const OUTER: &str = include_str!("sh/outer.sh");
-const LAUNCH: &str = include_str!("sh/launch.sh");
-const UPLOAD: &str = include_str!("sh/upload.sh");
-const RUNNING: &str = include_str!("sh/running.sh");
-const RECEIPT: &str = include_str!("sh/receipt.sh");
-const REBOOT: &str = include_str!("sh/reboot.sh");
+const ACTION: &str = include_str!("action.sh");
+const OUTER: &str = include_str!("outer.sh");
+const LAUNCH: &str = include_str!("launch.sh");
+const UPLOAD: &str = include_str!("upload.sh");
+const RUNNING: &str = include_str!("running.sh");
+const RECEIPT: &str = include_str!("receipt.sh");
+const REBOOT: &str = include_str!("reboot.sh");
 
 /// Size in bytes up to which files are sent without asking whether the host needs them, because
 /// waiting for the answer would take longer.
@@ -325,7 +327,7 @@ pub fn uploads(
         let index = step.index();
         let call = match step {
             UploadStep::Directory(_, action) => {
-                compile_file_action(action).map(|call| format!("sent_{call}"))
+                compile(action).map(|(_, call)| format!("sent_{call}"))
             }
             UploadStep::File(file) => upload_arguments(file).map(|words| {
                 let function = match file.size {

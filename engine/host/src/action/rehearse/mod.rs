@@ -3,10 +3,12 @@
 use runbook_model::action::Rehearsal;
 
 use super::container::tool_word;
-use super::names::{BadValue, check_name, normalize_path};
+use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::words;
 
-pub(super) fn rehearse(dir: &str, part: &Rehearsal) -> Result<String, BadValue> {
+pub(super) const REHEARSE: &str = include_str!("rehearse.sh");
+
+pub(super) fn compile(dir: &str, part: &Rehearsal) -> Result<String, BadValue> {
     let dir = normalize_path(dir)?;
     let (function, arguments) = match part {
         Rehearsal::Prepare { user } => (

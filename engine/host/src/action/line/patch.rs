@@ -3,13 +3,17 @@
 use runbook_model::action::Access;
 use runbook_model::patch::{CHANGED_HELP, FilePatch, Piece};
 
-use super::action::access_words;
-use super::names::{BadValue, check_name, normalize_path};
+use crate::action::access_words;
+use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::{word, words};
 
-pub(super) const PATCH: &str = include_str!("sh/patch.sh");
+pub(in crate::action) const PATCH: &str = include_str!("patch.sh");
 
-pub(super) fn compile(path: &str, patch: &FilePatch, access: &Access) -> Result<String, BadValue> {
+pub(in crate::action) fn patch(
+    path: &str,
+    patch: &FilePatch,
+    access: &Access,
+) -> Result<String, BadValue> {
     let mut cases = String::new();
     for base in patch.bases.iter().filter(|base| base.from.is_none()) {
         cases += &format!("{})\n", word(check_name("SHA-256", &base.sha256)?)?);

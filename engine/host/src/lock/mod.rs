@@ -1,9 +1,11 @@
 //! Compiles the programs for a host's lock, and for its journals and history.
 
-use super::{LOCK, MEMBER, ProgramContext, wrap_program};
 use crate::quote::{NulByte, words};
+use crate::{ProgramContext, wrap_program};
 
-const LOCKING: &str = include_str!("sh/locking.sh");
+pub(crate) const LOCK: &str = include_str!("lock.sh");
+pub(crate) const MEMBER: &str = include_str!("member.sh");
+const LOCKING: &str = include_str!("locking.sh");
 const RUN_DIR: &str = r#""$S/runs/$RUN""#;
 
 /// What a program does. Any of them may answer `newer` with the format of the host's records, or

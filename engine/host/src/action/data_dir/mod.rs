@@ -1,0 +1,104 @@
+//! Moves a member's data, and restores it from a snapshot.
+
+use std::sync::LazyLock;
+
+use runbook_model::action::RestoredMember;
+use runbook_model::facts::DataDirOrigin;
+use runbook_model::system_dirs::{ESSENTIAL, RESERVED, SHARED};
+
+use super::call;
+use super::container::tool_word;
+use crate::names::{BadValue, check_name, normalize_path};
+
+pub(super) static DATA_DIR: LazyLock<String> = LazyLock::new(|| {
+    let reserved = RESERVED.map(|dir| format!("{dir} | {dir}/*"));
+    format!(
+        "is_system_dir() {{ case $1 in {} | {} | /home/*/.ssh) ;; *) false ;; esac; }}\n\
+         is_shared_dir() {{ case $1 in {}) ;; *) false ;; esac; }}\n{}",
+        ESSENTIAL.join(" | "),
+        reserved.join(" | "),
+        SHARED.join(" | "),
+        include_str!("data_dir.sh")
+    )
+});
+pub(super) const TRIAL: &str = include_str!("trial.sh");
+pub(super) const MOVE_DATA: &str = include_str!("move_data.sh");
+
+/// How etcd's tool is called.
+pub(super) struct Restore<'a> {
+    pub tool: &'a str,
+    pub snapshot: &'a str,
+    pub name: &'a str,
+    /// None for data that is never started.
+    pub member: Option<RestoredMember>,
+    pub skip_hash_check: bool,
+}
+
+/// Where the restored data goes.
+pub(super) struct Destination<'a> {
+    pub data_dir: &'a str,
+    pub wal_dir: Option<&'a str>,
+    /// Empty if systemd creates the user at each start.
+    pub owner: &'a str,
+    pub origin: &'a DataDirOrigin,
+    /// Where a trial has kept its result.
+    pub trial: Option<&'a str>,
+}
+
+impl Restore<'_> {
+    pub fn try_in(self, scratch: &str) -> Result<String, BadValue> {
+        let paths = [
+            tool_word(self.tool)?,
+            normalize_path(self.snapshot)?,
+            normalize_path(scratch)?,
+        ];
+        let function = if self.member.is_some() {
+            "keep_trial"
+        } else {
+            "trial_restore"
+        };
+        call(function, paths.into_iter().chain(self.flags()))
+    }
+
+    pub fn to(self, destination: &Destination<'_>) -> Result<String, BadValue> {
+        let optional = |path: Option<&str>| path.map_or(Ok(String::new()), normalize_path);
+        let arguments = [
+            tool_word(self.tool)?,
+            normalize_path(self.snapshot)?,
+            normalize_path(destination.data_dir)?,
+            optional(destination.wal_dir)?,
+            match destination.owner {
+                "" => String::new(),
+                owner => check_name("owner", owner)?.to_owned(),
+            },
+            serde_json::to_string(destination.origin).unwrap_or_default(),
+            optional(destination.trial)?,
+        ];
+        call("restore", arguments.into_iter().chain(self.flags()))
+    }
+
+    fn flags(self) -> Vec<String> {
+        let name = self.name;
+        let member = self.member.unwrap_or_else(|| RestoredMember {
+            initial_cluster: format!("{name}=http://127.0.0.1:2380"),
+            token: "trial".to_owned(),
+            peer_url: "http://127.0.0.1:2380".to_owned(),
+            bump: None,
+        });
+        let mut flags = vec![
+            format!("--name={name}"),
+            format!("--initial-cluster={}", member.initial_cluster),
+            format!("--initial-cluster-token={}", member.token),
+            format!("--initial-advertise-peer-urls={}", member.peer_url),
+        ];
+        if let Some(bump) = member.bump {
+            flags.push(format!("--bump-revision={bump}"));
+            flags.push("--mark-compacted=true".to_owned());
+        }
+        flags.extend(
+            self.skip_hash_check
+                .then(|| "--skip-hash-check=true".to_owned()),
+        );
+        flags
+    }
+}

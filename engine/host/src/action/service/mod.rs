@@ -1,0 +1,57 @@
+//! Starts and stops systemd's units, and services that run as plain processes.
+
+use runbook_model::action::{ProcessSpec, ServiceState};
+use runbook_model::host::ServiceManager;
+use runbook_model::systemd::unit_name;
+
+use crate::names::{BadValue, check_name, normalize_path};
+use crate::quote::words;
+
+pub(super) const SERVICE: &str = include_str!("service.sh");
+
+pub(super) fn compile(
+    unit: &str,
+    manager: ServiceManager,
+    process: Option<&ProcessSpec>,
+    state: ServiceState,
+    enabled: Option<bool>,
+    wait_s: u64,
+) -> Result<String, BadValue> {
+    let unit = check_name("unit", unit)?;
+    let state = match state {
+        ServiceState::Running => "running",
+        ServiceState::Stopped => "stopped",
+        ServiceState::Restarted => "restarted",
+        ServiceState::Reloaded => "reloaded",
+    };
+    match manager {
+        ServiceManager::Systemd => {
+            let wait = wait_s.to_string();
+            let enabled = enabled.map_or("", |e| if e { "yes" } else { "no" });
+            Ok(format!(
+                "service_systemd {}",
+                words([&unit_name(unit), state, enabled, wait.as_str()])?
+            ))
+        }
+        ServiceManager::Process => {
+            let Some(ProcessSpec {
+                binary,
+                config,
+                run_dir,
+            }) = process
+            else {
+                return Err(BadValue::NoProcess(unit.to_owned()));
+            };
+            let wait = wait_s.max(1).to_string();
+            let (binary, config, run_dir) = (
+                normalize_path(binary)?,
+                normalize_path(config)?,
+                normalize_path(run_dir)?,
+            );
+            Ok(format!(
+                "service_process {}",
+                words([unit, state, &wait, &binary, &config, &run_dir])?
+            ))
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! Stops and starts a static pod, by moving its manifest.
+
+use runbook_model::action::ServiceState;
+
+use super::call;
+use crate::names::{BadValue, check_name, normalize_path};
+
+pub(super) const STATIC_POD: &str = concat!(
+    include_str!("static_pod.sh"),
+    include_str!("../../probe/static_pods/pod_identity.sh")
+);
+
+pub(super) fn compile(
+    name: &str,
+    manifest: &str,
+    aside: &str,
+    moved_by_hand: Option<&str>,
+    state: ServiceState,
+    wait_s: u64,
+) -> Result<String, BadValue> {
+    let function = match state {
+        ServiceState::Stopped => "pod_stopped",
+        ServiceState::Running | ServiceState::Reloaded => "pod_running",
+        ServiceState::Restarted => "pod_restarted",
+    };
+    let name = check_name("pod", name)?.to_owned();
+    let moved = moved_by_hand.map(normalize_path).transpose()?;
+    call(
+        function,
+        [
+            name,
+            normalize_path(manifest)?,
+            normalize_path(aside)?,
+            wait_s.to_string(),
+            moved.unwrap_or_default(),
+        ],
+    )
+}
