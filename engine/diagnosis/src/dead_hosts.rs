@@ -16,7 +16,7 @@ impl Situation<'_> {
     /// Makes every run that gives up an unreachable host wait for the operator's answer.
     pub fn ask_about_dead_hosts(&self, out: &mut Remedies) {
         let dead = self.hosts(|cause| cause == Cause::HostUnreachable);
-        if dead.is_empty() || self.view.has_pods() {
+        if dead.is_empty() || !self.view.platform().has_own_host() {
             return;
         }
         let doubt = Doubt::MayComeBack(names(&dead));

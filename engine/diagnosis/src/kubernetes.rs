@@ -18,7 +18,8 @@ const RENEW: &str = r#"kubeadm certs renew all && sh -c "pkill -x kube-apiserver
 
 /// kubeadm keeps the API server's client certificate here, even while the API server has no manifest.
 pub fn kubeadm_certificate(spec: &MemberSpec) -> Option<&'static str> {
-    (!spec.is_pod && spec.pki_file("ca.crt") == ETCD_CA).then_some(CLIENT_CERTIFICATE)
+    (spec.platform().has_own_host() && spec.pki_file("ca.crt") == ETCD_CA)
+        .then_some(CLIENT_CERTIFICATE)
 }
 
 /// Whether the member's host shows that API servers use the cluster.

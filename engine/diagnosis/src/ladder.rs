@@ -8,6 +8,7 @@ use runbook_model::data::search::is_routine_look;
 use runbook_model::data::{CopyState, DataCopy, Kept, Stake, found};
 use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
+use runbook_model::installation::Platform;
 use runbook_model::installation::missing::hosts_without_etcd;
 use runbook_model::pod::START_TIME_S;
 use runbook_model::quorum::quorum;
@@ -167,7 +168,11 @@ impl<'a> Situation<'a> {
         let job = Job::Start {
             only: owned(&hosts),
             chown: needs_owner,
-            patience_s: self.view.has_pods().then_some(START_TIME_S),
+            patience_s: self
+                .view
+                .platform()
+                .is_orchestrated()
+                .then_some(START_TIME_S),
             control_plane: ControlPlane::default(),
         };
         let remedy = Remedy::new(job, format!("{first}starts {}", names(&hosts)));
@@ -202,7 +207,11 @@ impl<'a> Situation<'a> {
             all.push(Remedy::new(Job::MemberUpdate { members }, effect));
         }
         let mut new = self.hosts(|cause| cause == Cause::NotAMember);
-        new.retain(|host| view.facts(host).is_some() && !self.is_blocked(host) && !view.has_pods());
+        new.retain(|host| {
+            view.facts(host).is_some()
+                && !self.is_blocked(host)
+                && !view.platform().is_orchestrated()
+        });
         all.extend(self.scale_up(&new));
         // A host that can't be set up must not keep the others out.
         new.retain(|host| !hosts_without_etcd(view).contains(host));
@@ -294,8 +303,9 @@ impl<'a> Situation<'a> {
         if lost.iter().any(|host| self.is_blocked(host)) {
             return Vec::new();
         }
-        if view.has_pods() {
-            return self.replace_pods(lost).into_iter().collect();
+        match view.platform() {
+            Platform::Pod => return self.replace_pods(lost).into_iter().collect(),
+            Platform::Host | Platform::Container => {}
         }
         let unfinished = self.hosts(|cause| cause == Cause::UnfinishedJoin);
         let (running, mut failed): (Vec<&HostName>, Vec<_>) = lost.iter().partition(|host| {

@@ -5,6 +5,7 @@ use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::etcd_log::SLOW_SYNC;
 use runbook_model::host::HostName;
 use runbook_model::inspection::{Inspection, Subject};
+use runbook_model::installation::Platform;
 use runbook_model::view::View;
 
 use crate::log::RECENT_S;
@@ -238,10 +239,11 @@ impl<'a> Situation<'a> {
             MemberState::Serves
         } else if probe.is_some_and(MemberProbe::has_no_leader) {
             MemberState::Waits
-        } else if probe.is_some_and(MemberProbe::is_down) && view.pod(host).is_some() {
-            self.state_of_down_pod(host)
         } else if probe.is_some_and(MemberProbe::is_down) {
-            self.state_if_down(host)
+            match view.observed_platform(host) {
+                Some(Platform::Pod) => self.state_of_down_pod(host),
+                Some(Platform::Host | Platform::Container) | None => self.state_if_down(host),
+            }
         } else {
             MemberState::Unclear
         }

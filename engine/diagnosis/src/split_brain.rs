@@ -103,7 +103,7 @@ pub(crate) fn why_log_is_unread<'a>(host: &HostName, view: &'a View) -> Option<&
     let settings = &view.member_process(host)?.settings;
     if hides_warnings(settings) {
         Some("its `log-level` hides warnings")
-    } else if view.pod(host).is_some() && !matches!(log_output(settings), "stderr" | "stdout") {
+    } else if view.lacks_own_host(host) && !matches!(log_output(settings), "stderr" | "stdout") {
         Some("it goes to a file in the pod")
     } else {
         None

@@ -9,6 +9,7 @@ use sha2::{Digest as _, Sha256};
 use crate::action::FileContent;
 use crate::cluster::DEFAULT_QUOTA;
 use crate::host::HostName;
+use crate::installation::Platform;
 use crate::keys::KeyName;
 use crate::units::bytes;
 use crate::view::View;
@@ -231,11 +232,11 @@ pub fn check_room(view: &View, size: u64) -> Result<(), NoRoom> {
                     bytes(file),
                     bytes(quota)
                 ),
-                help: match view.has_pods() {
-                    true => {
+                help: match view.platform() {
+                    Platform::Pod => {
                         "raise `quota-backend-bytes` in the StatefulSet, or free space with `maintain.etcdrb`"
                     }
-                    false => {
+                    Platform::Host | Platform::Container => {
                         "raise the quota with `set-quota.etcdrb`, or free space with `maintain.etcdrb`"
                     }
                 },

@@ -236,7 +236,7 @@ pub fn other_members(view: &View) -> Vec<String> {
 /// The same, grouped by where they were found.
 pub fn member_sources(view: &View) -> Vec<(String, Vec<String>)> {
     // An address doesn't name a pod or a container.
-    if view.has_pods()
+    if !view.platform().has_own_host()
         || view.has_container_peers()
         || view.has_final_hosts
         || moved_hosts(view).is_some()

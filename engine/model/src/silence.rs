@@ -15,7 +15,7 @@
 use crate::cluster::{MemberProbe, SilentCause};
 use crate::facts::{EtcdProcess, HostFacts, Launcher, Listener, ProbeRequest};
 use crate::guard::running_probe;
-use crate::host::{HostName, MemberSpec, Scheme, ServiceManager};
+use crate::host::{HostName, MemberSpec, Scheme};
 use crate::installation::differences::address_difference;
 use crate::installation::{Distribution, own_process, several_etcds};
 use crate::pod::PodFacts;
@@ -272,8 +272,8 @@ fn is_locked(spec: &MemberSpec, view: &View) -> bool {
 /// Whether the member may be another user's etcd, whose data directory can't be seen. A plain
 /// process of the connection's user is never hidden from that user.
 fn may_be_hidden(spec: &MemberSpec, facts: &HostFacts) -> bool {
-    let is_own_process = spec.manager == ServiceManager::Process
-        && (spec.user.is_empty() || spec.user == facts.user);
+    let is_own_process =
+        spec.manager.is_runbook() && (spec.user.is_empty() || spec.user == facts.user);
     !is_own_process && facts.etcd_processes.iter().any(|p| p.data_dir.is_none())
 }
 

@@ -106,8 +106,7 @@ impl MemberSpec {
     pub fn shares_data_dir(&self) -> bool {
         let own = [&self.config, &self.pki_dir].into_iter();
         let mut own = own.chain(&self.bin_dir).chain(&self.settings_files);
-        self.container.is_some()
-            || self.is_pod
+        self.platform().is_isolated()
             || DirOwner::from_path(&self.data_dir) == DirOwner::Shared
             || own.any(|path| !self.data_dir.is_empty() && is_within(path, &self.data_dir))
     }
@@ -116,7 +115,7 @@ impl MemberSpec {
 impl HostFacts {
     /// Describes a shared data directory like a mount point that only holds etcd's files.
     pub fn ignore_other_files_in_data_dir(&mut self, spec: &MemberSpec) {
-        let is_on_host = spec.container.is_none() && !spec.is_pod;
+        let is_on_host = !spec.platform().is_isolated();
         if let Some(dir) = self.data_dirs.get_mut(&spec.data_dir)
             && is_on_host
             && spec.shares_data_dir()

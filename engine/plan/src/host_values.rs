@@ -52,7 +52,7 @@ fn facts<'a>(scope: &EvalScope<'a>) -> Option<&'a HostFacts> {
     scope
         .view?
         .facts(scope.host?)
-        .filter(|facts| facts.pod.is_none())
+        .filter(|facts| facts.platform().has_own_host())
 }
 
 fn not_read() -> Value {

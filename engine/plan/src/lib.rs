@@ -58,7 +58,6 @@ mod recovery_gaps;
 mod rehearse;
 mod request;
 mod restore_once;
-mod runtime_limits;
 mod saved_arguments;
 mod secret;
 mod select;

@@ -6,7 +6,6 @@ use runbook_model::host::{Install, MemberSpec, Scheme};
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::{PlanErrorKind, PlanResult};
-use crate::runtime_limits;
 
 /// The distribution's package with the server.
 pub(crate) const SERVER_PACKAGE: &str = "etcd-server";
@@ -56,7 +55,7 @@ pub(crate) fn fields(spec: &MemberSpec, facts: Option<&HostFacts>) -> Map<String
 
 /// Refuses `member.config` where another tool keeps the settings elsewhere: an edit would do nothing.
 pub(crate) fn check_config_is_read(spec: &MemberSpec, facts: &HostFacts) -> PlanResult<()> {
-    if let Some(name) = runtime_limits::defining_container(spec) {
+    if let Some(name) = spec.defining_container() {
         return Err(PlanErrorKind::Verb {
             why: format!(
                 "etcd on `{}` doesn't read `member.config`: it runs in the container {name}",
@@ -146,7 +145,7 @@ pub(crate) fn owner<'a>(spec: &'a MemberSpec, facts: Option<&'a HostFacts>) -> &
 pub(crate) fn binary(spec: &MemberSpec, facts: Option<&HostFacts>, name: &str) -> String {
     let found = facts.and_then(|facts| facts.tool(name));
     match (&spec.bin_dir, found) {
-        (Some(dir), _) if name == "etcd" && runtime_limits::has_programs_on_host(spec) => {
+        (Some(dir), _) if name == "etcd" && !spec.platform().is_isolated() => {
             format!("{dir}/{name}")
         }
         (_, Some(tool)) => tool.path.clone(),
@@ -174,7 +173,7 @@ pub(crate) fn installed_version(spec: &MemberSpec, facts: &HostFacts) -> Option<
         return image_version(image).map(|version| version.to_string());
     }
     let path = match &spec.install {
-        Install::Archive { .. } if runtime_limits::has_programs_on_host(spec) => {
+        Install::Archive { .. } if !spec.platform().is_isolated() => {
             format!("{}/etcd", archive_bin_dir(spec))
         }
         _ => binary(spec, Some(facts), "etcd"),

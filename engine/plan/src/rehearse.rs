@@ -80,7 +80,11 @@ pub fn rehearsal_cluster(cluster: &str) -> String {
 /// # Errors
 /// The plan has nothing to rehearse.
 pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
-    if let Some(spec) = plan.members.values().find(|spec| spec.is_pod) {
+    if let Some(spec) = plan
+        .members
+        .values()
+        .find(|spec| !spec.platform().has_own_host())
+    {
         let host = spec.host.clone();
         return Err(RehearseError::Pod { host });
     }

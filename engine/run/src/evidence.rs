@@ -47,7 +47,7 @@ pub async fn gather_evidence<W: Observe>(
     align_indexes(world, view, 0).await;
     let led = view.specs.keys().filter(|host| view.is_led(host));
     // Nothing can be tried in a pod, so every status would say the same.
-    let on_hosts = led.filter(|host| view.pod(host).is_none());
+    let on_hosts = led.filter(|host| !view.lacks_own_host(host));
     let inspection = PendingInspection::start(world, view, on_hosts.cloned().collect(), is_deep);
     second_samples(world, view, is_deep).await;
     Box::pin(read_indexes(world, view)).await;

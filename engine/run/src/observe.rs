@@ -144,7 +144,8 @@ fn host_requests(
 ) -> BTreeMap<HostName, ProbeRequest> {
     let mut requests = needs.hosts.clone();
     let inspected = needs.inspected.iter().filter_map(|host| specs.get(host));
-    for spec in inspected.filter(|spec| world.can_test_members() && !spec.is_pod) {
+    for spec in inspected.filter(|spec| world.can_test_members() && spec.platform().has_own_host())
+    {
         requests
             .entry(spec.host.clone())
             .or_default()

@@ -119,7 +119,11 @@ async fn compare_leases(
 async fn compare_all_keys(world: &impl Observe, view: &mut View, needs: &Needs) {
     let most_bytes = match needs.disks {
         // The run compares them, together with the disks.
-        _ if view.has_pods() && view.specs.keys().all(|host| view.is_read_in_run(host)) => 0,
+        _ if !view.platform().has_own_host()
+            && view.specs.keys().all(|host| view.is_read_in_run(host)) =>
+        {
+            0
+        }
         DiskReading::All => u64::MAX,
         DiskReading::None | DiskReading::Headers | DiskReading::Quick => needs.compared_bytes,
     };

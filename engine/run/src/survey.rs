@@ -291,7 +291,7 @@ async fn stopped_run<W: Observe>(
             let journal = survey.newest_sound(None);
             return Some(UnfinishedRun {
                 is_needless: is_needless(journal.as_ref(), view),
-                is_elsewhere: journal.is_none() && view.has_pods(),
+                is_elsewhere: journal.is_none() && view.platform().uses_kubernetes_api(),
                 run: last.run.clone(),
                 summary: Some(last),
                 ..UnfinishedRun::default()

@@ -14,6 +14,7 @@ use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::HostFacts;
 use runbook_model::guard::listed_member;
 use runbook_model::host::MemberSpec;
+use runbook_model::installation::Platform;
 use runbook_model::installation::missing::{hosts_without_etcd, setup_task};
 use runbook_model::view::View;
 
@@ -28,8 +29,9 @@ use crate::{by_hand, distribution};
 
 pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
     let member = Member { spec, view };
-    if spec.is_pod {
-        return crate::pod::findings(spec, view, member.state(), member.damage());
+    match spec.platform() {
+        Platform::Pod => return crate::pod::findings(spec, view, member.state(), member.damage()),
+        Platform::Host | Platform::Container => {}
     }
     let mut all: Vec<_> = member
         .state()
@@ -42,7 +44,7 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
             refusal(spec, view).filter(|_| !view.is_led(&spec.host) || view.is_stalled(&spec.host)),
             member.full_disk(facts),
             member.taken_port(facts).filter(|_| {
-                facts.container.is_none()
+                !facts.platform().is_isolated()
                     && view
                         .cluster
                         .members
@@ -87,7 +89,7 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
 /// yet, and [`findings`] would only say that.
 pub(crate) fn failed_start(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let facts = view.facts(&spec.host)?;
-    if spec.is_pod || !view.cluster.members.get(&spec.host)?.is_down() {
+    if !spec.platform().has_own_host() || !view.cluster.members.get(&spec.host)?.is_down() {
         return None;
     }
     let member = Member { spec, view };

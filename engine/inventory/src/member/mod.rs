@@ -267,7 +267,7 @@ impl Inventory {
             // Containers have their own ports and files, which only their host knows.
             let claims = match &spec.container {
                 Some(name) => vec![(format!("{machine} {name}"), "container")],
-                None if spec.is_pod => vec![(machine, "pod")],
+                None if !spec.platform().has_own_host() => vec![(machine, "pod")],
                 None => claims.into(),
             };
             for (value, what) in claims {

@@ -177,7 +177,7 @@ impl HostValue {
 
 fn facts<'v>(host: &HostName, view: &'v View) -> Result<&'v HostFacts, NoValue> {
     match view.facts(host) {
-        Some(facts) if facts.pod.is_none() => Ok(facts),
+        Some(facts) if facts.platform().has_own_host() => Ok(facts),
         Some(_) => Err(NoValue::Unknown(format!("`{host}` is a pod"))),
         None => Err(NoValue::Unknown(why_unknown(host, view))),
     }

@@ -12,7 +12,7 @@ use crate::data::reading::uncompared;
 use crate::data::{DataCopy, Gap};
 use crate::facts::HostFacts;
 use crate::host::{HostName, MemberSpec};
-use crate::installation::BECOME_HELP;
+use crate::installation::{BECOME_HELP, Platform};
 use crate::units::bytes;
 use crate::view::View;
 
@@ -21,10 +21,7 @@ pub(super) fn present(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
     match facts.data_dirs.get(dir) {
         Some(found) if found.has_member => CheckResult::Passed,
         Some(found)
-            if found.is_unreadable
-                && facts.user != "root"
-                && !spec.is_pod
-                && spec.container.is_none() =>
+            if found.is_unreadable && facts.user != "root" && !spec.platform().is_isolated() =>
         {
             CheckResult::unknown(format!(
                 "`{}` can't read {dir} on `{host}`; {BECOME_HELP}",
@@ -150,14 +147,17 @@ pub(super) fn below_quota(members: &[HostName], view: &View) -> Verdict {
     let is_any_full = members.iter().any(|host| quota_use(host, view).is_some());
     match combine(members.iter().map(check).collect(), "members have room") {
         verdict if !is_any_full => verdict,
-        Verdict::Violated { observed, .. } if view.has_pods() => violated_help(
-            observed,
-            "delete keys that you don't need, or raise `quota-backend-bytes` in the StatefulSet",
-        ),
-        Verdict::Violated { observed, .. } => violated_help(
-            observed,
-            "delete keys that you don't need, or raise `etcd_quota_bytes`",
-        ),
+        Verdict::Violated { observed, .. } => {
+            let help = match view.platform() {
+                Platform::Pod => {
+                    "delete keys that you don't need, or raise `quota-backend-bytes` in the StatefulSet"
+                }
+                Platform::Host | Platform::Container => {
+                    "delete keys that you don't need, or raise `etcd_quota_bytes`"
+                }
+            };
+            violated_help(observed, help)
+        }
         other => other,
     }
 }

@@ -5,10 +5,10 @@ use super::check::{holds, table, unknown, violated, violated_help, why_unknown};
 use super::{ReplacedFile, Verdict};
 use crate::advice::command::REPAIR;
 use crate::facts::{FileKind, Launcher};
-use crate::host::HostName;
+use crate::host::{HostName, MemberSpec};
 use crate::installation::differences::differences;
 use crate::installation::{
-    BECOME_HELP, Distribution, Hazard, Installation, Runtime, several_etcds, too_old,
+    BECOME_HELP, Distribution, Hazard, Installation, Platform, Runtime, several_etcds, too_old,
 };
 use crate::view::View;
 
@@ -22,7 +22,7 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
     let (mut rows, mut variables, mut unknowns) = (vec![], vec![], vec![]);
     let (mut broken, mut foreign) = (vec![], vec![]);
     for host in members {
-        if view.pod(host).is_some() {
+        if view.lacks_own_host(host) {
             broken.extend(unlike_pod(host, view));
             continue;
         }
@@ -85,7 +85,6 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
 /// A script in the image may give etcd another data directory than the pod's definition does.
 fn unlike_pod(host: &HostName, view: &View) -> Option<String> {
     let (dir, path) = (view.data_dir(host)?, &view.specs.get(host)?.data_dir);
-    view.pod(host)?;
     (view.is_led(host) && !dir.is_unreadable && !dir.is_locked).then(|| {
         format!("`{host}` serves, but its etcd doesn't use {path}: set `etcd_data_dir` to its data directory")
     })
@@ -144,17 +143,17 @@ fn own_commands(distribution: Distribution) -> String {
 }
 
 pub(super) fn definition_kept(host: &HostName, change: &str, view: &View) -> Verdict {
-    if view.specs.get(host).is_some_and(|spec| spec.is_pod) {
-        return violated_help(
-            format!("`{host}` is a pod, and runbook doesn't change {change}"),
-            "make the change where the StatefulSet is defined, such as in its chart's values",
-        );
+    let spec = view.specs.get(host);
+    match spec.map(MemberSpec::platform) {
+        Some(Platform::Pod) => {
+            return violated_help(
+                format!("`{host}` is a pod, and runbook doesn't change {change}"),
+                "make the change where the StatefulSet is defined, such as in its chart's values",
+            );
+        }
+        Some(Platform::Host | Platform::Container) | None => {}
     }
-    match view
-        .specs
-        .get(host)
-        .and_then(|spec| spec.container.as_ref())
-    {
+    match spec.and_then(MemberSpec::defining_container) {
         Some(name) => violated_help(
             format!(
                 "etcd on `{host}` runs in the container {name}, and runbook doesn't change {change}"

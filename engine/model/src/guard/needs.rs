@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Guard, ReplacedFile};
 use crate::cluster::MemberQuery;
 use crate::facts::{Endpoint, FileQuery, ProbeRequest, ServiceQuery};
-use crate::host::{HostName, MemberSpec, ServiceManager};
+use crate::host::{HostName, MemberSpec};
 use crate::snapshot::RestoredSnapshot;
 use crate::stored::DiskReading;
 use crate::view::Needs;
@@ -204,7 +204,7 @@ pub fn peers<'a>(
         // isn't subject to its member's network policies.
         let other = specs
             .get(host)
-            .filter(|other| other.container_port.is_none() && !other.is_pod)?;
+            .filter(|other| other.container_port.is_none() && other.platform().has_own_host())?;
         Some((host, other.peer_endpoint()))
     })
 }
@@ -271,9 +271,10 @@ pub fn installation_probe(spec: &MemberSpec) -> ProbeRequest {
     };
     ProbeRequest {
         // systemd reports which files a unit reads; for a plain process they have to be read.
-        files: match spec.manager {
-            ServiceManager::Systemd => Vec::new(),
-            ServiceManager::Process => vec![config],
+        files: if spec.manager.is_runbook() {
+            vec![config]
+        } else {
+            Vec::new()
         },
         data_dirs: spec
             .data_dirs()
@@ -319,7 +320,7 @@ pub fn service(spec: &MemberSpec) -> ServiceQuery {
     ServiceQuery {
         unit: spec.unit.clone(),
         manager: spec.manager,
-        run_dir: (spec.manager == ServiceManager::Process).then(|| spec.run_dir()),
+        run_dir: spec.manager.is_runbook().then(|| spec.run_dir()),
     }
 }
 

@@ -155,7 +155,7 @@ fn version_to_install(spec: &MemberSpec, view: &View) -> Option<Version> {
         Version::parse(&etcd.version)
     };
     // A StatefulSet's pods have the same image.
-    if spec.is_pod {
+    if spec.platform().is_orchestrated() {
         return on_host().or_else(|| running.min());
     }
     if spec.install == Install::Present {

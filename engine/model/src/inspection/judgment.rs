@@ -43,7 +43,11 @@ impl View {
             let answers = match (tried.get(host), self.hosts.get(host)) {
                 (Some(Ok(tried)), _) => self.answers_about(host, hosts, tried, refusal),
                 (Some(Err(error)), _) | (None, Some(Err(error))) => unchecked(error.to_string()),
-                _ if self.specs.get(host).is_some_and(|spec| spec.is_pod) => {
+                _ if self
+                    .specs
+                    .get(host)
+                    .is_some_and(|spec| !spec.platform().has_own_host()) =>
+                {
                     unchecked(POD_NOT_STARTED.to_owned())
                 }
                 _ if self.is_led(host) => unchecked("its process wasn't found".to_owned()),

@@ -11,6 +11,7 @@ mod hazards;
 mod installer;
 pub mod missing;
 mod old_host;
+mod platform;
 mod process;
 mod restart;
 mod side_effects;
@@ -28,6 +29,7 @@ pub use distribution::{Datastore, Distribution, Server};
 pub use hazards::Hazard;
 pub use installer::Installer;
 pub(crate) use old_host::too_old;
+pub use platform::Platform;
 pub(crate) use process::{own_process, several_etcds};
 pub(crate) use restart::is_literal;
 pub use restart::{PlannedStart, hazards_of_work, stops_service};
@@ -124,7 +126,7 @@ impl<'a> Runtime<'a> {
 impl<'a> SettingsOwner<'a> {
     pub fn of(spec: &'a MemberSpec) -> Self {
         match spec.settings_files.as_slice() {
-            _ if spec.container.is_some() || spec.is_pod => Self::Fixed,
+            _ if spec.defining_container().is_some() => Self::Fixed,
             [] => Self::Ours,
             files => Self::Theirs(files),
         }

@@ -68,7 +68,7 @@ pub fn use_running_urls(
             .address
             .parse::<std::net::IpAddr>()
             .is_ok_and(|address| !address.is_loopback())
-            && !spec.is_pod
+            && spec.platform().has_own_host()
         {
             spec.address.clone_from(&found.address);
         }

@@ -82,7 +82,7 @@ pub fn denied_access(
     if verdict.holds() {
         return Ok(None);
     }
-    let secret = if view.has_pods() {
+    let secret = if view.platform().uses_kubernetes_api() {
         ". To take that from a Secret, set `etcd_client_cert=secret:NAME/tls.crt` and `etcd_client_key=secret:NAME/tls.key`"
     } else {
         ""
@@ -405,9 +405,12 @@ pub(crate) fn needs(specs: &BTreeMap<HostName, MemberSpec>, inquiry: Inquiry) ->
                 .map(|(_, path)| path)
                 .chain(kubeadm_certificate(spec).map(str::to_owned))
                 .collect(),
-            api_clients: !spec.is_pod && spec.scheme == Scheme::Https,
+            api_clients: spec.platform().has_own_host() && spec.scheme == Scheme::Https,
             files: installation_probe(spec).files,
-            copies: (!spec.is_pod).then(|| CopyQuery::new(spec, CopySearch::Quick)),
+            copies: spec
+                .platform()
+                .has_own_host()
+                .then(|| CopyQuery::new(spec, CopySearch::Quick)),
             ..member_probe(spec)
         }
     };

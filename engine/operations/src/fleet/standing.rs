@@ -245,7 +245,7 @@ async fn done(
     let mut tasks = JoinSet::new();
     for (host, spec) in &view.specs {
         let kept = survey.hosts.get(host).and_then(|kept| kept.as_ref().ok());
-        if spec.is_pod {
+        if !spec.platform().has_own_host() {
             let age = |at_s: i64| view.now.saturating_sub(at_s).max(0).unsigned_abs();
             tasks.spawn(std::future::ready(Ok(Ages {
                 host: host.clone(),

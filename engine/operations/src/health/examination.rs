@@ -164,7 +164,9 @@ pub fn examine(
 
 /// Work through kubectl takes seconds, so it is shown. On hosts, ssh or sudo may ask a question meanwhile.
 pub(super) fn activity_on_pods(what: &'static str, view: &View) -> Option<Activity> {
-    view.has_pods().then(|| Activity::start(what, 0))
+    view.platform()
+        .uses_kubernetes_api()
+        .then(|| Activity::start(what, 0))
 }
 
 async fn add_evidence(world: &Arc<RealWorld>, view: &mut View, is_deep: bool) {

@@ -131,7 +131,7 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Co
     let hides_data = |host| {
         let is_user = view.facts(host).is_some_and(|facts| facts.user != "root");
         let is_unreadable = view.data_dir(host).is_some_and(|dir| dir.is_unreadable);
-        is_user && is_unreadable && view.pod(host).is_none() && !view.is_led(host)
+        is_user && is_unreadable && !view.lacks_own_host(host) && !view.is_led(host)
     };
     let needs_root = view.unreadable_warning().is_some() || view.specs.keys().any(hides_data);
     let flags = [

@@ -5,6 +5,7 @@ use runbook_model::advice::command::UNLOCK;
 use runbook_model::cluster::{MemberProbe, MemberQuery, SilentCause};
 use runbook_model::event::{Event, Record};
 use runbook_model::facts::LockFacts;
+use runbook_model::installation::Platform;
 use runbook_model::plan::Plan;
 use runbook_report::text::escape;
 use runbook_run::world::Observe as _;
@@ -209,9 +210,9 @@ fn overtaken_help(
     let mut inventory = request.hosts.inventory_or_default();
     inventory.inventory.clone_from(&hosts.sources);
     // The journal has a StatefulSet's pods, which `-i` would take for hosts.
-    let has_pods = hosts.members.values().any(|member| member.is_pod);
+    let has_hosts = Platform::from_members(hosts.members.values()).has_own_host();
     let is_list = hosts.sources.iter().any(|source| source.ends_with(','));
-    let flags = if has_pods && is_list && inventory.variables.stateful_set.is_none() {
+    let flags = if !has_hosts && is_list && inventory.variables.stateful_set.is_none() {
         String::new()
     } else {
         cluster_flags(&inventory, &request.hosts.connection, &hosts.group)

@@ -397,10 +397,10 @@ impl Prediction {
             return last_status.or_else(|| self.status_after_rejoin(spec, version));
         }
         let settings = next_settings(facts, spec);
-        if settings.is_empty() && !spec.is_pod {
+        if settings.is_empty() && !spec.platform().is_orchestrated() {
             return None;
         }
-        let always_joins = crate::runtime_limits::defining_container(spec).is_some();
+        let always_joins = spec.defining_container().is_some();
         if always_joins || settings.get("initial-cluster-state") != Some("new") {
             return self.status_after_join(spec, version);
         }

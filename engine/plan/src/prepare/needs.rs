@@ -124,7 +124,7 @@ fn member_needs(prepared: &PreparedRequest<'_>, spec: &MemberSpec) -> ProbeReque
         Verb::InstallCertificates,
         Verb::UpdateMember,
     ];
-    if !spec.is_pod
+    if spec.platform().has_own_host()
         && verbs
             .into_iter()
             .any(|verb| walk::uses(&prepared.runbook, verb))

@@ -540,7 +540,7 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
     let mut notes = Vec::new();
     let requires = match planned {
         Change::None { .. } => Vec::new(),
-        _ if !crate::runtime_limits::has_host(spec) => {
+        _ if !spec.platform().has_own_host() => {
             notes.push("the free space on the pods' volumes is unknown; to defragment, each needs room for a second copy of its data".to_owned());
             Vec::new()
         }

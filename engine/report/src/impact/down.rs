@@ -7,6 +7,7 @@ use runbook_model::advice::command::REHEARSE;
 use runbook_model::auth::AuthChange;
 use runbook_model::change::ClusterChange;
 use runbook_model::forecast::Reach;
+use runbook_model::installation::Platform;
 use runbook_model::plan::HostWork;
 use runbook_model::plan::{Plan, Strategy};
 use runbook_model::quorum::Quorum;
@@ -92,7 +93,7 @@ fn outage(plan: &Plan, steps: &[StepQuorum<'_>], first: Option<usize>) -> Measur
                 ", {about} {took} by the rehearsal of {day}{size}, plus the stop and an election"
             )
         }
-        (Some(_), None) if !plan.members.values().any(|member| member.is_pod) => {
+        (Some(_), None) if Platform::from_members(plan.members.values()).has_own_host() => {
             format!(" ({REHEARSE} estimates how long)")
         }
         _ => " (duration unknown)".to_owned(),

@@ -40,7 +40,7 @@ pub fn inventory_edit(plan: &Plan, host_lines: &BTreeMap<HostName, String>) -> O
             .map(|one| &one.action);
         let own = changes
             .filter(|action| action.added_member().or(action.removed_member()) == Some(&spec.name));
-        !spec.is_pod
+        !spec.platform().is_orchestrated()
             && own
                 .last()
                 .is_some_and(|last| last.removed_member().is_some())

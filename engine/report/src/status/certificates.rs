@@ -31,7 +31,7 @@ pub(super) fn explanations(view: &View) -> Vec<StatusLine> {
     due.retain(|c| c.not_after > view.now && c.not_after <= view.now + SOON_S);
     // Certificates expire with their CA.
     let help = match due.iter().any(|c| c.kind == "CA") {
-        _ if view.has_pods() => "renew with the tool that issued it",
+        _ if view.platform().is_orchestrated() => "renew with the tool that issued it",
         true => "renew with rotate-ca.etcdrb",
         false => "renew with rotate-certs.etcdrb",
     };

@@ -25,7 +25,7 @@ fn serving(view: &View) -> String {
     let Quorum {
         healthy, voters, ..
     } = view.working_quorum();
-    if view.has_pods() && view.specs.len() > voters {
+    if view.platform().is_orchestrated() && view.specs.len() > voters {
         format!("{healthy} of {} pods serve", view.specs.len())
     } else {
         format!("{healthy} of {voters} members serve")

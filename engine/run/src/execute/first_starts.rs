@@ -19,7 +19,7 @@ impl<W: World> Executor<W> {
         let plan = self.plan.clone();
         let mut needs = Needs::default();
         for (host, spec) in &plan.members {
-            if !spec.is_pod && is_first_start(&plan, host) {
+            if spec.platform().has_own_host() && is_first_start(&plan, host) {
                 needs.hosts.insert(host.clone(), member_probe(spec));
             }
         }

@@ -375,7 +375,11 @@ impl<W: World> Executor<W> {
         };
         // StatefulSets in different namespaces share a name. Their Leases tell them apart.
         let members = &self.plan.members;
-        if !members.is_empty() && members.values().all(|member| member.is_pod) {
+        if !members.is_empty()
+            && members
+                .values()
+                .all(|member| member.platform().uses_kubernetes_api())
+        {
             return Ok(Vec::new());
         }
         let mut clusters: BTreeSet<&str> =

@@ -158,7 +158,7 @@ impl RealWorld {
             shared_dir: self
                 .specs
                 .get(host)
-                .filter(|spec| spec.shares_data_dir() && !spec.is_pod)
+                .filter(|spec| spec.shares_data_dir() && spec.platform().has_own_host())
                 .map_or("", |spec| &spec.data_dir),
             container: member
                 .and_then(|spec| spec.container.as_deref())

@@ -140,7 +140,7 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
     // What a pod shows may change with its next start.
     let found = members
         .values()
-        .filter(|spec| !spec.is_pod)
+        .filter(|spec| !spec.platform().is_orchestrated())
         .flat_map(|spec| &spec.found);
     let found: BTreeSet<&String> = found.filter(|variable| *variable != NAME).collect();
     let mut shared = String::new();

@@ -108,7 +108,7 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
         view = observe_cluster(&known, context)?;
     }
     check_found(&view, &known, context)?;
-    if pods.is_none() && own.is_empty() && view.has_pods() {
+    if pods.is_none() && own.is_empty() && !view.platform().has_own_host() {
         return Err(Failure::usage(
             "pods have no address to adopt",
             "pass `--statefulset NAME`",
@@ -206,7 +206,7 @@ fn check_found(view: &View, cluster: &ClusterRequest, context: &Context) -> Resu
                 }))
             )
     };
-    if view.has_pods() && view.cluster.members.iter().all(is_out_of_order) {
+    if view.platform().is_orchestrated() && view.cluster.members.iter().all(is_out_of_order) {
         return Ok(());
     }
     check_readable(view)?;

@@ -6,7 +6,7 @@ use runbook_model::host::MemberSpec;
 use super::configure::has_no_data;
 use crate::error::PlanResult;
 use crate::verbs::{ActionDraft, VerbContext, refuse};
-use crate::{host_files, member, paths, runtime_limits};
+use crate::{host_files, member, paths};
 
 /// An ACL that lets another user write also shows in the group's bits.
 const WRITABLE_BY_OTHERS: u32 = 0o022;
@@ -43,7 +43,7 @@ fn obstacle(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<(String, Str
     let found = context.facts.data_dirs.get(wal_dir)?;
     let has_wal = found.exists && !found.empty;
     // The paths in a container aren't those of the host.
-    if has_wal || !has_no_data(context, spec) || !runtime_limits::has_programs_on_host(spec) {
+    if has_wal || !has_no_data(context, spec) || spec.platform().is_isolated() {
         return None;
     }
 

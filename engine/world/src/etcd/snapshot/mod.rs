@@ -136,7 +136,7 @@ pub async fn save_snapshot<F: Forward>(
     };
     let asked = routes.reusing(spec, credentials, CALL_LIMIT, ask_status);
     let (mut connection, status) = asked.await.map_err(call_error)?;
-    if spec.is_pod {
+    if spec.platform().uses_kubernetes_api() {
         connection = connect_alone(routes, spec, credentials).await?;
     }
     let expected = status.header().map_or(0, |h| h.revision());
