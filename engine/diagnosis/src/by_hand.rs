@@ -16,7 +16,7 @@ use crate::{Cause, Finding};
 
 /// Where a person has moved the member's own manifest.
 pub(crate) fn own_manifests(host: &HostName, view: &View) -> Vec<String> {
-    match view.installation(host).map(|found| found.runtime) {
+    match view.installation_on_host(host).map(|found| found.runtime) {
         Some(Runtime::StaticPod(pod)) => manifests(pod, host, view),
         _ => Vec::new(),
     }
@@ -97,7 +97,7 @@ pub(crate) fn start_control_plane(view: &View) -> Option<Remedy> {
 
 /// An etcd from a shell, next to a service that doesn't run. No run can stop it.
 pub(crate) fn unsupervised(host: &HostName, view: &View) -> Option<Finding> {
-    let installation = view.installation(host)?;
+    let installation = view.installation_on_host(host)?;
     installation.next_start()?;
     installation.service().filter(|service| service.pid == 0)?;
     let pid = installation

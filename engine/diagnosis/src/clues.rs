@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_model::facts::{LogLine, Speaker};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::Runtime;
 use runbook_model::units::age;
 use runbook_model::view::View;
 
@@ -95,9 +96,9 @@ pub(crate) fn distinct<'a>(lines: impl Iterator<Item = &'a LogLine>, count: usiz
 
 /// The member's settings that can be shown to anyone, and its version of etcd.
 pub fn public_settings(host: &HostName, view: &View) -> Option<BTreeMap<String, String>> {
-    let of_pod = view.pod(host).map(|pod| &pod.etcd.settings);
-    let settings = of_pod
-        .or_else(|| view.installation(host)?.current_settings())?
+    let reported = view.runtime(host).and_then(Runtime::reported_settings);
+    let settings = reported
+        .or_else(|| view.installation_on_host(host)?.current_settings())?
         .iter();
     // Plans need the cluster's token, but nobody who reads a bundle does.
     let is_public = |flag: &str, value: &str| {

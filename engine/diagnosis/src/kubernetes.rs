@@ -51,7 +51,9 @@ fn expired_of_others(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let all = view.facts(&spec.host)?.api_clients.iter();
     let expired: Vec<_> = all.filter(|one| one.not_after <= view.now).collect();
     let first = expired.first()?;
-    let tool = view.installation(&spec.host).and_then(|found| found.tool());
+    let tool = view
+        .installation_on_host(&spec.host)
+        .and_then(|found| found.tool());
     let finding = if first.is_used_here {
         expired_on(first.not_after)
     } else {

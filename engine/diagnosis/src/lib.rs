@@ -105,9 +105,14 @@ pub fn diagnose(view: &View) -> Vec<Finding> {
 pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
     let of_member = |spec: &MemberSpec| {
         let facts = view.facts(&spec.host).filter(|_| view.is_led(&spec.host));
-        let restarts = facts.and_then(|facts| match &facts.pod {
-            Some(pod) => pod::restarts(pod, view.now),
-            None => Supervisors { spec, facts }.restarts(),
+        let restarts = facts.and_then(|facts| match view.runtime(&spec.host)? {
+            Runtime::Pod(pod) => pod::restarts(pod, view.now),
+            Runtime::Unit
+            | Runtime::Process
+            | Runtime::StaticPod(_)
+            | Runtime::Container(_)
+            | Runtime::Unmanaged(_)
+            | Runtime::Embedded(_) => Supervisors { spec, facts }.restarts(),
         });
         let risk = facts.and_then(|facts| facts.container.as_ref()?.data_risk.as_ref());
         let risk = risk
@@ -225,7 +230,7 @@ pub fn not_checked(view: &View) -> Vec<String> {
 
 /// The files that say how the member runs.
 fn files_of(spec: &MemberSpec, view: &View) -> Option<Vec<String>> {
-    let installation = view.installation(&spec.host)?;
+    let installation = view.installation_on_host(&spec.host)?;
     let settings = installation.start_settings();
     let sources = settings
         .iter()
@@ -242,7 +247,7 @@ fn files_of(spec: &MemberSpec, view: &View) -> Option<Vec<String>> {
                 .sources
                 .iter()
                 .cloned()
-                .chain(service.static_pod.as_ref().map(|pod| pod.path())),
+                .chain(service.runtime().manifest_path()),
         );
     }
     Some(
@@ -258,9 +263,9 @@ fn has_history(spec: &MemberSpec, view: &View) -> bool {
         return performance::witness_of_elections(view).is_some_and(|(host, _)| *host == spec.host);
     }
     let service = view
-        .installation(&spec.host)
+        .installation_on_host(&spec.host)
         .and_then(|found| found.service());
-    service.is_some_and(|service| service.restarts > 0 || service.static_pod.is_some())
+    service.is_some_and(|service| service.restarts > 0 || service.runtime().is_started_by_kubelet())
 }
 
 /// What else to ask of each host. Unless `is_deep`, that is nothing if all members work well.
@@ -281,7 +286,7 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
     let is_electing = terms().min() != terms().max();
     let request = |spec: &MemberSpec| {
         let is_healthy = view.is_led(&spec.host);
-        let installation = view.installation(&spec.host);
+        let installation = view.installation_on_host(&spec.host);
         let settings = installation
             .as_ref()
             .and_then(|found| found.running_settings());
@@ -322,12 +327,17 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
                 pid: view.member_process(&spec.host).map(|process| process.pid),
                 log_output: current.map_or("stderr", log_output).to_owned(),
                 // A distribution starts as root, and gives the data to etcd's user itself.
-                user: match view
-                    .installation(&spec.host)
-                    .and_then(|found| found.distribution())
-                {
-                    Some(_) => "root".to_owned(),
-                    None => spec.user.clone(),
+                user: match view.runtime(&spec.host) {
+                    Some(Runtime::Embedded(_)) => "root".to_owned(),
+                    Some(
+                        Runtime::Unit
+                        | Runtime::Process
+                        | Runtime::StaticPod(_)
+                        | Runtime::Container(_)
+                        | Runtime::Pod(_)
+                        | Runtime::Unmanaged(_),
+                    )
+                    | None => spec.user.clone(),
                 },
                 peer_port: spec.peer_port,
                 files: files_of(spec, view).unwrap_or_default(),

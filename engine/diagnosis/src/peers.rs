@@ -98,7 +98,7 @@ fn certificate(spec: &MemberSpec, view: &View) -> Option<Finding> {
 /// Compares where the others dial with where the member listens.
 fn listener(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let settings = view
-        .installation(&spec.host)
+        .installation_on_host(&spec.host)
         .filter(|_| view.quorum().voters > 1)?
         .running_settings()?;
     let listed = listed_member(&spec.host, view).and_then(|member| member.peer_urls.first());

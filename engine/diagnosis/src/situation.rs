@@ -277,7 +277,7 @@ impl<'a> Situation<'a> {
         let has = |wanted| self.causes(host).any(|cause| cause == wanted);
         let service = self
             .view
-            .installation(host)
+            .installation_on_host(host)
             .and_then(|found| found.service());
         let has_given_up =
             service.is_some_and(|service| !service.is_running() && service.problem.is_none());

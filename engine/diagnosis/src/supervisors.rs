@@ -2,6 +2,7 @@
 
 use runbook_model::facts::{HostFacts, LogLine, Speaker, StartEnd};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::Runtime;
 use runbook_model::view::View;
 
 use crate::clues::{distinct, quote};
@@ -109,10 +110,15 @@ impl<'a> Supervisors<'a> {
 
     /// Whether the member is a static pod that no run has stopped.
     fn is_wanted_pod(&self) -> bool {
-        let service = self.facts.services.get(&self.spec.unit);
-        service
-            .and_then(|service| service.static_pod.as_ref())
-            .is_some_and(|pod| pod.moved_to.is_none())
+        match Runtime::of_service(self.facts, &self.spec.unit) {
+            Runtime::StaticPod(pod) => pod.moved_to.is_none(),
+            Runtime::Unit
+            | Runtime::Process
+            | Runtime::Container(_)
+            | Runtime::Pod(_)
+            | Runtime::Unmanaged(_)
+            | Runtime::Embedded(_) => false,
+        }
     }
 
     fn is_backing_off(&self) -> bool {
@@ -123,11 +129,9 @@ impl<'a> Supervisors<'a> {
     }
 
     pub fn kubelet(&self) -> Option<Finding> {
-        self.facts
-            .services
-            .get(&self.spec.unit)?
-            .static_pod
-            .as_ref()?;
+        if !Runtime::of_service(self.facts, &self.spec.unit).is_started_by_kubelet() {
+            return None;
+        }
         let kubelet = self
             .facts
             .services

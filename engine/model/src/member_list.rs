@@ -140,7 +140,7 @@ impl View {
     }
 
     fn settings_on(&self, spec: &MemberSpec) -> Option<&Settings> {
-        self.installation(&spec.host)?.current_settings()
+        self.installation_on_host(&spec.host)?.current_settings()
     }
 }
 

@@ -40,7 +40,7 @@ pub struct RefusedCertificate {
 pub fn peer_checks(view: &View, is_complete: bool) -> Vec<PeerCheck<'_>> {
     let asked = || view.cluster.members.keys();
     let pairs = asked().flat_map(|a| asked().map(move |b| (a, b)));
-    let running = |host| Some((host, view.installation(host)?.running_settings()?));
+    let running = |host| Some((host, view.installation_on_host(host)?.running_settings()?));
     pairs
         .filter(|(a, b)| a != b && (is_complete || !(view.is_led(a) && view.is_led(b))))
         .filter_map(|(verifier, owner)| peer_check(view, running(verifier)?, running(owner)?))

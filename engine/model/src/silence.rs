@@ -17,7 +17,7 @@ use crate::facts::{EtcdProcess, HostFacts, Launcher, Listener, ProbeRequest};
 use crate::guard::running_probe;
 use crate::host::{HostName, MemberSpec, Scheme};
 use crate::installation::differences::address_difference;
-use crate::installation::{Distribution, own_process, several_etcds};
+use crate::installation::{Distribution, Installation, Runtime, own_process, several_etcds};
 use crate::pod::PodFacts;
 use crate::quorum::Quorum;
 use crate::view::View;
@@ -153,7 +153,7 @@ pub fn lacks_certificates(view: &View, host: &HostName) -> Option<String> {
         return None;
     };
     let demanded = || {
-        let installation = view.installation(host)?;
+        let installation = view.installation_on_host(host)?;
         let settings = installation.current_settings()?;
         let is_demanded = installation.spec.scheme == Scheme::Https
             && (settings.is_on("client-cert-auth") || settings.is_on("trusted-ca-file"));
@@ -189,8 +189,14 @@ fn explain(
     facts: &HostFacts,
     view: &View,
 ) -> Option<(SilentCause, String)> {
-    if let Some(pod) = &facts.pod {
-        return explain_in_pod(cause, spec, pod, facts, view);
+    match Installation::new(spec, facts, view).runtime {
+        Runtime::Pod(pod) => return explain_in_pod(cause, spec, pod, facts, view),
+        Runtime::Unit
+        | Runtime::Process
+        | Runtime::StaticPod(_)
+        | Runtime::Container(_)
+        | Runtime::Unmanaged(_)
+        | Runtime::Embedded(_) => {}
     }
     if let Some(why) = absence(spec, facts, view) {
         return Some((SilentCause::Down, why));
@@ -327,7 +333,7 @@ fn runs_outside_unit(
     view: &View,
 ) -> bool {
     let service = facts.services.get(&spec.unit);
-    let Some(unit) = service.filter(|service| service.static_pod.is_none()) else {
+    let Some(unit) = service.filter(|service| !service.runtime().is_started_by_kubelet()) else {
         return true;
     };
     let is_other =

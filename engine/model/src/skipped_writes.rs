@@ -34,7 +34,7 @@ pub fn members_in_doubt(view: &View) -> Vec<&HostName> {
         let has_files = view
             .data_dir(host)
             .is_some_and(|dir| dir.has_member || dir.is_unreadable);
-        may_be_idle && has_files && view.pod(host).is_none_or(|pod| pod.has_shell)
+        may_be_idle && has_files && !view.is_read_in_run(host)
     };
     let serving = view.cluster.serving();
     serving

@@ -43,14 +43,16 @@ pub(crate) fn named_after_nodes(
 ) -> Option<BTreeMap<HostName, MemberSpec>> {
     let mut members = view.specs.clone();
     for host in joining {
-        let Some((installation, spec)) = view.installation(host).zip(members.get_mut(*host)) else {
+        let Some((installation, spec)) =
+            view.installation_on_host(host).zip(members.get_mut(*host))
+        else {
             continue;
         };
         if let Some(node) = &installation.facts.node_name
             && installation.tool() == Some(Installer::Kubeadm)
             && installation
                 .service()
-                .is_some_and(|service| service.static_pod.is_some())
+                .is_some_and(|service| service.runtime().is_started_by_kubelet())
             && !spec.is_declared(NAME)
         {
             spec.name.clone_from(node);
@@ -66,7 +68,7 @@ pub(crate) fn named_after_nodes(
 
 /// The view as if the inventory had the name that the host has now, if that is another one.
 pub(crate) fn with_old_name(host: &HostName, view: &View) -> Option<View> {
-    let installation = view.installation(host)?;
+    let installation = view.installation_on_host(host)?;
     let old = installation.current_settings()?.value("name");
     if old == installation.spec.name {
         return None;

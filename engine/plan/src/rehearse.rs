@@ -445,7 +445,7 @@ impl RehearsalBuilder<'_> {
 
     /// Who runs the copy. A dynamic user may end with its unit, and only root can reach an image's files.
     fn user(&self, spec: &MemberSpec) -> String {
-        match self.view.installation(&spec.host) {
+        match self.view.installation_on_host(&spec.host) {
             Some(found) if found.has_dynamic_user() || binaries_need_root(&found) => {
                 "root".to_owned()
             }

@@ -118,9 +118,7 @@ pub(crate) fn select(
 }
 
 fn is_unready(host: &HostName, view: &View) -> bool {
-    let service = view.installation(host).and_then(|found| found.service());
-    let is_wanted = service.is_some_and(|service| service.is_running())
-        || view.pod(host).is_some_and(|pod| !pod.is_stopped());
+    let is_wanted = view.is_meant_to_run(host);
     let database = view.stored_data(host).and_then(StoredData::sound_database);
     let is_compacting = database.is_some_and(|database| database.is_compacting);
     is_wanted && (view.cluster.status(host).is_none() || is_compacting && !view.is_led(host))

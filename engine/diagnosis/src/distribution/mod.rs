@@ -40,7 +40,7 @@ pub fn server<'a>(host: &HostName, view: &'a View) -> Option<&'a Server> {
 
 /// For a server with SQLite, "it has no data" would be a false alarm.
 pub(crate) fn without_etcd(host: &HostName, view: &View) -> Option<Finding> {
-    let why = view.installation(host)?.other_datastore()?;
+    let why = view.installation_on_host(host)?.other_datastore()?;
     if view.data_dir(host)?.has_member || view.entry_of(host).is_some() {
         return None;
     }
@@ -123,7 +123,7 @@ fn rebuild<'a>(view: &'a View, intact: &[&'a HostName]) -> Recovery<'a> {
     let unseen = view.specs.keys().find(|host| match view.hosts.get(*host) {
         Some(Err(error)) => !error.is_unreachable(),
         _ => view
-            .installation(host)
+            .installation_on_host(host)
             .is_some_and(|found| found.unreadable_settings().is_some()),
     });
     let unseen =

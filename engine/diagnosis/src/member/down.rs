@@ -65,7 +65,7 @@ impl Member<'_> {
 
     /// As after a new operating system, next to the old data disk.
     fn not_set_up(&self) -> Option<Finding> {
-        let installation = self.view.installation(&self.spec.host)?;
+        let installation = self.view.installation_on_host(&self.spec.host)?;
         let summary = "down: its host has data, but etcd isn't set up there";
         (installation.is_blank() && installation.start_settings().is_empty()
             || installation.trace().is_some())

@@ -73,7 +73,9 @@ pub(crate) fn findings(spec: &MemberSpec, view: &View) -> Vec<Finding> {
         only.evidence
             .extend(clues(spec, only.cause, view).into_iter().filter(is_new));
     }
-    let hazards = view.installation(&spec.host).map(|found| found.hazards());
+    let hazards = view
+        .installation_on_host(&spec.host)
+        .map(|found| found.hazards());
     for hazard in hazards.unwrap_or_default() {
         all.push(
             Finding::new(Cause::DangerousSetting, hazard.what)
@@ -140,7 +142,9 @@ impl<'a> Member<'a> {
         if finding.task.is_none() && without_etcd.contains(&host) && !may_miss_cluster {
             finding.task = setup_task(view, host);
         }
-        let trace = view.installation(host).and_then(|found| found.trace());
+        let trace = view
+            .installation_on_host(host)
+            .and_then(|found| found.trace());
         finding
             .shown_by(by_hand::own_manifests(host, view))
             .shown_by(trace.map(|path| format!("{path} is left from an installation of etcd")))

@@ -23,7 +23,7 @@ impl Member<'_> {
         let MemberProbe::Silent { cause, detail } = probe else {
             return None;
         };
-        let installation = self.view.installation(&self.spec.host)?;
+        let installation = self.view.installation_on_host(&self.spec.host)?;
         if let Some(obstacle) = self.view.facts(&self.spec.host)?.container_doubt() {
             return Some(Finding::new(Cause::NoAnswer, &obstacle.what).with_task(&obstacle.help));
         }

@@ -16,7 +16,7 @@ impl Member<'_> {
         let facts = self.view.facts(&self.spec.host)?;
         let service = facts.services.get(&self.spec.unit)?;
         let DataOutsideVolumes { data_dir, volumes } = service.data_outside_volumes.as_ref()?;
-        let manifest = service.static_pod.as_ref().map(|pod| pod.path());
+        let manifest = service.runtime().manifest_path();
         let volume = volumes
             .iter()
             .find(|volume| has_unused_data(&volume.on_host, facts));
@@ -81,7 +81,7 @@ impl Member<'_> {
         }
         let facts = self.view.facts(host)?;
         let service = facts.services.get(&self.spec.unit)?;
-        let manifest = service.static_pod.as_ref()?.path();
+        let manifest = service.runtime().manifest_path()?;
         let text = facts.files.get(&manifest)?.content.as_deref()?;
         let settings = SettingsFile::new(&manifest, Format::Manifest, text).settings();
         let in_pod = settings.ok()?.data_dir("/");

@@ -122,7 +122,11 @@ impl Inventory {
         overrides: &Overrides,
         moves_peers: bool,
     ) -> Result<(), Errors> {
-        let installations = || view.specs.keys().filter_map(|host| view.installation(host));
+        let installations = || {
+            view.specs
+                .keys()
+                .filter_map(|host| view.installation_on_host(host))
+        };
         let has_members = installations().any(|found| found.exists());
         let mut errors = Vec::new();
         for found in installations() {

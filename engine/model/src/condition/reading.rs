@@ -217,13 +217,13 @@ fn role(host: &HostName, view: &View) -> Result<&'static str, NoValue> {
 }
 
 fn setting(flag: &str, host: &HostName, view: &View) -> Result<Scalar, NoValue> {
-    let settings = view
-        .installation(host)
-        .and_then(|installation| match installation.process {
-            // Its files may have changed since it started.
-            Some(_) => installation.running_settings(),
-            None => installation.current_settings(),
-        });
+    let settings =
+        view.installation_on_host(host)
+            .and_then(|installation| match installation.process {
+                // Its files may have changed since it started.
+                Some(_) => installation.running_settings(),
+                None => installation.current_settings(),
+            });
     let Some(settings) = settings else {
         let why = format!("the settings of the member on `{host}` can't be read");
         return Err(NoValue::Unknown(why));

@@ -172,7 +172,7 @@ pub(super) fn valid(members: &[HostName], within_s: u64, view: &View) -> Verdict
     }));
     let unreadable = members
         .iter()
-        .filter_map(|host| view.installation(host)?.unreadable_certificates());
+        .filter_map(|host| view.installation_on_host(host)?.unreadable_certificates());
     results.extend(unreadable.map(CheckResult::unknown));
     match combine(results, "") {
         Verdict::Holds { .. } => holds(match known.iter().map(|c| c.not_after).min() {

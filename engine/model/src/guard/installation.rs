@@ -26,7 +26,7 @@ pub(super) fn matches(members: &[HostName], installs: &[HostName], view: &View) 
             broken.extend(unlike_pod(host, view));
             continue;
         }
-        let Some(installation) = view.installation(host) else {
+        let Some(installation) = view.installation_on_host(host) else {
             unknowns.push(why_unknown(host, view));
             continue;
         };
@@ -175,7 +175,7 @@ pub(super) fn files_usable(problem: &str) -> Verdict {
 pub(super) fn safe_to_restart(members: &[HostName], view: &View) -> Verdict {
     let mut hazards = Vec::new();
     for host in members {
-        match view.installation(host) {
+        match view.installation_on_host(host) {
             Some(installation) => hazards.extend(installation.hazards()),
             None => return unknown(why_unknown(host, view)),
         }

@@ -311,7 +311,7 @@ impl From<&EndpointUrl> for Endpoint {
 
 /// The URL at which the others dial a running member.
 pub fn dialed_url(view: &View, host: &HostName) -> Option<EndpointUrl> {
-    let settings = view.installation(host)?.running_settings()?;
+    let settings = view.installation_on_host(host)?.running_settings()?;
     let listed = listed_member(host, view).and_then(|member| member.peer_urls.first());
     EndpointUrl::parse(
         listed
@@ -334,7 +334,10 @@ pub(super) fn dialed_peers<'a>(
             Some(DialedPeer {
                 host: peer,
                 url: dialed_url(view, peer)?,
-                pid: view.installation(peer)?.process.map(|process| process.pid),
+                pid: view
+                    .installation_on_host(peer)?
+                    .process
+                    .map(|process| process.pid),
             })
         })
         .collect()
@@ -344,7 +347,7 @@ pub(super) fn dialed_peers<'a>(
 pub fn start_test_request(view: &View, host: &HostName) -> Option<TestRequest> {
     let installation = Installation {
         process: None,
-        ..view.installation(host)?
+        ..view.installation_on_host(host)?
     };
     let next = installation
         .next_start()
@@ -385,7 +388,7 @@ pub fn first_start_request(
 
 /// The tests of one member in an inspection of `hosts`. None if its process wasn't seen.
 pub fn test_request(view: &View, host: &HostName, hosts: &[HostName]) -> Option<TestRequest> {
-    let installation = view.installation(host)?;
+    let installation = view.installation_on_host(host)?;
     let (peers, next) = (
         dialed_peers(view, host, hosts),
         installation.inspected_settings(),

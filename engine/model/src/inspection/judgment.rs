@@ -61,7 +61,7 @@ impl View {
     /// Adds the failures in the answer to a [`crate::inspection::host_tests::start_test_request`].
     pub fn add_start_tests(&mut self, host: HostName, mut tried: TestAnswers) {
         let failure = self
-            .installation(&host)
+            .installation_on_host(&host)
             .and_then(|found| found.start_failures().into_iter().next());
         tried
             .tests
@@ -83,7 +83,7 @@ impl View {
         refusal: Refusal<'_>,
     ) -> BTreeMap<Subject, Answer> {
         let mut answers = tried.tests.clone();
-        let Some(installation) = self.installation(host) else {
+        let Some(installation) = self.installation_on_host(host) else {
             return answers;
         };
         for DialedPeer {
@@ -104,7 +104,7 @@ impl View {
         let others = hosts
             .iter()
             .filter(|peer| *peer != host)
-            .filter_map(|peer| self.installation(peer));
+            .filter_map(|peer| self.installation_on_host(peer));
         for other in others.filter(|other| other.process.is_some()) {
             let (peer, demands) = (&other.spec.host, other.inspected_settings());
             if let Some(refused) =

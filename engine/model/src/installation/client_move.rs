@@ -37,7 +37,7 @@ impl View {
     /// The member with [`MemberSpec::runs_at`], if it needs that. `may_move` says whether the run
     /// moves members. Other commands don't try another port, where another cluster may run.
     pub fn locate(&self, member: &MemberSpec, may_move: bool) -> Option<MemberSpec> {
-        let installation = self.installation(&member.host)?;
+        let installation = self.installation_on_host(&member.host)?;
         let settings = installation.running_settings()?;
         let is_declared = PLACE.iter().any(|variable| member.is_declared(variable));
         if !is_declared

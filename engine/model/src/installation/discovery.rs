@@ -196,7 +196,9 @@ impl View {
     ) -> Option<String> {
         let dir = self.facts(&member.host)?.static_pod_dir.as_ref()?;
         others.find(|other| {
-            let runtime = self.installation(&other.host).map(|found| found.runtime);
+            let runtime = self
+                .installation_on_host(&other.host)
+                .map(|found| found.runtime);
             matches!(runtime, Some(Runtime::StaticPod(_)))
         })?;
         Some(format!("{dir}/{}.yaml", member.unit))

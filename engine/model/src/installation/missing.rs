@@ -31,7 +31,7 @@ impl<'a> Installation<'a> {
 /// The hosts on which nothing would start etcd.
 pub fn hosts_without_etcd(view: &View) -> Vec<&HostName> {
     let is_missing = |host: &&HostName| {
-        view.installation(host)
+        view.installation_on_host(host)
             .is_some_and(|found| found.is_missing() || found.trace().is_some())
     };
     view.specs.keys().filter(is_missing).collect()
@@ -50,11 +50,11 @@ pub fn hosts_to_leave_out(view: &View) -> Vec<&HostName> {
 /// What a person has to do before one of [`hosts_without_etcd`] can have a member. None
 /// if the host shows nothing that a run would lack.
 pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
-    let own = view.installation(host)?;
+    let own = view.installation_on_host(host)?;
     let others = || {
         view.specs
             .keys()
-            .filter_map(|other| view.installation(other))
+            .filter_map(|other| view.installation_on_host(other))
     };
     let has_data = view.data_dir(host).is_some_and(|dir| dir.has_member);
     let is_kubeadm = own.trace().is_some_and(Installer::is_trace_of_kubeadm);

@@ -14,6 +14,7 @@ mod old_host;
 mod platform;
 mod process;
 mod restart;
+mod runtime;
 mod side_effects;
 mod unreadable;
 mod urls;
@@ -33,13 +34,12 @@ pub use platform::Platform;
 pub(crate) use process::{own_process, several_etcds};
 pub(crate) use restart::is_literal;
 pub use restart::{PlannedStart, hazards_of_work, stops_service};
+pub use runtime::Runtime;
 pub use unreadable::BECOME_HELP;
 pub use urls::{listens_at, moved_urls};
 
-use crate::container::ContainerFacts;
-use crate::facts::{EtcdProcess, FileKind, HostFacts, Launcher, ServiceFacts, StaticPodFacts};
-use crate::host::{HostName, Install, MemberSpec, Scheme, ServiceManager};
-use crate::pod::PodFacts;
+use crate::facts::{EtcdProcess, FileKind, HostFacts, ServiceFacts};
+use crate::host::{HostName, Install, MemberSpec, Scheme};
 use crate::view::View;
 
 /// A member as it is installed on its host, or as a run would install it there.
@@ -53,25 +53,6 @@ pub struct Installation<'a> {
     pub process: Option<&'a EtcdProcess>,
 }
 
-/// What starts and stops a service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Runtime<'a> {
-    /// systemd.
-    Unit,
-    /// runbook itself, with a pid file.
-    Process,
-    /// The kubelet, from a manifest.
-    StaticPod(&'a StaticPodFacts),
-    /// Docker or Podman, perhaps through a unit.
-    Container(&'a ContainerFacts),
-    /// A StatefulSet.
-    Pod(&'a PodFacts),
-    /// Another engine, or a kubelet whose manifest wasn't found. runbook can't change it.
-    Unmanaged(&'a Launcher),
-    /// A Kubernetes distribution. runbook can't change it.
-    Embedded(Distribution),
-}
-
 /// Who wrote the files that decide how etcd starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SettingsOwner<'a> {
@@ -81,46 +62,6 @@ pub enum SettingsOwner<'a> {
     Theirs(&'a [String]),
     /// They are part of a container's definition, which is never changed.
     Fixed,
-}
-
-impl<'a> Runtime<'a> {
-    /// The runtime of a service that isn't a member.
-    pub fn of_service(facts: &'a HostFacts, name: &str) -> Self {
-        let pod = facts.services.get(name).and_then(|s| s.static_pod.as_ref());
-        pod.map_or(Self::Unit, Self::StaticPod)
-    }
-
-    fn of_member(
-        spec: &MemberSpec,
-        facts: &'a HostFacts,
-        process: Option<&'a EtcdProcess>,
-    ) -> Self {
-        if let Some(pod) = &facts.pod {
-            return Self::Pod(pod);
-        }
-        if spec.manager == ServiceManager::Process {
-            return Self::Process;
-        }
-        if let Some(container) = &facts.container {
-            return Self::Container(container);
-        }
-        if let Some(distribution) = Distribution::from_member(spec, facts, process) {
-            return Self::Embedded(distribution);
-        }
-        let launcher = process.map(|process| &process.launcher);
-        match (Self::of_service(facts, &spec.unit), launcher) {
-            // A unit next to a container is unused.
-            (
-                Self::Unit,
-                Some(
-                    launcher @ (Launcher::Pod
-                    | Launcher::Container(_)
-                    | Launcher::RootlessContainer),
-                ),
-            ) => Self::Unmanaged(launcher),
-            (runtime, _) => runtime,
-        }
-    }
 }
 
 impl<'a> SettingsOwner<'a> {
@@ -292,12 +233,19 @@ pub fn next_settings(facts: &HostFacts, spec: &MemberSpec) -> Settings {
 }
 
 impl View {
-    /// How a member is installed; none if its host wasn't observed, or is a pod.
+    /// How a member is installed, in whichever runtime. None if its host wasn't observed.
     pub fn installation(&self, host: &HostName) -> Option<Installation<'_>> {
         Some(Installation::new(
-            self.specs.get(host).filter(|spec| !spec.is_pod)?,
+            self.specs.get(host)?,
             self.facts(host)?,
             self,
         ))
+    }
+
+    /// The installation, for code that examines a host's units, files or processes. None if those
+    /// are unknown: the host wasn't observed, or the member has no host of its own.
+    pub fn installation_on_host(&self, host: &HostName) -> Option<Installation<'_>> {
+        self.installation(host)
+            .filter(|found| found.spec.platform().has_own_host())
     }
 }

@@ -186,7 +186,7 @@ impl PlannedStart {
 
     /// How the running member differs from the plan. What the view doesn't show isn't reported.
     pub fn difference(&self, view: &View, host: &HostName) -> Option<String> {
-        let installation = view.installation(host)?;
+        let installation = view.installation_on_host(host)?;
         let runs = view
             .status_of(host)
             .and_then(|s| Version::parse(&s.version));

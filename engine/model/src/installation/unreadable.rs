@@ -93,7 +93,7 @@ impl View {
         let mut hosts: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for host in self.hosts.keys() {
             let settings = self
-                .installation(host)
+                .installation_on_host(host)
                 .and_then(|i| i.unreadable_settings());
             let others = || {
                 let facts = self.facts(host)?;

@@ -101,7 +101,7 @@ impl PodFacts {
 impl View {
     /// Whether the host is a pod whose clock, programs and disk only a run can see.
     pub fn is_read_in_run(&self, host: &HostName) -> bool {
-        self.pod(host).is_some_and(|pod| !pod.has_shell)
+        self.runtime(host).is_some_and(Runtime::is_read_in_run)
     }
 
     /// The verdict of `no-stop-hook`.

@@ -8,6 +8,7 @@ use runbook_dsl::checked::CheckedRunbook;
 use runbook_etcd::{CertificateFiles, client_certificates};
 use runbook_model::facts::DataDirFacts;
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::installation::Runtime;
 use runbook_model::silence::lacks_certificates;
 use runbook_model::view::View;
 use runbook_report::text::escape;
@@ -129,9 +130,18 @@ async fn offer_certificates(
         .iter()
         .filter(|(_, spec)| spec.client_cert.is_none())
     {
-        let settings = view.installation(host).and_then(|i| i.current_settings());
-        let of_pod = view.pod(host).map(|pod| pod.client_certificates());
-        let candidates = settings.map(client_certificates).or(of_pod);
+        let candidates = view.runtime(host).and_then(|runtime| match runtime {
+            Runtime::Pod(pod) => Some(pod.client_certificates()),
+            Runtime::Unit
+            | Runtime::Process
+            | Runtime::StaticPod(_)
+            | Runtime::Container(_)
+            | Runtime::Unmanaged(_)
+            | Runtime::Embedded(_) => {
+                let settings = view.installation_on_host(host)?.current_settings();
+                settings.map(client_certificates)
+            }
+        });
         if let Some(candidates) = candidates
             && (borrows_one || lacks_certificates(view, host).is_some())
         {

@@ -78,7 +78,7 @@ pub fn use_running_urls(
 /// The metrics URLs that only the host's configuration has, if Prometheus could reach one of them.
 fn unknown_metrics_urls<'a>(spec: &MemberSpec, view: &'a View) -> Option<&'a str> {
     let urls = view
-        .installation(&spec.host)?
+        .installation_on_host(&spec.host)?
         .current_settings()?
         .get("listen-metrics-urls")?;
     let is_declared = spec

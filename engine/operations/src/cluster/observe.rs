@@ -16,6 +16,7 @@ use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::{Guard, evaluate};
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, installation_probe, member_probe};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
+use runbook_model::installation::Runtime;
 use runbook_model::member_list::{member_sources, other_members};
 use runbook_model::view::{Coverage, Needs, View};
 use runbook_plan::restores_data;
@@ -197,13 +198,11 @@ async fn observe_hosts(
     loop {
         let (mut view, world) = observe_members(&cluster, &mut inventory, inquiry, context).await?;
         view.has_final_hosts = wanted == Hosts::Listed;
-        let shows_settings = |host| match view.pod(host) {
+        let shows_settings = |host| match view.runtime(host).and_then(Runtime::reported_settings) {
             // No further pods are looked for. A run also compares the list with their StatefulSet.
-            Some(pod) => {
-                pod.etcd.settings.list("initial-cluster").count().max(1) == view.specs.len()
-            }
+            Some(settings) => settings.list("initial-cluster").count().max(1) == view.specs.len(),
             None => view
-                .installation(host)
+                .installation_on_host(host)
                 .is_some_and(|found| found.current_settings().is_some()),
         };
         view.coverage = if is_limited {

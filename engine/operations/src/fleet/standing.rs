@@ -10,6 +10,7 @@ use runbook_model::event::RunEnd;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::history::{Overtaken, RunSummary, SILENCE_LIMIT_S};
 use runbook_model::host::HostName;
+use runbook_model::installation::Runtime;
 use runbook_model::program::{Program, ProgramEnd};
 use runbook_model::view::View;
 use runbook_run::world::Observe as _;
@@ -252,7 +253,10 @@ async fn done(
                 journal_s: kept
                     .filter(|kept| kept.turn.is_some())
                     .map(|kept| age(kept.touched_s)),
-                member_s: view.pod(host).and_then(|pod| pod.started_s).map(age),
+                member_s: view
+                    .runtime(host)
+                    .and_then(Runtime::reported_start_s)
+                    .map(age),
             })));
             continue;
         }

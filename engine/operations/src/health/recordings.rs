@@ -287,7 +287,7 @@ fn check_kind_without_processes(view: &View) {
     }
     for host in view.specs.keys() {
         let kind = |view: &View| {
-            let found = view.installation(host)?;
+            let found = view.installation_on_host(host)?;
             let runtime = std::mem::discriminant(&found.runtime);
             Some((
                 format!("{runtime:?}"),

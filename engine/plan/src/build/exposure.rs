@@ -74,7 +74,7 @@ impl PlanBuilder<'_> {
     /// Whether a member answers by now, or runs while the cluster can't be checked.
     pub(super) fn may_serve(&self, host: &HostName) -> bool {
         let view = self.members_view();
-        view.installation(host).is_some_and(|installation| {
+        view.installation_on_host(host).is_some_and(|installation| {
             view.cluster.status(host).is_some()
                 || installation.process.is_some() && !view.quorum().holds()
         })
@@ -92,7 +92,7 @@ impl PlanBuilder<'_> {
             .iter()
             .filter(|work| self.may_serve(&work.host))
         {
-            let Some(installation) = self.members_view().installation(&work.host) else {
+            let Some(installation) = self.members_view().installation_on_host(&work.host) else {
                 continue;
             };
             let mut is_exposed = self.add_programs(step, work, &installation, &mut exposure);

@@ -8,6 +8,7 @@ use runbook_model::action::Action;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::RestoredBackup;
 use runbook_model::guard::{Guard, Verdict, stranded_api_servers};
+use runbook_model::installation::Runtime;
 use runbook_model::leases::LeaseRemoval;
 use runbook_model::plan::{HostWork, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
 use runbook_model::quorum::quorum;
@@ -40,7 +41,7 @@ pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
             && stake
                 .hosts
                 .iter()
-                .any(|host| view.pod(host).is_some_and(|pod| pod.is_ephemeral))
+                .any(|host| view.runtime(host).is_some_and(Runtime::loses_data_on_stop))
     });
     if let Some(why) = &view.votes.unchecked {
         plan.warnings.push(format!("quorum is counted by the member list, because the members' votes couldn't be checked: {why}"));

@@ -97,9 +97,11 @@ impl PlanBuilder<'_> {
     pub(super) fn installation_mismatch(&self) -> Option<PlannedGuard> {
         let members = self.prepared.members.iter().map(|m| &m.host);
         let only_uses_api = walk::only_uses(self.prepared.request.checked, &MAINTENANCE_VERBS);
-        let members = members.filter(|host| match self.observed.installation(host) {
-            Some(found) if found.distribution().is_some() => !only_uses_api,
-            found => found.is_some(),
+        let members = members.filter(|host| {
+            let found = self.observed.installation_on_host(host);
+            found.is_some_and(|found| {
+                !only_uses_api || crate::verbs::runtime::is_checked_for_maintenance(&found)
+            })
         });
         let members: Vec<_> = members
             .filter(|host| !self.is_only_renamed(host))

@@ -72,9 +72,9 @@ impl PlanBuilder<'_> {
         }
         let paths = std::mem::take(&mut changed.unchecked);
         let lockout = |path: &str| {
-            let observed = self.with_members.installation(host)?;
+            let observed = self.with_members.installation_on_host(host)?;
             let facts = [observed.facts, self.prediction.view.facts(host)?];
-            let installation = self.members_view().installation(host)?;
+            let installation = self.members_view().installation_on_host(host)?;
             installation.lockout(&observed.account()?, path, facts)
         };
         let problems = paths

@@ -7,6 +7,7 @@ use runbook_model::data::{DISCARD_DATA, DataCopy, Gap, GivenUp, Kept, Loss, Mark
 use runbook_model::forecast::OpenAccess;
 use runbook_model::guard::{Guard, verdict_on_gaps};
 use runbook_model::host::HostName;
+use runbook_model::installation::Runtime;
 use runbook_model::plan::{Place, Plan, PlanItem, PlannedGuard};
 use runbook_model::view::View;
 
@@ -27,7 +28,9 @@ fn add_stake(plan: &mut Plan, stake: Stake, view: &View, overrides: &BTreeMap<St
     let later: Vec<_> = stake
         .hosts
         .iter()
-        .filter(|host| is_later(host) && view.pod(host).is_some_and(|pod| !pod.is_ephemeral))
+        .filter(|host| {
+            is_later(host) && !view.runtime(host).is_some_and(Runtime::loses_data_on_stop)
+        })
         .cloned()
         .collect();
     plan.warnings

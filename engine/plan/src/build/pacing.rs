@@ -335,7 +335,7 @@ impl PlanBuilder<'_> {
             ""
         };
         let programs = hosts.iter().filter_map(|host| {
-            let installation = self.members_view().installation(host)?;
+            let installation = self.members_view().installation_on_host(host)?;
             let env = [
                 ("UNIT", installation.spec.unit.as_str()),
                 ("MANIFEST", installation.manifest().unwrap_or_default()),

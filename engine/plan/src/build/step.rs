@@ -185,7 +185,7 @@ impl<'a> PlanBuilder<'a> {
 
     /// Records what would go wrong in a host's work. `facts` are those before the work.
     fn record_hazards(&mut self, host: &HostName, facts: HostFacts, actions: &[PlannedAction]) {
-        let installation = self.observed.installation(host);
+        let installation = self.observed.installation_on_host(host);
         let observed = installation
             .map(|found| found.hazards())
             .unwrap_or_default();

@@ -106,7 +106,7 @@ pub(super) fn settings(view: &View, items: &[PlanItem], refused: &[Hazard]) -> V
         .keys()
         .filter(|_| items.iter().any(changes_member));
     let (mut out, mut unknown) = (Vec::new(), BTreeMap::<_, Vec<_>>::new());
-    for installation in hosts.filter_map(|host| view.installation(host)) {
+    for installation in hosts.filter_map(|host| view.installation_on_host(host)) {
         let hazards = installation.hazards().into_iter();
         for Hazard {
             host, what, help, ..
@@ -199,7 +199,7 @@ fn size_warning(members: usize, of: &str) -> Option<String> {
 /// An etcd beside such a server may be the start of a migration, so it isn't refused.
 pub(super) fn other_datastores(view: &View) -> impl Iterator<Item = String> {
     view.specs.keys().filter_map(|host| {
-        let why = view.installation(host)?.other_datastore()?;
+        let why = view.installation_on_host(host)?.other_datastore()?;
         Some(format!(
             "`{host}`: {why}, and wouldn't use an etcd that this run sets up"
         ))

@@ -32,8 +32,8 @@ fn launch_files(facts: &HostFacts) -> Vec<(String, Format)> {
     let Some(service) = facts.services.get(API_SERVER) else {
         return Vec::new();
     };
-    match &service.static_pod {
-        Some(pod) => vec![(pod.path(), Format::Manifest)],
+    match service.runtime().manifest_path() {
+        Some(path) => vec![(path, Format::Manifest)],
         None => service
             .sources
             .iter()

@@ -250,7 +250,7 @@ fn has_access(context: &VerbContext<'_>, AuthFacts { state, login }: &AuthFacts)
 
 /// Whether a member is known to take no client certificate for a user.
 pub(super) fn ignores_certificates(context: &VerbContext<'_>, spec: &MemberSpec) -> bool {
-    let installation = context.view.installation(&spec.host);
+    let installation = context.view.installation_on_host(&spec.host);
     let settings = installation.and_then(|found| found.current_settings());
     spec.scheme == Scheme::Http
         || settings.is_some_and(|settings| !settings.is_on("client-cert-auth"))

@@ -5,7 +5,6 @@ use std::path::Path;
 use runbook_model::action::Action;
 use runbook_model::facts::{FileKind, ProbeRequest};
 use runbook_model::host::HostName;
-use runbook_model::installation::Distribution;
 use runbook_model::snapshot::{ENCRYPTION_FILE, SavedSecrets, SecretSources};
 use runbook_model::view::{Needs, SnapshotFacts, View};
 use runbook_pki::layout::Layout;
@@ -73,22 +72,6 @@ pub(super) fn describe(context: &VerbContext<'_>, sources: &SecretSources) -> St
         ", but there is no secret to save".to_owned()
     } else {
         format!(", with {}", parts.join(" and "))
-    }
-}
-
-/// What a new host would need besides the backup of a distribution's etcd.
-pub(super) fn missing_for_new_host(context: &VerbContext<'_>, has_secrets: bool) -> Option<String> {
-    let installation = context.observed.installation(context.call.host)?;
-    match installation.distribution()? {
-        Distribution::K0s => Some(
-            "this backup lacks the CAs of k0s, which a new host needs: also run `k0s backup`"
-                .to_owned(),
-        ),
-        Distribution::K3s | Distribution::Rke2 if has_secrets => None,
-        Distribution::K3s | Distribution::Rke2 => Some(format!(
-            "a new host can only restore this backup with the server's token: keep a copy of {}, or set `backup_secrets=true`",
-            installation.token_file()?
-        )),
     }
 }
 

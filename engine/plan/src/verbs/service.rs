@@ -84,10 +84,9 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     {
         work.notes.extend(wal_dir::check_start(context, spec)?);
     }
-    let is_missing =
-        context.facts.services.get(&unit.name).is_some_and(|found| {
-            !found.exists && !found.is_running() && found.static_pod.is_none()
-        });
+    let is_missing = context.facts.services.get(&unit.name).is_some_and(|found| {
+        !found.exists && !found.is_running() && !found.runtime().is_started_by_kubelet()
+    });
     if state == ServiceState::Stopped
         && unit.member.is_none()
         && is_missing

@@ -53,7 +53,10 @@ pub(super) fn save(context: &VerbContext<'_>) -> PlanResult<Work> {
         .map(|found| secrets::describe(context, found))
         .unwrap_or_default();
     let mut notes = notes.unwrap_or_default();
-    notes.extend(secrets::missing_for_new_host(context, secrets.is_some()));
+    notes.extend(super::runtime::missing_for_new_host(
+        context,
+        secrets.is_some(),
+    ));
     let is_held = pending.is_some() && is_held(context, "dest");
     let (place, change) = match pending {
         Some(_) if is_held => (

@@ -244,7 +244,7 @@ fn show_runbooks(cluster: &ClusterRequest, view: &View, context: &Context) -> Re
         runbook_table(&plan_all(cluster, view, context)?)
     ))?;
     let mut hosts = view.specs.keys();
-    if let Some(tool) = hosts.find_map(|host| view.installation(host)?.tool()) {
+    if let Some(tool) = hosts.find_map(|host| view.installation_on_host(host)?.tool()) {
         print(&format!(
             "It looks as if {tool} built this cluster. Keep using it for the CA and client certificates.\n  {}\n",
             tool.advice()
@@ -255,7 +255,10 @@ fn show_runbooks(cluster: &ClusterRequest, view: &View, context: &Context) -> Re
 
 /// Without a member's settings, the inventory would describe it with defaults.
 fn check_readable(view: &View) -> Result<(), Failure> {
-    let mut installations = view.specs.keys().filter_map(|host| view.installation(host));
+    let mut installations = view
+        .specs
+        .keys()
+        .filter_map(|host| view.installation_on_host(host));
     match installations.any(|found| found.unreadable_settings().is_some()) {
         true => Err(Failure::with_message(
             exit::UNREACHABLE,
@@ -269,7 +272,7 @@ fn check_readable(view: &View) -> Result<(), Failure> {
 /// Why no inventory can be written, with the exit code.
 fn obstacle(view: &View) -> Option<(u8, &'static str)> {
     let shows_settings = |host| {
-        view.installation(host)
+        view.installation_on_host(host)
             .is_some_and(|found| found.current_settings().is_some())
     };
     if view.member_list().is_none() && !view.specs.keys().any(shows_settings) {

@@ -27,7 +27,7 @@ fn are_disjoint(own: &[String], others: &[String]) -> bool {
 /// Whether a member that is set up trusts some CA, but none with these fingerprints.
 pub(in crate::verbs) fn trusts_none(view: &View, spec: &MemberSpec, cas: &[String]) -> bool {
     let is_set_up = view
-        .installation(&spec.host)
+        .installation_on_host(&spec.host)
         .is_some_and(|found| !found.is_blank());
     is_set_up
         && on_hosts::installed(view, spec, "ca.crt")

@@ -117,7 +117,9 @@ pub(super) fn possible_ca_key(spec: &MemberSpec) -> Option<String> {
 /// The ways to get certificates from the CA of the tool that installed this member.
 fn missing_ca_help(context: &VerbContext<'_>, spec: &MemberSpec) -> String {
     let view = context.observed;
-    let tool = view.installation(&spec.host).and_then(|found| found.tool());
+    let tool = view
+        .installation_on_host(&spec.host)
+        .and_then(|found| found.tool());
     let on_host = context.call.run.members.iter().find_map(|member| {
         let (host, key) = (&member.host, possible_ca_key(member)?);
         let ca = member.pki_file("ca.crt");

@@ -246,7 +246,7 @@ fn check_rotation(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Ve
             replace_files(),
         );
     }
-    let installation = context.observed.installation(&spec.host);
+    let installation = context.observed.installation_on_host(&spec.host);
     let installer = installation.and_then(|installation| installation.tool());
     let advice = installer.and_then(Installer::ca_advice).map(str::to_owned);
     let note = format!(

@@ -28,14 +28,16 @@ fn first_with<'a>(
     flag: &str,
 ) -> Option<(&'a MemberSpec, &'a Settings)> {
     members.iter().find_map(|member| {
-        let settings = view.installation(&member.host)?.current_settings()?;
+        let settings = view
+            .installation_on_host(&member.host)?
+            .current_settings()?;
         settings.is_on(flag).then_some((member, settings))
     })
 }
 
 /// Where a member has a setting: in a file if that is known, or else in its process.
 fn place(view: &View, member: &MemberSpec, flag: &str) -> String {
-    let installation = view.installation(&member.host);
+    let installation = view.installation_on_host(&member.host);
     let settings = installation.map(|found| found.start_settings());
     let source = settings.as_ref().and_then(|settings| settings.source(flag));
     let source = source

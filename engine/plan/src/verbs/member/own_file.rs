@@ -272,7 +272,7 @@ fn extra_settings(
     let is_blank = |m: &MemberSpec| {
         context
             .observed
-            .installation(&m.host)
+            .installation_on_host(&m.host)
             .is_none_or(|found| found.is_blank())
     };
     let gets_on = state == "new"

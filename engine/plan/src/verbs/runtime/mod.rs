@@ -1,5 +1,5 @@
-//! What differs between units, plain processes, static pods, containers and pods. No other part of the
-//! planner branches on the runtime.
+//! What differs between units, plain processes, static pods, containers and pods. Other parts of the
+//! planner ask the questions of `Platform` and `Runtime`, unless they are only about pods.
 //!
 //! Other engines and distributions are planned like units: `installation-matches` refuses such a plan,
 //! and says what to use instead.
@@ -11,6 +11,7 @@
 )]
 
 mod container;
+mod distribution;
 mod pod;
 mod process;
 mod static_pod;
@@ -23,6 +24,7 @@ use runbook_model::facts::{ProbeRequest, ServiceQuery};
 use runbook_model::host::{MemberSpec, ServiceManager};
 use runbook_model::installation::{Installation, Runtime, SettingsOwner};
 
+pub(super) use self::distribution::missing_for_new_host;
 use super::{ActionDraft, VerbCall, VerbContext, Work, with_content};
 use crate::error::PlanResult;
 use crate::{member, paths};
@@ -343,5 +345,19 @@ pub(super) fn stop_before_edit(
         | Runtime::Pod(_)
         | Runtime::Unmanaged(_)
         | Runtime::Embedded(_) => None,
+    }
+}
+
+/// Whether a runbook that only uses etcd's API has to pass `installation-matches`. That guard refuses
+/// every distribution, although maintenance works there.
+pub(crate) const fn is_checked_for_maintenance(installation: &Installation<'_>) -> bool {
+    match installation.runtime {
+        Runtime::Embedded(_) => false,
+        Runtime::Unit
+        | Runtime::Process
+        | Runtime::StaticPod(_)
+        | Runtime::Container(_)
+        | Runtime::Pod(_)
+        | Runtime::Unmanaged(_) => true,
     }
 }

@@ -185,7 +185,7 @@ pub(super) fn staging_path(call: &VerbCall<'_>, spec: &MemberSpec) -> Option<Str
 /// `install etcd` for a new member: a stopped pod like that of another member.
 pub(super) fn create(context: &VerbContext<'_>, spec: &MemberSpec, path: &str) -> PlanResult<Work> {
     let sibling = context.call.run.members.iter().find_map(|other| {
-        let found = context.observed.installation(&other.host)?;
+        let found = context.observed.installation_on_host(&other.host)?;
         let (Runtime::StaticPod(pod), Some(_)) = (found.runtime, found.process) else {
             return None;
         };
