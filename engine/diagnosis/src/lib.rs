@@ -9,6 +9,7 @@ pub mod advice;
 mod by_hand;
 mod clues;
 mod cluster;
+mod container;
 mod cures;
 mod dead_hosts;
 pub mod distribution;
@@ -24,7 +25,6 @@ mod pod;
 mod pod_remedies;
 mod rebuild;
 mod remedy;
-mod rollout;
 mod situation;
 mod split_brain;
 mod supervisors;
@@ -36,9 +36,9 @@ pub use clues::public_settings;
 pub use finding::{Cause, Finding};
 pub use ladder::remedies;
 pub use pod::is_starting;
+pub use pod::rollout::pending_rollout;
 pub use rebuild::{DISCARD, pass_snapshot};
 pub use remedy::{Doubt, Override, Remedies, Remedy, Rival};
-pub use rollout::pending_rollout;
 pub use split_brain::{SplitBrain, split_brain};
 pub use waiting::obstacles;
 
@@ -114,9 +114,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
             | Runtime::Unmanaged(_)
             | Runtime::Embedded(_) => Supervisors { spec, facts }.restarts(),
         });
-        let risk = facts.and_then(|facts| facts.container.as_ref()?.data_risk.as_ref());
-        let risk = risk
-            .map(|risk| Finding::new(Cause::DataNotPersistent, &risk.what).with_task(&risk.help));
+        let risk = facts.and_then(container::data_risk);
         let all = performance::warnings(&spec.host, view)
             .into_iter()
             .chain(risk)
@@ -175,17 +173,8 @@ pub fn not_checked(view: &View) -> Vec<String> {
     let mut hosts: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
     for host in view.specs.keys() {
         let mut add = |what, why| hosts.entry((what, why)).or_default().push(host.as_str());
-        for (what, why) in view.pod(host).into_iter().flat_map(|pod| &pod.unread) {
-            add(*what, why.as_str());
-        }
-        let hides_quota = view
-            .pod(host)
-            .is_some_and(|pod| pod.etcd.has_hidden_settings);
-        if hides_quota && view.is_led(host) && view.quota(host).is_none() {
-            add(
-                "the quota",
-                "its pod doesn't show all settings; set `etcd_quota_bytes` to the member's quota",
-            );
+        for (what, why) in pod::not_checked(host, view) {
+            add(what, why);
         }
         if let Some(sample) = view.vitals.get(host).map(|vitals| vitals.latest()) {
             if let RaftRead::NotChecked { why } = &sample.read {
@@ -298,7 +287,7 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
             && (!is_healthy
                 || tries_peers
                 || is_electing
-                || rollout::has_several_templates(view)
+                || pod::rollout::has_several_templates(view)
                 || !view.refused_certificates.is_empty()
                 || has_history(spec, view)
                 || split_brain::is_at_risk(&spec.host, view)
@@ -319,11 +308,8 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
                 service: service(spec),
                 is_static_pod: installation
                     .is_some_and(|found| matches!(found.runtime, Runtime::StaticPod(_))),
-                // A volume may hold other users' files next to etcd's.
-                data_dir: match spec.container {
-                    Some(_) => format!("{}/member", spec.data_dir),
-                    None => spec.data_dir.clone(),
-                },
+                data_dir: container::own_part_of_volume(spec)
+                    .unwrap_or_else(|| spec.data_dir.clone()),
                 pid: view.member_process(&spec.host).map(|process| process.pid),
                 log_output: current.map_or("stderr", log_output).to_owned(),
                 // A distribution starts as root, and gives the data to etcd's user itself.

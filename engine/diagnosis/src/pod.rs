@@ -1,5 +1,7 @@
 //! What is wrong with members in pods.
 
+pub(crate) mod rollout;
+
 use runbook_model::advice::command::{KEYS, REPAIR};
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::LogFacts;
@@ -12,7 +14,7 @@ use crate::clues::quote;
 use crate::log::{RECENT_S, complaint};
 use crate::member::cannot_start;
 use crate::peers::refusal;
-use crate::{Cause, Finding, rollout};
+use crate::{Cause, Finding};
 
 pub(crate) const HAS_FINALIZER: &str = "its pod has runbook's finalizer";
 
@@ -267,4 +269,20 @@ pub(crate) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
     };
     finding.task = Some(task.to_owned());
     finding
+}
+
+/// What couldn't be read from the host's pod, each with the reason.
+pub(crate) fn not_checked<'a>(host: &HostName, view: &'a View) -> Vec<(&'a str, &'a str)> {
+    let Some(pod) = view.pod(host) else {
+        return Vec::new();
+    };
+    let unread = pod.unread.iter();
+    let mut all: Vec<_> = unread.map(|(what, why)| (*what, why.as_str())).collect();
+    if pod.etcd.has_hidden_settings && view.is_led(host) && view.quota(host).is_none() {
+        all.push((
+            "the quota",
+            "its pod doesn't show all settings; set `etcd_quota_bytes` to the member's quota",
+        ));
+    }
+    all
 }

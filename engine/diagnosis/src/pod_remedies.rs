@@ -8,10 +8,11 @@ use runbook_model::host::HostName;
 use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodOrder, Readiness};
 use runbook_model::view::View;
 
+use crate::Cause;
 use crate::pod::is_starting;
+use crate::pod::rollout;
 use crate::remedy::{Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
-use crate::{Cause, rollout};
 
 pub(crate) fn has_unread_pvc(host: &HostName, view: &View) -> bool {
     view.is_read_in_run(host) && view.pod(host).is_some_and(|pod| !pod.is_ephemeral)

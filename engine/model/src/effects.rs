@@ -4,15 +4,10 @@
 //! find. The simulator's judge applies it to the hosts as they were before a run, and compares the
 //! result with the hosts after it.
 
-use std::collections::BTreeMap;
-
-use runbook_etcd::{Format, NextStart, SettingsFile};
+mod static_pod;
 
 use crate::action::{Access, AccessChange, Action, FileContent, ServiceState};
-use crate::facts::{
-    DataDirFacts, DataDirOrigin, DirFacts, FileFacts, FileKind, HostFacts, ServiceFacts,
-    StaticPodFacts,
-};
+use crate::facts::{DataDirFacts, DataDirOrigin, DirFacts, FileFacts, FileKind, HostFacts};
 use crate::line::with_line;
 use crate::package::PackageChange;
 use crate::systemd::service_name;
@@ -81,7 +76,7 @@ pub fn apply(host: &mut HostFacts, action: &Action) {
         } => set_service(host, unit, *state, *enabled),
         Action::StaticPod {
             name, aside, state, ..
-        } => move_manifest(host, name, aside, *state),
+        } => static_pod::move_manifest(host, name, aside, *state),
         Action::Container { is_held, .. } => set_container(host, action, *is_held),
         Action::Pod { service, state, .. } => set_service(host, service, *state, None),
         Action::MoveDataDir { from, to, aside } => move_data_dir(host, from, to, aside),
@@ -231,7 +226,7 @@ fn write_content(host: &mut HostFacts, path: &str, content: &FileContent, access
         };
     }
     write_file(host, path, access, content.facts());
-    add_stopped_pod(host, path, content);
+    static_pod::add_stopped_pod(host, path, content);
     read_again(host, path, content.text().unwrap_or_default());
 }
 
@@ -246,11 +241,9 @@ pub fn add_uploaded_text(host: &mut HostFacts, path: &str, text: String) {
 /// Updates the next start of the services that read a file.
 fn read_again(host: &mut HostFacts, path: &str, text: &str) {
     for service in host.services.values_mut() {
-        let pod = service.static_pod.as_ref();
-        let pod = pod.filter(|pod| pod.path() == path);
-        let path = pod.map_or(path, |pod| &pod.manifest);
+        let path = static_pod::usual_path(service, path);
         if let Some(next) = &mut service.next_start {
-            next.file_changed(path, text);
+            next.file_changed(&path, text);
         }
     }
 }
@@ -265,38 +258,11 @@ fn remove_file(host: &mut HostFacts, path: &str) {
         service.removed_file = Some(path.to_owned());
     }
     for service in host.services.values_mut() {
-        if let Some(pod) = &mut service.static_pod {
-            pod.copies.retain(|copy| copy != path);
-        }
+        static_pod::forget_copy(service, path);
         if let Some(next) = &mut service.next_start {
             next.file_changed(path, "");
         }
     }
-}
-
-/// A new manifest, in a directory where runs keep those of stopped pods, brings such a pod.
-fn add_stopped_pod(host: &mut HostFacts, path: &str, content: &FileContent) -> Option<()> {
-    let (dir, name) = path.rsplit_once('/')?;
-    let (manifests, _run) = dir.rsplit_once(".runbook-")?;
-    let file = SettingsFile::new(
-        format!("{manifests}/{name}"),
-        Format::Manifest,
-        content.text()?,
-    );
-    let next_start = NextStart::from_manifest(&file, &BTreeMap::new()).ok()?;
-    let service = host.services.get_mut(name.strip_suffix(".yaml")?);
-    *service.filter(|service| service.static_pod.is_none())? = ServiceFacts {
-        exists: true,
-        active: "inactive".to_owned(),
-        next_start: Some(next_start),
-        static_pod: Some(StaticPodFacts {
-            manifest: file.path,
-            moved_to: Some(dir.to_owned()),
-            ..StaticPodFacts::default()
-        }),
-        ..ServiceFacts::default()
-    };
-    Some(())
 }
 
 /// Writes a file with the kind, size and content of `file`. A unit file brings a service.
@@ -416,26 +382,6 @@ fn set_container(host: &mut HostFacts, action: &Action, is_held: bool) {
             (is_held != was_held).then_some(was_held),
         );
     }
-}
-
-/// Stops or starts a static pod, whose manifest moves away or back.
-fn move_manifest(host: &mut HostFacts, name: &str, backup_dir: &str, state: ServiceState) {
-    let Some(service) = host.services.get_mut(name) else {
-        return;
-    };
-    let Some(pod) = &mut service.static_pod else {
-        return;
-    };
-    let before = pod.path();
-    let stopped = state == ServiceState::Stopped;
-    pod.moved_to = stopped.then(|| backup_dir.to_owned());
-    if !stopped {
-        pod.moved_by_hand.clear();
-    }
-    let file = host.files.insert(before, FileFacts::default());
-    host.files.insert(pod.path(), file.unwrap_or_default());
-    service.enabled = !stopped;
-    set_service(host, name, state, None);
 }
 
 fn copy_file(host: &mut HostFacts, path: &str, copy: &str) {

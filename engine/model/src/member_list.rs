@@ -10,7 +10,6 @@ use crate::endpoint_url::EndpointUrl;
 use crate::facts::{Connect, Endpoint};
 use crate::guard::host_of;
 use crate::host::{HostName, MemberSpec};
-use crate::installation::Distribution;
 use crate::stored::StoredData;
 use crate::view::View;
 
@@ -120,7 +119,7 @@ impl View {
 
     pub(crate) fn forces_new_cluster(&self, spec: &MemberSpec) -> bool {
         // After a reset, k3s and RKE2 leave the flag in a file that they write again at their next start.
-        Distribution::from_unit(&spec.unit).is_none()
+        !spec.shares_unit()
             && self
                 .settings_on(spec)
                 .is_some_and(|settings| settings.is_on("force-new-cluster"))

@@ -17,7 +17,7 @@ use crate::facts::{EtcdProcess, HostFacts, Launcher, Listener, ProbeRequest};
 use crate::guard::running_probe;
 use crate::host::{HostName, MemberSpec, Scheme};
 use crate::installation::differences::address_difference;
-use crate::installation::{Distribution, Installation, Runtime, own_process, several_etcds};
+use crate::installation::{Installation, Runtime, own_process, several_etcds};
 use crate::pod::PodFacts;
 use crate::quorum::Quorum;
 use crate::view::View;
@@ -288,12 +288,11 @@ fn absence(spec: &MemberSpec, facts: &HostFacts, view: &View) -> Option<String> 
     // A unit may run etcd under another name, or in a container with a network of its own.
     let service = facts.services.get(&spec.unit)?;
     // A distribution keeps running while its etcd fails.
-    let unit_runs_etcd =
-        service.is_running() && service.pid != 0 && Distribution::from_unit(&spec.unit).is_none();
+    let unit_runs_etcd = service.is_running() && service.pid != 0 && !spec.shares_unit();
     let may_run = unit_runs_etcd
         || own_process(spec, facts, view).is_some()
         || several_etcds(spec, facts, view).is_some()
-        || facts.container.is_none() && facts.container_obstacle.is_some()
+        || facts.unknown_container().is_some()
         || may_be_hidden(spec, facts)
         || is_locked(spec, view);
     if may_run {

@@ -324,7 +324,7 @@ pub fn to_json(view: &View, findings: &[Finding]) -> Value {
             MemberProbe::Silent { cause, detail } => {
                 json!({ "host": host, "state": "silent", "cause": cause, "detail": detail })
             }
-        }).zip(view.cluster.members.keys()).map(|(member, host)| pods::with_pod(member, view.pod(host))).collect();
+        }).zip(view.cluster.members.keys()).map(|(member, host)| pods::with_pod(member, host, view)).collect();
     json!({
         "quorum": { "voters": current.voters, "healthy": current.healthy, "unknown": current.unknown, "needed": quorum(current.voters),
                     "holds": holds, "can_lose": current.can_lose() },

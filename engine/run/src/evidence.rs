@@ -137,12 +137,7 @@ async fn add_answers(probes: Probes, view: &mut View) {
             facts.endpoints.extend(answer.endpoints);
             facts.services.extend(answer.services);
             facts.certificates.extend(answer.certificates);
-            if let (Some(pod), Some(again)) = (&mut facts.pod, answer.pod) {
-                pod.unread.extend(again.unread);
-                pod.ordered_set = again.ordered_set;
-                pod.template = again.template;
-                pod.end_own_recovery = again.end_own_recovery;
-            }
+            facts.add_pod_evidence(answer.pod);
         }
     }
 }

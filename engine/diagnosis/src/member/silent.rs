@@ -99,16 +99,8 @@ impl Member<'_> {
     pub(super) fn service(&self) -> Option<String> {
         let facts = self.view.facts(&self.spec.host)?;
         let service = facts.services.get(&self.spec.unit)?;
-        if let Some(found) = &facts.container {
-            let held = if found.is_held {
-                "; a run has turned off its start at boot"
-            } else {
-                ""
-            };
-            return Some(format!(
-                "the container {} {}{held}",
-                found.container.name, found.state
-            ));
+        if let Some(state) = crate::container::state(facts) {
+            return Some(state);
         }
         if let [name, ..] = &facts.other_containers[..]
             && !service.is_running()

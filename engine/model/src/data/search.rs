@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{CopyState, DataCopy, found};
 use crate::facts::V2Query;
 use crate::host::{HostName, MemberSpec};
+use crate::pod::{is_on_pvc, share_pvc};
 use crate::stored::{DiskQuery, DiskReading, StoredDatabase};
 use crate::view::{Needs, View};
 
@@ -107,13 +108,15 @@ impl FoundPath {
     pub(super) fn untrusted_writer(&self, spec: &MemberSpec, view: &View) -> Option<&str> {
         // Whoever can mount one of a pod's PVCs could also mount the member's own. But users outside
         // of Kubernetes can write to other volumes, such as `nfs` and `hostPath`.
-        let pod = view.pod(&spec.host);
-        if pod.is_some_and(|pod| pod.claim_of(Path::new(&self.path)).is_some()) {
+        if is_on_pvc(view, &spec.host, Path::new(&self.path)) {
             return None;
         }
 
         // A maintenance pod runs as the member's user.
-        let pod_user = pod.and(view.facts(&spec.host)).map(|facts| &facts.user);
+        let pod_user = view
+            .facts(&spec.host)
+            .filter(|facts| !facts.platform().has_own_host())
+            .map(|facts| &facts.user);
         let above = spec.data_dir.trim_end_matches(|c| c != '/');
         let is_beside =
             self.path.starts_with(above) && !["/", "/tmp/", "/var/tmp/"].contains(&above);
@@ -188,9 +191,8 @@ fn is_new(view: &View, spec: &MemberSpec, found: &FoundPath) -> bool {
     let path = Path::new(&found.path);
     let neighbors = view.specs.values().filter(|other| {
         let both = view.facts(&spec.host).zip(view.facts(&other.host));
-        let pods = view.pod(&spec.host).zip(view.pod(&other.host));
         both.is_some_and(|(own, other)| own.is_same_machine(other))
-            || pods.is_some_and(|(own, other)| own.shares(other, path))
+            || share_pvc(view, &spec.host, &other.host, path)
     });
     let is_in_use = neighbors.clone().any(|other| {
         other.data_dir == found.path

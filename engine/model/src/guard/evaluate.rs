@@ -11,6 +11,7 @@ use super::{
 };
 use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool};
 use crate::host::{HostName, MemberSpec};
+use crate::installation::Platform;
 use crate::units::bytes;
 use crate::view::View;
 
@@ -304,20 +305,15 @@ fn stopped(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
         .get(&spec.unit)
         .is_some_and(ServiceFacts::is_running)
     {
-        return CheckResult::Failed(match &facts.container {
-            Some(found) if found.is_held => format!(
-                "someone has started the container `{}` on `{host}` again",
-                found.container.name
-            ),
-            Some(found) => format!(
-                "the container `{}` still runs on `{host}`",
-                found.container.name
-            ),
-            None if spec.is_pod => format!("the kubelet may still run the pod `{host}`"),
-            None => format!("`{}` still runs on `{host}`", spec.unit),
-        });
+        let of_service = || match spec.platform() {
+            Platform::Pod => format!("the kubelet may still run the pod `{host}`"),
+            Platform::Host | Platform::Container => {
+                format!("`{}` still runs on `{host}`", spec.unit)
+            }
+        };
+        return CheckResult::Failed(facts.container_still_runs(host).unwrap_or_else(of_service));
     }
-    if let (Some(obstacle), None) = (&facts.container_obstacle, &facts.container) {
+    if let Some(obstacle) = facts.unknown_container() {
         return CheckResult::unknown(format!("`{host}`: {}", obstacle.what));
     }
     for process in &facts.etcd_processes {

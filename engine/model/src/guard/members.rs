@@ -343,7 +343,7 @@ fn member_healthy(
 /// a script may have changed it.
 fn expected_name<'a>(host: &HostName, listed: &'a [Member], view: &'a View) -> Option<&'a str> {
     let spec = view.specs.get(host)?;
-    let is_assumed = spec.container.is_some() && spec.found.contains("etcd_name");
+    let is_assumed = spec.has_assumed_name();
     let id = serving(host, view).map(|status| status.member_id);
     let own = listed.iter().find(|m| is_assumed && Some(m.id) == id);
     Some(own.map_or(&spec.name, |member| &member.name))

@@ -6,7 +6,7 @@ use crate::action::{Action, ServiceState};
 use crate::container::{ContainerObstacle, ContainerProblem, JoiningTwin};
 use crate::endpoint_url::EndpointUrl;
 use crate::facts::HostFacts;
-use crate::host::MemberSpec;
+use crate::host::{HostName, MemberSpec};
 use crate::view::View;
 
 /// Gives the member its container's name, and the port and name by which it is reached there.
@@ -175,7 +175,33 @@ impl<'a> Installation<'a> {
     }
 }
 
+impl MemberSpec {
+    /// Whether its name was read from a container's definition. A script may have changed it.
+    pub(crate) fn has_assumed_name(&self) -> bool {
+        self.container.is_some() && self.found.contains("etcd_name")
+    }
+}
+
 impl HostFacts {
+    /// Why the member's container couldn't be identified. The member may then run unnoticed.
+    pub(crate) fn unknown_container(&self) -> Option<&ContainerObstacle> {
+        match self.container {
+            Some(_) => None,
+            None => self.container_obstacle.as_ref(),
+        }
+    }
+
+    /// Reports that the member's container runs, although it should be stopped.
+    pub(crate) fn container_still_runs(&self, host: &HostName) -> Option<String> {
+        let found = self.container.as_ref()?;
+        let name = &found.container.name;
+        Some(if found.is_held {
+            format!("someone has started the container `{name}` on `{host}` again")
+        } else {
+            format!("the container `{name}` still runs on `{host}`")
+        })
+    }
+
     /// Why nothing more can be said about a member that doesn't answer, if its container is the reason.
     pub fn container_doubt(&self) -> Option<&ContainerObstacle> {
         let found = self

@@ -141,6 +141,13 @@ impl Distribution {
     }
 }
 
+impl MemberSpec {
+    /// Whether the member's unit runs a whole distribution, of which etcd is only a part.
+    pub(crate) fn shares_unit(&self) -> bool {
+        Distribution::from_unit(&self.unit).is_some()
+    }
+}
+
 impl<'a> Installation<'a> {
     pub const fn distribution(&self) -> Option<Distribution> {
         if let Runtime::Embedded(distribution) = self.runtime {

@@ -14,7 +14,7 @@ use std::path::Path;
 use runbook_etcd::{CertificateFiles, client_certificates};
 use serde::{Deserialize, Serialize};
 
-use crate::facts::EtcdProcess;
+use crate::facts::{EtcdProcess, HostFacts};
 use crate::host::HostName;
 use crate::secret::SecretText;
 use crate::view::View;
@@ -240,12 +240,37 @@ impl fmt::Display for PodFacts {
     }
 }
 
+/// Whether the host is a pod that has this path on a PVC.
+pub(crate) fn is_on_pvc(view: &View, host: &HostName, path: &Path) -> bool {
+    view.pod(host)
+        .is_some_and(|pod| pod.claim_of(path).is_some())
+}
+
+/// Whether both hosts are pods that have this path on the same PVC.
+pub(crate) fn share_pvc(view: &View, one: &HostName, other: &HostName, path: &Path) -> bool {
+    let pods = view.pod(one).zip(view.pod(other));
+    pods.is_some_and(|(one, other)| one.shares(other, path))
+}
+
+impl HostFacts {
+    /// Adds what a probe for evidence has read about the pod and its StatefulSet.
+    pub fn add_pod_evidence(&mut self, evidence: Option<Box<PodFacts>>) {
+        if let (Some(pod), Some(evidence)) = (&mut self.pod, evidence) {
+            pod.unread.extend(evidence.unread);
+            pod.ordered_set = evidence.ordered_set;
+            pod.template = evidence.template;
+            pod.end_own_recovery = evidence.end_own_recovery;
+        }
+    }
+}
+
 impl View {
     /// None if the host isn't a pod, or couldn't be read.
     pub fn pod(&self, host: &HostName) -> Option<&PodFacts> {
         self.facts(host)?.pod.as_deref()
     }
 
+    /// For code that is only about pods. Other code asks [`View::platform`] what it needs to know.
     pub fn has_pods(&self) -> bool {
         self.specs.values().any(|spec| spec.is_pod)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::pod::PodFacts;
+use runbook_model::host::HostName;
 use runbook_model::view::View;
 use serde_json::{Value, json};
 
@@ -28,8 +28,8 @@ pub(super) fn states(view: &View) -> Vec<StatusLine> {
     lines.collect()
 }
 
-pub(super) fn with_pod(mut member: Value, pod: Option<&PodFacts>) -> Value {
-    if let Some(pod) = pod {
+pub(super) fn with_pod(mut member: Value, host: &HostName, view: &View) -> Value {
+    if let Some(pod) = view.pod(host) {
         member["pod"] = json!(pod);
     }
     member

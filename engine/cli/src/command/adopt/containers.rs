@@ -1,10 +1,16 @@
-//! `runbook adopt` for several members in containers on one host.
+//! `runbook adopt` for members in containers: finding several on one host, and choosing their
+//! variables.
 
-use runbook_model::host::HostName;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::view::View;
 use runbook_operations::context::{Failure, exit};
 use runbook_operations::inputs::request::ClusterRequest;
 use runbook_report::text::escape;
+
+use super::ini_text::{Detail, NAME, is_safe};
+
+const CONTAINER: &str = "etcd_container";
+const DATA_DIR: &str = "etcd_data_dir";
 
 /// The containers of one cluster.
 pub struct Containers {
@@ -85,4 +91,34 @@ impl Containers {
 fn listed(clusters: &[Vec<String>]) -> String {
     let each: Vec<_> = clusters.iter().map(|names| names.join(" and ")).collect();
     escape(&each.join("; "))
+}
+
+/// Drops the found variables that aren't written for a member in a container.
+pub(super) fn omit_variables(member: &mut MemberSpec, detail: Detail) {
+    if member.container.is_none() {
+        return;
+    }
+    if detail == Detail::Basic {
+        let basic = [NAME, CONTAINER, "etcd_scheme"];
+        member
+            .found
+            .retain(|variable| basic.contains(&variable.as_str()));
+    }
+    if !is_safe(&member.data_dir) {
+        // An inventory can't have this path, but the container shows it.
+        member.found.remove(DATA_DIR);
+    }
+}
+
+/// Has the name of the member's container written, even if it wasn't found but given.
+pub(super) fn add_container_variable(member: &mut MemberSpec) {
+    if member.container.is_some() && member.found.insert(CONTAINER.to_owned()) {
+        member.origins.remove(CONTAINER);
+    }
+}
+
+/// Whether the host's member runs in a container in which a script starts etcd.
+pub(super) fn has_script(host: &HostName, view: &View) -> bool {
+    let container = view.facts(host).and_then(|facts| facts.container.as_ref());
+    container.is_some_and(|found| found.has_script)
 }

@@ -10,10 +10,10 @@ use runbook_operations::inputs::inventories::absolute_key;
 use runbook_operations::inputs::request::{ClusterRequest, ConnectionOptions};
 use runbook_report::text::escape;
 
+use super::containers;
+
 /// The variable for a member's name, which each host has for itself.
-const NAME: &str = "etcd_name";
-const CONTAINER: &str = "etcd_container";
-const DATA_DIR: &str = "etcd_data_dir";
+pub(super) const NAME: &str = "etcd_name";
 
 /// How much an inventory says.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,19 +28,7 @@ pub enum Detail {
 fn adopted(view: &View, detail: Detail) -> BTreeMap<HostName, MemberSpec> {
     let adopt = |spec: &MemberSpec| {
         let mut adopted = view.adopted_member(spec);
-        if detail == Detail::Basic && spec.container.is_some() {
-            let basic = [NAME, CONTAINER, "etcd_scheme"];
-            adopted
-                .found
-                .retain(|variable| basic.contains(&variable.as_str()));
-        }
-        if adopted.found.contains(DATA_DIR)
-            && !is_safe(&adopted.data_dir)
-            && spec.container.is_some()
-        {
-            // An inventory can't have this path, but the container shows it.
-            adopted.found.remove(DATA_DIR);
-        }
+        containers::omit_variables(&mut adopted, detail);
         adopted
     };
     let specs = view.specs.iter();
@@ -57,10 +45,10 @@ pub fn whole_inventory(
     detail: Detail,
 ) -> String {
     let mut members = adopted(view, detail);
-    for spec in members.values_mut().filter(|spec| spec.container.is_some()) {
-        if detail == Detail::Full && spec.found.insert(CONTAINER.to_owned()) {
-            spec.origins.remove(CONTAINER);
-        }
+    if detail == Detail::Full {
+        members
+            .values_mut()
+            .for_each(containers::add_container_variable);
     }
     let Variables { shared, mut own } = found_variables(&members);
     let mut hosts = String::new();
@@ -72,8 +60,7 @@ pub fn whole_inventory(
         };
         let mut variables = own.remove(host).unwrap_or_default();
         // Once its container has stopped, etcd's default name would be assumed.
-        let container = view.facts(host).and_then(|facts| facts.container.as_ref());
-        if detail == Detail::Full && container.is_some_and(|c| c.has_script) && name == spec.name {
+        if detail == Detail::Full && containers::has_script(host, view) && name == spec.name {
             variables += &format!(" {NAME}={name}");
         }
         let address = quoted(address.unwrap_or(host).as_str());
@@ -214,7 +201,7 @@ pub fn quoted(value: &str) -> String {
     format!("{value:?}")
 }
 
-fn is_safe(value: &str) -> bool {
+pub(super) fn is_safe(value: &str) -> bool {
     value
         .chars()
         .all(|c| c.is_ascii_alphanumeric() || "_-./:@%+,".contains(c))
