@@ -55,8 +55,11 @@ impl World for RealWorld {
         // Connections are closed before the order, because etcd waits for its clients when it stops.
         // They are closed again after it, because only a new connection shows the order's effect.
         let disconnect = || {
-            let is_pod = matches!(self.state.access(host), Ok(HostAccess::Pod(_)));
-            if (!is_pod || order.actions.iter().any(|a| a.service_state().is_some()))
+            let is_apart = self
+                .state
+                .access(host)
+                .is_ok_and(HostAccess::runs_scripts_apart);
+            if (!is_apart || order.actions.iter().any(|a| a.service_state().is_some()))
                 && !order.actions.iter().all(|a| spares_members(a, &order.run))
             {
                 self.members.routes().close_kept();

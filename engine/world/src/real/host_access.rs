@@ -3,6 +3,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use runbook_host::LockCommand;
 use runbook_model::cluster::{MemberProbe, MemberQuery};
@@ -10,6 +11,7 @@ use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::MemberSpec;
 use runbook_run::world::{JournalUpdate, KeptHistory, KeptRun, SetAside};
+use runbook_snapshot::RaftConfig;
 
 use super::client_certificate::ClientCertificateError;
 use super::lock::{BrokenLock, LockTarget};
@@ -31,6 +33,48 @@ impl HostAccess {
         match self {
             Self::Shell(link) => Some(link),
             Self::Pod(pod) => pod.link(),
+        }
+    }
+
+    /// Fails if no program can run on the host.
+    pub fn required_link(&self) -> Result<&Arc<Link>, HostError> {
+        match self {
+            Self::Shell(link) => Ok(link),
+            Self::Pod(pod) => pod.link().ok_or_else(|| pod.lacks_shell()),
+        }
+    }
+
+    /// Looks for a shell that another process has started: a held pod has a maintenance pod.
+    pub async fn find_shell(&self) {
+        match self {
+            Self::Shell(_) => {}
+            Self::Pod(pod) => {
+                pod.find_shell(Duration::ZERO).await;
+            }
+        }
+    }
+
+    /// Where scripts keep their state, if the settings don't decide that.
+    pub const fn fixed_state_root(&self) -> Option<&'static str> {
+        match self {
+            Self::Shell(_) => None,
+            Self::Pod(_) => Some(crate::pod::STATE_ROOT),
+        }
+    }
+
+    /// Whether scripts run apart from etcd, so that only a stop or a start affects its connections.
+    pub const fn runs_scripts_apart(&self) -> bool {
+        match self {
+            Self::Shell(_) => false,
+            Self::Pod(_) => true,
+        }
+    }
+
+    /// Raft's configuration from the log that the runtime keeps. Empty if there is no such log.
+    pub async fn logged_raft_config(&self, member_id: u64) -> Result<RaftConfig, HostError> {
+        match self {
+            Self::Shell(_) => Ok(RaftConfig::default()),
+            Self::Pod(pod) => pod.logged_raft_config(member_id).await,
         }
     }
 

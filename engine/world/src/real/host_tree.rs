@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use runbook_backups::{
     BackupError, BackupKeys, FileTree, MAX_TREE_FILES, PlainSnapshot, TREE_BLOCK_SIZE, TreeFile,
@@ -15,7 +14,6 @@ use runbook_model::snapshot_name::HostPath;
 use tokio::runtime::Handle;
 
 use super::disk_files::Sent;
-use super::host_access::HostAccess;
 use super::world::RealWorld;
 
 impl RealWorld {
@@ -43,9 +41,8 @@ impl RealWorld {
         path: &HostPath,
         keys: BackupKeys,
     ) -> Result<PlainSnapshot, BackupError> {
-        // A held pod has a maintenance pod, which this process may not have seen yet.
-        if let Ok(HostAccess::Pod(pod)) = self.state.access(&host) {
-            pod.find_shell(Duration::ZERO).await;
+        if let Ok(access) = self.state.access(&host) {
+            access.find_shell().await;
         }
         let tree = self.host_tree(host, &path.host);
         let path = path.to_string();

@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 
 use super::disk_blocks::BLOCK_BYTES;
 use super::disk_files::text;
-use super::host_access::HostAccess;
 use super::world::RealWorld;
 
 const QUICK_SNAPSHOT_BYTES: u64 = 64 << 20;
@@ -157,10 +156,11 @@ impl RealWorld {
             Source::Database if has_shell && is_in_database => self.config_in_database(spec).await,
             Source::RaftFiles if has_shell => self.config_in_raft_files(spec, status).await,
             Source::PodLog => match self.state.access(&spec.host) {
-                Ok(HostAccess::Pod(pod)) => {
-                    pod.logged_raft_config(status.member_id).await.map_err(text)
-                }
-                Ok(HostAccess::Shell(_)) | Err(_) => Ok(RaftConfig::default()),
+                Ok(access) => access
+                    .logged_raft_config(status.member_id)
+                    .await
+                    .map_err(text),
+                Err(_) => Ok(RaftConfig::default()),
             },
             Source::Snapshot if is_in_database => {
                 if reading == VoteReading::Quick

@@ -71,10 +71,7 @@ impl RealWorldState {
 
     /// The connection to a host that can run programs.
     pub(crate) fn link(&self, host: &HostName) -> Result<Arc<Link>, HostError> {
-        match self.access(host)? {
-            HostAccess::Shell(link) => Ok(Arc::clone(link)),
-            HostAccess::Pod(pod) => pod.link().cloned().ok_or_else(|| pod.lacks_shell()),
-        }
+        self.access(host)?.required_link().cloned()
     }
 }
 
@@ -144,13 +141,12 @@ impl RealWorld {
         run: &'a str,
     ) -> ProgramContext<'a> {
         let member = self.specs.get(host).filter(|spec| spec.cluster == cluster);
+        let access = self.state.access(host).ok();
+        let fixed_root = access.and_then(HostAccess::fixed_state_root);
         ProgramContext {
             nonce,
             search_path: self.state.settings.search_path.as_deref(),
-            state_root: match self.state.access(host) {
-                Ok(HostAccess::Pod(_)) => Some(crate::pod::STATE_ROOT),
-                _ => self.state.settings.host_state_root.as_deref(),
-            },
+            state_root: fixed_root.or(self.state.settings.host_state_root.as_deref()),
             cluster,
             host: host.as_str(),
             run,
