@@ -13,8 +13,8 @@ use runbook_model::host::MemberSpec;
 use runbook_run::world::{JournalUpdate, KeptHistory, KeptRun, SetAside};
 use runbook_snapshot::RaftConfig;
 
-use super::client_certificate::ClientCertificateError;
-use super::lock::{BrokenLock, LockTarget};
+use super::apply::lock::{BrokenLock, LockTarget};
+use super::observe::client_certificate::ClientCertificateError;
 use super::world::RealWorld;
 use crate::etcd::{Credentials, PodConnection, Sharing};
 use crate::pod::Pod;
@@ -122,7 +122,9 @@ impl HostAccess {
         let key = spec.client_key.as_deref().unwrap_or_default();
         match self {
             Self::Shell(_) => Box::pin(world.credentials_on_host(spec, cert, key)).await,
-            Self::Pod(pod) => Box::pin(super::pod_member::credentials(pod, spec, cert, key)).await,
+            Self::Pod(pod) => {
+                Box::pin(super::pods::pod_member::credentials(pod, spec, cert, key)).await
+            }
         }
     }
 

@@ -14,12 +14,12 @@ use runbook_model::secret::SecretText;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
-use super::forward::SshForwarder;
 use super::host_access::HostAccess;
-use super::host_cache::HostCache;
-use super::snapshot::UnpackedSnapshots;
-use super::source_cluster::SeenMembers;
-use super::votes::{KnownConfig, KnownVotes};
+use super::observe::forward::SshForwarder;
+use super::observe::host_cache::HostCache;
+use super::observe::votes::{KnownConfig, KnownVotes};
+use super::snapshots::snapshot::UnpackedSnapshots;
+use super::snapshots::source_cluster::SeenMembers;
 use crate::etcd::Members;
 use crate::pod::Pod;
 use crate::settings::WorldSettings;
@@ -48,12 +48,12 @@ pub(super) struct RealWorldState {
     /// Held while a client certificate is read from a host.
     pub reading_certificate: Mutex<()>,
     pub snapshots: UnpackedSnapshots,
-    pub packed_files: super::packed_blocks::PackedFiles,
+    pub packed_files: super::transfer::packed_blocks::PackedFiles,
     pub seen_members: SeenMembers,
     pub votes: KnownVotes,
     /// What probes have found in each host's environments.
     pub log_filters: Mutex<BTreeMap<HostName, LogFilter>>,
-    pub reports: super::reports::Reports,
+    pub reports: super::apply::reports::Reports,
     /// The values of the runbook's `secret` parameters.
     pub hidden: std::sync::Mutex<Vec<SecretText>>,
     /// The members that last answered nothing because they had no leader.

@@ -1,0 +1,219 @@
+//! Runs the programs of steps `on here`: as the operator, with the operator's environment and
+//! working directory. Nothing is stored, because the run may go on from another machine.
+
+use std::io;
+use std::path::Path;
+use std::process::{Output, Stdio};
+
+use runbook_host::text::HeadTail;
+use runbook_model::action::{Action, Outcome};
+use runbook_model::program::OUTPUT_LIMIT;
+use runbook_model::program_values::{LateValues, ProgramReport, given_value};
+use runbook_model::secret::{MASK, SecretText};
+use runbook_run::world::Progress;
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::process::Command;
+
+use super::orders::OrderExecutor;
+
+/// Bytes to keep of each stream.
+const STREAM_LIMIT: u64 = 16 << 20;
+
+impl OrderExecutor<'_> {
+    pub(crate) async fn run_here(&self) -> Vec<Outcome> {
+        let mut outcomes = vec![Outcome::NotStarted; self.order.actions.len()];
+        for (at, action) in self.order.actions.iter().enumerate() {
+            let _ = self.progress.send(Progress::Started(at));
+            if action.is_needless_after(&outcomes[..at]) {
+                outcomes[at] = Outcome::Done { changed: false };
+                continue;
+            }
+            outcomes[at] = self
+                .run_action_here(at)
+                .await
+                .unwrap_or_else(|error| Outcome::Failed {
+                    status: None,
+                    reason: error.to_string(),
+                    output: String::new(),
+                });
+            if !matches!(outcomes[at], Outcome::Done { .. }) {
+                break;
+            }
+        }
+        outcomes
+    }
+
+    async fn run_action_here(&self, at: usize) -> io::Result<Outcome> {
+        let Action::Shell {
+            script,
+            env,
+            creates,
+            check,
+            read_only,
+            late,
+        } = &self.order.actions[at]
+        else {
+            return Err(io::Error::other(
+                "only programs can run on the control node",
+            ));
+        };
+        let exists = |path: &String| Path::new(path).symlink_metadata().is_ok();
+        if creates.as_ref().is_some_and(exists)
+            || self.check_here(check.as_deref(), env, late).await? == Some(true)
+        {
+            return Ok(Outcome::Done { changed: false });
+        }
+        let merge = if late.gives.is_some() {
+            ""
+        } else {
+            "exec >&2; "
+        };
+        let ended = self
+            .shell_here(&format!("{merge}{script}"), env, late)
+            .await?;
+        let mut printed = HeadTail::new(OUTPUT_LIMIT);
+        let value = late.gives.as_ref().and_then(|_| given_value(&ended.stdout));
+        let mut secrets: Vec<_> = late
+            .secrets
+            .iter()
+            .filter_map(|secret| secret.text.as_ref())
+            .collect();
+        let is_secret = value.as_ref().is_some_and(|value| {
+            late.gives_secret || masked(value.expose(), &secrets) != value.expose()
+        });
+        secrets.extend(value.as_ref().filter(|_| is_secret));
+        printed.push(masked(&String::from_utf8_lossy(&ended.stderr), &secrets).as_bytes());
+        let (output, status) = (printed.escaped(), ended.status.code());
+        for line in output.lines() {
+            let _ = self.progress.send(Progress::Line(line.to_owned()));
+        }
+        let reason = match status {
+            None => "the script was killed".to_owned(),
+            Some(code @ 1..) => format!("the script exited with status {code}"),
+            _ if ended.stdout.len() > OUTPUT_LIMIT => format!(
+                "the script gave more than {OUTPUT_LIMIT} bytes: print only what later steps need"
+            ),
+            _ => {
+                let is_unmet = !creates.iter().all(exists)
+                    || !read_only
+                        && matches!(
+                            self.check_here(check.as_deref(), env, late).await,
+                            Ok(Some(false)) | Err(_)
+                        );
+                self.world.state.reports.keep(
+                    self.host,
+                    self.order,
+                    ProgramReport {
+                        action: at,
+                        output,
+                        value,
+                        is_secret,
+                        is_unmet,
+                        kept: None,
+                    },
+                );
+                return Ok(Outcome::Done {
+                    changed: !read_only,
+                });
+            }
+        };
+        Ok(Outcome::Failed {
+            status,
+            reason,
+            output,
+        })
+    }
+
+    /// Whether the check succeeds, if there is one.
+    async fn check_here(
+        &self,
+        check: Option<&str>,
+        env: &[(String, String)],
+        late: &LateValues,
+    ) -> io::Result<Option<bool>> {
+        let Some(check) = check else { return Ok(None) };
+        Ok(Some(
+            self.shell_here(check, env, late).await?.status.success(),
+        ))
+    }
+
+    async fn shell_here(
+        &self,
+        script: &str,
+        env: &[(String, String)],
+        late: &LateValues,
+    ) -> io::Result<Output> {
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", script]).envs(env.iter().cloned());
+        for secret in &late.secrets {
+            let missing = || {
+                io::Error::other(format!(
+                    "the secret `{}` wasn't given",
+                    secret.secret.parameter
+                ))
+            };
+            command.env(
+                &secret.variable,
+                secret.text.as_ref().ok_or_else(missing)?.expose(),
+            );
+        }
+        // In a group of its own, it can finish after the first Ctrl-C, like work on hosts.
+        command
+            .process_group(0)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let mut child = command.spawn()?;
+        let group = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+        let ended = async {
+            let (stdout, stderr) =
+                tokio::try_join!(read(child.stdout.take()), read(child.stderr.take()))?;
+            Ok(Output {
+                status: child.wait().await?,
+                stdout,
+                stderr,
+            })
+        };
+        tokio::time::timeout_at(self.deadline, ended)
+            .await
+            .unwrap_or_else(|_| {
+                if let Some(group) = group {
+                    let _ = kill_process_group(group, Signal::KILL);
+                }
+                let limit_s = self.order.timeout_ms.div_ceil(1000);
+                Err(io::Error::other(format!(
+                    "it was stopped after its time limit of {limit_s} s"
+                )))
+            })
+    }
+}
+
+async fn read(stream: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(mut stream) = stream {
+        (&mut stream)
+            .take(STREAM_LIMIT)
+            .read_to_end(&mut bytes)
+            .await?;
+        if tokio::io::copy(&mut stream, &mut tokio::io::sink()).await? > 0 {
+            // Half of a secret wouldn't be masked.
+            let line_end = bytes.iter().rposition(|byte| *byte == b'\n');
+            bytes.truncate(
+                line_end
+                    .filter(|end| *end > OUTPUT_LIMIT)
+                    .unwrap_or(bytes.len()),
+            );
+            bytes.extend(b"\n(the rest is omitted)");
+        }
+    }
+    Ok(bytes)
+}
+
+fn masked(text: &str, secrets: &[&SecretText]) -> String {
+    let lines = secrets
+        .iter()
+        .flat_map(|secret| secret.expose().lines())
+        .filter(|line| !line.is_empty());
+    lines.fold(text.to_owned(), |text, line| text.replace(line, MASK))
+}

@@ -1,0 +1,218 @@
+//! Saves a member's snapshot on the control host, and moves a held backup into its store.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use runbook_backups::{Backup, BackupError, BackupKeys, HeldBackup, Manifest, RunBackup};
+use runbook_model::action::{Action, Outcome};
+use runbook_model::host::MemberSpec;
+use runbook_run::world::Progress;
+use runbook_snapshot::{InvalidSha256, VerifyError, parse_sha256};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout_at;
+
+use super::snapshot::{UnpackedSnapshots, with_help};
+use crate::etcd::{Destination, SaveError, SavedSnapshot, save_from_disk};
+use crate::real::apply::control_host::{SNAPSHOT_IDLE_LIMIT, failed};
+use crate::real::apply::orders::OrderExecutor;
+use crate::real::disk::replay::Recovery;
+use crate::real::disk::replayer::Replayer;
+use crate::real::transfer::upload_stream::transfer_reporter;
+
+const TAKE_ANOTHER: &str = "take a new backup with `backup.etcdrb`";
+
+#[derive(Debug, thiserror::Error)]
+enum StoreError {
+    #[error("{}", with_help(.0))]
+    Store(#[from] BackupError),
+    #[error(transparent)]
+    Corrupt(#[from] VerifyError),
+    #[error(transparent)]
+    Manifest(#[from] InvalidSha256),
+}
+
+impl OrderExecutor<'_> {
+    /// A snapshot that this run has already saved is reused; an incomplete one is taken again.
+    pub(crate) async fn save_snapshot(&self, action: &Action) -> Outcome {
+        let Action::SaveSnapshot {
+            member,
+            dest,
+            from_disk_with,
+            onto,
+            secrets,
+            purpose,
+            is_held,
+        } = action
+        else {
+            return failed("this action saves no snapshot".to_owned());
+        };
+        let world = self.world;
+        let Some(spec) = world.specs.get(member) else {
+            return failed(format!("`{member}` has no etcd member"));
+        };
+        let path = Path::new(dest);
+        let keys = &world.state.settings.backup_keys;
+        let held = if *is_held {
+            HeldBackup::at(path, keys)
+        } else {
+            None
+        };
+
+        let mut source = world.source_cluster(spec);
+        source.purpose = *purpose;
+        if let Some(sources) = secrets {
+            match Box::pin(world.seal_secrets(spec, sources, dest, |text| self.warn(text))).await {
+                Ok(sealed) => source.secrets = Some(sealed),
+                Err(why) if *is_held => self.warn(format!("the backup lacks its secrets: {why}")),
+                Err(why) => return failed(why),
+            }
+        }
+        let destination = Destination {
+            path,
+            source: &source,
+            run: &self.order.run,
+            keys,
+            replace: false,
+            idle: SNAPSHOT_IDLE_LIMIT,
+            held: held.as_ref(),
+        };
+        let saving = async {
+            let Some(etcd) = from_disk_with else {
+                return self.save_from_member(spec, destination).await;
+            };
+            let recovered = Box::pin(world.recover(Recovery {
+                spec,
+                etcd: Replayer::Member(etcd),
+                onto: onto.as_ref(),
+                run: &self.order.run,
+                limit: Duration::from_millis(self.order.timeout_ms),
+            }));
+            let recovered = async { recovered.await.map_err(|error| error.to_string()) };
+            save_from_disk(spec, destination, recovered).await
+        };
+        match timeout_at(self.deadline, saving).await {
+            Ok(Ok(saved)) => self.note_saved(destination, &saved),
+            Ok(Err(error)) => failed(format!("{error}: {}", error.help())),
+            Err(_) => failed(self.time_limit_text()),
+        }
+    }
+
+    async fn save_from_member(
+        &self,
+        spec: &MemberSpec,
+        destination: Destination<'_>,
+    ) -> Result<SavedSnapshot, SaveError> {
+        let on_disk = Box::pin(self.world.known_database(spec)).await;
+        let mut report = transfer_reporter(self.progress.clone());
+        let members = &self.world.members;
+        members
+            .save_known(spec, destination, on_disk, &mut report)
+            .await
+    }
+
+    fn note_saved(&self, destination: Destination<'_>, saved: &SavedSnapshot) -> Outcome {
+        if let Some(text) = saved.manifest.corruption_warning() {
+            self.warn(text);
+        }
+        if let Some(why) = &saved.not_held {
+            self.warn(format!("the backup went to its store at once: {why}"));
+        }
+        let snapshots = &self.world.state.snapshots;
+        match destination.held {
+            Some(_) => snapshots.note_copy(destination.path, saved),
+            None => snapshots.note_saved(destination.path, saved),
+        }
+        // A held backup still has to be stored, also if the run is rolled back.
+        Outcome::Done {
+            changed: saved.changed || destination.held.is_some(),
+        }
+    }
+
+    /// Never fails: the cluster is more important than this backup.
+    pub(crate) async fn store_backup(&self, dest: &str) -> Outcome {
+        let state = Arc::clone(&self.world.state);
+        let path = Path::new(dest).to_owned();
+        let held = HeldBackup::at(&path, &state.settings.backup_keys);
+        let Some((manifest, held)) = held
+            .as_ref()
+            .and_then(HeldBackup::manifest)
+            .zip(held.clone())
+        else {
+            return self.without_held_file(dest, held.as_ref()).await;
+        };
+        let file = held.file().display().to_string();
+        let storing = spawn_blocking(move || {
+            let keys = state.settings.backup_keys.without_asking();
+            store(&held, &path, manifest, &state.snapshots, &keys)
+        });
+        let why = match timeout_at(self.deadline, storing).await {
+            Ok(Ok(Ok(backup))) => {
+                if let Some(text) = backup.manifest.corruption_warning() {
+                    self.warn(text);
+                }
+                return Outcome::Done { changed: true };
+            }
+            Ok(Ok(Err(StoreError::Corrupt(error @ VerifyError::Rejected { .. })))) => {
+                self.warn(format!(
+                    "the backup wasn't stored, because {file} on the control node is corrupt: {error}; {TAKE_ANOTHER}, and then delete that file"
+                ));
+                return Outcome::Done { changed: false };
+            }
+            Ok(Ok(Err(error))) => error.to_string(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => self.time_limit_text(),
+        };
+        self.warn(format!("the backup wasn't stored: {why}"));
+        self.warn(format!(
+            "the snapshot is still in {file} on the control node, unencrypted: {TAKE_ANOTHER} once the store works, and then delete that file"
+        ));
+        Outcome::Done { changed: false }
+    }
+
+    /// An earlier attempt may have stored the backup, or another control node may hold it. An undo
+    /// also follows a save that never ended.
+    async fn without_held_file(&self, dest: &str, held: Option<&HeldBackup>) -> Outcome {
+        if let Some(Err(error)) = held.map(HeldBackup::remove) {
+            self.warn(with_help(&error));
+        }
+        if self.order.undo {
+            return Outcome::Done { changed: false };
+        }
+        let keys = self.world.state.settings.backup_keys.clone();
+        let path = Path::new(dest).to_owned();
+        let is_stored = spawn_blocking(move || match RunBackup::parse(&path) {
+            Some(pending) => pending.find(&keys).is_ok(),
+            None => Manifest::of(&path, &keys).is_some_and(|found| found.stored.is_some()),
+        });
+        if !matches!(timeout_at(self.deadline, is_stored).await, Ok(Ok(true))) {
+            self.warn(format!(
+                "this control node doesn't have the run's snapshot, so it stores no backup: {TAKE_ANOTHER}. The control node that saved the snapshot may still have it, unencrypted, in `held` in its state directory"
+            ));
+        }
+        Outcome::Done { changed: false }
+    }
+
+    fn time_limit_text(&self) -> String {
+        let seconds = self.order.timeout_ms.div_ceil(1000);
+        format!("it exceeded its time limit of {seconds} s")
+    }
+
+    fn warn(&self, text: String) {
+        drop(self.progress.send(Progress::Warning(text)));
+    }
+}
+
+/// `path` is the backup's name in the plan. A process that has saved it needn't verify it again.
+fn store(
+    held: &HeldBackup,
+    path: &Path,
+    manifest: Manifest,
+    snapshots: &UnpackedSnapshots,
+    keys: &BackupKeys,
+) -> Result<Backup, StoreError> {
+    let sha256 = parse_sha256(&manifest.sha256)?;
+    let plain = snapshots.open(path, keys)?;
+    let verified = snapshots.verified.verify(&plain, Some(&sha256))?;
+    Ok(held.store(&verified, manifest, keys)?)
+}

@@ -1,0 +1,136 @@
+//! Collects a cluster's secrets for its backup, and brings them back.
+
+use std::path::Path;
+
+use runbook_backups::{BackupKeys, Manifest, SealedSecrets, SecretFiles};
+use runbook_model::facts::{FileQuery, ProbeRequest, sha256};
+use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::snapshot::{ENCRYPTION_FILE, SavedSecrets, SecretSources, TOKEN_FILE};
+use runbook_model::snapshot_name::SnapshotName;
+use runbook_pki::store::transfer::{read_all, write_all};
+use runbook_pki::{PkiError, hide_from_git, inspect};
+use runbook_run::world::Observe as _;
+use secrecy::{ExposeSecret as _, SecretString};
+
+use super::snapshot::with_help;
+use crate::real::world::RealWorld;
+
+/// Bytes that are read of an encryption configuration.
+const CONFIG_LIMIT: u64 = 256 << 10;
+
+impl RealWorld {
+    /// A backup without some secret is better than no backup, so `warn` gets what can't be read.
+    pub(crate) async fn seal_secrets(
+        &self,
+        spec: &MemberSpec,
+        sources: &SecretSources,
+        backup: &str,
+        warn: impl Fn(String),
+    ) -> Result<SealedSecrets, String> {
+        let mut files = read_all(Path::new(&spec.control_pki_dir)).unwrap_or_else(|error| {
+            warn(format!("the backup lacks `pki_dir`: {error}"));
+            SecretFiles::new()
+        });
+        for (name, what, places) in [
+            (
+                ENCRYPTION_FILE,
+                "the API server's encryption configuration",
+                &sources.encryption_configs,
+            ),
+            (TOKEN_FILE, "the server's token", &sources.tokens),
+        ] {
+            let mut failure = None;
+            for (host, path) in places {
+                let read = self.read_secret(host, path).await;
+                failure = read.map(|text| files.insert(name.to_owned(), text)).err();
+                if failure.is_none() {
+                    break;
+                }
+            }
+            if let Some(why) = failure {
+                warn(format!("the backup lacks {what}: {why}"));
+            }
+        }
+        if files.is_empty() {
+            warn(format!(
+                "`backup_secrets` found nothing to save: {} has no certificates, and no encryption configuration or token was read from a host",
+                spec.control_pki_dir
+            ));
+        }
+        SealedSecrets::seal(&files, backup.as_ref(), &self.state.settings.backup_keys)
+            .map_err(|error| with_help(&error))
+    }
+
+    async fn read_secret(&self, host: &HostName, path: &str) -> Result<SecretString, String> {
+        let request = ProbeRequest {
+            files: vec![FileQuery {
+                path: path.to_owned(),
+                content_limit: CONFIG_LIMIT,
+            }],
+            ..ProbeRequest::default()
+        };
+        let mut facts = self
+            .probe(host, &request)
+            .await
+            .map_err(|error| error.to_string())?;
+        let file = facts.files.remove(path).unwrap_or_default();
+        file.content
+            .map(Into::into)
+            .ok_or_else(|| match file.secret {
+                true => {
+                    format!("a run wrote {path} on `{host}` from secrets, so it isn't read back")
+                }
+                false => format!("`{host}` has no readable file {path}"),
+            })
+    }
+}
+
+/// None if the backup has no secrets.
+fn open(manifest: &Manifest, keys: &BackupKeys) -> Option<Result<SecretFiles, String>> {
+    let opened = manifest
+        .secrets
+        .as_ref()?
+        .open(manifest.id().as_ref(), keys);
+    Some(opened.map_err(|error| error.to_string()))
+}
+
+pub(crate) fn describe(
+    manifest: &Manifest,
+    keys: &BackupKeys,
+) -> Option<Result<SavedSecrets, String>> {
+    let digest = |text: &SecretString| sha256(text.expose_secret().as_bytes());
+    let client = |files: &SecretFiles| inspect(files.get("client.crt")?.expose_secret()).ok();
+    Some(open(manifest, keys)?.map(|files| {
+        SavedSecrets {
+            client_name: client(&files).and_then(|found| found.common_name),
+            client_not_after: client(&files).map(|found| found.not_after),
+            files: files
+                .iter()
+                .map(|(name, text)| (name.clone(), digest(text)))
+                .collect(),
+        }
+    }))
+}
+
+/// The arguments are those of `Action::RestoreSecrets`. Returns whether any file changed.
+pub(crate) fn restore(
+    source: &SnapshotName,
+    dir: &Path,
+    aside: &Path,
+    names: &[String],
+    keys: &BackupKeys,
+) -> Result<bool, String> {
+    let manifest = Manifest::of(source.original().as_ref(), keys);
+    let opened = manifest.and_then(|manifest| open(&manifest, keys));
+    let mut files = opened.ok_or_else(|| format!("`{source}` has no manifest with secrets"))??;
+    if let Some(name) = names.iter().find(|name| !files.contains_key(*name)) {
+        return Err(format!("`{source}` doesn't include `{name}`"));
+    }
+    files.retain(|name, _| names.contains(name));
+    let written = write_all(dir, aside, &files);
+    // Even a write that fails may have written keys.
+    let hidden = [dir, aside].into_iter().try_for_each(hide_from_git);
+    written
+        .and_then(|changed| hidden.map(|()| changed))
+        .map_err(|error: PkiError| format!("{error}: {}", error.help()))
+}

@@ -1,0 +1,110 @@
+//! The snapshot that hosts get for a restore: without free pages, and without the leases that end.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use runbook_backups::{BackupKeys, TemporaryFile};
+use runbook_model::leases::LeaseRemoval;
+use runbook_model::snapshot_name::SnapshotName;
+use runbook_snapshot::{CutError, HistoryError, KeyHistory, Revocation, VerifiedSnapshot};
+
+use super::snapshot::{UnpackedSnapshots, with_help};
+
+/// By the original's SHA-256 and what is left out. None: the copy couldn't be written.
+pub(crate) type SentSnapshots =
+    Mutex<BTreeMap<(String, LeaseRemoval), Option<(TemporaryFile, VerifiedSnapshot)>>>;
+
+impl UnpackedSnapshots {
+    /// `sha256` is the planned one of `source`. Blocks while it writes the copy.
+    pub(crate) fn to_restore(
+        &self,
+        source: &SnapshotName,
+        sha256: Option<&str>,
+        removal: &LeaseRemoval,
+        keys: &BackupKeys,
+        warn: impl FnOnce(String),
+    ) -> Result<VerifiedSnapshot, String> {
+        let original = self.original(source, sha256, keys)?;
+        let is_defragmented = self.stands_for(source.as_ref()).is_some();
+        if removal.is_empty() && (is_defragmented || !original.is_fragmented()) {
+            return Ok(original);
+        }
+        let mut sent = self.sent.lock().unwrap_or_else(PoisonError::into_inner);
+        let key = (original.sha256().to_owned(), removal.clone());
+        if !sent.contains_key(&key) {
+            let copy = write_copy(&original, removal);
+            // The copy has a hash of its own, which would hide a change to the original.
+            self.original(source, sha256.or(Some(original.sha256())), keys)?;
+            match (&copy, removal.is_empty()) {
+                (Ok(_), _) => {}
+                (Err(why), false) => return Err(format!("`{source}`: {why}")),
+                (Err(why), true) => warn(format!("`{source}` is sent with its free pages: {why}")),
+            }
+            sent.insert(key.clone(), copy.ok());
+        }
+        Ok(sent[&key]
+            .as_ref()
+            .map_or(original, |(_, copy)| copy.clone()))
+    }
+
+    fn original(
+        &self,
+        source: &SnapshotName,
+        sha256: Option<&str>,
+        keys: &BackupKeys,
+    ) -> Result<VerifiedSnapshot, String> {
+        let verified = match source.earlier() {
+            Some(earlier) => self.cut(earlier, keys)?.verified.clone(),
+            None => {
+                let plain = self
+                    .open(source.as_ref(), keys)
+                    .map_err(|error| with_help(&error))?;
+                let verified = self.verified.verify(&plain, None);
+                verified.map_err(|error| format!("`{source}`: {error}; {}", error.help()))?
+            }
+        };
+        let stands_for = self.stands_for(source.as_ref());
+        match sha256.is_none_or(|planned| {
+            planned == verified.sha256() || Some(planned) == stands_for.as_deref()
+        }) {
+            true => Ok(verified),
+            false => Err(format!("`{source}` has changed since the plan was made")),
+        }
+    }
+}
+
+fn write_copy(
+    original: &VerifiedSnapshot,
+    removal: &LeaseRemoval,
+) -> Result<(TemporaryFile, VerifiedSnapshot), String> {
+    let file = TemporaryFile::create().map_err(|error| with_help(&error))?;
+    let database = original.database();
+    file.check_room((database.pages - database.free_pages) * database.page_size)
+        .map_err(|error| with_help(&error))?;
+    match revocation(original, removal)
+        .and_then(|revoked| original.defragment(&revoked, &file.path()))
+    {
+        Ok(copy) => Ok((file, copy)),
+        Err(error) => Err(format!("{error}; {}", error.help())),
+    }
+}
+
+fn revocation(original: &VerifiedSnapshot, removal: &LeaseRemoval) -> Result<Revocation, CutError> {
+    let mut revoked = Revocation::default();
+    if !removal.is_empty() {
+        for (id, lease) in KeyHistory::open(original.path())?
+            .leases()
+            .map_err(HistoryError::Read)?
+        {
+            let ends = removal.ends(id, lease.seconds);
+            revoked.leases.extend(ends.then_some(id));
+            revoked.keys.extend(
+                lease
+                    .keys
+                    .into_iter()
+                    .filter(|key| ends || removal.releases(key)),
+            );
+        }
+    }
+    Ok(revoked)
+}
