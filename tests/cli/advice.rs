@@ -179,7 +179,7 @@ const SPELLS_COMMANDS: [&str; 9] = [
     "engine/cli/src/main.rs",
     "engine/cli/src/topics.rs",
     "engine/diagnosis/src/explain/",
-    "engine/model/src/saved_plan.rs",
+    "engine/model/src/plans/saved_plan.rs",
     "engine/monitor/src/alert.rs",
     "engine/sim/src/campaign/",
 ];

@@ -480,7 +480,7 @@ fn every_environment_variable_is_explained() {
 #[test]
 fn every_exit_code_is_explained() {
     let commands = read("engine/operations/src/context/exit.rs");
-    let runs = read("engine/model/src/event.rs");
+    let runs = read("engine/model/src/records/event.rs");
     let (_, runs) = runs.split_once("fn exit_code").unwrap();
     let (runs, _) = runs.split_once("\n    }").unwrap();
     let known = words_after(&commands, "u8 = ").chain(words_after(runs, "=> "));

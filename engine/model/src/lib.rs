@@ -26,67 +26,35 @@
 //! [`evaluate()`]: guard::evaluate()
 //! [`Verdict`]: guard::Verdict
 
-pub mod action;
 pub mod advice;
-pub mod agreement;
-pub mod auth;
-pub mod backup_name;
-pub mod change;
-pub mod cluster;
 pub mod condition;
 pub mod confirmation;
-pub mod container;
+mod contents;
 pub mod data;
-pub mod effects;
-pub mod endpoint_url;
 pub mod etcd_log;
-pub mod event;
-pub mod facts;
-pub mod forecast;
-pub mod format;
 pub mod guard;
-pub mod history;
-pub mod host;
+mod hosts;
 pub mod inspection;
 pub mod installation;
-pub mod json;
-pub mod key_restore;
-pub mod keys;
-pub mod leases;
-pub mod line;
-mod member_checks;
-pub mod member_list;
-pub mod package;
-pub mod patch;
-pub mod peer_tls;
-pub mod plan;
+mod members;
+mod plans;
 pub mod pod;
-pub mod program;
-pub mod program_values;
-pub mod quorum;
-pub mod restored_alone;
-pub mod room;
-pub mod saved_plan;
-pub mod secret;
-mod service_change;
-pub mod settling;
+mod records;
 pub mod shell;
-pub mod silence;
-pub mod sizing;
-pub mod skipped_writes;
-pub mod snapshot;
-pub mod snapshot_name;
-pub mod step_quorum;
-pub mod step_role;
-pub mod stored;
-pub mod system_dirs;
-pub mod systemd;
-pub mod thresholds;
-pub mod tree;
 pub mod units;
-pub mod unstored_diffs;
 pub mod view;
-pub mod vitals;
-pub mod votes;
+
+// The folders only sort the files. Code names a module without its folder.
+pub use contents::{backup_name, key_restore, keys, leases, snapshot, snapshot_name, stored};
+pub use hosts::{container, facts, host, package, program, room, system_dirs, systemd, tree};
+pub use members::{
+    agreement, auth, cluster, endpoint_url, member_list, peer_tls, quorum, restored_alone,
+    settling, silence, sizing, skipped_writes, thresholds, vitals, votes,
+};
+pub use plans::{
+    action, change, effects, forecast, line, patch, plan, program_values, saved_plan, secret,
+    step_quorum, step_role, unstored_diffs,
+};
+pub use records::{event, format, history, json};
 
 pub use runbook_etcd::version;

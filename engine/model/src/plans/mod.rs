@@ -1,0 +1,17 @@
+//! Plans: their steps and actions, what those do to a host, and what a run will cost.
+
+pub mod action;
+pub mod change;
+pub mod effects;
+pub mod forecast;
+pub mod line;
+pub(crate) mod member_checks;
+pub mod patch;
+pub mod plan;
+pub mod program_values;
+pub mod saved_plan;
+pub mod secret;
+pub(crate) mod service_change;
+pub mod step_quorum;
+pub mod step_role;
+pub mod unstored_diffs;
