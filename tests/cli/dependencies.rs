@@ -1,7 +1,6 @@
 //! Which crate may depend on which. `docs/architecture.md` gives the reasons.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -138,11 +137,13 @@ fn only_the_outer_crates_reach_the_network() {
 
 #[test]
 fn the_evaluator_imports_no_verbs() {
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../plan/src");
+    let sources = files("engine/plan/src", "rs");
     let mut open = vec!["eval".to_owned(), "template".to_owned()];
     let mut seen = BTreeSet::new();
     while let Some(module) = open.pop() {
-        let Ok(text) = std::fs::read_to_string(sources.join(format!("{module}.rs"))) else {
+        let mut paths = ["", "expressions/", "inputs/", "files/"].iter();
+        let found = paths.find_map(|dir| sources.get(&format!("engine/plan/src/{dir}{module}.rs")));
+        let Some(text) = found else {
             panic!("the evaluator uses `{module}`, through some of {seen:?}");
         };
         for path in text.split("crate::").skip(1) {

@@ -20,57 +20,30 @@
 //! - `rehearse`: turns a plan into its rehearsal.
 //! - `plan_file`, `facts` and `drift`: saved plans, what they depend on, and what changed since.
 
-mod archives;
-mod backup_purpose;
-mod budget;
 mod build;
-mod conditions;
-mod conversions;
-mod data_needs;
-mod drift;
 mod error;
-mod eval;
-mod facts;
-mod guards;
-mod host_files;
-mod host_values;
-mod hosts;
-mod joining_names;
-mod key_values;
-mod limits;
-mod local_paths;
-mod local_scripts;
-mod loops;
-mod member;
-mod member_state;
-mod other_clusters;
-mod parameter_values;
-mod parameters;
-mod patches;
-mod paths;
+mod expressions;
+mod files;
+mod inputs;
 mod plan_cluster;
-mod plan_file;
-mod pods;
 mod predict;
 mod prepare;
-mod program;
-mod recovery_gaps;
-mod rehearse;
-mod request;
-mod restore_once;
-mod saved_arguments;
-mod secret;
-mod select;
-mod shown_files;
-mod stored_secrets;
-mod targets;
-mod template;
-mod template_hosts;
-mod tree;
-mod value;
+mod rules;
+mod saved;
 mod verbs;
-mod version_path;
-mod walk;
+
+// The folders only sort the files. Code names a module without its folder.
+use expressions::{
+    budget, conditions, conversions, eval, guards, host_values, key_values, member, member_state,
+    program, secret, select, template, template_hosts, tree, value, version_path,
+};
+use files::{host_files, patches, paths, shown_files};
+use inputs::{
+    archives, backup_purpose, data_needs, hosts, limits, loops, other_clusters, parameter_values,
+    parameters, request, targets, walk,
+};
+use rules::{joining_names, pods, recovery_gaps, rehearse, restore_once};
+use saved::{drift, facts, local_paths, local_scripts, plan_file, saved_arguments, stored_secrets};
 
 pub use backup_purpose::saves_routine_backup;
 pub use build::{evaluate_guards, plan};

@@ -38,11 +38,11 @@ pub(crate) const UNIT_TEMPLATE: &str = "etcd.service.j2";
 const BUILT_IN: [(&str, &str); 2] = [
     (
         CONFIG_TEMPLATE,
-        include_str!("../../../playbooks/templates/etcd.conf.j2"),
+        include_str!("../../../../playbooks/templates/etcd.conf.j2"),
     ),
     (
         UNIT_TEMPLATE,
-        include_str!("../../../playbooks/templates/etcd.service.j2"),
+        include_str!("../../../../playbooks/templates/etcd.service.j2"),
     ),
 ];
 
