@@ -12,55 +12,28 @@
 //! The manifest is written last: a backup without one doesn't exist. No backup is ever
 //! overwritten.
 
-mod aws_login;
-mod aws_profile;
-mod backup;
-mod backups;
-mod bucket;
-mod bucket_client;
-mod bucket_error;
-mod bucket_settings;
-mod chain;
-mod checkout;
-mod choice;
-mod cluster;
-mod content;
-mod database;
-mod directory;
-mod download;
-mod encryption;
+mod catalog;
 mod error;
-mod failures;
-mod frames;
-mod hashing_copy;
-mod hashing_writer;
-mod held;
 mod history;
-mod http;
-mod keep_rules;
-mod key_evidence;
-mod keys;
-mod known;
-mod listing;
-mod manifest;
-mod memory;
-mod mounts;
-mod names;
-mod packing;
-mod passphrase;
-mod plain_snapshot;
-mod protection;
-mod provider;
-mod prune;
-mod revisions;
-mod run_backup;
 mod search;
-mod secrets;
-mod signature;
-mod silence;
-mod store;
-mod temporary_file;
-mod upload;
+mod security;
+mod snapshots;
+mod stores;
+
+// The folders only sort the files. Code names a module without its folder.
+use catalog::{
+    backup, backups, checkout, choice, cluster, held, keep_rules, listing, manifest, names, prune,
+    revisions, run_backup,
+};
+use security::{chain, encryption, keys, passphrase, protection, secrets, signature};
+use snapshots::{
+    content, database, frames, hashing_copy, hashing_writer, key_evidence, packing, plain_snapshot,
+    temporary_file,
+};
+use stores::{
+    aws_login, aws_profile, bucket, bucket_client, bucket_error, bucket_settings, directory,
+    download, http, memory, mounts, provider, silence, store, upload,
+};
 
 pub use backup::{Backup, Doubt, Unusable};
 pub use backups::Backups;
