@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
 use http::header::{
     CONNECTION, HOST, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL, SEC_WEBSOCKET_VERSION, UPGRADE,
 };
@@ -19,14 +20,14 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use runbook_model::host::HostName;
 use serde_json::Value;
-use tokio::io::{
-    AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader, DuplexStream,
-};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
-use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::Role;
+use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::kubectl::{Kind, Kubectl};
 use super::maintenance_definition::TOOLS_CONTAINER;
@@ -45,15 +46,6 @@ const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 const END_OF_STREAM: u8 = 255;
-
-// Opcodes and flags of a frame (RFC 6455).
-const CONTINUATION: u8 = 0;
-const BINARY: u8 = 2;
-const CLOSE: u8 = 8;
-const PING: u8 = 9;
-const PONG: u8 = 10;
-const FINAL: u8 = 0x80;
-const MASKED: u8 = 0x80;
 
 /// The connection ends with the command, or when output arrives after `output` was dropped.
 pub(super) struct RemoteCommand {
@@ -122,17 +114,17 @@ async fn upgrade(stream: UnixStream, path: &str) -> Result<Upgraded, Option<Stat
 }
 
 impl RemoteCommand {
-    fn over(socket: impl AsyncRead + AsyncWrite + Send + 'static) -> io::Result<Self> {
+    fn over(socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> io::Result<Self> {
         let (input, to_send) = pipe::pipe()?;
         let (mut stdout, output) = pipe::pipe()?;
         let (mut stderr, errors) = tokio::io::duplex(CHUNK_BYTES);
         let has_succeeded = tokio::spawn(async move {
-            let (reader, writer) = tokio::io::split(socket);
-            let (pings, to_answer) = mpsc::channel(1);
-            let sending = tokio::spawn(send(to_send, writer, to_answer));
+            let socket = WebSocketStream::from_raw_socket(socket, Role::Client, None).await;
+            let (writer, reader) = socket.split();
+            let sending = tokio::spawn(send(to_send, writer));
             let mut status = Vec::new();
             // Only the status shows how the command has ended, whatever happens to the connection.
-            let _ = receive(reader, &mut stdout, &mut stderr, &mut status, pings).await;
+            let _ = receive(reader, &mut stdout, &mut stderr, &mut status).await;
             sending.abort();
 
             let failure = failure(&status);
@@ -170,117 +162,68 @@ fn failure(status: &[u8]) -> Option<String> {
 
 async fn send(
     mut input: pipe::Receiver,
-    mut socket: impl AsyncWrite + Unpin,
-    mut pings: mpsc::Receiver<Vec<u8>>,
+    mut socket: impl Sink<Message, Error = Error> + Unpin,
 ) -> io::Result<()> {
-    let mut message = vec![STDIN; 1 + CHUNK_BYTES];
+    let mut chunk = vec![STDIN; 1 + CHUNK_BYTES];
     let mut is_open = true;
     loop {
-        let next = tokio::select! {
-            read = input.read(&mut message[1..]), if is_open => match read? {
+        let message = tokio::select! {
+            read = input.read(&mut chunk[1..]), if is_open => match read? {
                 0 => {
                     is_open = false;
-                    frame(BINARY, &[END_OF_STREAM, STDIN])
+                    Message::binary(vec![END_OF_STREAM, STDIN])
                 }
-                count => frame(BINARY, &message[..=count]),
+                count => Message::binary(chunk[..=count].to_vec()),
             },
-            Some(payload) = pings.recv() => frame(PONG, &payload),
-            () = sleep(PING_PAUSE) => frame(PING, &[]),
+            () = sleep(PING_PAUSE) => Message::Ping(Vec::new().into()),
         };
-        socket.write_all(&next).await?;
-        socket.flush().await?;
+        socket.send(message).await.map_err(io::Error::other)?;
     }
-}
-
-/// A client's frame needs a mask, which keeps a web page from choosing the bytes that a cache sees.
-/// No page is involved here, so the mask is zero, and the payload stays as it is.
-fn frame(opcode: u8, payload: &[u8]) -> Vec<u8> {
-    let mut frame = vec![FINAL | opcode];
-    match (u8::try_from(payload.len()), u16::try_from(payload.len())) {
-        (Ok(length @ ..126), _) => frame.push(MASKED | length),
-        (_, Ok(length)) => {
-            frame.push(MASKED | 126);
-            frame.extend(length.to_be_bytes());
-        }
-        (_, Err(_)) => {
-            frame.push(MASKED | 127);
-            frame.extend((payload.len() as u64).to_be_bytes());
-        }
-    }
-    frame.extend([0; 4]);
-    frame.extend_from_slice(payload);
-    frame
 }
 
 /// Passes each stream on, until the server closes the connection.
 async fn receive(
-    socket: impl AsyncRead + Unpin,
+    mut socket: impl Stream<Item = Result<Message, Error>> + Unpin,
     stdout: &mut pipe::Sender,
     stderr: &mut DuplexStream,
     status: &mut Vec<u8>,
-    pings: mpsc::Sender<Vec<u8>>,
 ) -> io::Result<()> {
-    let mut socket = BufReader::with_capacity(CHUNK_BYTES, socket);
-    let mut stream = None;
-    loop {
-        let opcode = socket.read_u8().await? & 0x0f;
-        let length = match socket.read_u8().await? {
-            126 => socket.read_u16().await?.into(),
-            127 => socket.read_u64().await?,
-            length @ ..126 => length.into(),
-            // A server never masks a frame.
-            _ => return Err(io::ErrorKind::InvalidData.into()),
+    while let Some(message) = socket.next().await {
+        let bytes = match message.map_err(io::Error::other)? {
+            Message::Binary(bytes) => bytes,
+            Message::Close(_) => break,
+            Message::Text(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => continue,
         };
-        let mut payload = (&mut socket).take(length);
-        match opcode {
-            BINARY => stream = None,
-            CONTINUATION => {}
-            PING | PONG if length < 126 => {
-                let mut echo = Vec::new();
-                payload.read_to_end(&mut echo).await?;
-                // While an answer is waiting, the server needs no second one.
-                if opcode == PING {
-                    let _ = pings.try_send(echo);
-                }
-                continue;
-            }
-            CLOSE => return Ok(()),
-            _ => return Err(io::ErrorKind::InvalidData.into()),
+        match bytes.split_first() {
+            Some((&STDOUT, data)) => stdout.write_all(data).await?,
+            Some((&STDERR, data)) => stderr.write_all(data).await?,
+            Some((&STATUS, data)) if status.len() < CHUNK_BYTES => status.extend_from_slice(data),
+            Some(_) | None => {}
         }
-
-        // A proxy may split a message anywhere, and only its first byte names the stream.
-        if stream.is_none() && length > 0 {
-            stream = Some(payload.read_u8().await?);
-        }
-        match stream {
-            Some(STDOUT) => tokio::io::copy_buf(&mut payload, stdout).await?,
-            Some(STDERR) => tokio::io::copy_buf(&mut payload, stderr).await?,
-            Some(STATUS) if status.len() < CHUNK_BYTES && length <= CHUNK_BYTES as u64 => {
-                tokio::io::copy_buf(&mut payload, status).await?
-            }
-            Some(_) | None => tokio::io::copy_buf(&mut payload, &mut tokio::io::sink()).await?,
-        };
     }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn connected() -> (RemoteCommand, DuplexStream) {
+    async fn connected() -> (RemoteCommand, WebSocketStream<DuplexStream>) {
         let (client, server) = tokio::io::duplex(1 << 20);
+        let server = WebSocketStream::from_raw_socket(server, Role::Server, None).await;
         (RemoteCommand::over(client).unwrap(), server)
     }
 
-    fn message(stream: u8, text: &str) -> Vec<u8> {
-        let length = u8::try_from(1 + text.len()).unwrap();
-        [&[FINAL | BINARY, length, stream], text.as_bytes()].concat()
+    fn message(stream: u8, text: &str) -> Message {
+        Message::binary([&[stream], text.as_bytes()].concat())
     }
 
     /// The output, the errors and the success of a command whose server sends this and hangs up.
-    async fn after(frames: &[Vec<u8>]) -> (String, String, bool) {
-        let (mut command, mut server) = connected();
-        server.write_all(&frames.concat()).await.unwrap();
+    async fn after(messages: &[Message]) -> (String, String, bool) {
+        let (mut command, mut server) = connected().await;
+        for message in messages {
+            server.send(message.clone()).await.unwrap();
+        }
         drop(server);
         let (mut output, mut errors) = (String::new(), String::new());
         command.output.read_to_string(&mut output).await.unwrap();
@@ -289,23 +232,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn passes_on_messages_of_any_size_and_in_any_parts() {
+    async fn passes_on_each_stream() {
         let long = "x".repeat(70_000);
         let ended = after(&[
             message(STDOUT, ""),
-            vec![BINARY, 0, CONTINUATION, 2, STDOUT, b'a'],
-            vec![FINAL | PING, 1, b'?'],
-            vec![FINAL | CONTINUATION, 1, b'b'],
+            message(STDOUT, "a"),
             message(STDERR, "note"),
-            vec![FINAL | BINARY, 126, 1, 1, STDOUT],
-            long[..256].into(),
-            vec![FINAL | BINARY, 127, 0, 0, 0, 0, 0, 1, 0x11, 0x71, STDOUT],
-            long.clone().into(),
+            message(STDOUT, &long),
             message(STATUS, r#"{"status":"Success"}"#),
         ])
         .await;
-        let output = format!("ab{}{long}", &long[..256]);
-        assert_eq!(ended, (output, "note".to_owned(), true));
+        assert_eq!(ended, (format!("a{long}"), "note".to_owned(), true));
     }
 
     #[tokio::test]
@@ -316,13 +253,10 @@ mod tests {
             (message(STATUS, exit), "command terminated with exit code 3"),
             (message(STATUS, r#"{"message":"gone"}"#), "error: gone"),
             (
-                vec![FINAL | CLOSE, 0],
+                Message::Close(None),
                 "error: lost the connection to the pod",
             ),
-            (
-                vec![FINAL | BINARY],
-                "error: lost the connection to the pod",
-            ),
+            (message(STDOUT, ""), "error: lost the connection to the pod"),
         ] {
             let ended = after(&[message(STDOUT, "a"), last]).await;
             assert_eq!(ended, ("a".to_owned(), format!("{why}\n"), false));
@@ -331,17 +265,12 @@ mod tests {
 
     #[tokio::test]
     async fn sends_the_input_and_then_its_end() {
-        let (mut command, mut server) = connected();
+        let (mut command, mut server) = connected().await;
         command.input.write_all(b"ab").await.unwrap();
         drop(command.input);
-        let mut sent = [0; 17];
-        server.read_exact(&mut sent).await.unwrap();
-        assert_eq!(sent[..9], [0x82, 0x83, 0, 0, 0, 0, 0, b'a', b'b']);
-        assert_eq!(sent[9..], [0x82, 0x82, 0, 0, 0, 0, 255, 0]);
-
-        assert_eq!(frame(BINARY, &[0; 126])[..4], [0x82, 0xfe, 0, 126]);
-        let long = frame(BINARY, &vec![0; 1 << 16]);
-        assert_eq!(long[..10], [0x82, 0xff, 0, 0, 0, 0, 0, 1, 0, 0]);
+        for expected in [message(STDIN, "ab"), message(END_OF_STREAM, "\0")] {
+            assert_eq!(server.next().await.unwrap().unwrap(), expected);
+        }
     }
 
     #[tokio::test]
