@@ -6,14 +6,16 @@ use crate::documents::{COMMANDS, help, options};
 use crate::support::Sandbox;
 
 #[test]
-fn overview_starts_with_examples() {
+fn overview_starts_with_the_main_jobs() {
     for (word, width) in [("--help", 100), ("-h", 80)] {
         let output = Sandbox::new().runbook(&[word]);
         assert_eq!(output.code, 0);
         let lines: Vec<_> = output.stdout.lines().collect();
-        assert_eq!(lines[0], "Every day:");
-        for (line, begins) in lines[1..4].iter().zip(["status", "backup", "exec"]) {
-            assert!(line.starts_with(&format!("  runbook {begins} ")), "{line}");
+        let (_, jobs) = output.stdout.split_once("Main jobs").unwrap();
+        let (jobs, _) = jobs.split_once("Plans and runs").unwrap();
+        for job in "deploy scale-up scale-down replace backup restore status repair new".split(' ')
+        {
+            assert!(jobs.contains(&format!(" {job}")), "{job} isn't in {jobs}");
         }
         let wide = lines.iter().find(|line| line.chars().count() > width);
         assert_eq!(wide, None);
@@ -53,6 +55,31 @@ fn overview_lists_every_command_and_shipped_runbook() {
             short.split([' ', ',', '\n']).any(|word| word == name),
             "{name}"
         );
+    }
+}
+
+#[test]
+fn the_name_of_every_shipped_runbook_is_a_command() {
+    let sandbox = Sandbox::new();
+    let shipped = sandbox.runbook(&["view"]).stdout;
+    let names = shipped
+        .lines()
+        .filter_map(|line| Some(line.split_once(".etcdrb")?.0));
+    let names: Vec<_> = names.filter(|name| !name.contains('/')).collect();
+    assert!(names.len() > 20, "{names:?}");
+    for name in names {
+        assert_eq!(help(&sandbox, &[name]), help(&sandbox, &["exec", name]));
+    }
+    let with_extension = sandbox.runbook(&["deploy.etcdrb"]);
+    with_extension.assert_stderr(64, &["`runbook exec deploy.etcdrb -i INV`"]);
+}
+
+#[test]
+fn the_short_help_of_exec_fits_on_one_screen() {
+    let text = Sandbox::new().runbook(&["exec", "-h"]).stdout;
+    assert!(text.lines().count() <= 32, "{text}");
+    for option in ["--inventory", "--extra-vars", "--dry-run", "--override"] {
+        assert!(options(&text).contains(option), "{option}");
     }
 }
 

@@ -82,7 +82,10 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
     {
         words.remove(2);
     }
-    if let Some(name @ ("backup" | "restore")) = words.get(1).and_then(|word| word.to_str()) {
+    if let Some(name) = words.get(1).and_then(|word| word.to_str())
+        && commands.find_subcommand(name).is_none()
+        && help::shipped_names().any(|shipped| shipped == name)
+    {
         let file = format!("{name}.etcdrb");
         words.splice(1..2, ["exec".into(), file.into()]);
     }

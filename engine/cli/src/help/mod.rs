@@ -16,9 +16,22 @@ use runbook_report::text::wrap;
 use crate::args::fleet::WaveArgs;
 use crate::args::{ConnectionArgs, InventoryArgs};
 use crate::command::{Cli, ExecFleetArgs};
+pub use overview::shipped_names;
 pub use suggestions::suggest;
 
 const WIDTH: usize = 100;
+/// Other commands show these in `-h`, but `exec` has too many options for one screen.
+const RARE_IN_EXEC: [&str; 9] = [
+    "statefulset",
+    "namespace",
+    "offline",
+    "format",
+    "step",
+    "digest",
+    "quiet",
+    "limit",
+    "fleet",
+];
 
 /// All commands, with their options under headings.
 pub fn commands() -> Command {
@@ -36,7 +49,31 @@ pub fn arranged(command: Command) -> Command {
         ("Fleet options", options_of::<ExecFleetArgs>()),
         ("Fleet options", options_of::<WaveArgs>()),
     ];
+    let command = if command.get_name() == "exec" {
+        on_one_screen(command)
+    } else {
+        command
+    };
     with_headings(command, &headings)
+}
+
+/// Leaves the rare options and examples of `exec` to `--help`.
+fn on_one_screen(exec: Command) -> Command {
+    const SHORT_EXAMPLES: usize = 4;
+    let complete = exec.get_after_help().cloned().unwrap_or_default();
+    let text = complete.to_string();
+    let short: Vec<_> = text.lines().take(1 + SHORT_EXAMPLES).collect();
+    let is_rare = |option: &Arg| {
+        option
+            .get_long()
+            .is_some_and(|name| RARE_IN_EXEC.contains(&name))
+    };
+    exec.after_help(short.join("\n"))
+        .after_long_help(complete)
+        .mut_args(|option| {
+            let is_hidden = option.is_hide_short_help_set() || is_rare(&option);
+            option.hide_short_help(is_hidden)
+        })
 }
 
 // clap's `next_help_heading` on a flattened struct would also apply to the options after it.

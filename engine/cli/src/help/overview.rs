@@ -1,4 +1,4 @@
-//! The help of `runbook` itself: its commands in groups, and the shipped runbooks.
+//! The help of `runbook` itself: its commands and the shipped runbooks, by task.
 
 use clap::Command;
 use runbook_dsl::checked::CheckedFile;
@@ -8,40 +8,101 @@ use runbook_report::text::wrap;
 
 use super::section;
 
-/// A test checks that each command is in one group.
-const GROUPS: [(&str, &[&str]); 7] = [
+/// Commands and shipped runbooks, by task. A test checks that each is in one group.
+const GROUPS: [(&str, &[&str]); 10] = [
     (
-        "Clusters",
-        &["status", "repair", "adopt", "monitor", "capacity", "csr"],
-    ),
-    ("Changes", &["exec", "plan", "schedule"]),
-    ("Runs", &["runs", "show", "resume", "rollback", "unlock"]),
-    (
-        "Backups",
+        "Main jobs",
         &[
-            "backup", "restore", "backups", "rehearse", "keys", "snapshot",
+            "deploy",
+            "scale-up",
+            "scale-down",
+            "replace",
+            "backup",
+            "restore",
+            "status",
+            "repair",
+            "new",
         ],
     ),
-    ("Inventories", &["inventory", "vars"]),
     (
-        "Writing runbooks",
-        &["new", "view", "check", "fmt", "test", "simulate", "lsp"],
+        "Plans and runs",
+        &[
+            "exec", "plan", "runs", "show", "resume", "rollback", "unlock", "schedule",
+        ],
+    ),
+    (
+        "Set up",
+        &[
+            "adopt",
+            "preflight",
+            "capacity",
+            "inventory",
+            "vars",
+            "monitor",
+        ],
+    ),
+    (
+        "Backups",
+        &["backups", "rehearse", "keys", "restore-keys", "snapshot"],
+    ),
+    (
+        "Outages",
+        &[
+            "start",
+            "recover-majority",
+            "recover-nospace",
+            "recover-corrupt",
+        ],
+    ),
+    (
+        "Maintain",
+        &[
+            "maintain",
+            "rolling-restart",
+            "upgrade",
+            "downgrade",
+            "retire",
+        ],
+    ),
+    (
+        "Reconfigure",
+        &[
+            "configure",
+            "set-quota",
+            "member-update",
+            "move-data",
+            "convert",
+        ],
+    ),
+    (
+        "Secure",
+        &[
+            "rotate-certs",
+            "rotate-ca",
+            "csr",
+            "enable-tls",
+            "enable-auth",
+        ],
+    ),
+    (
+        "Write runbooks",
+        &["view", "check", "fmt", "test", "simulate", "lsp"],
     ),
     ("Reference", &["explain", "man", "completions"]),
 ];
 
 const START: &str = "\
-Every day:
-  runbook status -i prod.inv                       show the cluster's health
-  runbook backup -i prod.inv                       back it up
-  runbook exec restore.etcdrb -i prod.inv -C       show the plan
-  runbook exec restore.etcdrb -i prod.inv          run it
-
 Usage: runbook COMMAND ...
 
-";
+  runbook deploy -i prod.inv                    deploy the inventory's cluster
+  runbook status -i prod.inv                    show its health
+  runbook restore -i prod.inv --dry-run         show what a restore would do
+  runbook exec my-own.etcdrb -i prod.inv        run a runbook of your own
 
-const SHIPPED: &str = "Shipped runbooks, for `exec` and `plan`";
+Most jobs are shipped runbooks: `runbook restore` is short for
+`runbook exec restore.etcdrb`, and `runbook view restore` prints it.
+
+";
 
 const MORE: &str = "\
 More help:
@@ -58,33 +119,29 @@ Exit codes: 0 ok, 2 failed, 3 refused, 4 unreachable, 5 rolled back, 6 unknown,
 ";
 
 pub fn short() -> String {
-    let groups = GROUPS.map(|(group, names)| (group.to_owned(), names.join(", ")));
-    let names = format!("  {}", shipped_names().collect::<Vec<_>>().join(", "));
-    let (groups, names) = (section("Commands", &groups), wrap(&names, 80, "  "));
-    format!("{START}{groups}{SHIPPED}:\n{names}\n\n{MORE}")
+    let row = |(group, names): (&str, &[&str])| {
+        let line = format!("  {group:<16}{}", names.join(", "));
+        wrap(&line, 80, &" ".repeat(18)) + "\n"
+    };
+    format!("{START}Commands:\n{}\n{MORE}", GROUPS.map(row).concat())
 }
 
 pub fn complete(commands: &Command) -> String {
-    let command = |name: &&str| {
+    let row = |name: &&str| {
         let text = match commands.find_subcommand(name) {
             Some(command) => command.get_about()?.to_string(),
-            None => format!("{} Short for `exec {name}.etcdrb`.", about(name)?),
+            None => about(name)?.trim_end_matches('.').to_owned(),
         };
         Some(((*name).to_owned(), text))
     };
-    let groups = GROUPS
-        .map(|(group, names)| section(group, &Vec::from_iter(names.iter().filter_map(command))));
-    let runbook = |name: &str| (name.to_owned(), about(name).unwrap_or_default());
-    let others =
-        shipped_names().filter(|name| GROUPS.iter().all(|(_, names)| !names.contains(name)));
-    let runbooks = section(
-        "More shipped runbooks, for `exec` and `plan`",
-        &others.map(runbook).collect::<Vec<_>>(),
-    );
-    format!("{START}{}{runbooks}{MORE}{EXIT_CODES}", groups.concat())
+    let groups = GROUPS.map(|(group, names)| {
+        let rows: Vec<_> = names.iter().filter_map(row).collect();
+        section(group, &rows)
+    });
+    format!("{START}{}{MORE}{EXIT_CODES}", groups.concat())
 }
 
-fn shipped_names() -> impl Iterator<Item = &'static str> {
+pub fn shipped_names() -> impl Iterator<Item = &'static str> {
     RUNBOOKS
         .iter()
         .map(|file| file.name.trim_end_matches(".etcdrb"))

@@ -109,7 +109,7 @@ fn suggest_quotes(error: &clap::Error) -> Option<String> {
     })
 }
 
-/// A suggestion for an unknown command. Often it's the name of a runbook.
+/// A suggestion for an unknown command. Often it's the file of a shipped runbook.
 fn suggest_exec(error: &clap::Error) -> Option<String> {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else {
         return None;
@@ -118,7 +118,7 @@ fn suggest_exec(error: &clap::Error) -> Option<String> {
     let is_named = |runbook: &&EmbeddedFile| runbook.name.trim_end_matches(".etcdrb") == name;
     let found = RUNBOOKS.iter().find(is_named)?;
     Some(format!(
-        "`{name}` is a runbook, not a command; run it with `runbook exec {} -i INV`",
+        "`{0}` is a runbook, not a command; run it with `runbook exec {0} -i INV`",
         found.name
     ))
 }
