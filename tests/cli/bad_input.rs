@@ -224,8 +224,11 @@ fn reports_several_mistakes_at_once() {
 fn suggests_what_to_type_after_common_mistakes() {
     let sandbox = Sandbox::new();
     sandbox
-        .runbook(&["deploy", "-i", "local.inv"])
-        .assert_stderr(64, &["`deploy` is a runbook", "runbook exec deploy.etcdrb"]);
+        .runbook(&["deploy.etcdrb", "-i", "local.inv"])
+        .assert_stderr(
+            64,
+            &["`deploy.etcdrb` is a runbook", "runbook exec deploy.etcdrb"],
+        );
     sandbox
         .runbook(&["exce", "deploy", "-i", "local.inv"])
         .assert_stderr(64, &["a similar subcommand exists: 'exec'"]);

@@ -68,10 +68,9 @@ fn the_name_of_every_shipped_runbook_is_a_command() {
     let names: Vec<_> = names.filter(|name| !name.contains('/')).collect();
     assert!(names.len() > 20, "{names:?}");
     for name in names {
-        assert_eq!(help(&sandbox, &[name]), help(&sandbox, &["exec", name]));
+        let file = format!("{name}.etcdrb");
+        assert_eq!(help(&sandbox, &[name]), help(&sandbox, &["exec", &file]));
     }
-    let with_extension = sandbox.runbook(&["deploy.etcdrb"]);
-    with_extension.assert_stderr(64, &["`runbook exec deploy.etcdrb -i INV`"]);
 }
 
 #[test]
