@@ -9,6 +9,8 @@ engines() {
 }
 
 # containers NAME: inspects the containers that mention etcd, and the one with this name.
+# Frames: `containers ENGINE`, with the output of `inspect`; `engine-stopped`; `engine-error ENGINE`, with its
+# output; `docker-desktop`; `rootless-storage`, with directories; `held-containers`, with `ENGINE-NAME` lines.
 containers() {
   has_compose=
   for ENGINE in docker podman; do
@@ -39,6 +41,7 @@ containers() {
 }
 
 # earlier_member CLUSTER/HOST: the container and the data directory of the member in the last run.
+# Frames: `earlier-container`, with both on a line each; or `earlier-member`, with the data directory.
 earlier_member() {
   state
   note=$BOOKS/$1/container
@@ -56,6 +59,7 @@ earlier_member() {
 }
 
 # Reports if Podman starts containers at boot, and is too old to turn that off for one of them.
+# Frames: `fixed-restart-policy`.
 fixed_restart_policy() {
   systemctl -q is-enabled podman-restart 2>/dev/null || return 0
   engine update --help 2>&1 | grep -q -e --restart || frame fixed-restart-policy
@@ -83,6 +87,8 @@ read_compose_units() {
   done
 }
 
+# Frames: `compose-unit`, with the unit, its process, its working directory and that process's on a line
+# each, and then its commands.
 tell_compose_unit() {
   set -f
   for word in $commands; do
@@ -101,6 +107,7 @@ tell_compose_unit() {
 }
 
 # `docker compose down` removes a container, and leaves its image and its data.
+# Frames: `etcd-images`, with their names.
 etcd_images() {
   frame etcd-images
   engine images --format '{{.Repository}}' 2>/dev/null | grep etcd
@@ -108,6 +115,7 @@ etcd_images() {
 
 # container_units UNIT: the state and the text of this unit, and of the others that may start etcd
 # in a container.
+# Frames: `container-unit`, with the name, the state and the state at boot on a line each, and then the text.
 container_units() {
   seen=' '
   {
@@ -127,6 +135,7 @@ container_units() {
 }
 
 # referenced_file INDEX PATH: prints nothing of a binary file.
+# Frames: `referenced INDEX`, with the text.
 referenced_file() {
   [ -f "$2" ] && [ -r "$2" ] || return 0
   frame referenced "$1"
@@ -134,9 +143,11 @@ referenced_file() {
 }
 
 # referenced_database INDEX DATA_DIR
+# Frames: `referenced INDEX`, if there is a database.
 referenced_database() { [ ! -f "$2/member/snap/db" ] || frame referenced "$1"; }
 
 # referenced_object INDEX ENGINE KIND NAME
+# Frames: `referenced INDEX`, with the output of `inspect`.
 referenced_object() {
   ENGINE=$2
   is_in_use || return 0
@@ -186,6 +197,7 @@ read_container_log() {
 }
 
 # locate_container NAME: the process, the network and the addresses of a container.
+# Frames: `place`, and `end`.
 locate_container() {
   for ENGINE in docker podman; do
     is_in_use || continue

@@ -7,6 +7,7 @@
 
 # search_copies DATA_DIR WAL_DIR PLACES CLASSIFIER: PLACES has one directory per line. Without a
 # CLASSIFIER, which is the text of classify.sh, it only takes a quick look for data directories.
+# Frames: `copies`.
 search_copies() {
   frame copies
   (tell_copies "$@") 2>/dev/null </dev/null

@@ -3,6 +3,7 @@
 # missing_mounts INDEX PATH HAS_MEMBER: reports the volumes at or above PATH that fstab or a mount
 # unit names, and that aren't mounted. Where there is data, only those count that a boot would mount.
 # Also reports what is mounted within PATH, or will be after a boot.
+# Frames: `mounts-within INDEX`, with paths below PATH.
 missing_mounts() {
   real_path "$2"
   m_index=$1 m_path=$2 m_real=$REAL_PATH
@@ -24,6 +25,7 @@ missing_mounts() {
   done
 }
 
+# Frames: `mounts-within INDEX`; `missing-mount INDEX`, with the mount point.
 check_mount() {
   case $1 in /?*) ;; *) return ;; esac
   for m_dir in "$m_path" "$m_real"; do

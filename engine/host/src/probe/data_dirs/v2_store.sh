@@ -2,6 +2,7 @@
 # v2_keys SNAP_DIR WAL_DIR: reports whether a member's v2 store has keys, whether or not the v2 API
 # is on. The newest `.snap` file has that store as JSON, with the clients' keys below /1. Later writes
 # are only in the log. Reports nothing if the files can't be read within a few seconds.
+# Frames: `v2-keys HAS_KEYS`.
 v2_keys() {
   v2_snap=
   v2_index=0

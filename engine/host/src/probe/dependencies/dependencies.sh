@@ -3,6 +3,7 @@
 
 # real_paths PATH...: where these paths lead, and those in the etcds' settings. Prints them as
 # `targets` does.
+# Frames: `real-paths COUNT`.
 real_paths() {
   [ -n "$etcd_pids" ] || return 0
   (
@@ -27,6 +28,7 @@ real_paths() {
 }
 
 # Prints the programs of the etcds, and the programs and files that their units name.
+# Frames: `start-files`, with one path on each line.
 start_files() {
   last_exe=
   for pid in $etcd_pids; do
@@ -72,6 +74,7 @@ accounts() {
 
 # dependents INDEX UNIT: the units that stop with it, those that stop when it starts, and those that
 # start after it.
+# Frames: `stop-with INDEX`, `stop-at-start INDEX` and `start-after INDEX`, each with units.
 dependents() {
   [ "$systemd" = 1 ] && [ -n "$etcd_pids" ] || return 0
   stops=RequiredBy,RequisiteOf,BoundBy,ConsistsOf,PropagatesStopTo

@@ -57,6 +57,7 @@ leaves_room() {
 
 # check_room BYTES PATH: for a write that the runbook asks for. It only fails if that write would fill
 # the disk of a running etcd completely, and otherwise warns.
+# Frames: `little-room`.
 check_room() {
   if ! is_large "$1" || leaves_room "$1" "${2%/*}"; then return 0; fi
   if [ "$HAS_ETCD" = 1 ] && [ "$1" -ge "$AVAILABLE" ]; then

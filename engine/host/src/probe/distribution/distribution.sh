@@ -14,6 +14,7 @@ distribution() {
 }
 
 # tell_distribution UNIT: one NAME=VALUE on each line, and then the files that describe its etcd.
+# Frames: `distribution UNIT`, and `distribution-config UNIT`.
 tell_distribution() {
   shown=$(systemctl show -p FragmentPath -p Environment -p EnvironmentFiles -p ExecStart -- "$1.service")
   ds_command=$(printf '%s\n' "$shown" | sed -n 's/^ExecStart=.*argv\[\]=\(.*\) ; ignore_errors=.*/\1/p')

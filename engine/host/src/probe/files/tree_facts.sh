@@ -9,6 +9,7 @@ has_etcd_data() {
 has_mount() { [ -n "$(mounts_within "$(readlink -f -- "$1")")" ]; }
 
 # tree_facts INDEX DIR
+# Frames: `tree INDEX`.
 tree_facts() {
   [ -d "$2" ] && [ ! -L "$2" ] || return 0
   frame tree "$1"

@@ -71,6 +71,8 @@ pod_log() {
 # one of the patterns, which are on a line each; its very last lines; a file of another user; and what
 # the programs around it say. OUTPUT_FILE has the output of a plain process. IS_POD is empty unless the
 # member is a static pod. `find_log` has run.
+# Frames: `notable-lines` and `last-lines`, with lines of the log; `foreign-file`, with a path;
+# `inodes TOTAL FREE`; `no-journal`.
 evidence() {
   timed=$container_log is_pod=''
   if [ -n "$7" ] && find_manifest "$1"; then
@@ -131,6 +133,7 @@ kubelet_complaints() {
 }
 
 # paused_supervisor: the first unit that static pods depend on and whose process is paused.
+# Frames: `paused-supervisor`, with the unit.
 paused_supervisor() {
   for unit in kubelet containerd crio; do
     pid=$(systemctl show -p MainPID "$unit")
@@ -153,6 +156,7 @@ kernel_complaints() {
 
 # etcd_complaints NAME UNIT OUTPUT_FILE: etcd's last warnings and errors, or why those of a running member
 # can't be read. `evidence` has set `timed`.
+# Frames: `no-log`, with the reason, if the log can't be read.
 etcd_complaints() {
   file=${log_file:-$3}
   if [ -z "$file$timed" ] && [ "$1" = rke2-server ]; then timed=$(pod_log); fi
@@ -216,6 +220,7 @@ file_ages() {
 
 # peer_callers PORT: the open and just closed connections to this port. etcd logs no address of a
 # peer that it rejects.
+# Frames: `peer-callers`, with lines of `ss`.
 peer_callers() {
   frame peer-callers
   ss -tn state connected "sport = :$1" 2>/dev/null | head -n 5000

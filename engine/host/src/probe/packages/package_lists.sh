@@ -10,6 +10,7 @@ elif command -v dnf >/dev/null; then PACKAGE_MANAGER=dnf
 fi
 
 # packages NAME...: the installed versions, and those in the package lists.
+# Frames: `packages`, with the package manager and then the installed packages; `offered-packages`.
 packages() {
   [ -n "$PACKAGE_MANAGER" ] || return 0
   frame packages
@@ -25,6 +26,7 @@ packages() {
   printf '%s\n' "$offered"
 }
 
+# Frames: `packages`, and `upgrades` with a line `NAME NEW [OLD]` for each package.
 upgrades() {
   if [ -n "$PACKAGE_MANAGER" ] && newer=$("${PACKAGE_MANAGER}_upgrades"); then
     frame upgrades

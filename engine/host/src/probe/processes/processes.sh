@@ -84,6 +84,8 @@ tell_etcd() {
   case $words$variables in *-config-file* | *ETCD_CONFIG_FILE=*) tell_config "$1" ;; esac
 }
 
+# Frames: `etcd-network`, with lines of /proc/net/tcp; `etcd-mounts PID`, with its mounts, a line `=`, and
+# those of the host.
 tell_namespaces() {
   if [ -n "$apart" ]; then
     frame etcd-network
@@ -100,6 +102,7 @@ tell_namespaces() {
   esac
 }
 
+# Frames: `etcd-config PID`, with the text.
 tell_config() {
   config=$(printf '%s\n' "$words" "$variables" |
     sed -n -e 's/^--\{0,1\}config-file=//p' -e '/^--\{0,1\}config-file$/{n;p;}' -e 's/^ETCD_CONFIG_FILE=//p')

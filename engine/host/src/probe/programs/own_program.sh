@@ -1,5 +1,6 @@
 # own_program INDEX SECONDS BYTES TEXT: runs a program of the runbook, as part of a probe. The first
 # frame has the beginning of its output; the second, the end of its errors and then its exit status.
+# Frames: `program-output INDEX`, and `program-end INDEX`.
 own_program() {
   frame program-output "$1"
   {

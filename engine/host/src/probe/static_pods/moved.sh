@@ -48,6 +48,7 @@ moved_control_plane() {
 }
 
 # Reports a file that kubeadm, kubespray or kubeasz leaves on a member's host.
+# Frames: `installation-trace`, with the path.
 installation_trace() {
   for file in /etc/kubernetes/pki/etcd/server.crt /etc/kubernetes/pki/etcd/peer.crt /var/log/pods/kube-system_etcd-* \
     /etc/kubernetes/tmp/kubeadm-backup-etcd-* /etc/etcd.env /etc/ssl/etcd/ssl/member-* /etc/kubernetes/ssl/etcd.pem; do
