@@ -51,7 +51,7 @@ pub(crate) fn actions(step: &PlanStep) -> impl Iterator<Item = &Action> {
         .map(|planned| &planned.action)
 }
 
-/// The snapshot that this step uploads, if the next step begins by having etcd's tool verify it.
+/// The snapshot that this step uploads, if the next step begins with a trial that verifies it.
 ///
 /// Nothing may use the file or stop a member in between. The trial's failure also has to roll the
 /// run back, because `resume` wouldn't upload the file again.

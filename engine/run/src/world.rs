@@ -296,7 +296,7 @@ pub struct Order {
     pub actions: Vec<Action>,
     /// Time limit for the whole order, in milliseconds.
     pub timeout_ms: u64,
-    /// The path of an uploaded snapshot that etcd's tool verifies next, so the host needn't hash it.
+    /// The path of an uploaded snapshot that a trial verifies next, so the host needn't hash it.
     pub verified_next: Option<String>,
     /// The host stores it before it starts the order.
     pub journal: JournalUpdate,

@@ -205,7 +205,7 @@ has_digest() {
   return 1
 }
 
-# ends_with HASH: also syncs PART. etcd's tool compares a snapshot with its last 32 bytes, so those
+# ends_with HASH: also syncs PART. A trial restore compares a snapshot with its last 32 bytes, so those
 # identify its content.
 ends_with() {
   sync -- "$PART" || fail "\`$PART\` cannot be synced to disk" $?
@@ -214,7 +214,7 @@ ends_with() {
 
 # take_large DEST SHA256 SIZE MODE OWNER GROUP TRAILING_HASH [HEAD STAMP FILE...]: requests the missing
 # part of a large file, or only how it differs from one of the FILEs. TRAILING_HASH is empty unless
-# etcd's tool verifies the file next.
+# a trial restore verifies the file next.
 take_large() {
   if is_there "$@"; then
     frame have "$I"

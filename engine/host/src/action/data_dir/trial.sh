@@ -23,9 +23,9 @@ has_own_hash() {
   [ -n "$h_found" ] && [ "$h_found" = "$(tail -c 32 -- "$1" | od -An -v -tx1 | tr -d ' \n')" ]
 }
 
-# restore_checked BYTES TOOL SNAPSHOT DATA_DIR ARGUMENTS...: like restore_tool. The tool spends most of its
-# time on the snapshot's hash, so openssl checks that of a large one meanwhile, in half the time. Only the
-# tool itself rejects a snapshot.
+# restore_checked BYTES TOOL SNAPSHOT DATA_DIR ARGUMENTS...: like restore_tool. etcd's tool hashes a snapshot
+# before it restores it. To save that time, openssl checks the hash of a large snapshot while the tool
+# restores it. If openssl fails or finds a difference, the tool runs again with its own check.
 restore_checked() {
   c_bytes=$1
   shift
