@@ -17,6 +17,7 @@ join_from_pod() {
   attempts=0 since=
   until grep -qs 'ready to serve client requests' "$log"; do
     if [ -z "$since" ] || ! alive "$pid" "$since"; then start_joining "$@"; fi
+    restart_if_stalled "$@"
     sleep 0.2
   done
   # The control node may be gone, so the wait ends after a minute.
@@ -25,6 +26,17 @@ join_from_pod() {
   kill "$pid"
   wait "$pid"
   must rm -f -- "$data/.runbook-joining" "$log" /runbook/promoted
+}
+
+# If the leader's snapshot already has the member's name, etcd never applies the entry that it waits for,
+# and only sends the name again after seven seconds. A restart sends it at once. That saves nothing if the
+# snapshot has taken more than three seconds.
+restart_if_stalled() {
+  [ $((polls += 1)) -le 15 ] && grep -qs '"applied snapshot"' "$log" && [ $((stalled += 1)) = 3 ] || return 0
+  kill "$pid"
+  wait "$pid"
+  attempts=0
+  start_joining "$@"
 }
 
 # etcd exits if it can't resolve the members' names, and the name of this pod is new to DNS.
@@ -36,7 +48,7 @@ start_joining() {
     fi
     sleep 2
   fi
-  attempts=$((attempts + 1))
+  attempts=$((attempts + 1)) polls=0 stalled=0
   (cd /tmp && exec env -i /runbook/bin/etcd "$@") >"$log" 2>&1 &
   pid=$!
   start_of "$pid"
