@@ -413,6 +413,17 @@ pub trait World: Observe {
         journal: &JournalUpdate,
     ) -> impl Future<Output = Result<Result<(), LockFacts>, HostError>> + Send;
 
+    /// Where [`Self::lock`] is slow, takes only the part that decides between two runs. Returns
+    /// whether it did. `lock` has to follow, and reports any obstacle.
+    fn reserve_lock(
+        &self,
+        _host: &HostName,
+        _lock: &LockFacts,
+        _journal: &JournalUpdate,
+    ) -> impl Future<Output = bool> + Send {
+        std::future::ready(false)
+    }
+
     /// Updates the host's copy of the journal, and touches the lock. Fails with
     /// [`HostError::Fenced`] if the run has no lock there, but only a later turn prevents the update.
     fn keep_journal(

@@ -117,7 +117,12 @@ impl<W: World> Executor<W> {
         let mut hosts = lock_hosts(&self.plan);
         // One host decides between two runs that start at the same time; the others follow at once.
         let mut answers = BTreeMap::new();
-        while let Some(first) = hosts.pop_first() {
+        while let Some(first) = hosts.first().cloned() {
+            let LockRequest { facts, journal, .. } = self.lock_request(&first);
+            if self.world.reserve_lock(&first, &facts, &journal).await {
+                break;
+            }
+            hosts.remove(&first);
             let answer = self.lock_all([first]).await;
             let decided = answer.values().all(Result::is_ok);
             answers.extend(answer);
@@ -251,23 +256,26 @@ impl<W: World> Executor<W> {
         }))
     }
 
+    fn lock_request(&self, host: &HostName) -> LockRequest {
+        let mut journal = self.copies.update_for(host);
+        if self.copies.is_keeper(host) && self.started_ms.is_none() {
+            journal.summary = self.summary_line();
+        }
+        LockRequest {
+            plan: self.plan.clone(),
+            facts: self.lock_facts(),
+            journal,
+            held_before: self.state.locked.contains(host),
+        }
+    }
+
     async fn lock_all(
         &mut self,
         hosts: impl IntoIterator<Item = HostName>,
     ) -> BTreeMap<HostName, LockAnswer> {
-        let (facts, summary) = (self.lock_facts(), self.summary_line());
         let mut tasks = JoinSet::new();
         for host in hosts {
-            let mut journal = self.copies.update_for(&host);
-            if self.copies.is_keeper(&host) && self.started_ms.is_none() {
-                journal.summary.clone_from(&summary);
-            }
-            let request = LockRequest {
-                plan: self.plan.clone(),
-                facts: facts.clone(),
-                journal,
-                held_before: self.state.locked.contains(&host),
-            };
+            let request = self.lock_request(&host);
             let world = self.world.clone();
             tasks.spawn(async move {
                 let answer = request.send(&*world, &host).await;

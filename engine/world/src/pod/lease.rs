@@ -4,6 +4,7 @@
 //! A Lease only identifies the journal. Many controllers may write Leases, and a journal from there
 //! could make another machine run any program.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::Method;
@@ -42,6 +43,24 @@ impl Pod {
             Err(Some(holder)) => Ok(Err(holder)),
             answer => self.unless_fenced(answer).map(Ok),
         }
+    }
+
+    /// Takes the Lease ahead of the rest of the lock. Returns whether it did.
+    pub async fn reserve_lock(&self, lock: &LockFacts, journal: &JournalUpdate) -> bool {
+        let Ok(was_held) = self.holds_lock(&lock.run, journal.turn).await else {
+            return false;
+        };
+        // Even a write that fails may have arrived.
+        self.is_only_reserved.store(!was_held, Ordering::Relaxed);
+        matches!(self.take_lock(lock, journal).await, Ok(Ok(())))
+    }
+
+    /// Whether the run held the Lease before it began to take the lock.
+    pub async fn held_lock_before(&self, run: &str, turn: u32) -> Result<bool, HostError> {
+        if self.is_only_reserved.swap(false, Ordering::Relaxed) {
+            return Ok(false);
+        }
+        self.holds_lock(run, turn).await
     }
 
     pub async fn touch_lock(&self, run: &str, journal: &JournalUpdate) -> Result<(), HostError> {

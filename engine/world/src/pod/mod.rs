@@ -72,6 +72,8 @@ pub(crate) struct Pod {
     kubectl: Arc<Kubectl>,
     /// Held while this process changes the pod's Lease.
     changing_lease: Mutex<()>,
+    /// Whether this process has taken the Lease, but hasn't begun with the rest of the lock.
+    is_only_reserved: AtomicBool,
     /// To the maintenance pod.
     link: Arc<Link>,
     has_shell: AtomicBool,
@@ -121,6 +123,7 @@ impl Pod {
                 container: options.container.clone(),
                 kubectl,
                 changing_lease: Mutex::default(),
+                is_only_reserved: AtomicBool::new(false),
                 link: Arc::new(link),
                 has_shell: AtomicBool::new(false),
                 prepared_uid: Mutex::default(),

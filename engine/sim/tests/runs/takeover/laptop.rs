@@ -1,6 +1,6 @@
 //! An operator's machine that falls asleep when its journal reaches some length.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use runbook_model::action::Outcome;
 use runbook_model::cluster::{MemberProbe, MemberQuery};
@@ -25,6 +25,8 @@ pub struct Laptop {
     sleep_at: usize,
     is_asleep: watch::Sender<bool>,
     dir: tempfile::TempDir,
+    /// If set, it reserves locks, as on pods. The rest of a lock then takes this long.
+    pub slow_lock_ms: OnceLock<u64>,
 }
 
 impl Laptop {
@@ -34,6 +36,7 @@ impl Laptop {
             sleep_at,
             is_asleep: watch::Sender::new(false),
             dir: tempfile::tempdir().unwrap(),
+            slow_lock_ms: OnceLock::new(),
         })
     }
 
@@ -154,7 +157,21 @@ impl World for Laptop {
         lock: &LockFacts,
         journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
-        self.awake().await.lock(host, cluster, lock, journal).await
+        let answer = self.awake().await.lock(host, cluster, lock, journal).await;
+        if let (Ok(Ok(())), Some(ms)) = (&answer, self.slow_lock_ms.get()) {
+            self.sleep(*ms).await;
+        }
+        answer
+    }
+
+    async fn reserve_lock(
+        &self,
+        host: &HostName,
+        lock: &LockFacts,
+        journal: &JournalUpdate,
+    ) -> bool {
+        self.slow_lock_ms.get().is_some()
+            && self.world.lock(host, "prod", lock, journal).await == Ok(Ok(()))
     }
 
     async fn keep_journal(

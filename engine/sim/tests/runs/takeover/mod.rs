@@ -283,3 +283,29 @@ fn a_host_of_another_cluster_keeps_no_journal() {
         assert!(world.model().hosts[&host(4)].runs[RUN].journals.is_empty());
     });
 }
+
+#[test]
+fn slow_locks_overlap_and_one_of_two_runs_still_wins() {
+    run(async {
+        const LOCK: Duration = Duration::from_secs(600);
+        let before = cluster(3);
+        let plan = restore_plan(&specs(3), &before);
+        let (world, began) = (SimWorld::new(before), tokio::time::Instant::now());
+        let runs = ["one", "two"].map(|name| {
+            let laptop = Laptop::new(&world, usize::MAX);
+            laptop.slow_lock_ms.set(LOCK.as_secs() * 1000).unwrap();
+            let mut plan = plan.clone();
+            plan.run = name.to_owned();
+            let journal = laptop.journal(name);
+            spawn_local(execute(laptop, journal, plan, run_setup().options))
+        });
+        let mut codes = Vec::new();
+        for run in runs {
+            codes.push(run.await.unwrap().unwrap().end.exit_code());
+        }
+        codes.sort_unstable();
+        assert_eq!(codes, [0, 7]);
+        // The clock is simulated.
+        assert!(began.elapsed() < 2 * LOCK, "{:?}", began.elapsed());
+    });
+}

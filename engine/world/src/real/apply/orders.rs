@@ -136,6 +136,21 @@ impl World for RealWorld {
         access.take_lock(self, cluster, lock, journal).await
     }
 
+    async fn reserve_lock(
+        &self,
+        host: &HostName,
+        lock: &LockFacts,
+        journal: &JournalUpdate,
+    ) -> bool {
+        match self.state.access(host) {
+            // The maintenance pods can then start at the same time.
+            Ok(HostAccess::Pod(pod)) if self.maintained(host).is_some() => {
+                Box::pin(pod.reserve_lock(lock, journal)).await
+            }
+            Ok(HostAccess::Pod(_) | HostAccess::Shell(_)) | Err(_) => false,
+        }
+    }
+
     async fn keep_journal(
         &self,
         host: &HostName,

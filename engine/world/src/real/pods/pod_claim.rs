@@ -98,7 +98,7 @@ impl RealWorld {
         lock: &LockFacts,
         journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
-        let was_held = pod.holds_lock(&lock.run, journal.turn).await?;
+        let was_held = pod.held_lock_before(&lock.run, journal.turn).await?;
         let answer = pod.take_lock(lock, journal).await?;
         let Some(spec) = self.maintained(pod.host()).filter(|_| answer.is_ok()) else {
             return Ok(answer);
