@@ -77,9 +77,13 @@ impl Checker<'_> {
             .chain(guards.map(|guard| guard.span))
         {
             self.report(
-                Diagnostic::new(Code::Misplaced, format!("{what} can't have this line"), span)
-                    .label("needs a step of its own")
-                    .help("such a step can have `shell`, `directory`, `download`, `file`, `line`, `link`, `sysctl`, and `service` for a unit that isn't etcd"),
+                Diagnostic::new(
+                    Code::Misplaced,
+                    format!("{what} can't have this line"),
+                    span,
+                )
+                .label("needs a step of its own")
+                .help(format!("such a step can have {}", describe_side_work())),
             );
         }
     }
@@ -143,20 +147,30 @@ pub(super) const fn cleanup_span(item: &Item) -> Option<Span> {
     }
 }
 
-/// Whether a verb needs neither etcd nor a file from this machine.
+/// The verbs that don't need etcd. `service` is one of them for other units.
+const SIDE_VERBS: [Verb; 8] = [
+    Verb::Shell,
+    Verb::Copy,
+    Verb::Directory,
+    Verb::Download,
+    Verb::File,
+    Verb::Line,
+    Verb::Link,
+    Verb::Sysctl,
+];
+
 pub(super) fn is_side_work(call: &Call) -> bool {
     match call.verb {
         Verb::Service => !is_member_service(call),
-        verb => matches!(
-            verb,
-            Verb::Shell
-                | Verb::Copy
-                | Verb::Directory
-                | Verb::Download
-                | Verb::File
-                | Verb::Line
-                | Verb::Link
-                | Verb::Sysctl
-        ),
+        verb => SIDE_VERBS.contains(&verb),
     }
+}
+
+/// What [`is_side_work`] accepts, for a message.
+pub(super) fn describe_side_work() -> String {
+    let names = SIDE_VERBS.map(|verb| format!("`{}`", verb.as_str()));
+    format!(
+        "{}, and `service` for a unit that isn't etcd",
+        names.join(", ")
+    )
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::checker::Checker;
-use super::finally::{cleanup_span, is_side_work};
+use super::finally::{cleanup_span, describe_side_work, is_side_work};
 use super::procedures::{Signature, TypedParameter};
 use super::safety::stops_voter;
 use super::scope::Scope;
@@ -57,7 +57,10 @@ impl<'a> Checker<'a> {
             self.problems.extend(span.map(|span| {
                 Diagnostic::new(Code::Misplaced, "a hook can't have this line", span)
                     .label("would be part of every runbook")
-                    .help("a hook has steps with `shell`, `directory`, `file`, `line`, `link`, `sysctl`, and `service` for a unit that isn't etcd; for more, write a runbook with `run`")
+                    .help(format!(
+                        "a hook has steps with {}; for more, write a runbook with `run`",
+                        describe_side_work()
+                    ))
             }));
         }
     }
