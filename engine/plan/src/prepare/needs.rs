@@ -116,7 +116,7 @@ fn add_hosts_of_guards(prepared: &PreparedRequest<'_>, scope: &EvalScope<'_>, al
     }
 }
 
-/// New certificates and URLs have to fit all members, also those that no step works on.
+/// New certificates, URLs and settings have to fit all members, also those that no step works on.
 fn member_needs(prepared: &PreparedRequest<'_>, spec: &MemberSpec) -> ProbeRequest {
     let mut request = member_probe(spec);
     let verbs = [
@@ -132,6 +132,12 @@ fn member_needs(prepared: &PreparedRequest<'_>, spec: &MemberSpec) -> ProbeReque
         request
             .certificates
             .extend(spec.certificate_files().into_iter().map(|(_, path)| path));
+    }
+    if spec.platform().has_own_host() && walk::uses(&prepared.runbook, Verb::Configure) {
+        request.merge(&ProbeRequest {
+            files: vec![verbs::with_content(spec.config.clone())],
+            ..ProbeRequest::default()
+        });
     }
     request
 }

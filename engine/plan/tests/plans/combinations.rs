@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use runbook_inventory::Overrides;
 use runbook_model::action::{Action, FileContent};
 use runbook_model::plan::Plan;
+use runbook_model::view::{Needs, View};
 use runbook_plan::{Request, secrets_at_hand, supply_secrets};
 use serde_json::{Value as Json, json};
 
@@ -40,6 +41,10 @@ impl Runbook {
     }
 
     fn plan(&self) -> Result<Plan, String> {
+        self.plan_in(view::running)
+    }
+
+    fn plan_in(&self, observe: impl FnOnce(&Needs) -> View) -> Result<Plan, String> {
         let Self {
             lines, procedures, ..
         } = self;
@@ -59,7 +64,7 @@ impl Runbook {
             files: &MemoryFiles(BTreeMap::new()),
             now: view::NOW,
         };
-        plan_request(&request, view::running)
+        plan_request(&request, observe)
             .map(|(plan, _)| plan)
             .map_err(|all| errors(&all))
     }
@@ -148,6 +153,30 @@ fn a_limit_skips_rounds_of_steps_but_no_values_in_a_step() {
         values(&runbook.plan().unwrap()),
         ["etcd2 10.0.0.1", "etcd2 10.0.0.3"]
     );
+}
+
+#[test]
+fn a_member_is_configured_like_the_others_even_if_a_limit_leaves_them_out() {
+    const CHECK: &str = "ETCD_EXPERIMENTAL_COMPACT_HASH_CHECK_ENABLED=true";
+    let observe = |needs: &Needs| {
+        let mut view = view::running(needs);
+        let spec = needs.members.values().last().unwrap();
+        let facts = view.hosts.get_mut(&spec.host).unwrap().as_mut().unwrap();
+        if let Some(file) = facts.files.get_mut(&spec.config) {
+            file.content = Some(format!("{CHECK}\nETCD_INITIAL_CLUSTER_TOKEN=theirs\n"));
+        }
+        view
+    };
+    let lines = r#"step "Write" on members { configure member state existing }"#;
+    for limit in [None, Some("etcd1")] {
+        let runbook = Runbook {
+            limit,
+            template: "TOKEN={{ token }}\n{% for pair in member.extra %}{{ pair|join('=') }}\n{% endfor %}",
+            ..Runbook::of(lines)
+        };
+        let text = values(&runbook.plan_in(observe).unwrap()).remove(0);
+        assert!(text.contains(CHECK) && text.contains("=theirs"), "{text}");
+    }
 }
 
 #[test]
