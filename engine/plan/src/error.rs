@@ -378,6 +378,14 @@ impl PlanErrorKind {
 
     fn help(&self) -> Option<String> {
         Some(match self {
+            PlanErrorKind::UnknownHost {
+                suggestion: None,
+                known,
+                ..
+            } => format!(
+                "{}; add a new host to the inventory first",
+                suggest(None, known)
+            ),
             PlanErrorKind::UnknownArgument {
                 suggestion, known, ..
             }

@@ -56,9 +56,9 @@ pub fn inventory_edit(plan: &Plan, host_lines: &BTreeMap<HostName, String>) -> O
     let hosts: Vec<_> = hosts.collect();
     (!hosts.is_empty()).then(|| {
         format!(
-            "to do: remove {} from the members' group in the inventory, unless you still want to replace {}; otherwise the next `scale-up` adds every host that is left there",
+            "to do: remove {} from the members' group in the inventory, unless {} should join again; otherwise the next `scale-up` adds every host that is left there",
             escape(&hosts.join(", ")),
-            if hosts.len() == 1 { "it" } else { "them" }
+            if hosts.len() == 1 { "it" } else { "they" }
         )
     })
 }
