@@ -290,7 +290,8 @@ fn slow_locks_overlap_and_one_of_two_runs_still_wins() {
         const LOCK: Duration = Duration::from_secs(600);
         let before = cluster(3);
         let plan = restore_plan(&specs(3), &before);
-        let (world, began) = (SimWorld::new(before), tokio::time::Instant::now());
+        let world = SimWorld::new(before);
+        let began = tokio::time::Instant::now();
         let runs = ["one", "two"].map(|name| {
             let laptop = Laptop::new(&world, usize::MAX);
             laptop.slow_lock_ms.set(LOCK.as_secs() * 1000).unwrap();
