@@ -18,7 +18,8 @@ pub fn with_stopped_run(run: &UnfinishedRun, mut repair: NextSteps) -> NextSteps
         .summary
         .as_ref()
         .and_then(|summary| summary.end.as_ref());
-    if end != Some(&RunEnd::Interrupted) || run.is_needless || own.next.is_none() {
+    let is_by_operator = end.is_some_and(|end| *end == RunEnd::Interrupted || end.is_declined());
+    if !is_by_operator || run.is_needless || own.next.is_none() {
         repair.alternatives.extend(own.next);
         return repair;
     }

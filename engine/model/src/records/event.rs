@@ -249,7 +249,19 @@ pub enum RunEnd {
 /// How the reason of a rollback begins if the operator has asked for it.
 pub const REQUESTED_BY: &str = "requested by";
 
+/// How the reason of a run's end begins if the operator has declined at a prompt.
+pub const NOT_CONFIRMED: &str = "the operator didn't confirm";
+
 impl RunEnd {
+    /// Whether the operator has ended the run at a prompt, so that there is no cause to fix.
+    pub fn is_declined(&self) -> bool {
+        matches!(
+            self,
+            RunEnd::Refused { reason } | RunEnd::Failed { reason } | RunEnd::RolledBack { reason, .. }
+                if reason.starts_with(NOT_CONFIRMED)
+        )
+    }
+
     /// The published exit code.
     pub const fn exit_code(&self) -> u8 {
         match self {

@@ -74,6 +74,7 @@ fn verdict(records: &[Record], tracker: &Tracker, plan: &Plan) -> ReviewVerdict 
             let (tone, word) = match end {
                 RunEnd::Done { .. } => (Tone::Good, "done"),
                 RunEnd::Refused { .. } => (Tone::Warn, "refused"),
+                RunEnd::Failed { .. } if end.is_declined() => (Tone::Warn, "stopped"),
                 RunEnd::Failed { .. } => (Tone::Bad, "failed"),
                 RunEnd::Unreachable { .. } => (Tone::Bad, "host unreachable"),
                 RunEnd::RolledBack { .. } => (Tone::Warn, "rolled back"),

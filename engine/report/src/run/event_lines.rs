@@ -293,6 +293,7 @@ pub(super) fn describe_result(end: &RunEnd) -> String {
         RunEnd::Done { changed: true } => "done".to_owned(),
         RunEnd::Done { changed: false } => "done: no changes were needed".to_owned(),
         RunEnd::Refused { reason } => format!("refused, nothing was changed: {}", escape(reason)),
+        RunEnd::Failed { reason } if end.is_declined() => format!("stopped: {}", escape(reason)),
         RunEnd::Failed { reason } => format!("failed: {}", escape(reason)),
         RunEnd::Unreachable { reason } => {
             format!("stopped, a host is unreachable: {}", escape(reason))

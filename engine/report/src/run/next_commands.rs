@@ -37,10 +37,12 @@ pub(crate) fn next_commands(
         steps
     };
     match end {
+        RunEnd::Failed { .. } if end.is_declined() => resume(None),
+        _ if end.is_declined() => NextSteps::default(),
         RunEnd::Refused { .. } if tracker.failed_guard.is_some() => {
             NextSteps::task("fix what the guard reports, then run the same command again")
         }
-        // The operator has declined, or the reason says what to do.
+        // The reason of a refusal says what to do.
         RunEnd::Done { .. } | RunEnd::Refused { .. } => NextSteps::default(),
         RunEnd::Failed { .. } => resume(Some("fix the cause of the failure above")),
         RunEnd::Unreachable { .. } => resume(Some("make the host reachable again")),

@@ -52,6 +52,7 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
     let headline = format!("{} {}", escape(&plan.runbook), describe_result(end));
     let headline = match end {
         RunEnd::Done { .. } => style.good(headline),
+        _ if end.is_declined() => style.warn(headline),
         _ => style.bad(headline),
     };
     let headline = format!("{headline}{}", style.dim(took));

@@ -15,6 +15,7 @@ mod locks;
 mod member_checks;
 mod orders;
 mod programs;
+mod prompts;
 mod quorum_watch;
 mod reconcile;
 mod restarts;
@@ -256,6 +257,8 @@ struct Executor<W> {
     secret_outputs: secret_inputs::SecretOutputs,
     /// By step: how many voters were healthy when this process began to undo it.
     healthy_before_undo: BTreeMap<usize, usize>,
+    /// The operator has answered a `confirm` with Ctrl-C.
+    is_prompt_interrupted: bool,
 }
 
 impl<W: World> Executor<W> {
@@ -274,6 +277,7 @@ impl<W: World> Executor<W> {
             has_urgent_records: false,
             secret_outputs: BTreeMap::new(),
             healthy_before_undo: BTreeMap::new(),
+            is_prompt_interrupted: false,
             world,
             ledger,
             plan: Arc::new(plan),
@@ -338,6 +342,9 @@ impl<W: World> Executor<W> {
             None => self.proceed(undo).await?,
         };
         Box::pin(self.clean_up_after(&end)).await?;
+        if self.is_prompt_interrupted && end.is_declined() {
+            return Box::pin(self.finish_after_interrupted_prompt(end)).await;
+        }
         self.run_failure_steps(&end).await?;
         Box::pin(self.delete_set_aside(&end)).await?;
         self.finish(end).await
@@ -498,53 +505,6 @@ impl<W: World> Executor<W> {
             Some(failure) => Ok(Flow::Failed(failure)),
             None => Ok(Box::pin(self.compare_unread_disks()).await?.into()),
         }
-    }
-
-    /// The operator's answer; none: interrupted with Ctrl-C, which is no answer.
-    async fn ask(
-        &mut self,
-        question: impl FnOnce() -> bool + Send + 'static,
-    ) -> Result<Option<bool>, RunError> {
-        (self.last_view, self.gate) = (None, Gate::default());
-        let mut stop = self.options.stop.clone();
-        let answer = tokio::select! {
-            answer = tokio::task::spawn_blocking(question) => answer.unwrap_or(false),
-            () = stop.at_least(Stop::Finish) => false,
-        };
-        Ok((!self.stop_requested()?).then_some(answer))
-    }
-
-    /// Whether the operator lets a step start. "No" stops the run: later steps depend on this one.
-    async fn confirm_step(&mut self, step: &PlanStep) -> Result<bool, RunError> {
-        let ask = self.options.ask_step.clone();
-        let Some(ask) = ask.filter(|_| step.skipped.is_none()) else {
-            return Ok(true);
-        };
-        let step = step.clone();
-        match self.ask(move || ask(&step)).await? {
-            Some(true) => Ok(true),
-            Some(false) => {
-                self.record(vec![Event::StopRequested])?;
-                Ok(false)
-            }
-            None => Ok(false),
-        }
-    }
-
-    async fn confirm(&mut self, prompt: &str) -> Result<Flow, RunError> {
-        let ask = self.options.confirm.clone();
-        let text = prompt.to_owned();
-        let Some(answer) = self.ask(move || ask(&text)).await? else {
-            return Ok(Flow::Failed(RunFailure::Interrupted));
-        };
-        if !answer {
-            let reason = format!("the operator didn't confirm: {prompt}");
-            return Ok(Flow::Failed(RunFailure::Refused(reason)));
-        }
-        self.record(vec![Event::Confirmed {
-            prompt: prompt.to_owned(),
-        }])?;
-        Ok(Flow::Continue)
     }
 
     /// Whether the operator wants to stop; recorded once.
