@@ -1,4 +1,5 @@
 # Runs `./test all` every week, with one job for each part. `./test PART` runs the same part on your machine.
+# The lab gets as many parts as the times in tests/lab/ledger.txt need.
 name: all
 
 on:
@@ -29,7 +30,7 @@ jobs:
     name: ${{ matrix.part }}
     needs: list
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:

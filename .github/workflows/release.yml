@@ -18,7 +18,10 @@ jobs:
     permissions:
       contents: write
     steps:
+      # The passes in tests/lab/ledger.txt refer to earlier commits.
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       # A release contains nothing that another run has built.
       - uses: ./.github/actions/rust
         with:

@@ -1,16 +1,22 @@
-"""Lets pytest run the lab's scenarios: one queue, the longest first. See README.md.
+"""Lets pytest run the lab's scenarios: one queue, the longest first, with the results in ledger.txt. See README.md.
 
 Every program in scenarios/ that imports `scenario` is asked for its scenarios with `--list`. Each one runs in a process of its own,
 exactly as it does by hand.
 """
 
+import argparse
 import os
+import platform
 import re
+import shutil
 import signal
 import subprocess
+import time
 import zlib
 from pathlib import Path
+from typing import Any
 
+import ledger
 import pytest
 
 HERE = Path(__file__).resolve().parent
@@ -30,33 +36,26 @@ MARKERS = {
     "chores::kubeadm-3": "kubernetes",
     "markers::kubeadm": "kubernetes",
     "tasks::api-server": "kubernetes",
-    "install": "release",
+    "install": "packages",
     "fleet": "alone",
 }
 # These also run with EVERY=1, as `NAME[every]`: whole programs, or single scenarios.
 MATRIX = "foreign", "kubernetes::static-pods", "kubernetes::api-servers"
-# The times of a fresh clone, and the times on this machine, which replace them.
-SAVED_TIMES, LOCAL_TIMES = HERE / "times.txt", HERE.parents[1] / "target/lab-times.txt"
+# These build what they test from the checkout.
+FROM_SOURCE = "world::world", "install::source"
+# With one of these variables, a scenario checks something other than what its row stands for.
+ALTERING = "CLUSTERS", "EVERY", "SAVE", "SEED", "UPDATE"
 # pytest only shows a failure's output at its end, which may be half an hour later.
 FAILURES = HERE.parents[1] / "target/test-logs"
 # Only a scenario that hangs takes this long.
 TIMEOUT_SECONDS = 3600
-# What a scenario without a saved time adds to its share.
-USUAL_SECONDS = 150
-# The limit for the sum of the gate's saved times. To add a scenario beyond it, make the gate faster, or move another one out.
-GATE_SECONDS = 1800
 
-passed_in_seconds = {}
+LEDGER = ledger.Ledger()
+# The ledger and the clock when the run began. All workers get the same, because they must agree on the queue.
+ROWS = pytest.StashKey[ledger.Rows]()
+STARTED = pytest.StashKey[float]()
 
-
-def rows(file):
-    """The words in each line of a file, without comments."""
-    lines = file.read_text().splitlines() if file.exists() else []
-    return [words for line in lines if (words := line.partition("#")[0].split())]
-
-
-def known_times():
-    return {name: int(seconds) for name, seconds in rows(SAVED_TIMES) + rows(LOCAL_TIMES)}
+notes: set[str] = set()
 
 
 def is_test(file):
@@ -83,15 +82,20 @@ class Program(pytest.File):
             scenarios = [Scenario.from_parent(self, name=program, words=[], variables={})]
         else:
             scenarios = [Scenario.from_parent(self, name=name, words=[name], variables={}) for name in self.listed({})]
-        gate = {name for (name,) in rows(HERE / "gate.txt") if name.startswith(f"{program}::")}
-        if missing := gate - {scenario.nodeid for scenario in scenarios}:
-            raise self.CollectError(f"gate.txt names scenarios that don't exist: {', '.join(sorted(missing))}")
         for scenario in scenarios:
             if marker := MARKERS.get(scenario.nodeid, MARKERS.get(program)):
                 scenario.add_marker(marker)
-            if scenario.nodeid in gate:
-                scenario.add_marker("gate")
-        return scenarios + list(self.matrix())
+        scenarios += self.matrix()
+        for scenario in scenarios:
+            scenario.add_marker(scenario.row.tier)
+
+        # With EVERY, programs list further seeds, which have no rows.
+        if not os.environ.get("EVERY"):
+            try:
+                ledger.check_program(self.config.stash[ROWS], program, {scenario.nodeid for scenario in scenarios})
+            except ledger.LedgerError as error:
+                raise self.CollectError(str(error)) from None
+        return scenarios
 
     def matrix(self):
         program, every = self.path.name, {"EVERY": "1"}
@@ -108,8 +112,49 @@ class Scenario(pytest.Item):
     def __init__(self, *, words, variables, **more):
         super().__init__(**more)
         self.words, self.variables = words, variables
+        self.row = self.config.stash[ROWS].get(self.nodeid, ledger.Row(self.nodeid, "soak"))
 
-    def runtest(self):
+    def binary(self) -> Path:
+        if self.get_closest_marker("packages"):
+            return ledger.TOP / f"target/release-files/runbook-{platform.machine()}"
+        if chosen := os.environ.get("RUNBOOK"):
+            return Path(shutil.which(chosen) or chosen)
+        return ledger.TOP / os.environ.get("CARGO_TARGET_DIR", "target") / "debug/runbook"
+
+    def note(self, text: str | None) -> None:
+        """Adds a line to the summary. Only the report gets from a worker to the terminal."""
+        if text:
+            self.user_properties.append(("ledger", text))
+
+    def tested_commit(self) -> str | None:
+        if altering := [name for name in ALTERING if os.environ.get(name)]:
+            self.note(f"not recorded: {altering[0]} is set")
+            return None
+        try:
+            return LEDGER.checkout_commit() if self.nodeid in FROM_SOURCE else LEDGER.binary_commit(self.binary())
+        except ledger.UnknownCommit as reason:
+            self.note(f"not recorded: {reason}")
+            return None
+
+    def runtest(self) -> None:
+        commit = self.tested_commit()
+        started = time.monotonic()
+        try:
+            self.run_program()
+        except pytest.fail.Exception:
+            if commit:
+                LEDGER.record_failure(self.nodeid, commit)
+            raise
+        seconds = round(time.monotonic() - started)
+
+        if commit is None:
+            return
+        if commit == self.tested_commit():
+            self.note(LEDGER.record_pass(self.nodeid, commit, seconds, self.config.getoption("retime")))
+        else:
+            self.note(f"not recorded: runbook changed while {self.nodeid} ran")
+
+    def run_program(self) -> None:
         # The name is the same in each run, so `lab up` removes what a crashed run has left.
         lab = f"{os.environ.get('LAB', self.path.name)[:8]}-{zlib.crc32(self.nodeid.encode()) % 16**6:06x}"
         # With a seed, `versions` draws the same faults each time.
@@ -129,56 +174,90 @@ class Scenario(pytest.Item):
         return self.path, None, f"{self.path.name} {self.name}"
 
 
-def pytest_configure():
-    for (name,) in rows(HERE / "gate.txt"):
-        if not is_test(HERE / "scenarios" / name.partition("::")[0]):
-            raise pytest.UsageError(f"gate.txt names `{name}`, but tests/lab/scenarios has no such test")
-    check_budget([name for (name,) in rows(HERE / "gate.txt")], dict(rows(SAVED_TIMES)))
+def pytest_configure(config: pytest.Config) -> None:
+    text, config.stash[STARTED] = getattr(config, "workerinput", {}).get("ledger") or (LEDGER.path.read_text(), time.monotonic())
+    try:
+        rows = config.stash[ROWS] = ledger.parse(text)
+        ledger.check_budgets(rows)
+        for program in {name.partition("::")[0] for name in rows}:
+            if not is_test(HERE / "scenarios" / program):
+                ledger.check_program(rows, program, set())
+    except ledger.LedgerError as error:
+        raise pytest.UsageError(str(error)) from None
 
 
-def check_budget(gate, times):
-    if missing := [name for name in gate if name not in times]:
-        raise pytest.UsageError(f"times.txt lacks {', '.join(missing)}: run a scenario before you add it to gate.txt, and copy its line from {LOCAL_TIMES}")
-    if (total := sum(int(times[name]) for name in gate)) > GATE_SECONDS:
-        raise pytest.UsageError(f"the scenarios in gate.txt take {total} s together, but the budget is {GATE_SECONDS} s: shorten or remove one")
+def pytest_configure_node(node: Any) -> None:
+    stash = node.config.stash
+    node.workerinput["ledger"] = "\n".join(map(str, stash[ROWS].values())), stash[STARTED]
+
+
+def parse_duration(text: str) -> int:
+    if not (found := re.fullmatch(r"([1-9]\d*)([smh])", text)):
+        raise argparse.ArgumentTypeError("expected a time such as 90s, 30m or 2h")
+    return int(found[1]) * {"s": 1, "m": 60, "h": 3600}[found[2]]
+
+
+def parse_share(text: str) -> tuple[int, int]:
+    found = re.fullmatch(r"([1-9]\d*)/(\d+)", text)
+    if not found or int(found[1]) > int(found[2]):
+        raise argparse.ArgumentTypeError(f"there is no share {text}; expected N/COUNT, such as 2/8")
+    return int(found[1]), int(found[2])
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--share", default="1/1", metavar="N/COUNT", help="split the scenarios into shares of equal time, and run one")
+    parser.addoption("--share", type=parse_share, metavar="N/COUNT", help="split the scenarios into shares of equal time, and run one")
+    parser.addoption("--oldest", type=parse_duration, metavar="TIME", help="start scenarios for this long, the least recently passed first")
+    parser.addoption("--due", action="store_true", help="only run the scenarios that a release still needs")
+    parser.addoption("--retime", action="store_true", help="record the time of a pass even if an earlier pass was faster")
 
 
-def share(items: list[pytest.Item], number: int, count: int) -> list[pytest.Item]:
-    """Only the saved times count, so that every machine splits the scenarios in the same way."""
-    saved = {name: int(seconds) for name, seconds in rows(SAVED_TIMES)}
-    times = {item: saved.get(item.nodeid, USUAL_SECONDS) for item in items}
-    shares: list[list[pytest.Item]] = [[] for _ in range(count)]
-    for item in sorted(items, key=lambda item: (-times[item], item.nodeid)):
-        min(shares, key=lambda taken: sum(times[other] for other in taken)).append(item)
-    return shares[number - 1]
+def can_run_now(item: Scenario, workers: int) -> bool:
+    if item.get_closest_marker("packages"):
+        return "packages" in item.config.getoption("markexpr")
+    return workers == 1 or not item.get_closest_marker("alone")
 
 
 @pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(config, items):
-    items[:] = share(items, *map(int, config.getoption("share").split("/")))
-    times = known_times()
+def pytest_collection_modifyitems(config: pytest.Config, items: list[Scenario]) -> None:
+    by_name = {item.nodeid: item for item in items}
+    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+    if share := config.getoption("share"):
+        number, count = share
+        items[:] = [by_name[name] for name in ledger.split(list(by_name), LEDGER.committed_rows(), count)[number - 1]]
+    if config.getoption("due"):
+        due = LEDGER.due(config.stash[ROWS])
+        items[:] = [item for item in items if item.row in due and can_run_now(item, workers)]
+
+    if config.getoption("oldest"):
+        rows = [item.row for item in items if can_run_now(item, workers)]
+        items[:] = [by_name[row.name] for row in LEDGER.oldest_first(rows)]
+    else:
+        sort_longest_first(items, workers)
+
+
+def sort_longest_first(items: list[Scenario], workers: int) -> None:
     # A scenario without a time may be long, but it must not delay the matrix's rows, which take as long as a whole share.
-    items.sort(key=lambda item: -times.get(item.nodeid, 4 * USUAL_SECONDS))
+    items.sort(key=lambda item: -(4 * ledger.USUAL_SECONDS if item.row.seconds is None else item.row.seconds))
     # Each worker starts with two neighbors in the queue. Give it a long scenario and a shorter one.
-    workers = min(int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")), len(items) // 2)
+    workers = min(workers, len(items) // 2)
     pairs = zip(items[:workers], reversed(items[workers : 2 * workers]))
     items[: 2 * workers] = [item for pair in pairs for item in pair]
 
 
-def pytest_runtest_logreport(report):
-    if report.when == "call" and report.passed:
-        passed_in_seconds[report.nodeid] = round(report.duration)
-    elif report.failed:
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: Scenario) -> bool | None:
+    """Starts no scenario once the time of `--oldest` is over. Recorded times can't tell in advance how many will fit."""
+    limit = item.config.getoption("oldest")
+    return True if limit and time.monotonic() - item.config.stash[STARTED] > limit else None
+
+
+def pytest_runtest_logreport(report: pytest.TestReport) -> None:
+    notes.update(str(text) for key, text in report.user_properties if key == "ledger")
+    if report.failed:
         FAILURES.mkdir(parents=True, exist_ok=True)
         (FAILURES / f"{report.nodeid.replace('::', '-')}.log").write_text(report.capstdout)
 
 
-def pytest_sessionfinish(session):
-    if passed_in_seconds and not hasattr(session.config, "workerinput"):
-        times = known_times() | passed_in_seconds
-        LOCAL_TIMES.parent.mkdir(exist_ok=True)
-        LOCAL_TIMES.write_text("".join(f"{name} {seconds}\n" for name, seconds in sorted(times.items())))
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    for note in sorted(notes):
+        terminalreporter.write_line(f"ledger: {note}", yellow=True)
