@@ -150,6 +150,7 @@ fn create_certificates(sandbox: &Sandbox) -> i64 {
         days: 20,
         renew_s: None,
         backup_dir: None,
+        borrowed_key: None,
     };
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
     ensure(&wanted, now.try_into().unwrap()).unwrap();

@@ -136,3 +136,53 @@ fn only_the_last_change_can_be_rolled_back() {
     fixture.own("plan", &["-e", NEW]).assert_stderr(0, &[]);
     roll_back(&runs[1]).assert_stderr(9, &["no longer has a copy"]);
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
+    let cluster = crate::local_cluster::LocalCluster::new(3, 1);
+    let sandbox = &cluster.sandbox;
+    let own = sandbox.path().join("pki/ca.key");
+    let on_host = sandbox.path().join("e1/pki/ca.key");
+    let key = std::fs::read_to_string(&own).unwrap();
+    std::fs::rename(&own, &on_host).unwrap();
+    let copies = || {
+        let line = key.lines().nth(1).unwrap();
+        let mut files = sandbox.tree_where(|path| !path.contains("/data"));
+        files.retain(|_, bytes| String::from_utf8_lossy(bytes).contains(line));
+        files.into_keys().collect::<Vec<_>>()
+    };
+    sandbox.write(
+        "grow.etcdrb",
+        br#"runbook grow {
+          about "Adds members, and then replaces the CA."
+          edition 1
+          confirm "Go on?"
+          run "scale-up.etcdrb"
+          run "rotate-ca.etcdrb"
+          on failure { pause }
+        }"#,
+    );
+    let mut terminal = sandbox.on_terminal(&[], &["exec", "grow.etcdrb", "-i", "3.inv"]);
+    terminal.wait_for("Read the key?");
+    terminal.type_line("y");
+    terminal.wait_for("anything else to stop: ");
+    terminal.kill();
+    assert_eq!(copies(), ["e1/pki/ca.key"]);
+
+    std::fs::remove_file(&on_host).unwrap();
+    sandbox
+        .runbook(&["resume", "last", "--yes"])
+        .assert_stderr(10, &["needs the CA's key"]);
+    assert_eq!(cluster.voters().len(), 1);
+
+    std::fs::write(&on_host, &key).unwrap();
+    cluster.succeeds(&["resume", "last", "--yes"]);
+    assert_eq!(cluster.voters().len(), 3);
+    assert!(
+        copies()
+            .iter()
+            .all(|path| !path.starts_with("pki") && !path.starts_with("state/runs"))
+    );
+    assert_ne!(std::fs::read_to_string(own).unwrap(), key);
+}

@@ -35,7 +35,7 @@ pub use peers::peer_refusal;
 pub use signature::{SIGNATURE_SCHEMES, signed_handshake};
 pub use signing_key::SigningKey;
 pub use store::{
-    CertificateAction, CertificateChange, CertificateId, GivenCa, PkiError, PkiSpec,
+    BorrowedKey, CertificateAction, CertificateChange, CertificateId, GivenCa, PkiError, PkiSpec,
     certificate_ids, ensure, hide_from_git, import_ca, plan, plan_rotation, reinstate, request,
     rotate,
 };

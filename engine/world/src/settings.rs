@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use runbook_backups::BackupKeys;
 use runbook_model::host::{Connection, HostName, MemberSpec, Passwords};
@@ -88,6 +88,8 @@ pub struct WorldSettings {
     pub kubectl_sessions: KubectlSessions,
     pub fetched_databases: crate::FetchedDatabases,
     pub found_copies: crate::FoundCopies,
+    /// The CA's key, once the command has read it from a host.
+    pub ca_key: Arc<OnceLock<runbook_pki::BorrowedKey>>,
     /// Where hosts are searched for copies, separated by colons. Default: everywhere.
     pub search_path: Option<String>,
 }
@@ -139,6 +141,7 @@ impl WorldSettings {
             kubectl_sessions: KubectlSessions::default(),
             fetched_databases: crate::FetchedDatabases::default(),
             found_copies: crate::FoundCopies::default(),
+            ca_key: Arc::default(),
             search_path: None,
         }
     }

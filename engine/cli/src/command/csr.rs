@@ -74,6 +74,7 @@ pub fn run(args: &CsrArgs, context: &Context) -> CommandResult {
         days: 0,
         renew_s: args.renew.then_some(u64::MAX),
         backup_dir: None,
+        borrowed_key: None,
     };
     let written = runbook_pki::request(&spec, view.now)
         .and_then(|written| runbook_pki::hide_from_git(spec.dir).map(|()| written))

@@ -86,6 +86,7 @@ fn issue_certificates(
         days,
         renew_s: None,
         backup_dir: None,
+        borrowed_key: None,
     };
     ensure(&pki, NOW).unwrap();
     let layout = Layout::new(dir);
@@ -214,6 +215,7 @@ fn reports_the_ca_that_issued_the_certificates() {
         days: 1,
         renew_s: None,
         backup_dir: None,
+        borrowed_key: None,
     };
     ensure(&pki, NOW - 3660 * DAY).unwrap();
     let other = std::fs::read_to_string(Layout::new(old.path()).ca().cert).unwrap();

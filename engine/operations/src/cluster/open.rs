@@ -101,6 +101,7 @@ impl Cluster {
         settings.connection_logger = Some(logger(options.is_logged, Arc::clone(&context.ui)));
         settings.fetched_databases = context.cluster.fetched_databases.clone();
         settings.found_copies = context.cluster.found_copies.clone();
+        settings.ca_key = Arc::clone(&context.cluster.ca_key);
         settings
             .search_path
             .clone_from(&context.environment.search_path);

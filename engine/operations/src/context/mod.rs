@@ -47,6 +47,8 @@ pub(crate) struct ClusterState {
     pub fetched_databases: FetchedDatabases,
     pub found_copies: FoundCopies,
     pub backups: Memory,
+    /// The CA's key, once it was read from a host.
+    pub ca_key: Arc<OnceLock<runbook_pki::BorrowedKey>>,
     /// The operator's answer, once a client certificate on a host was offered.
     pub may_use_host_certificate: OnceLock<bool>,
     /// Whether a run has taken its locks, so that no other process has that run.
@@ -65,6 +67,7 @@ impl ClusterState {
             fetched_databases: FetchedDatabases::default(),
             found_copies: FoundCopies::default(),
             backups: Memory::for_one_command(),
+            ca_key: Arc::default(),
             may_use_host_certificate,
             has_locked: Arc::default(),
         })

@@ -1,15 +1,11 @@
-//! Reads another tool's CA from a member's host, for the duration of a command.
-
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+//! Reads another tool's CA key from a member's host, and keeps it in memory until the command ends.
 
 use runbook_model::advice::Job;
 use runbook_model::facts::{FileKind, FileQuery, ProbeRequest};
 use runbook_model::host::MemberSpec;
 use runbook_model::view::View;
 use runbook_pki::layout::Layout;
-use runbook_pki::store::transfer::write_all;
-use runbook_pki::{certificates, hide_from_git};
+use runbook_pki::{BorrowedKey, hide_from_git, import_ca};
 use runbook_plan::CERTIFICATES_CODE;
 use runbook_report::status::Advice;
 use runbook_report::text::escape;
@@ -31,12 +27,6 @@ pub(crate) struct CaOnHost<'a> {
     world: &'a RealWorld,
 }
 
-/// Deletes the control node's copy of the key when it is dropped.
-pub(crate) struct BorrowedKey {
-    path: PathBuf,
-    context: Context,
-}
-
 /// The CA that it takes to renew certificates, if the repair can't go on without that.
 pub(crate) fn missing_ca<'a>(
     advice: &Advice,
@@ -56,26 +46,29 @@ pub(crate) fn is_about_certificates(failure: &Failure) -> bool {
     codes.any(|code| code.to_string() == CERTIFICATES_CODE)
 }
 
-/// None if no member's host has the key, or the operator doesn't allow it.
+/// False if no member's host has the key, or the operator doesn't allow it.
 pub(crate) fn borrow_for_run(
     cluster: &ClusterRequest,
     is_confirmed: bool,
     context: &Context,
-) -> Result<Option<BorrowedKey>, Failure> {
+) -> Result<bool, Failure> {
     // The plan's own error says more than a failure to look for the key.
     let Ok(observed) = context.block_on(observe_all(cluster, Inquiry::default(), None, context))
     else {
-        return Ok(None);
+        return Ok(false);
     };
     match CaOnHost::find(&observed.view, &observed.world, context) {
         Some(ca) => ca.borrow(is_confirmed, context),
-        None => Ok(None),
+        None => Ok(false),
     }
 }
 
 impl<'a> CaOnHost<'a> {
     /// Reads no key yet.
-    fn find(view: &'a View, world: &'a RealWorld, context: &Context) -> Option<Self> {
+    pub fn find(view: &'a View, world: &'a RealWorld, context: &Context) -> Option<Self> {
+        if context.cluster.ca_key.get().is_some() {
+            return None;
+        }
         view.specs.values().find_map(|spec| {
             let certificate = view
                 .facts(&spec.host)?
@@ -84,7 +77,7 @@ impl<'a> CaOnHost<'a> {
             let layout = Layout::new(&spec.control_pki_dir);
             let has_other_ca = layout
                 .read_ca()
-                .is_some_and(|own| certificates(&own).ok() != certificates(certificate).ok());
+                .is_some_and(|own| !BorrowedKey::fits(certificate, &own));
             if has_other_ca || layout.ca().key.symlink_metadata().is_ok() {
                 return None;
             }
@@ -104,25 +97,19 @@ impl<'a> CaOnHost<'a> {
         format!("{}:{}", self.spec.host, self.key_path)
     }
 
-    /// None if the operator says no, or can't be asked.
-    pub fn borrow(
-        &self,
-        is_confirmed: bool,
-        context: &Context,
-    ) -> Result<Option<BorrowedKey>, Failure> {
+    /// False if the operator says no, or can't be asked.
+    pub fn borrow(&self, is_confirmed: bool, context: &Context) -> Result<bool, Failure> {
         let layout = Layout::new(&self.spec.control_pki_dir);
-        let path = layout.ca().key;
         let place = escape(&self.place());
         let purpose = format!(
-            "New certificates need the CA's key, {place}.\nA copy stays in {} until this command ends.",
-            path.display()
+            "New certificates need the CA's key, {place}.\nIt's only kept in memory, until this command ends."
         );
         if is_confirmed {
             context.inform(purpose);
         } else if !context.ui.can_confirm()
             || !context.ui.confirm(&format!("{purpose} Read the key?"))
         {
-            return Ok(None);
+            return Ok(false);
         }
         let Some((_, Some(key))) = self.probe_key(MOST_KEY_BYTES, context) else {
             return Err(Failure::input(
@@ -130,25 +117,29 @@ impl<'a> CaOnHost<'a> {
                 "only root may read it: add `--become`".to_owned(),
             ));
         };
-        let mut files = BTreeMap::from([("ca.key".to_owned(), key.into())]);
-        if layout.read_ca().is_none() {
-            files.insert("ca.crt".to_owned(), self.certificate.into());
-        }
-        let unwritable = |error: &dyn std::fmt::Display| {
+        let key = BorrowedKey::new(self.certificate, key.into()).map_err(|fault| {
             Failure::input(
-                error.to_string(),
-                "set `pki_dir` to a directory that you can write to".to_owned(),
+                format!(
+                    "cannot sign with {place}: the CA {}",
+                    escape(&fault.to_string())
+                ),
+                format!(
+                    "copy the CA's ca.crt and its unencrypted ca.key into {}",
+                    layout.dir().display()
+                ),
             )
-        };
-        // No file is replaced, so there is nothing to undo.
-        let undo_dir = tempfile::tempdir().map_err(|error| unwritable(&error))?;
-        write_all(layout.dir(), undo_dir.path(), &files).map_err(|error| unwritable(&error))?;
-        let key = BorrowedKey {
-            path,
-            context: context.clone(),
-        };
-        hide_from_git(layout.dir()).map_err(|error| unwritable(&error))?;
-        Ok(Some(key))
+        })?;
+
+        // The CA's certificate is no secret, and new members get it from this directory.
+        import_ca(layout.dir(), self.certificate)
+            .and_then(|()| hide_from_git(layout.dir()))
+            .map_err(|error| {
+                Failure::input(
+                    error.to_string(),
+                    "set `pki_dir` to a directory that you can write to".to_owned(),
+                )
+            })?;
+        Ok(context.cluster.ca_key.set(key).is_ok())
     }
 
     fn probe_key(
@@ -167,16 +158,5 @@ impl<'a> CaOnHost<'a> {
             context.block_on(async { Ok(self.world.probe(&self.spec.host, &request).await) });
         let file = answer.ok()?.ok()?.files.remove(&self.key_path)?;
         Some((file.kind, file.content))
-    }
-}
-
-impl Drop for BorrowedKey {
-    fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_file(&self.path) {
-            self.context.warn_once(&format!(
-                "cannot delete the copy of the CA's key, {}: {error}",
-                self.path.display()
-            ));
-        }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use jiff::Timestamp;
 use runbook_backups::{
@@ -12,6 +12,7 @@ use runbook_backups::{
 };
 use runbook_inventory::BackupSettings;
 use runbook_model::snapshot::KnownBackup;
+use runbook_pki::BorrowedKey;
 use runbook_plan::{BackupProblem, FileDigest, Files};
 use runbook_text::limited;
 
@@ -39,6 +40,7 @@ pub struct LocalFiles {
     /// By the latest backup's path and a revision: the backup to use instead.
     by_revision: Mutex<BTreeMap<(String, i64), Replacement>>,
     obstacle: OnceLock<Option<BackupProblem>>,
+    pub(crate) ca_key: Arc<OnceLock<BorrowedKey>>,
 }
 
 impl LocalFiles {
@@ -201,6 +203,10 @@ impl Files for LocalFiles {
 
     fn exists(&self, path: &str) -> bool {
         std::fs::symlink_metadata(path).is_ok()
+    }
+
+    fn borrowed_ca_key(&self) -> Option<&BorrowedKey> {
+        self.ca_key.get()
     }
 
     fn check_creatable(&self, path: &str) -> Result<Option<String>, BackupProblem> {

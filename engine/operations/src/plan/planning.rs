@@ -169,7 +169,7 @@ impl Inputs {
             backups::for_run(&sources, &inventory, group, &request.connection, context)
                 .map(LocalFiles::with_backups)
         };
-        let files = if uses_backups {
+        let mut files = if uses_backups {
             with_store()?
         } else if runbook_plan::may_start_anew(&checked) {
             with_store().unwrap_or_else(|_| {
@@ -180,6 +180,7 @@ impl Inputs {
         } else {
             LocalFiles::default()
         };
+        files.ca_key = Arc::clone(&context.cluster.ca_key);
         Ok(Self {
             may_lack_hash: false,
             // A dry run always gives the same plan.

@@ -1,5 +1,6 @@
 //! Starts runs, and continues, undoes or reads earlier ones, from any machine.
 
+mod ca_key;
 mod checkout;
 mod drift;
 mod files;

@@ -13,7 +13,7 @@ use super::start::execute_plan;
 use super::supervise::Questions;
 use crate::context::{Context, Failure, exit};
 use crate::health::advice::{Allowed, plan_choice, plan_remedy};
-use crate::health::borrowed_ca::{BorrowedKey, missing_ca};
+use crate::health::borrowed_ca::missing_ca;
 use crate::health::examination::{Depth, Examination, examine};
 use crate::inputs::inventories::is_list;
 use crate::inputs::request::ClusterRequest;
@@ -57,7 +57,6 @@ pub struct Repair<'a> {
     context: &'a Context,
     /// The operator's answers, for the journal of the next run.
     answers: Vec<String>,
-    ca_key: Option<BorrowedKey>,
     pub runs: Vec<RepairRun>,
 }
 
@@ -70,7 +69,6 @@ impl<'a> Repair<'a> {
             allowed,
             context,
             answers: Vec::new(),
-            ca_key: None,
             runs: Vec::new(),
         }
     }
@@ -172,18 +170,13 @@ impl<'a> Repair<'a> {
 
     /// Reads the CA's key from a host if the advice needs it. Returns whether it did.
     pub fn borrow_ca(
-        &mut self,
+        &self,
         advice: &Advice,
         examination: &Examination,
         is_confirmed: bool,
     ) -> Result<bool, Failure> {
-        if self.ca_key.is_some() {
-            return Ok(false);
-        }
-        if let Some(ca) = missing_ca(advice, examination, self.context) {
-            self.ca_key = ca.borrow(is_confirmed, self.context)?;
-        }
-        Ok(self.ca_key.is_some())
+        missing_ca(advice, examination, self.context)
+            .map_or(Ok(false), |ca| ca.borrow(is_confirmed, self.context))
     }
 
     fn without_run(&self, examination: &Examination, state: &State) -> Failure {

@@ -46,6 +46,7 @@ pub fn resume_run(
     check_arguments(&plan, &request.hosts.variables.extra, &run.hosts)?;
     add_secrets(&mut run, &request, false)?;
     unlock_keys(&plan, &run.hosts.world.settings().backup_keys)?;
+    super::ca_key::borrow_again(&run, &plan, &request, context)?;
     let end = carry_on(run, &request, Continuation::Resume(options), context)?;
     let times = match plan.is_rehearsal() {
         true => rehearsal_times(

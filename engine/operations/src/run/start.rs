@@ -12,7 +12,7 @@ use runbook_report::text::escape;
 
 use super::late_hosts::plan_with_late_hosts;
 use super::supervise::{Questions, Supervision, Work};
-use super::{results, start_at};
+use super::{ca_key, results, start_at};
 use crate::context::{Context, Failure, Notice, RunStart, exit};
 use crate::health::backup_attempts::record_attempt;
 use crate::health::borrowed_ca::{borrow_for_run, is_about_certificates};
@@ -59,13 +59,10 @@ pub(crate) fn run_checked(
     let inputs = Inputs::read(request, false, context)?;
     let mut does_more = false;
     let mut planned = plan_with_late_hosts(request, &inputs, context);
-    // It is deleted when the run has ended.
-    let mut ca_key = None;
-    if planned.as_ref().is_err_and(is_about_certificates) {
-        let is_confirmed = !options.questions.before_irreversible;
-        ca_key = borrow_for_run(&request.cluster(), is_confirmed, context)?;
-    }
-    if ca_key.is_some() {
+    let is_confirmed = !options.questions.before_irreversible;
+    if planned.as_ref().is_err_and(is_about_certificates)
+        && borrow_for_run(&request.cluster(), is_confirmed, context)?
+    {
         planned = plan_with_late_hosts(request, &inputs, context);
     }
     let result = planned.and_then(|planned| {
@@ -215,6 +212,7 @@ pub(super) fn execute_plan(
         questions,
         overrides: BTreeMap::new(),
     };
+    ca_key::remember_permission(&plan, context);
     let work = Work::Start {
         plan: Box::new(plan.clone()),
         digest,

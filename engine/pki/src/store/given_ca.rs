@@ -31,6 +31,7 @@ impl GivenCa {
         let spec = PkiSpec {
             dir,
             backup_dir: None,
+            borrowed_key: None,
             ..*spec
         };
         let tried = Survey::take(&spec, now).and_then(|survey| {
@@ -84,7 +85,7 @@ impl GivenCa {
             Rotation::Add => {
                 writes.push((
                     former_path,
-                    former.or_else(|| Some(to_drop(spec.dir, others).concat())),
+                    former.or_else(|| Some(to_drop(spec, others).concat())),
                 ));
                 writes.push((path, Some([trusted, new].concat().concat())));
             }
@@ -132,9 +133,9 @@ fn check_bundle(path: &Path, pem: &str) -> Result<(), PkiError> {
 }
 
 /// Next to a CA of runbook's, the CAs that the user added stay, as in any rotation.
-fn to_drop(dir: &Path, mut trusted: Vec<String>) -> Vec<String> {
+fn to_drop(spec: &PkiSpec<'_>, mut trusted: Vec<String>) -> Vec<String> {
     let is_own = |pem: &String| inspect(pem).is_ok_and(|ca| is_ours(&ca));
-    if issuer(dir).as_ref().is_some_and(is_own) {
+    if issuer(spec).as_ref().is_some_and(is_own) {
         trusted.retain(is_own);
     }
     trusted

@@ -4,6 +4,7 @@
 //! checked and used. Only a rotation of their CA replaces them.
 
 mod backup;
+mod borrowed;
 mod change;
 mod error;
 mod files;
@@ -25,6 +26,7 @@ use crate::layout::{Layout, Pair};
 use survey::{Finding, Survey};
 
 pub use backup::reinstate;
+pub use borrowed::BorrowedKey;
 pub use change::{CertificateAction, CertificateChange, CertificateId};
 pub use error::PkiError;
 pub use files::hide_from_git;
@@ -47,6 +49,8 @@ pub struct PkiSpec<'a> {
     pub renew_s: Option<u64>,
     /// This run's directory for copies of replaced files; `None` means that no copies are kept.
     pub backup_dir: Option<&'a Path>,
+    /// Signs if the directory has its CA, but no `ca.key`.
+    pub borrowed_key: Option<&'a BorrowedKey>,
 }
 
 /// What [`ensure`] would change and keep, in order. Writes nothing.
@@ -56,10 +60,10 @@ pub fn plan(spec: &PkiSpec<'_>, now: i64) -> Result<Vec<CertificateChange>, PkiE
     Ok(survey.changes())
 }
 
-/// The certificate in `ca.crt` that `ca.key` belongs to, as PEM.
-pub fn issuer(dir: &Path) -> Option<String> {
-    let Pair { cert, key } = Layout::new(dir).ca();
-    let ca = CertificateAuthority::load(&files::read(&cert).ok()??, &files::read(&key).ok()??);
+/// The certificate in `ca.crt` that the CA's key belongs to, as PEM.
+pub fn issuer(spec: &PkiSpec<'_>) -> Option<String> {
+    let cert = files::read(&Layout::new(spec.dir).ca().cert).ok()??;
+    let ca = CertificateAuthority::load(&cert, &borrowed::ca_key(spec).ok()??);
     Some(ca.ok()?.pem().to_owned())
 }
 

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::change::{CertificateAction, CertificateChange, CertificateId};
 use super::error::PkiError;
-use super::{PkiSpec, backup, files};
+use super::{PkiSpec, backup, borrowed, files};
 use crate::ca::{CA_DAYS, CertificateAuthority, CertificateUsage, DAY_S, Leaf, ORGANIZATION};
 use crate::fault::CertificateFault;
 use crate::inspect::{CertificateInfo, inspect, is_issued_by, missing_names};
@@ -39,7 +39,7 @@ pub(super) struct Survey {
 impl Survey {
     pub(super) fn take(spec: &PkiSpec<'_>, now: i64) -> Result<Self, PkiError> {
         let layout = Layout::new(spec.dir);
-        let (finding, state) = check_ca(layout.ca(), now)?;
+        let (finding, state) = check_ca(spec, now)?;
         let checker = LeafChecker {
             spec,
             can_issue: matches!(state, CaState::Absent | CaState::WithKey(..)),
@@ -114,9 +114,10 @@ enum CaState {
     WithKey(Box<CertificateAuthority>, Trust),
 }
 
-fn check_ca(pair: Pair, now: i64) -> Result<(Finding, CaState), PkiError> {
+fn check_ca(spec: &PkiSpec<'_>, now: i64) -> Result<(Finding, CaState), PkiError> {
+    let pair = Layout::new(spec.dir).ca();
     let invalid = |fault| PkiError::invalid(&pair.cert, fault);
-    let (action, state) = match (files::read(&pair.cert)?, files::read(&pair.key)?) {
+    let (action, state) = match (files::read(&pair.cert)?, borrowed::ca_key(spec)?) {
         (None, key) => {
             check_lone_key(&pair, key.as_deref())?;
             (CertificateAction::Create, CaState::Absent)

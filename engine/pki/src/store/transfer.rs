@@ -71,6 +71,7 @@ pub fn write_all(
         days: 0,
         renew_s: None,
         backup_dir: Some(backup_dir),
+        borrowed_key: None,
     };
     let mut changed = false;
     for (name, text) in all {

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod borrowed;
 mod issue;
 mod other_names;
 mod own_certificates;
@@ -48,6 +49,7 @@ fn spec<'a>(dir: &'a Path, members: &'a [CertificateRequest]) -> PkiSpec<'a> {
         days: 365,
         renew_s: None,
         backup_dir: None,
+        borrowed_key: None,
     }
 }
 

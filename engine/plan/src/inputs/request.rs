@@ -44,6 +44,11 @@ pub trait Files {
         false
     }
 
+    /// The CA's key, if the command has read it from a host.
+    fn borrowed_ca_key(&self) -> Option<&runbook_pki::BorrowedKey> {
+        None
+    }
+
     /// Checks that a file or a new backup could be created. Returns its directory if that has to be
     /// created, too.
     fn check_creatable(&self, _path: &str) -> Result<Option<String>, BackupProblem> {

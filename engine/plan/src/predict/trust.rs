@@ -120,7 +120,13 @@ impl PredictedTrust {
                 members,
                 makes,
                 ..
-            } if !view.has_restored_certificates => self.issue(&pki(dir, members), makes),
+            } if !view.has_restored_certificates => {
+                let spec = PkiSpec {
+                    borrowed_key: files.borrowed_ca_key(),
+                    ..pki(dir, members)
+                };
+                self.issue(&spec, makes);
+            }
             Action::RotateCa {
                 dir,
                 members,
@@ -166,7 +172,7 @@ impl PredictedTrust {
             self.write(&layout.ca().cert, Content::Pem(NEW_CA.to_owned()));
             self.issuer = Some(NEW_CA.to_owned());
         }
-        let Some(ca) = self.issuer.clone().or_else(|| issuer(spec.dir)) else {
+        let Some(ca) = self.issuer.clone().or_else(|| issuer(spec)) else {
             return;
         };
         for (id, names) in issued_names(spec).unwrap_or_default() {
@@ -289,6 +295,7 @@ fn pki<'a>(dir: &'a str, members: &'a [CertificateRequest]) -> PkiSpec<'a> {
         days: 0,
         renew_s: None,
         backup_dir: None,
+        borrowed_key: None,
     }
 }
 

@@ -36,6 +36,7 @@ pub fn issue_certificates(dir: &Path, at: i64) {
         days: 365,
         renew_s: None,
         backup_dir: None,
+        borrowed_key: None,
     };
     runbook_pki::ensure(&pki, at).unwrap();
 }

@@ -72,6 +72,7 @@ fn second_deploy_changes_nothing() {
         days,
         renew_s: None,
         backup_dir: None,
+        borrowed_key: None,
     };
     runbook_pki::ensure(&pki, view::NOW).unwrap();
     let deployed = |needs: &Needs| view_after(&first, view::running(needs));

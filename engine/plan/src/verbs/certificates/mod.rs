@@ -230,6 +230,7 @@ impl Issuance<'_> {
             days: self.days,
             renew_s: self.renew_s,
             backup_dir: Some(Path::new(&backup_dir(self.dir, run.id))),
+            borrowed_key: run.files.borrowed_ca_key(),
         });
         Ok(answer.map_err(|error| PlanErrorKind::Pki {
             dir: self.dir.to_owned(),
@@ -302,7 +303,9 @@ impl Issuance<'_> {
         let exists = |path: &Path| context.call.run.files.exists(&path.display().to_string());
         let is_there = |path: &Path| exists(path) || is_created(context, path);
         let mut paths = all.iter().map(|id| id.pair(&layout).cert);
-        if let Some(path) = paths.find(|path| !is_there(path) && !is_there(&layout.ca().key)) {
+        let can_sign =
+            is_there(&layout.ca().key) || context.call.run.files.borrowed_ca_key().is_some();
+        if let Some(path) = paths.find(|path| !is_there(path) && !can_sign) {
             return self.read(context, |_| Err(PkiError::NoCaKey { path }));
         }
         let undone = Vec::from_iter(

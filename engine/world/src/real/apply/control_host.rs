@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::HostError;
-use runbook_pki::{PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate};
+use runbook_pki::{
+    BorrowedKey, PkiError, PkiSpec, ensure, hide_from_git, import_ca, reinstate, rotate,
+};
 use runbook_run::ChangeTarget;
 use runbook_run::world::{Order, Progress, World as _};
 
@@ -23,7 +25,15 @@ impl OrderExecutor<'_> {
         Ok(match &self.order.actions[at] {
             action @ (Action::IssueCertificates { .. }
             | Action::RotateCa { .. }
-            | Action::ReinstateCertificates { .. }) => update_certificates(action.clone()).await,
+            | Action::ReinstateCertificates { .. }) => {
+                let action = action.clone();
+                let ca_key = self.world.state.settings.ca_key.clone();
+                off_thread(move || {
+                    update_and_hide(&action, ca_key.get())
+                        .map_err(|error| format!("{error}: {}", error.help()))
+                })
+                .await
+            }
             action @ Action::SaveSnapshot { .. } => Box::pin(self.save_snapshot(action)).await,
             Action::StoreBackup { dest } => Box::pin(self.store_backup(dest)).await,
             Action::RestoreSecrets {
@@ -94,13 +104,6 @@ pub(crate) fn failed(reason: String) -> Outcome {
     }
 }
 
-async fn update_certificates(action: Action) -> Outcome {
-    off_thread(move || {
-        update_and_hide(&action).map_err(|error| format!("{error}: {}", error.help()))
-    })
-    .await
-}
-
 /// For work that blocks, such as generating keys. It returns whether it has changed anything.
 async fn off_thread(work: impl FnOnce() -> Result<bool, String> + Send + 'static) -> Outcome {
     match tokio::task::spawn_blocking(work).await {
@@ -111,8 +114,8 @@ async fn off_thread(work: impl FnOnce() -> Result<bool, String> + Send + 'static
 }
 
 /// Even an update that fails may have written keys.
-fn update_and_hide(action: &Action) -> Result<bool, PkiError> {
-    let changed = update_pki(action);
+fn update_and_hide(action: &Action, borrowed_key: Option<&BorrowedKey>) -> Result<bool, PkiError> {
+    let changed = update_pki(action, borrowed_key);
     if let Action::IssueCertificates { dir, aside, .. }
     | Action::RotateCa { dir, aside, .. }
     | Action::ReinstateCertificates { dir, aside, .. } = action
@@ -126,7 +129,7 @@ fn update_and_hide(action: &Action) -> Result<bool, PkiError> {
 }
 
 /// Returns whether any file changed.
-fn update_pki(action: &Action) -> Result<bool, PkiError> {
+fn update_pki(action: &Action, borrowed_key: Option<&BorrowedKey>) -> Result<bool, PkiError> {
     let now = now_ms() / 1000;
     match action {
         Action::IssueCertificates {
@@ -145,6 +148,7 @@ fn update_pki(action: &Action) -> Result<bool, PkiError> {
                 days: *days,
                 renew_s: *renew_s,
                 backup_dir: backup_dir(aside),
+                borrowed_key,
             };
             ensure(&wanted, now).map(|changes| !changes.is_empty())
         }
@@ -164,6 +168,7 @@ fn update_pki(action: &Action) -> Result<bool, PkiError> {
                 days: 0,
                 renew_s: None,
                 backup_dir: backup_dir(aside),
+                borrowed_key,
             };
             if let Some(pem) = installed {
                 import_ca(wanted.dir, pem)?;
