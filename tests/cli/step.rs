@@ -173,3 +173,47 @@ fn suggests_a_similar_step() {
     start_at(&fixture, "7", &[]).assert_stderr(10, &["no step `7`"]);
     assert!(!fixture.has_file("h1.1"));
 }
+
+#[test]
+fn ctrl_c_at_a_confirmation_cleans_up_as_no_does() {
+    for (policy, is_interrupted, expected) in [
+        ("rollback", false, 5),
+        ("rollback", true, 130),
+        ("pause", false, 2),
+        ("pause", true, 130),
+    ] {
+        let lines = r#"step "Prepare" on web { directory "{dir}/{host.name}.work" }
+            confirm "Go on?"
+            step "Work" on web { directory "{dir}/{host.name}.done" }
+            finally { step "Tidy" on web { directory "{dir}/{host.name}.tidy" } }"#;
+        let fixture = Fixture::with_lines("prompt", &format!("{lines}\non failure {{ {policy} }}"));
+        let mut terminal = fixture.sandbox.on_terminal(&[], &EXEC);
+        terminal.wait_for("anything else to stop: ");
+        if is_interrupted {
+            terminal.interrupt();
+        } else {
+            terminal.type_line("no");
+        }
+
+        let (code, screen) = terminal.wait();
+        let is_paused = policy == "pause";
+        assert_eq!(code, expected, "{screen}");
+        assert!(
+            fixture.has_file("h1.tidy") && !fixture.has_file("h1.done"),
+            "{screen}"
+        );
+        assert_eq!(fixture.has_file("h1.work"), is_paused, "{screen}");
+        assert_eq!(screen.contains("runbook resume"), is_paused, "{screen}");
+        assert!(
+            !screen.contains("cause") && !screen.contains("failed"),
+            "{screen}"
+        );
+        if is_paused {
+            fixture
+                .sandbox
+                .runbook(&["resume", "last", "--yes"])
+                .assert_stderr(0, &[]);
+            assert!(fixture.has_file("h1.done"));
+        }
+    }
+}

@@ -185,7 +185,8 @@ fn repeat(
             (Ok(next), _) => next,
             (Err(failure), None) => return args.stop(&failure, &advice),
             (Err(failure), Some(question)) => {
-                let Some((answer, reason)) = choose(question) else {
+                let Some((answer, reason)) = context.ask_until_interrupted(|| choose(question))?
+                else {
                     args.say(&advice.commands(style))?;
                     return args.stop(&failure, &advice);
                 };
@@ -215,7 +216,7 @@ fn repeat(
                 &advice,
             );
         }
-        let is_confirmed = args.yes || confirm(&next.planned)?;
+        let is_confirmed = args.yes || confirm(&next.planned, context)?;
         if let Some(end) = repair.start(next, is_confirmed)? {
             return Ok(end.exit_code());
         }
@@ -265,19 +266,21 @@ fn choose(mut question: Question) -> Option<(Answer, String)> {
 
 /// Asks once, before anything starts. False if the run has to ask by itself: a hook's questions belong
 /// where its author has put them.
-fn confirm(planned: &PlannedRun) -> Result<bool, Failure> {
+fn confirm(planned: &PlannedRun, context: &Context) -> Result<bool, Failure> {
     let (plan, cluster) = (&planned.plan, escape(&planned.plan.cluster));
     let is_confirmed = if !planned.needs_confirmation() {
-        read_yes(&format!("Run {} on {cluster}?", plan.runbook))
+        let question = format!("Run {} on {cluster}?", plan.runbook);
+        context.ask_until_interrupted(move || read_yes(&question))?
     } else if plan
         .sources
         .iter()
         .all(|source| source.name.starts_with(EMBEDDED))
     {
-        read_answer(&format!(
-            "Type {cluster} to continue, anything else to stop (-v shows all steps): "
-        ))
-        .is_some_and(|typed| typed == plan.cluster)
+        let question =
+            format!("Type {cluster} to continue, anything else to stop (-v shows all steps): ");
+        context
+            .ask_until_interrupted(move || read_answer(&question))?
+            .is_some_and(|typed| typed == plan.cluster)
     } else {
         return Ok(false);
     };

@@ -162,7 +162,14 @@ impl RunUi for ProgressView {
     fn event(&self, at_ms: i64, event: &Event) {
         self.with(|state| {
             state.apply(at_ms, event);
+            let was_asking = state.asking;
             state.end_question_line();
+            // After Ctrl-C, the prompt never returns to show the view again.
+            if let (Event::RollbackStarted { .. }, Renderer::Live(live)) = (event, &state.renderer)
+                && was_asking
+            {
+                live.unhide();
+            }
             state.render(at_ms, event);
             for line in state.details.lines(at_ms, event, &state.tracker) {
                 state.sink.line(&line);

@@ -1,6 +1,7 @@
 //! Ctrl-C and SIGTERM.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -37,6 +38,21 @@ impl Context {
 
     pub(crate) fn is_interrupted(&self) -> bool {
         self.shared::<Interrupted>().0.load(Ordering::Relaxed)
+    }
+
+    /// Asks a question between two runs, when Ctrl-C no longer ends the process by itself.
+    pub fn ask_until_interrupted<T: Send + 'static>(
+        &self,
+        ask: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let asking = std::thread::Builder::new().spawn(ask)?;
+        while !asking.is_finished() {
+            self.check_not_interrupted()?;
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Ok(asking
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     }
 
     /// Fails if nothing new may start.
