@@ -143,3 +143,41 @@ fn stops_nothing_if_the_upload_has_changed() {
     assert_eq!(restore.cluster.pid(1), pid);
     restore.assert_ended_with("later");
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn status_lists_snapshots_once_no_run_needs_them() {
+    let paused = PausedRestore::before("Stop etcd");
+    let cluster = &paused.cluster;
+    let held = cluster
+        .sandbox
+        .path()
+        .join(format!("state/held/{}.db", paused.run));
+    fs::create_dir_all(held.parent().unwrap()).unwrap();
+    fs::copy(paused.upload(), &held).unwrap();
+    let listed = || {
+        let output = cluster.succeeds(&["status", "-i", "1.inv", "-w", "json"]);
+        let status: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+        status["leftover_snapshots"].as_array().unwrap().len()
+    };
+    assert_eq!(listed(), 0);
+
+    cluster.succeeds(&["unlock", &paused.run, "-i", "1.inv", "--yes"]);
+    let text = cluster.succeeds(&["status", "-i", "1.inv"]).stdout;
+    for (place, path) in [
+        ("etcd1", &paused.upload()),
+        ("etcd1", &paused.trial),
+        ("control node", &held),
+    ] {
+        assert!(
+            text.contains(&format!("{place}: {}\n", path.display())),
+            "{text}"
+        );
+    }
+    assert_eq!(listed(), 3);
+
+    fs::remove_dir_all(paused.upload().parent().unwrap()).unwrap();
+    fs::remove_dir_all(&paused.trial).unwrap();
+    fs::remove_file(held).unwrap();
+    assert_eq!(listed(), 0);
+}

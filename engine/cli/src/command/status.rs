@@ -15,6 +15,7 @@ use runbook_monitor::{BACKUP_AGE_LIMIT_S, BackupStatus, LastAttempt, StatusSampl
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::health::advice::advise;
 use runbook_operations::health::examination::{Depth, Examination, examine};
+use runbook_operations::health::leftovers::{self, Leftover};
 use runbook_operations::inputs::request::ClusterRequest;
 use runbook_pki::layout::Layout;
 use runbook_report::status::{members_for_bundle, table, to_json};
@@ -134,7 +135,11 @@ pub(super) fn show(
         ..
     } = examination;
     match format {
-        StatusFormat::Json => print_json(&json(examination, context))?,
+        StatusFormat::Json => print_json(&json(
+            examination,
+            &leftovers::find(examination, context)?,
+            context,
+        ))?,
         StatusFormat::Table => {
             print(&table(view, findings, stdout_style()))?;
             // A lock is one of the findings.
@@ -156,6 +161,7 @@ pub(super) fn show(
                     context,
                 ))?;
             }
+            print(&leftover_warning(&leftovers::find(examination, context)?))?;
             let advice = advise(examination, context);
             print(&advice.text(stdout_style()))?;
         }
@@ -169,13 +175,28 @@ pub(super) fn show(
     })
 }
 
-fn json(examination: &Examination, context: &Context) -> serde_json::Value {
+fn json(examination: &Examination, leftovers: &[Leftover], context: &Context) -> serde_json::Value {
     let (view, backups) = (&examination.view, examination.backups.as_ref());
     let mut json = to_json(view, &examination.findings);
     json["advice"] = serde_json::json!(advise(examination, context));
     json["unfinished_run"] = serde_json::json!(view.unfinished);
     json["backup_store_error"] = serde_json::json!(backups.and_then(|b| b.unreadable.as_ref()));
+    json["leftover_snapshots"] = serde_json::json!(leftovers);
     json
+}
+
+const LEFTOVERS: &str = "earlier runs have left unencrypted snapshots";
+
+fn leftover_warning(leftovers: &[Leftover]) -> String {
+    if leftovers.is_empty() {
+        return String::new();
+    }
+    let mut lines = vec![format!("{LEFTOVERS}, which no unfinished run needs:")];
+    lines.extend(leftovers.iter().map(|file| {
+        let host = file.host.as_ref().map_or("control node", HostName::as_str);
+        escape(&format!("  {host}: {}", file.path))
+    }));
+    lines.join("\n") + "\n  delete them once the cluster has all of its data, and a newer backup\n"
 }
 
 fn samples(examination: &Examination, context: &Context) -> StatusSamples {

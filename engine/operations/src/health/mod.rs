@@ -7,6 +7,7 @@ pub(crate) mod borrowed_ca;
 mod distribution;
 pub mod examination;
 pub mod kubernetes;
+pub mod leftovers;
 mod next_step;
 #[cfg(test)]
 mod recordings;

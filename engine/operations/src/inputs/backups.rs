@@ -148,7 +148,7 @@ pub fn keys(settings: &BackupSettings, context: &Context) -> BackupKeys {
         ask_passphrase: context.passphrases(),
         keep: settings.keep.clone(),
         without_conditions: settings.without_conditions,
-        held_dir: Some(context.environment.state_dir.join("held")),
+        held_dir: Some(held_dir(context)),
         has_named_store: settings.store.is_some(),
         unread: Unread {
             recipients: settings.unknown.recipients.clone(),
@@ -230,4 +230,9 @@ fn inside_inventory(store: &Path, source: &Path) -> Failure {
         ),
         "choose a directory outside of the inventory".to_owned(),
     )
+}
+
+/// Where a recovery's backup waits until its store can take it.
+pub(crate) fn held_dir(context: &Context) -> std::path::PathBuf {
+    context.environment.state_dir.join("held")
 }

@@ -6,11 +6,12 @@ use runbook_operations::context::{Context, Failure, exit, summary_of};
 use runbook_operations::fleet::clusters::{Fleet, FleetCluster};
 use runbook_operations::fleet::identity::{ClusterIdentity, DistinctClusters};
 use runbook_operations::health::examination::examine;
+use runbook_operations::health::leftovers;
 use runbook_report::fleet::{Concern, StatusRow, status_table};
 use runbook_report::text::escape;
 use serde_json::{Value as Json, json};
 
-use super::{StatusArgs, StatusFormat, backup_problems, samples};
+use super::{LEFTOVERS, StatusArgs, StatusFormat, backup_problems, samples};
 use crate::command::CommandResult;
 use crate::ui::outcomes::print_transcript;
 use crate::ui::output::{print, print_json, stdout_style};
@@ -67,8 +68,15 @@ fn status_of(
             .lines()
             .for_each(|line| row.warn(line));
     }
+    let leftovers = match args.format {
+        StatusFormat::Table | StatusFormat::Json => leftovers::find(&examination, context)?,
+        StatusFormat::Prometheus => Vec::new(),
+    };
+    if !leftovers.is_empty() {
+        row.warn(LEFTOVERS);
+    }
     let json = match args.format {
-        StatusFormat::Json => Some(super::json(&examination, context)),
+        StatusFormat::Json => Some(super::json(&examination, &leftovers, context)),
         _ => None,
     };
     Ok(ClusterStatus {
