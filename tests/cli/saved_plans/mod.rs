@@ -409,3 +409,46 @@ fn same_inputs_give_the_same_file() {
         without_digest(text("b.plan"))
     );
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn accepts_the_stricter_guards_of_release_0_5() {
+    use runbook_model::guard::Guard;
+    use runbook_model::plan::{PlanItem, PlannedGuard};
+
+    let cluster = crate::local_cluster::LocalCluster::new(4, 3);
+    for job in [
+        "replace -i 3.inv -e member=etcd3",
+        "scale-up -i 4.inv",
+        "scale-down -i 3.inv -e member=etcd3",
+    ] {
+        let words = format!("plan {job} -o a.plan");
+        cluster.succeeds(&words.split(' ').collect::<Vec<_>>());
+        let text = fs::read_to_string(cluster.sandbox.path().join("a.plan")).unwrap();
+        let mut saved = read_plan_file(&text).unwrap().saved;
+
+        // That release required these two guards, and a join ended with a wait for one version.
+        let plan = &mut saved.plan;
+        "0.5.0".clone_into(&mut plan.tool);
+        for planned in &mut plan.requires {
+            let is_version = matches!(planned.guard, Guard::SameVersion { .. });
+            if is_version || matches!(planned.guard, Guard::ClocksAgree { .. }) {
+                planned.warn_only = false;
+            }
+            if is_version {
+                plan.items.push(PlanItem::Ensure(Box::new(PlannedGuard {
+                    guard: Guard::SameVersion {
+                        members: plan.members.keys().cloned().collect(),
+                    },
+                    within_ms: Some(60_000),
+                    ..planned.clone()
+                })));
+            }
+        }
+        cluster
+            .sandbox
+            .write("a.plan", write_plan_file(&saved).unwrap().0.as_bytes());
+        let output = cluster.sandbox.runbook(&["exec", "a.plan", "--dry-run"]);
+        output.assert_stderr(0, &["makes the same changes"]);
+    }
+}

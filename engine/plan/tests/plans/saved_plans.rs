@@ -510,6 +510,19 @@ fn across_versions_only_changes_and_guards_count() {
     assert!(drift(&|plan| each_step(plan, |step| drop(step.work.pop()))) > 0);
     assert!(drift(&|plan| each_step(plan, |step| step.leader_last ^= true)) > 0);
     assert_eq!(drift(&|plan| plan.requires[0].negated ^= true), 1);
+
+    // A guard may become a warning, but it may not disappear.
+    let mut lenient = plan.clone();
+    lenient.requires[0].warn_only = true;
+    assert_eq!(
+        detect_drift_across_versions((&facts, &plan), (&facts, &lenient)),
+        []
+    );
+    lenient.requires.remove(0);
+    assert_eq!(
+        detect_drift_across_versions((&facts, &plan), (&facts, &lenient)).len(),
+        1
+    );
 }
 
 #[test]

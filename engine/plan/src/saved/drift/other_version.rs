@@ -1,7 +1,8 @@
 //! Compares a saved plan with the plan of another version of runbook.
 //!
 //! Versions differ in their words, in what they read, in their undo and in the checks that they
-//! add. What a reviewer approved must be the same: the changes, their order, and the guards.
+//! add. What a reviewer approved must be the same: the changes, their order, and the guards. A
+//! guard may have become a warning, though: the runbook of this version accepts that state.
 
 use std::collections::BTreeMap;
 
@@ -28,9 +29,9 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
     out.extend(diff_losses(before.1, now.1));
     let is_kept = |saved: &&PlannedGuard| {
         now.1.guards().any(|guard| {
-            is_same_check(&guard.guard, &saved.guard)
+            (is_same_check(&guard.guard, &saved.guard) || makes_wait_obsolete(guard, saved))
                 && guard.negated == saved.negated
-                && guard.is_binding()
+                && (guard.is_binding() || guard.warn_only)
         })
     };
     // Versions add other checks around the same program.
@@ -71,6 +72,16 @@ fn is_same_check(now: &Guard, saved: &Guard) -> bool {
         }
         _ => now == saved,
     }
+}
+
+/// A runbook that only warns about mixed versions can't wait for a single version at its end.
+const fn makes_wait_obsolete(now: &PlannedGuard, saved: &PlannedGuard) -> bool {
+    now.warn_only
+        && saved.within_ms.is_some()
+        && matches!(
+            (&now.guard, &saved.guard),
+            (Guard::SameVersion { .. }, Guard::SameVersion { .. })
+        )
 }
 
 /// Earlier versions worked on all members at once more often. Taking turns as a precaution doesn't
