@@ -3,9 +3,11 @@
 //! A runbook asks before its own work, but it can't know about the steps of its callers and of hooks.
 
 use runbook_dsl::span::Span;
-use runbook_model::plan::{PlanItem, PlanStep, PlannedAction};
+use runbook_model::plan::{PlanItem, PlanStep, PlannedAction, shown_number};
 
 use super::PlanBuilder;
+
+const LATER: &str = " This happens later in the run, after step";
 
 impl PlanBuilder<'_> {
     /// Adds the question of the `confirm` at `line`.
@@ -15,7 +17,18 @@ impl PlanBuilder<'_> {
             self.items.push(PlanItem::Confirm { prompt });
             return;
         }
-        let position = self.before_change_by_others().unwrap_or(self.items.len());
+        let earlier = self.before_change_by_others();
+        let position = earlier.unwrap_or(self.items.len());
+        let is_repeated = self.calls.questions.iter().any(|known| {
+            known
+                .strip_prefix(&prompt)
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with(LATER))
+        });
+        let prompt = if earlier.is_some() {
+            self.with_its_time(prompt)
+        } else {
+            prompt
+        };
         if self.calls.first_step.is_none() {
             self.items.insert(position, PlanItem::Confirm { prompt });
             return;
@@ -27,7 +40,7 @@ impl PlanBuilder<'_> {
             PlanItem::Confirm { prompt } if *prompt == known => Some(prompt),
             _ => None,
         });
-        if !self.calls.questions.contains(&prompt) {
+        if !is_repeated {
             self.calls.questions.push(prompt);
         }
         let prompt = self.calls.questions.join(" ");
@@ -35,6 +48,17 @@ impl PlanBuilder<'_> {
             Some(asked) => *asked = prompt,
             None => self.items.insert(position, PlanItem::Confirm { prompt }),
         }
+    }
+
+    /// A question that is asked early must not sound as if its work came first.
+    fn with_its_time(&self, prompt: String) -> String {
+        let changes =
+            |step: &&PlanStep| step.skipped.is_none() && step.changing_hosts().next().is_some();
+        let Some(step) = self.earlier_steps().rfind(changes) else {
+            return prompt;
+        };
+        let number = shown_number(self.earlier_steps(), step.number);
+        format!("{prompt}{LATER} {number} ({}).", step.title)
     }
 
     /// Whether the question is about its runbook as a whole. One that an author has put after a step

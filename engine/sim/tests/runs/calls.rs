@@ -346,3 +346,12 @@ fn a_lock_that_was_removed_or_taken_stays_lost() {
         assert!(after.running_member(&host(1)).is_none());
     }
 }
+
+#[test]
+fn an_early_question_says_when_its_work_happens() {
+    let early = plan(&format!("{MEMBERS}\n{CHANGE}\n{REMOVE}")).unwrap();
+    assert!(
+        outline(&early)[0].ends_with("? This happens later in the run, after step 1 (Change).")
+    );
+    assert!(questions(&plan(REMOVE).unwrap())[0].ends_with('?'));
+}
