@@ -207,6 +207,39 @@ fn given_shows_no_secret() {
 }
 
 #[test]
+fn no_mistake_in_given_shows_a_secret() {
+    let sandbox = sandbox();
+    for mistake in [
+        "etcd9 is down",
+        "etcd2 is (",
+        "var token = canary",
+        "var token canary",
+        "token: canary",
+        r#"parm token = "canary""#,
+        r#"parm token "canary""#,
+        r#"var token = "canary"#,
+        r#"var token = "é{canary}""#,
+        "var token = 'canary'",
+        r#"program "vault" prints canary"#,
+        "var token = \"one\ncanary\"",
+    ] {
+        let given = [
+            r#"param root_password = "canary""#,
+            mistake,
+            r#"file "/etc/x" = "canary""#,
+        ]
+        .map(|line| ["--given", line]);
+        let output = offline(&sandbox, "enable-auth", &given.concat());
+        output.assert_stderr(10, &["--given"]);
+        assert!(!output.stderr.contains("canary"), "{}", output.stderr);
+    }
+    let given =
+        [r#"key "/a" = "canary""#, r#"file "/etc/x" = "canary""#].map(|line| ["--given", line]);
+    let plan = json(&sandbox, "enable-auth", &given.concat()).to_string();
+    assert!(!plan.contains("canary"), "{plan}");
+}
+
+#[test]
 fn given_takes_the_inventorys_names() {
     let sandbox = Sandbox::new();
     sandbox.write("prod.inv", b"[etcd]\ndb[1:2].example.test\n127.0.0.3\n");

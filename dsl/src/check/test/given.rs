@@ -1,5 +1,6 @@
 //! Checks `given` lines from the command line. The inventory has the hosts, so they keep its names.
 
+use super::given_secrets::hide_values;
 use crate::ast::TopLevelItem;
 use crate::check::checker::{Checker, Given};
 use crate::checked::{CheckedRunbook, SourceText};
@@ -13,6 +14,13 @@ impl Checker<'_> {
         given: Given<'_>,
         runbook: &CheckedRunbook,
     ) -> Option<Test> {
+        let source = self.sources.len();
+        let test = self.check_given_as_test(given, runbook);
+        hide_values(source, &mut self.sources[source].text, &mut self.problems);
+        test
+    }
+
+    fn check_given_as_test(&mut self, given: Given<'_>, runbook: &CheckedRunbook) -> Option<Test> {
         let source = SourceText {
             name: "--given".to_owned(),
             text: as_test(given),

@@ -4,6 +4,7 @@ mod events;
 mod expectations;
 mod files_and_programs;
 mod given;
+mod given_secrets;
 mod setup;
 mod values;
 

@@ -60,11 +60,7 @@ impl OfflineInputs {
             limit: request.inventory.limit.clone(),
             now: (context.environment.dry_run_time_s)
                 .unwrap_or_else(|| jiff::Timestamp::now().as_second()),
-            given_lines: lines
-                .iter()
-                .flat_map(|text| text.lines())
-                .map(without_value)
-                .collect(),
+            given_lines: Given::without_values(lines),
             given,
         };
         inputs.fill_missing_parameters();
@@ -101,15 +97,6 @@ impl OfflineInputs {
             files,
             now: self.now,
         }
-    }
-}
-
-/// A parameter or a variable may be a secret, and a review gets posted.
-fn without_value(line: &str) -> String {
-    let mut words = line.split_whitespace().skip_while(|word| *word == "given");
-    match (words.next(), line.split_once('=')) {
-        (Some("param" | "var"), Some((name, _))) => format!("{} is set", name.trim()),
-        _ => line.to_owned(),
     }
 }
 
