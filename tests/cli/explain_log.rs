@@ -75,11 +75,74 @@ fn a_wrapped_line_is_still_one_line() {
 
 #[test]
 fn a_log_without_a_known_error_is_only_counted() {
-    let output = piped(&["explain"], b"the moon is full\nspace exceeded\n");
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(10));
-    assert!(
-        output.stdout.is_empty() && said.contains("2 lines"),
-        "{said}"
-    );
+    for output in [
+        piped(&["explain", "-"], b"the moon is full\nspace exceeded\n"),
+        piped(
+            &["explain"],
+            b"Jan 03 03:00:16 db1 etcd[7]: the moon is full\nspace exceeded\n",
+        ),
+    ] {
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(10));
+        assert!(
+            output.stdout.is_empty() && said.contains("2 lines"),
+            "{said}"
+        );
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn input_that_is_no_log_stays_unread() {
+    use std::os::fd::OwnedFd;
+
+    let sandbox = Sandbox::new();
+    let overview = sandbox.runbook(&["explain"]).stdout;
+    for text in [
+        "db1 00:11:22:33:44:55\ndb2\n",
+        "# connection refused\nrunbook explain 'no space left on device'\n",
+    ] {
+        sandbox.write("input", text.as_bytes());
+        let file = std::fs::File::open(sandbox.path().join("input")).unwrap();
+        let (pipe, pipe_writer) = rustix::pipe::pipe().unwrap();
+        let (socket, socket_writer) = std::os::unix::net::UnixStream::pair().unwrap();
+        for writer in [pipe_writer, socket_writer.into()] {
+            std::fs::File::from(writer)
+                .write_all(text.as_bytes())
+                .unwrap();
+        }
+        for input in [OwnedFd::from(file), pipe, socket.into()] {
+            let mut command = sandbox.command(".", &[], &["explain"]);
+            let output = command.stdin(input.try_clone().unwrap()).output().unwrap();
+            assert!(
+                output.status.success() && output.stderr.is_empty(),
+                "{output:?}"
+            );
+            assert_eq!(output.stdout, overview.as_bytes());
+            assert_eq!(
+                std::io::read_to_string(std::fs::File::from(input)).unwrap(),
+                text
+            );
+        }
+    }
+}
+
+#[test]
+fn a_log_may_be_compressed_or_in_utf16() {
+    let log = format!("{DENIED}\r\n").repeat(500) + FULL;
+    let gzip = |bytes: &[u8]| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap()
+    };
+    let little: Vec<_> = format!("\u{feff}{log}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    let big = log.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    let expected = piped(&["explain", "-"], log.as_bytes());
+    for input in [gzip(log.as_bytes()), gzip(&little), little, big] {
+        assert_eq!(piped(&["explain"], &input), expected);
+        assert_eq!(piped(&["explain", "-"], &input), expected);
+    }
 }

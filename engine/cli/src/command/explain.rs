@@ -1,6 +1,8 @@
 //! `runbook explain`.
 
+mod encoding;
 mod log;
+mod piped;
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +31,7 @@ pub struct ExplainArgs {
 
 pub fn run(args: &ExplainArgs, context: &Context) -> CommandResult {
     if args.word.is_empty() {
-        if log::is_piped() {
+        if piped::is_log() {
             return log::explain(&log::read_stdin()?);
         }
         print(&(overview() + &topics::overview()))?;

@@ -135,6 +135,13 @@ impl Default for LogReader {
 }
 
 impl LogReader {
+    /// Whether the line has a log level, or a known message.
+    pub fn recognizes(&self, line: &str) -> bool {
+        let line = unwrap(line.trim());
+        Severity::from_line(&line) != Severity::Unknown
+            || !self.catalog.messages_in(&line).is_empty()
+    }
+
     pub fn read_line(&mut self, line: &str) {
         self.number += 1;
         let line = unwrap(line.trim());

@@ -1,13 +1,12 @@
 //! `runbook explain` for a whole log.
 
 use std::io::{self, BufRead, IsTerminal as _, Read as _};
-use std::sync::mpsc;
-use std::time::Duration;
 
 use runbook_diagnosis::explain::{LogError, LogReader, LogSummary, Severity, log_line};
 use runbook_operations::context::{Failure, exit};
 use runbook_report::text::{escape, wrap};
 
+use super::encoding::decode;
 use crate::command::CommandResult;
 use crate::topics::entry;
 use crate::ui::output::{print, write_stderr};
@@ -16,34 +15,28 @@ pub const HELP: &str = "`runbook status` reads the members' logs and data, and a
 
 /// The rest of a longer line is skipped, so that input without line breaks can't fill the memory.
 const LINE_BYTES: u64 = 1 << 20;
-/// A script may call `explain` with a pipe that nothing ever writes to.
-const FIRST_BYTE: Duration = Duration::from_secs(10);
-
-/// Whether standard input has something to read, although no argument says so.
-pub fn is_piped() -> bool {
-    if io::stdin().is_terminal() {
-        return false;
-    }
-    let (sender, receiver) = mpsc::channel();
-    std::thread::spawn(move || {
-        let has_input = io::stdin()
-            .lock()
-            .fill_buf()
-            .is_ok_and(|bytes| !bytes.is_empty());
-        let _ = sender.send(has_input);
-    });
-    receiver.recv_timeout(FIRST_BYTE).unwrap_or_else(|_| {
-        write_stderr("no log has arrived on standard input; `runbook explain -` waits for it\n");
-        false
-    })
-}
 
 pub fn read_stdin() -> io::Result<LogSummary> {
     if io::stdin().is_terminal() {
         write_stderr("Paste the log, then press Ctrl-D.\n");
     }
-    let mut input = io::stdin().lock();
     let mut reader = LogReader::default();
+    if let Err(error) = decode(io::stdin().lock()).and_then(|input| read_lines(input, &mut reader))
+    {
+        if !matches!(
+            error.kind(),
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidInput
+        ) {
+            return Err(error);
+        }
+        write_stderr(
+            "warning: the compressed log is incomplete or corrupt, so only its start was read\n",
+        );
+    }
+    Ok(reader.finish())
+}
+
+fn read_lines(mut input: impl BufRead, reader: &mut LogReader) -> io::Result<()> {
     let mut line = Vec::new();
     while (&mut input).take(LINE_BYTES).read_until(b'\n', &mut line)? > 0 {
         if line.len() as u64 == LINE_BYTES && !line.ends_with(b"\n") {
@@ -52,7 +45,7 @@ pub fn read_stdin() -> io::Result<LogSummary> {
         reader.read_line(&String::from_utf8_lossy(&line));
         line.clear();
     }
-    Ok(reader.finish())
+    Ok(())
 }
 
 /// None if the text is a single line, even one that a terminal has wrapped.
