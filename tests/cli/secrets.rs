@@ -163,7 +163,8 @@ fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
           on failure { pause }
         }"#,
     );
-    let mut terminal = sandbox.on_terminal(&[], &["exec", "grow.etcdrb", "-i", "3.inv"]);
+    let words = "exec grow.etcdrb -i 3.inv --override replace-files --reason test";
+    let mut terminal = sandbox.on_terminal(&[], &words.split(' ').collect::<Vec<_>>());
     terminal.wait_for("Read the key?");
     terminal.type_line("y");
     terminal.wait_for("anything else to stop: ");

@@ -160,6 +160,7 @@ impl TestCluster {
             days: 30,
             renew_s: None,
             backup_dir: None,
+            borrowed_key: None,
         };
         runbook_pki::ensure(&wanted, now).unwrap();
     }
