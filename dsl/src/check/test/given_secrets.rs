@@ -3,6 +3,7 @@
 //! This works on the text, because a line with a mistake has no syntax tree.
 
 use crate::check::checker::Given;
+use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 
 const PREFIX: &str = "  given ";
@@ -47,7 +48,8 @@ pub(super) fn hide_values(source: usize, text: &mut String, problems: &mut [Diag
                 let span = problem.span();
                 let is_here =
                     span.source == source && span.start <= masked.len() && span.end >= start;
-                if is_here && is_quoted(value, problem) {
+                // The hosts after `on` follow the value, but are no part of it.
+                if is_here && problem.code() != Code::UnknownHost && is_quoted(value, problem) {
                     *problem = Diagnostic::new(problem.code(), "this value isn't valid here", span).help(
                         "it isn't shown, because it may be a secret. Write text as `= \"TEXT\"`, with `\\` before each quote or backslash in it, and with each brace doubled",
                     );
