@@ -137,7 +137,7 @@ fn only_the_last_change_can_be_rolled_back() {
     roll_back(&runs[1]).assert_stderr(9, &["no longer has a copy"]);
 }
 
-#[runbook_test::needs(server)]
+#[runbook_test::needs(server, full_run)]
 #[test]
 fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
     let cluster = crate::local_cluster::LocalCluster::new(3, 1);
@@ -169,7 +169,7 @@ fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
     terminal.type_line("y");
     terminal.wait_for("anything else to stop: ");
     terminal.kill();
-    assert_eq!(copies(), ["e1/pki/ca.key"]);
+    assert_eq!(copies(), [on_host.display().to_string()]);
 
     std::fs::remove_file(&on_host).unwrap();
     sandbox
@@ -183,7 +183,7 @@ fn a_borrowed_ca_key_is_never_written_and_its_successor_stays() {
     assert!(
         copies()
             .iter()
-            .all(|path| !path.starts_with("pki") && !path.starts_with("state/runs"))
+            .all(|path| path.contains("/e1/") || path.contains("/.local/"))
     );
     assert_ne!(std::fs::read_to_string(own).unwrap(), key);
 }
