@@ -176,6 +176,7 @@ mod tests {
             ("620a72b5", 4),
             ("28bf3f71", 5),
             ("f0c3a51c", 5),
+            ("ba023cba", 5),
         ] {
             let inserted = INSERTED_STEPS[..INSERTED_STEPS.len() - known].concat();
             let stored = read(&format!("tests/releases/{release}/steps"));
