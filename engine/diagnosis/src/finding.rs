@@ -109,6 +109,8 @@ pub enum Cause {
     DataNotPersistent,
     /// It serves, but a test of its next start has failed.
     NotRestartable,
+    /// It serves, but the other members contradict its member list.
+    WrongMemberList,
     /// It serves, and members of another cluster keep calling it.
     SplitBrain,
     /// The certificate with which the API server connects to etcd has expired.
@@ -177,6 +179,7 @@ impl Cause {
             Self::StartedByHand => "started-by-hand",
             Self::DataNotPersistent => "data-not-persistent",
             Self::NotRestartable => "not-restartable",
+            Self::WrongMemberList => "wrong-member-list",
             Self::SplitBrain => "split-brain",
             Self::ApiServerCertificate => "api-server-certificate",
         }

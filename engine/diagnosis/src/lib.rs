@@ -119,6 +119,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
             .into_iter()
             .chain(risk)
             .chain(restarts)
+            .chain(member::wrong_list(spec, view))
             .chain(facts.and_then(|_| not_restartable(&spec.host, view)))
             .chain(by_hand::unsupervised(&spec.host, view))
             .chain(peers::refusal(spec, view));

@@ -106,6 +106,7 @@ impl Cause {
             | Self::ManifestMoved
             | Self::UnusedCopy
             | Self::DataNotPersistent
+            | Self::WrongMemberList
             | Self::NotRestartable => Need::Nothing,
         }
     }

@@ -98,6 +98,7 @@ const fn is_obstacle(cause: Cause) -> bool {
         | Cause::StartedByHand
         | Cause::DataNotPersistent
         | Cause::NotRestartable
+        | Cause::WrongMemberList
         | Cause::SplitBrain
         | Cause::ApiServerCertificate => false,
     }

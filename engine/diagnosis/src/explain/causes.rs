@@ -308,6 +308,10 @@ pub const WARNINGS: &[(Cause, &str)] = &[
         "The member is serving, but may not survive a restart.",
     ),
     (
+        Cause::WrongMemberList,
+        "The member is serving, but the other members contradict its member list.",
+    ),
+    (
         Cause::DataNotPersistent,
         "The member's data would be lost with its container.",
     ),

@@ -12,7 +12,7 @@ pub(crate) use down::cannot_start;
 
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::HostFacts;
-use runbook_model::guard::listed_member;
+use runbook_model::guard::{listed_member, member_text};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::Platform;
 use runbook_model::installation::missing::{hosts_without_etcd, setup_task};
@@ -116,6 +116,33 @@ pub(crate) fn missing_vote(spec: &MemberSpec, view: &View) -> Option<Finding> {
     );
     let reason = "`etcdctl member update` on a learner causes this (etcd-io/etcd#21694)";
     Some(finding.shown_by([reason.to_owned()]).on(&spec.host))
+}
+
+pub(crate) fn wrong_list(spec: &MemberSpec, view: &View) -> Option<Finding> {
+    let status = view.cluster.status(&spec.host)?;
+    if !view.cluster.has_wrong_list(status) {
+        return None;
+    }
+    let entries = status.members.iter().flatten().map(|member| {
+        let role = if member.is_learner {
+            "learner"
+        } else {
+            "voter"
+        };
+        format!("{} as a {role}", member_text(member, None))
+    });
+    let entries: Vec<_> = entries.collect();
+    let finding = Finding::new(
+        Cause::WrongMemberList,
+        "the other members contradict its member list",
+    );
+    Some(
+        finding
+            .shown_by([format!("it lists {}", entries.join(", "))])
+            .with_task(
+                "if this lasts, replace this member, with the same version of etcd as the others",
+            ),
+    )
 }
 
 struct Member<'a> {

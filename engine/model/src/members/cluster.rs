@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::host::HostName;
+use crate::quorum::quorum;
 use crate::version::Version;
 
 /// The quota of a member that sets none, in bytes.
@@ -181,6 +182,19 @@ impl MemberStatus {
         }
     }
 
+    /// Whether its member list has exactly these voters and learners.
+    pub fn reports_list(&self, list: &[Member]) -> bool {
+        let seats = |members: &[Member]| -> BTreeMap<u64, bool> {
+            members
+                .iter()
+                .map(|member| (member.id, member.is_learner))
+                .collect()
+        };
+        self.members
+            .as_deref()
+            .is_some_and(|own| own == list || seats(own) == seats(list))
+    }
+
     pub fn has_alarm(&self, kind: &str) -> bool {
         self.alarms.iter().any(|alarm| alarm.kind == kind)
     }
@@ -324,11 +338,51 @@ impl ClusterView {
         serving.find(|(_, s)| s.leader != 0).map(|(host, _)| host)
     }
 
-    /// The member list of the most advanced answer.
+    /// The member list of the most advanced answer that the other members don't contradict.
     pub fn membership(&self) -> Option<&[Member]> {
-        self.most_advanced(|s| s.members.is_some())?
-            .members
-            .as_deref()
+        self.source_of_membership()?.members.as_deref()
+    }
+
+    pub(crate) fn source_of_membership(&self) -> Option<&MemberStatus> {
+        let newest = self.most_advanced(|s| s.members.is_some())?;
+        if !self.has_wrong_list(newest) {
+            return Some(newest);
+        }
+        let is_better = |s: &MemberStatus| {
+            s.cluster_id == newest.cluster_id && s.members.is_some() && !self.has_wrong_list(s)
+        };
+        self.most_advanced(is_better).or(Some(newest))
+    }
+
+    /// Whether the members with the same leader contradict this member's list.
+    pub fn has_wrong_list(&self, own: &MemberStatus) -> bool {
+        let Some(list) = own.members.as_deref() else {
+            return false;
+        };
+        let statuses = self.serving().map(|(_, status)| status);
+        let dissenters: Vec<_> = statuses
+            .filter(|other| {
+                other.leader != 0
+                    && (other.cluster_id, other.leader) == (own.cluster_id, own.leader)
+            })
+            .filter(|other| other.members.is_some() && !other.reports_list(list))
+            .collect();
+
+        dissenters.iter().any(|other| {
+            // No voter ever becomes a learner again.
+            let is_demoted = !other.is_learner
+                && list
+                    .iter()
+                    .any(|member| member.id == other.member_id && member.is_learner);
+
+            // A majority that is behind may only be about to apply the same change.
+            let theirs = other.members.as_deref().unwrap_or_default();
+            let agreeing = dissenters.iter().filter(|third| {
+                third.raft_applied_index >= own.raft_applied_index && third.reports_list(theirs)
+            });
+            let voters = theirs.iter().filter(|member| !member.is_learner).count();
+            is_demoted || agreeing.count() >= quorum(voters)
+        })
     }
 
     /// Whether the members that answered belong to different clusters: then quorum can't be

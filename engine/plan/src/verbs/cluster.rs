@@ -60,7 +60,10 @@ pub(super) fn cluster_id(context: &VerbContext<'_>) -> Option<String> {
 
 pub(super) fn members_to_call(context: &VerbContext<'_>, excluded: &[HostName]) -> Vec<HostName> {
     let others = |m: &&MemberSpec| !excluded.contains(&m.host);
-    let serves = |m: &MemberSpec| status(context, &m.host).is_some_and(|s| !s.is_learner);
+    let serves = |m: &MemberSpec| {
+        status(context, &m.host)
+            .is_some_and(|s| !s.is_learner && !context.view.cluster.has_wrong_list(s))
+    };
     // Members that answer now come first. Which ones will answer then is unknown.
     let (serving, silent): (Vec<_>, Vec<_>) = context
         .call
