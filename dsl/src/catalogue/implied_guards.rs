@@ -42,6 +42,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         override_name: Some("replace-files"),
     },
     ImpliedGuardEntry {
+        name: "last-check",
+        doc: "the members themselves show that a new cluster won't split a working one, and a majority of the voters reports the member list on which a removal is based",
+        override_name: None,
+    },
+    ImpliedGuardEntry {
         name: "no-stop-hook",
         doc: "no pod that the run stops has an unknown `preStop` hook",
         override_name: Some("stop-hook"),

@@ -22,9 +22,9 @@ pub static OVERRIDES: &[OverrideEntry] = &[
         name: "attested-dead",
         guards: &["reachable", "quorum-lost"],
         advice: "Use it if you know that the unreachable hosts are permanently off. Writes that \
-                 only they have are lost. If they are still running, you may end up with two \
-                 clusters. It also lets `recover-majority` stop and rebuild a cluster that is \
-                 healthy.",
+                 only they have are lost. If they are still running, cut off from everything \
+                 that the run can reach, you end up with two clusters. It also lets \
+                 `recover-majority` stop and rebuild a cluster that is healthy.",
     },
     OverrideEntry {
         name: "behind-another",

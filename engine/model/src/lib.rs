@@ -48,12 +48,13 @@ pub mod view;
 pub use contents::{backup_name, key_restore, keys, leases, snapshot, snapshot_name, stored};
 pub use hosts::{container, facts, host, package, program, room, system_dirs, systemd, tree};
 pub use members::{
-    agreement, auth, cluster, endpoint_url, member_list, peer_tls, quorum, restored_alone,
-    settling, silence, sizing, skipped_writes, thresholds, vitals, votes,
+    agreement, auth, cluster, endpoint_url, last_check, member_list, peer_tls, quorum,
+    restored_alone, settling, silence, sizing, skipped_writes, thresholds, vitals, votes,
+    witnesses,
 };
 pub use plans::{
-    action, change, effects, forecast, line, patch, plan, program_values, saved_plan, secret,
-    step_quorum, step_role, unstored_diffs,
+    action, change, effects, final_changes, forecast, line, patch, plan, program_values,
+    saved_plan, secret, step_quorum, step_role, unstored_diffs,
 };
 pub use records::{event, format, history, json};
 

@@ -26,6 +26,7 @@ use crate::snapshot_name::SnapshotName;
 use crate::stored::{DiskReading, Found, StoredData, StoredDatabase};
 use crate::vitals::Vitals;
 use crate::votes::{VoteReading, Votes};
+use crate::witnesses::FurtherAnswers;
 
 /// What must be observed to build a [`View`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +48,9 @@ pub struct Needs {
     pub query: MemberQuery,
     #[serde(skip)]
     pub votes: VoteReading,
+    /// Whether to fill [`View::further_answers`].
+    #[serde(skip)]
+    pub further_answers: bool,
     /// Snapshot files on the control host, with the SHA-256 expected of each, if any.
     pub snapshots: BTreeMap<SnapshotName, Option<String>>,
     /// See [`crate::data::reading::disks_to_read`].
@@ -115,6 +119,7 @@ impl Needs {
         self.copies = self.copies.max(other.copies);
         self.ignores_test_cache |= other.ignores_test_cache;
         self.leases |= other.leases;
+        self.further_answers |= other.further_answers;
         self.compared_bytes = self.compared_bytes.max(other.compared_bytes);
         self.users |= other.users;
         self.disks_of_replicas |= other.disks_of_replicas;
@@ -174,6 +179,8 @@ pub struct View {
     /// Which of the listed voters lack a vote.
     #[serde(skip)]
     pub votes: Votes,
+    #[serde(skip)]
+    pub further_answers: FurtherAnswers,
     /// How well the members work, if that was asked.
     #[serde(skip)]
     pub vitals: BTreeMap<HostName, Vitals>,

@@ -23,6 +23,7 @@ mod continuation;
 mod evidence;
 mod execute;
 mod failure;
+mod further_answers;
 mod history;
 mod inspect;
 mod journal;

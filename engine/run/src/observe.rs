@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::evidence::{check_peer_certificates, first_sample};
+use crate::further_answers::further_answers;
 use crate::inspect::PendingInspection;
 use crate::observe_again::align_indexes;
 use crate::observe_data::read_copies;
@@ -113,6 +114,9 @@ pub async fn observe<W: Observe>(
     check_peer_certificates(&**world, &mut view, false);
     read_contents(world, needs, &mut view).await;
     Box::pin(read_copies(world, &mut view, needs)).await;
+    if needs.further_answers {
+        view.further_answers = Box::pin(further_answers(world, &view)).await;
+    }
     if !needs.inspected.is_empty() {
         let hosts = needs.inspected.iter().cloned().collect();
         PendingInspection::start(world, &view, hosts, needs.ignores_test_cache)

@@ -45,6 +45,16 @@ pub trait Observe: Send + Sync + 'static {
         query: MemberQuery,
     ) -> impl Future<Output = MemberProbe> + Send;
 
+    /// Like [`Self::member`], for a member that the inventory lacks: `spec` has its address, and a
+    /// host from which to reach it. None if this world can't ask.
+    fn outsider(
+        &self,
+        _spec: &MemberSpec,
+        _: MemberQuery,
+    ) -> impl Future<Output = Option<MemberProbe>> + Send {
+        async { None }
+    }
+
     /// Compares the member list with Raft's configuration. Simulated members have the votes that
     /// their list shows.
     fn votes(&self, _: &ClusterView, _: VoteReading) -> impl Future<Output = Votes> + Send {

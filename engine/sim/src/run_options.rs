@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use runbook_model::last_check::Initiator;
 use runbook_run::{RunOptions, stop_channel};
 use tokio::sync::mpsc::unbounded_channel;
 
@@ -12,6 +13,7 @@ pub(crate) fn run_options(repeat_unknown: bool) -> RunOptions {
     let (events, _) = unbounded_channel();
     RunOptions {
         operator: "operator@simulated".to_owned(),
+        initiator: Initiator::Operator,
         forks: 50,
         confirm: Arc::new(|_| true),
         events,

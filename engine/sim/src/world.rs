@@ -435,6 +435,18 @@ impl Observe for SimWorld {
         probe
     }
 
+    async fn outsider(&self, spec: &MemberSpec, query: MemberQuery) -> Option<MemberProbe> {
+        self.with(|model| {
+            let listens = |host: &&HostName| {
+                model
+                    .running_etcd(host)
+                    .is_some_and(|etcd| etcd.client_url == spec.client_url())
+            };
+            let host = model.hosts.keys().find(listens)?;
+            Some(model.probe_host(host, None, query))
+        })
+    }
+
     async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
         let arrived = self.cross_network(&spec.host).await;
         arrived.map_err(|error| error.to_string())?;

@@ -126,6 +126,7 @@ pub fn run(args: &RepairArgs, context: &Context) -> CommandResult {
     let allowed = Allowed {
         overrides: args.overrides.clone(),
         reason: args.reason.clone(),
+        ..Allowed::default()
     };
     let mut repair = Repair::new(cluster, allowed, context);
     let mut report = json!({ "healthy": false, "findings": [], "advice": null, "runs": [] });

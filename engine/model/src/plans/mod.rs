@@ -3,6 +3,7 @@
 pub mod action;
 pub mod change;
 pub mod effects;
+pub mod final_changes;
 pub mod forecast;
 pub mod line;
 pub(crate) mod member_checks;

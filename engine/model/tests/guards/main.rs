@@ -11,6 +11,7 @@ mod data;
 mod evidence;
 mod hosts;
 mod installation;
+mod last_check;
 mod losses;
 mod membership;
 mod moments;

@@ -7,7 +7,9 @@ use runbook_model::advice::command::{Command, EXEC, REPAIR};
 use runbook_model::advice::{NextSteps, Suggestion};
 
 use runbook_model::data::copy_list::copy_list;
+use runbook_model::final_changes::objection_to_plan;
 use runbook_model::installation::missing::hosts_without_etcd;
+use runbook_model::last_check::Initiator;
 use runbook_model::member_list::moved_hosts;
 use runbook_model::step_role::WITHOUT_HOOKS;
 use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, KeyOutcome, sort_by_loss};
@@ -24,11 +26,14 @@ use crate::inputs::runbooks::{modified_copy, shipped_name};
 use crate::plan::planning::Inputs;
 use crate::plan::real_hosts::{PlannedRun, make_plan};
 
-/// The overrides that the operator has given, and why.
+/// What limits the next run of a repair.
 #[derive(Clone, Debug, Default)]
 pub struct Allowed {
+    /// The overrides that the operator has given.
     pub overrides: Vec<String>,
     pub reason: Option<String>,
+    /// The names of the members that earlier runs of this repair were to remove.
+    pub removed: Vec<String>,
 }
 
 impl Allowed {
@@ -114,11 +119,7 @@ fn plan_remedies(
     let task_command = found.task_command.take();
     let _activity = activity_on_pods("planning the repair", view);
     let selection = select(found, &allowed.overrides, |remedy| {
-        match try_remedy(
-            &request_for(examination, &remedy, allowed),
-            &remedy,
-            context,
-        ) {
+        match try_remedy(examination, &remedy, allowed, context) {
             Ok((planned, needed)) => Ok(Tried {
                 run: advised(examination, remedy, &planned, &needed, context),
                 planned,
@@ -175,7 +176,7 @@ pub(crate) fn plan_choice(
     allowed: &Allowed,
     context: &Context,
 ) -> Result<PlannedRun, Failure> {
-    let why = match try_remedy(&request_for(examination, remedy, allowed), remedy, context) {
+    let why = match try_remedy(examination, remedy, allowed, context) {
         Ok((planned, needed))
             if needed
                 .iter()
@@ -238,6 +239,25 @@ fn request_for(examination: &Examination, remedy: &Remedy, allowed: &Allowed) ->
 
 /// Returns the plan and the overrides that it needs, or why it can't run.
 fn try_remedy(
+    examination: &Examination,
+    remedy: &Remedy,
+    allowed: &Allowed,
+    context: &Context,
+) -> Result<(PlannedRun, Vec<Override>), String> {
+    let request = request_for(examination, remedy, allowed);
+    let (mut planned, needed) = plan_with_or_without_hooks(&request, remedy, context)?;
+
+    // The last check allows a repair less than it allows an operator.
+    planned.initiator = Initiator::Repair {
+        removed: allowed.removed.clone(),
+    };
+    match objection_to_plan(&planned.plan, &planned.initiator, &planned.view) {
+        Some(objection) => Err(format!("{objection}; {}", objection.help())),
+        None => Ok((planned, needed)),
+    }
+}
+
+fn plan_with_or_without_hooks(
     request: &RunbookRequest,
     remedy: &Remedy,
     context: &Context,

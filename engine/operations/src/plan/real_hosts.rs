@@ -9,6 +9,7 @@ use runbook_inventory::Arguments;
 use runbook_model::advice::Offer;
 use runbook_model::history::UnfinishedRun;
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::last_check::Initiator;
 
 use runbook_model::plan::{Plan, PlanItem};
 use runbook_model::snapshot_name::SnapshotName;
@@ -46,6 +47,7 @@ pub struct PlannedRun {
     pub(crate) access: HostAccess,
     /// What may get the request through, besides the offers of its guards.
     pub(crate) offer: Option<Offer>,
+    pub(crate) initiator: Initiator,
 }
 
 impl PlannedRun {
@@ -138,6 +140,7 @@ pub fn make_plan(
         let can_run = inputs.run != DRY_RUN && refusal(&plan, &view).is_none();
         copies.hand_over(&mut plan, can_run);
         Ok(PlannedRun {
+            initiator: Initiator::Operator,
             offer: leave_out_hosts(inputs, &view),
             plan,
             view,

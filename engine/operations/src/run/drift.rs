@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::host::HostName;
+use runbook_model::last_check::Initiator;
 use runbook_model::plan::Source;
 use runbook_model::saved_plan::SavedPlan;
 use runbook_model::unstored_diffs::UnstoredDiffs;
@@ -136,6 +137,7 @@ impl DriftCheck<'_> {
             ));
             return Ok(PlannedRun {
                 offer: None,
+                initiator: Initiator::Operator,
                 plan: now,
                 view,
                 access,
@@ -152,6 +154,7 @@ impl DriftCheck<'_> {
         if self.is_moved || leases_then != leases_now {
             return Ok(PlannedRun {
                 offer: None,
+                initiator: Initiator::Operator,
                 plan: now,
                 view,
                 access,
@@ -167,6 +170,7 @@ impl DriftCheck<'_> {
             .map_err(|error| Failure::new(exit::STALE, error))?;
         Ok(PlannedRun {
             offer: None,
+            initiator: Initiator::Operator,
             plan,
             view,
             access,

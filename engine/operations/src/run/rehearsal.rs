@@ -7,6 +7,7 @@ use runbook_model::advice::command::EXEC;
 use runbook_model::advice::command::{REHEARSE, RESUME, SHOW};
 use runbook_model::event::{Record, RunEnd};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::last_check::Initiator;
 use runbook_model::plan::Plan;
 use runbook_model::view::View;
 use runbook_plan::{
@@ -131,6 +132,7 @@ async fn derive_plan(
     })?;
     Ok(PlannedRun {
         offer: None,
+        initiator: Initiator::Operator,
         plan,
         view: hosts.view,
         request: request.clone(),

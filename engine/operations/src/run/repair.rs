@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use runbook_diagnosis::{Cause, Finding, Remedy, is_starting, warnings};
 use runbook_model::event::RunEnd;
+use runbook_model::final_changes::removals_in;
 use runbook_model::host::HostName;
 use runbook_model::pod::START_TIME_S;
 use runbook_report::status::{Advice, Answer};
@@ -218,6 +219,7 @@ impl<'a> Repair<'a> {
                 let allowed = Allowed {
                     overrides,
                     reason: Some(reason),
+                    removed: self.allowed.removed.clone(),
                 };
                 Ok(Some(NextRun {
                     planned: plan_choice(examination, &choice.remedy, &allowed, self.context)?,
@@ -242,6 +244,10 @@ impl<'a> Repair<'a> {
         }
         self.context.check_not_interrupted()?;
 
+        let removals = planned.plan.steps().flat_map(removals_in);
+        self.allowed
+            .removed
+            .extend(removals.map(|removal| removal.name.to_owned()));
         planned.plan.warnings.append(&mut self.answers);
         let (run, runbook) = (planned.plan.run.clone(), planned.plan.runbook.clone());
         let questions = Questions {

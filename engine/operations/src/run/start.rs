@@ -186,6 +186,7 @@ pub(super) fn execute_plan(
         view,
         access,
         request,
+        initiator,
         ..
     } = planned;
     try_bucket(&plan, access.cluster.world.backup_keys())?;
@@ -217,6 +218,7 @@ pub(super) fn execute_plan(
         plan: Box::new(plan.clone()),
         digest,
         connections,
+        initiator,
     };
     let end = supervision.run(work, context)?;
     results::warn_of_held_backups(&plan, &end, &access.cluster.world, context);

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use runbook_model::advice::command::RESUME;
 use runbook_model::event::{Event, Record, RunEnd};
+use runbook_model::last_check::Initiator;
 use runbook_model::plan::Plan;
 use runbook_model::saved_plan::RunConnections;
 use runbook_run::{AskStep, Confirm, Journal, RunError, RunOptions, stop_channel};
@@ -22,6 +23,7 @@ pub(super) enum Work<'a> {
         plan: Box<Plan>,
         digest: Option<String>,
         connections: Box<RunConnections>,
+        initiator: Initiator,
     },
     Resume {
         records: &'a [Record],
@@ -85,6 +87,7 @@ impl Supervision<'_> {
         let may_ask = self.questions.before_irreversible && context.ui.can_confirm();
         let mut options = RunOptions {
             operator: context.environment.operator.clone(),
+            initiator: Initiator::Operator,
             forks: self.forks,
             confirm: Arc::new(move |prompt| {
                 !self.questions.before_irreversible || confirming.confirm(prompt, &self.cluster)
@@ -105,7 +108,9 @@ impl Supervision<'_> {
                 plan,
                 digest,
                 connections,
+                initiator,
             } => {
+                options.initiator = initiator;
                 (options.plan_digest, options.connections) = (digest, Some(connections));
                 let world = Arc::new(world.with_maintenance_pods(&plan));
                 runbook_run::execute(world, journal, *plan, options).await

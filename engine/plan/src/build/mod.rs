@@ -13,6 +13,7 @@ mod foreseen;
 mod held_backups;
 mod host_values;
 pub(crate) mod implied_guards;
+mod last_check;
 mod later_backups;
 mod later_programs;
 mod later_values;
@@ -131,6 +132,7 @@ fn plan_on(
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, &prepared.request);
             foresight.add_to(&mut plan);
+            last_check::add(&mut plan, observed);
             plan.warnings.extend(plan.risk_without_spare_member());
             plan.version = plan_version(&plan);
             Ok((plan, needs_members))

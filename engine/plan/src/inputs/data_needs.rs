@@ -19,6 +19,7 @@ pub(crate) fn may_lose_data(runbook: &CheckedRunbook) -> bool {
 pub(crate) fn of(request: &Request<'_>) -> Needs {
     let (runbook, mut needs) = (request.checked, Needs::default());
     needs.leases = uses(runbook, Verb::Restore);
+    needs.further_answers = uses(runbook, Verb::Restore) || uses(runbook, Verb::RemoveMember);
     if uses(runbook, Verb::Restore) {
         needs.copies = CopySearch::Complete;
     }

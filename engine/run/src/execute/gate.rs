@@ -42,6 +42,7 @@ pub(super) struct Gate {
     /// The first step of the stage that `forward` is about.
     stage: usize,
     pub(super) undo: Look,
+    pub(super) last_check: Look,
     /// The members that a look has found running.
     running: BTreeSet<HostName>,
     has_checked_leases: bool,
@@ -133,15 +134,21 @@ impl<W: World> Executor<W> {
         step: Option<usize>,
         effects: &[DataEffect],
     ) -> Result<Option<RunFailure>, RunError> {
-        let stage = self.stage_at(step);
+        let number = step.unwrap_or_else(|| self.next_step_number());
+        let mut stages = Stage::all(&self.plan).into_iter();
+        let stage = stages.find(|stage| stage.steps.contains(&number));
         let first = stage.as_ref().map_or(0, |stage| stage.steps.start);
         if std::mem::replace(&mut self.gate.stage, first) != first {
             self.gate.forward = Look::None;
+            self.gate.last_check = Look::None;
         }
         if self.gate.forward.is_due(effects)
             && let Some(stake) = stage.and_then(|stage| self.open_stake(stage))
             && let Some(failure) = Box::pin(self.look_at(&stake, step, effects)).await?
         {
+            return Ok(Some(failure));
+        }
+        if let Some(failure) = Box::pin(self.last_check_ahead(number, effects)).await? {
             return Ok(Some(failure));
         }
         if effects.contains(&DataEffect::Stops) && !self.gate.has_checked_leases {
@@ -157,16 +164,14 @@ impl<W: World> Executor<W> {
         Ok(None)
     }
 
-    /// The stage of this step, or else of the run's next step.
-    fn stage_at(&self, step: Option<usize>) -> Option<Stage> {
+    /// If no step is left, a number after all others.
+    fn next_step_number(&self) -> usize {
         let mut left = self.plan.items.iter().skip(self.state.cursor);
         let next = left.find_map(|item| match item {
             PlanItem::Step(step) => Some(step.number),
             _ => None,
         });
-        let number = step.or(next).unwrap_or(usize::MAX - 1);
-        let mut stages = Stage::all(&self.plan).into_iter();
-        stages.find(|stage| stage.steps.contains(&number))
+        next.unwrap_or(usize::MAX - 1)
     }
 
     /// A stage's stake, without the data that has been moved, or that may go whatever it has.

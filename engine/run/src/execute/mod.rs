@@ -10,6 +10,7 @@ mod gate;
 mod guards;
 mod held_leases;
 mod inspections;
+mod last_check;
 mod last_view;
 mod locks;
 mod member_checks;
@@ -33,6 +34,7 @@ use std::sync::Arc;
 
 use runbook_model::event::{Event, REQUESTED_BY, Record, RunEnd, StepEnd};
 use runbook_model::host::HostName;
+use runbook_model::last_check::Initiator;
 use runbook_model::plan::{Plan, PlanItem, PlanStep};
 use runbook_model::quorum::Quorum;
 use runbook_model::saved_plan::RunConnections;
@@ -67,6 +69,7 @@ pub type AskStep = Arc<dyn Fn(&PlanStep) -> bool + Send + Sync>;
 pub struct RunOptions {
     /// `user@host` of the operator.
     pub operator: String,
+    pub initiator: Initiator,
     /// How many hosts are worked on or queried at the same time.
     pub forks: usize,
     /// Answers [`runbook_model::plan::PlanItem::Confirm`].

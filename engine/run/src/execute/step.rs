@@ -298,7 +298,10 @@ impl<W: World> Executor<W> {
             return Ok(BatchDecision::Retry);
         }
         let refused = self.check_guards(Some(step.number), &guards, &hosts, &view)?;
-        let refused = refused.or_else(|| self.refuse_stops(step, &hosts, &view));
+        let mut refused = refused.or_else(|| self.refuse_stops(step, &hosts, &view));
+        if refused.is_none() {
+            refused = Box::pin(self.last_check_of_batch(step)).await?;
+        }
         hosts.extend(in_flight);
         Ok(refused.map_or(BatchDecision::Start(hosts), BatchDecision::Failed))
     }

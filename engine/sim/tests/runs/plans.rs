@@ -7,6 +7,7 @@ use runbook_model::action::{Access, Action, ServiceState};
 use runbook_model::event::{Event, Record};
 use runbook_model::guard::{Guard, Verdict};
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
+use runbook_model::last_check::Initiator;
 use runbook_model::plan::{
     Change, HostWork, OnFailure, OnUnreachable, Place, Plan, PlanItem, PlanStep, PlannedAction,
     PlannedGuard, Strategy,
@@ -277,6 +278,7 @@ pub fn run_setup() -> RunSetup {
     let (sender, events) = unbounded_channel();
     let options = RunOptions {
         operator: "root@ops1".to_owned(),
+        initiator: Initiator::Operator,
         forks: 10,
         confirm: Arc::new(|_| true),
         events: sender,

@@ -107,6 +107,20 @@ impl<F: Forward> Members<F> {
         }))
     }
 
+    /// For an address that only a member list has. Another machine may have it by now, so only a
+    /// server with a certificate of the cluster gets the password.
+    pub fn credentials_for_outsider(
+        &self,
+        spec: &MemberSpec,
+    ) -> Result<Arc<Credentials>, CredentialsError> {
+        let mut credentials = Arc::unwrap_or_clone(self.credentials(spec)?);
+        credentials.login = match (&credentials.tls, self.user(spec)?) {
+            (Some(_), Some(user)) => Some(Arc::new(Login::new(user))),
+            _ => None,
+        };
+        Ok(Arc::new(credentials))
+    }
+
     /// The user to log in as, if this machine has a password.
     pub(crate) fn user(&self, spec: &MemberSpec) -> Result<Option<EtcdUser>, CredentialsError> {
         match &self.user {

@@ -171,6 +171,15 @@ impl<F: Forward> Routes<F> {
         }
     }
 
+    /// Uses the same SSH connections, and shares nothing that it learns about routes.
+    #[must_use]
+    pub fn without_experience(&self) -> Self
+    where
+        F: Clone,
+    {
+        Self::new(self.forward.clone())
+    }
+
     /// Makes calls that do no harm if they're repeated: on the connection of earlier calls, and if
     /// that is broken or silent, on a new one.
     pub(super) async fn reusing<T, C: Future<Output = Result<T, CallError>>>(

@@ -10,6 +10,7 @@ use runbook_dsl::checked::{CheckedRunbook, SourceText};
 use runbook_dsl::{Loader, LoaderError};
 use runbook_inventory::Overrides;
 use runbook_model::event::RunEnd;
+use runbook_model::last_check::Initiator;
 use runbook_model::plan::Plan;
 use runbook_plan::{FileDigest, Files, PlanError, Request, plan, prepare};
 use runbook_report::plan::{Detail, human, refused};
@@ -153,6 +154,7 @@ pub fn run_options() -> RunOptions {
     let (events, _receiver) = tokio::sync::mpsc::unbounded_channel();
     RunOptions {
         operator: "root@ops1".to_owned(),
+        initiator: Initiator::Operator,
         ask_to_continue: None,
         forks: 10,
         confirm: Arc::new(|_| true),

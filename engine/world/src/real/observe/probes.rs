@@ -25,6 +25,7 @@ use runbook_model::votes::{VoteReading, Votes};
 use runbook_run::world::{DatabasePair, KeptHistory, KeptRun, Observe, SearchPlace};
 
 use super::exchange::garbled;
+use crate::etcd::member_probe;
 use crate::frame::{self, FrameReader};
 use crate::real::apply::receipt::connection_error;
 use crate::real::snapshots::snapshot::snapshot_facts;
@@ -53,6 +54,13 @@ impl Observe for RealWorld {
             // Its port may be reachable although the run has no connection to its host.
             Err(_) => Box::pin(self.member_on_host(spec, query)).await,
         }
+    }
+
+    async fn outsider(&self, spec: &MemberSpec, query: MemberQuery) -> Option<MemberProbe> {
+        // A route that fails for this member says nothing about the route to the host's own member.
+        let routes = self.members.routes().without_experience();
+        let credentials = self.members.credentials_for_outsider(spec).ok()?;
+        Some(Box::pin(member_probe(&routes, spec, &credentials, query)).await)
     }
 
     async fn votes(&self, cluster: &ClusterView, reading: VoteReading) -> Votes {

@@ -1,0 +1,49 @@
+//! Finds out whether a cluster has quorum although the inventory's members don't show it.
+
+use std::sync::Arc;
+
+use runbook_model::cluster::{MemberProbe, MemberQuery};
+use runbook_model::guard::MEMBER_TIMEOUT_MS;
+use runbook_model::view::View;
+use runbook_model::vitals::RaftRead;
+use runbook_model::witnesses::{FurtherAnswers, outsiders_to_ask};
+use tokio::task::JoinSet;
+
+use crate::world::Observe;
+
+pub(crate) async fn further_answers<W: Observe>(world: &Arc<W>, view: &View) -> FurtherAnswers {
+    let mut answers = FurtherAnswers::default();
+    if view.has_quorum() == Some(true) {
+        return answers;
+    }
+
+    let query = MemberQuery {
+        timeout_ms: MEMBER_TIMEOUT_MS,
+        ..MemberQuery::default()
+    };
+    let mut outsiders = JoinSet::new();
+    for spec in outsiders_to_ask(view) {
+        let world = world.clone();
+        outsiders.spawn(async move { world.outsider(&spec, query).await });
+    }
+
+    for (host, spec) in &view.specs {
+        let status = view.cluster.status(host);
+        if !status.is_some_and(|status| view.votes.is_healthy_voter(status)) {
+            continue;
+        }
+        // If no read can be tried, the leader that the member reports has to do. A leader without
+        // quorum steps down within seconds.
+        let sample = Box::pin(world.sample(spec, MEMBER_TIMEOUT_MS)).await;
+        if !sample.is_some_and(|sample| matches!(sample.read, RaftRead::TimedOut { .. })) {
+            answers.reads.insert(host.clone());
+        }
+    }
+
+    for probe in outsiders.join_all().await {
+        if let Some(MemberProbe::Serving(status)) = probe {
+            answers.outsiders.push(*status);
+        }
+    }
+    answers
+}
