@@ -380,6 +380,17 @@ impl<'a> Situation<'a> {
         largest_cluster(left.collect(), view) + elsewhere >= quorum(view.quorum().voters)
     }
 
+    /// Whether a voter serves reads, so that members which couldn't be queried must be alive.
+    fn has_unseen_quorum(&self) -> bool {
+        let view = self.view;
+        let mut voters = view
+            .cluster
+            .serving()
+            .filter(|(_, status)| view.votes.has_vote(status));
+        !view.quorum().is_lost()
+            && voters.any(|(host, _)| view.is_in_step(host) && !view.is_stalled(host))
+    }
+
     fn without_quorum(&self) -> Remedies {
         let view = self.view;
         let mut out = Remedies::default();
@@ -402,6 +413,10 @@ impl<'a> Situation<'a> {
             && outvoted.is_empty()
             && self.can_restart_pods(&self.startable());
         if view.lacks_voters() {
+            return out;
+        }
+        if self.has_unseen_quorum() {
+            out.candidates.extend(self.start());
             return out;
         }
         if can_elect && !self.has(Cause::UnusedCopy) {

@@ -236,3 +236,30 @@ fn a_rebuild_without_a_dead_host_needs_an_answer() {
         }
     }
 }
+
+#[test]
+fn a_member_that_serves_is_not_rebuilt_because_the_inventory_lacks_its_peers() {
+    let mut view = healthy_cluster(3);
+    for n in 2..=3 {
+        view.specs.remove(&host(n));
+        view.hosts.remove(&host(n));
+        view.cluster.members.remove(&host(n));
+    }
+    assert_eq!(remedies(&view, &diagnose(&view), &[]), Remedies::default());
+}
+
+#[test]
+fn a_wrong_member_list_gets_a_warning_and_costs_no_member() {
+    let view = three(|view| {
+        for member in &mut status(view, 3).members.as_mut().unwrap()[..2] {
+            member.is_learner = true;
+        }
+    });
+    assert_eq!(remedies(&view, &diagnose(&view), &[]), Remedies::default());
+    let warnings = runbook_diagnosis::warnings(&view, &[]);
+    assert!(
+        warnings
+            .iter()
+            .any(|found| found.cause == Cause::WrongMemberList && found.host == Some(host(3)))
+    );
+}
