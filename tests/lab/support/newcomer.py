@@ -42,7 +42,8 @@ class Newcomer:
         for _ in range(MOST_COMMANDS):
             text = self.type(command)
             label, _, command = text.splitlines()[-1].partition(" ")
-            if label != "next:":
+            # A choice only ends a screen if it is the recommended run, and needs an override.
+            if label != "next:" and not (label == "choice:" and "runbook repair " in command):
                 break
         return " ".join(text.split())
 

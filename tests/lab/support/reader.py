@@ -68,6 +68,6 @@ class Reader:
     def repair_the_rest(self) -> None:
         """Some jobs work despite a fault. `status` then has the way to a healthy cluster."""
         _, screen = self.runbook("status")
-        if last_line(screen).startswith("next: "):
-            code, said = self.type(last_line(screen).removeprefix("next: "))
+        if last_line(screen).startswith(("next: ", "choice: runbook repair ")):
+            code, said = self.type(last_line(screen).partition(" ")[2])
             fact("the command of `status` works", code == 0, screen + said)

@@ -85,12 +85,10 @@ fn for_faults(diagnosis: Diagnosis) -> NextSteps {
         doubt,
         repair,
     } = diagnosis;
-    let gives_up = |next: &Suggestion| {
-        next.command
-            .as_ref()
-            .is_some_and(|command| !command.overrides.is_empty())
-    };
-    let needs_decision = steps.next.as_ref().map_or(needs_own_screen, gives_up);
+    let needs_decision = steps
+        .next
+        .as_ref()
+        .map_or(needs_own_screen, Suggestion::has_override);
     match doubt {
         Some(doubt) => steps.alternatives = vec![Suggestion::new(repair, doubt.condition())],
         None if needs_decision => {

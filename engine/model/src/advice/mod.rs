@@ -69,6 +69,23 @@ impl Suggestion {
         }
     }
 
+    /// Its label as the recommended way. People paste `next` without reading it, and an override
+    /// needs their decision.
+    pub fn label(&self) -> &'static str {
+        if self.has_override() {
+            "choice"
+        } else {
+            "next"
+        }
+    }
+
+    pub fn has_override(&self) -> bool {
+        // The command that makes a saved plan again has that plan's overrides among its options.
+        self.command.as_ref().is_some_and(|command| {
+            !command.overrides.is_empty() || command.options.contains(" --override ")
+        })
+    }
+
     /// The same for an operator who can't be asked.
     #[must_use]
     pub fn confirmed(self) -> Self {

@@ -49,7 +49,8 @@ impl Review {
     /// Takes back the commands that would continue the run.
     pub fn mark_overtaken(&mut self, why: &Overtaken) {
         self.impact.mark_overtaken();
-        self.left.retain(|row| row.label != "next");
+        self.left
+            .retain(|row| row.label != "next" && row.label != "choice");
         self.left
             .push(LabeledValue::new("overtaken", why.to_string()));
     }
@@ -370,6 +371,6 @@ fn remaining(records: &[Record], tracker: &Tracker, plan: &Plan, flags: &str) ->
             .iter()
             .map(|task| LabeledValue::new("to do", task)),
     );
-    remaining.extend(steps.next.iter().map(|one| command("next", one)));
+    remaining.extend(steps.next.iter().map(|one| command(one.label(), one)));
     remaining
 }
