@@ -46,6 +46,7 @@ pub use members::alarm_text;
 pub use membership::{host_of, member_text};
 pub use needs::{peers, running_probe, service};
 pub use network::blocked_path;
+pub use version_change::upgrade_obstacles;
 pub(crate) use versions::converts_data;
 
 use crate::condition::Term;

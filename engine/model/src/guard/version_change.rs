@@ -40,6 +40,33 @@ pub(super) fn downgradable(members: &[HostName], path: &[String], view: &View) -
     changeable(members, path, view, Direction::Down)
 }
 
+/// What `upgradable` has against a single step from one version to a newer one, however the binary
+/// gets onto the hosts.
+pub fn upgrade_obstacles(
+    members: &[HostName],
+    from: Version,
+    to: Version,
+    view: &View,
+) -> Vec<Verdict> {
+    let change = VersionChange {
+        way: Direction::Up,
+        from: from.to_string(),
+        first: from,
+        is_mixed: false,
+        path: &[to],
+        members,
+        view,
+    };
+    let all = [
+        releases::unsafe_to_install(to).map(|_| unsafe_version(to)),
+        change.unknown_version(),
+        change.unsupported_step(),
+        change.unfinished_change(),
+        change.lost_settings(),
+    ];
+    all.into_iter().flatten().collect()
+}
+
 fn changeable(members: &[HostName], path: &[String], view: &View, way: Direction) -> Verdict {
     let parsed: Option<Vec<_>> = path.iter().map(|text| Version::parse(text)).collect();
     let Some(path) = parsed.filter(|path| !path.is_empty()) else {

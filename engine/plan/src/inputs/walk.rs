@@ -514,6 +514,18 @@ pub fn converts_members(runbook: &CheckedRunbook) -> bool {
     states.any(|state| matches!(&state.value, Expr::Name(word) if word == "converted"))
 }
 
+/// Whether a step says `install etcd version`.
+pub(crate) fn installs_version(runbook: &CheckedRunbook) -> bool {
+    let mut calls = all_steps(runbook).into_iter().flat_map(|step| &step.calls);
+    calls.any(|call| call.verb == Verb::Install && call.arguments.contains_key("version"))
+}
+
+/// Whether the runbook checks this guard anywhere.
+pub(crate) fn has_guard(runbook: &CheckedRunbook, name: GuardName) -> bool {
+    let mut all = guards(runbook).into_iter().flat_map(GuardUse::built_ins);
+    all.any(|guard| guard.name == name)
+}
+
 /// Whether a runbook replaces the CA.
 pub fn rotates_ca(runbook: &CheckedRunbook) -> bool {
     uses(runbook, Verb::RotateCa)

@@ -99,6 +99,10 @@ impl PreparedRequest<'_> {
         if walk::uses(&self.runbook, Verb::Setting) {
             needs.merge(verbs::api_setting::needs_after(view));
         }
+        needs.merge(verbs::starting_version::needs_after(
+            self.run_context(),
+            view,
+        ));
         needs
     }
 

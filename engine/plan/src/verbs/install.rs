@@ -10,7 +10,7 @@ use runbook_model::version::Version;
 use super::file::{PlannedUpload, disk_path, remove_uploaded, upload_file};
 use super::{
     ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, joining_version, refuse,
-    restore_version, runtime, unchanged,
+    restore_version, runtime, starting_version, unchanged,
 };
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted};
 use crate::rehearse::restores_data;
@@ -109,6 +109,15 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         work.notes = vec![format!(
             "the inventory says etcd {named}, but {wanted} stays: use `upgrade.etcdrb` to change versions"
         )];
+    }
+    if let Some(asked) = context
+        .call
+        .text("version")?
+        .as_deref()
+        .and_then(Version::parse)
+    {
+        work.notes
+            .extend(starting_version::note_on_install(context, spec, asked));
     }
     Ok(work)
 }

@@ -1,10 +1,13 @@
 //! Which etcd a new member gets. etcd lets the cluster's minor version join, and the next one.
 
+use runbook_model::facts::HostFacts;
 use runbook_model::host::{Install, MemberSpec};
 use runbook_model::version::Version;
+use runbook_model::view::View;
 
 use super::{VerbContext, refuse};
 use crate::error::PlanResult;
+use crate::request::Files;
 use crate::{archives, member};
 
 /// The oldest version of the members that serve at this point of the run.
@@ -12,18 +15,37 @@ pub(super) fn of_cluster(context: &VerbContext<'_>) -> Option<Version> {
     // Once its oldest member has left, a cluster moves on to the version of the others.
     [context.view, context.at_start]
         .into_iter()
-        .find_map(|view| {
-            let serving = view.cluster.serving();
-            serving
-                .filter_map(|(_, status)| Version::parse(&status.version))
-                .min()
-        })
+        .find_map(oldest_serving)
+}
+
+pub(super) fn oldest_serving(view: &View) -> Option<Version> {
+    let serving = view.cluster.serving();
+    serving
+        .filter_map(|(_, status)| Version::parse(&status.version))
+        .min()
 }
 
 /// The cluster's version, unless the host can only get another one that may join.
 pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec, cluster: Version) -> Version {
-    let installed = member::installed_version(spec, context.facts);
-    let mut available: Vec<_> = installed
+    // A host without package lists gets them during the run.
+    let has_lists = context
+        .facts
+        .offered_packages
+        .contains_key(member::SERVER_PACKAGE);
+    if matches!(spec.install, Install::Package { .. }) && !has_lists {
+        return cluster;
+    }
+    closest(
+        cluster,
+        &available(spec, context.facts, context.call.run.files),
+    )
+    .unwrap_or(cluster)
+}
+
+/// The installed version, and those that the inventory's way of installing offers.
+pub(super) fn available(spec: &MemberSpec, facts: &HostFacts, files: &dyn Files) -> Vec<Version> {
+    let installed = member::installed_version(spec, facts);
+    let mut all: Vec<_> = installed
         .as_deref()
         .and_then(Version::parse)
         .into_iter()
@@ -31,21 +53,17 @@ pub(super) fn choose(context: &VerbContext<'_>, spec: &MemberSpec, cluster: Vers
     match &spec.install {
         Install::Present => {}
         Install::Package { .. } => {
-            // A host without package lists gets them during the run.
-            let Some(offered) = context.facts.offered_packages.get(member::SERVER_PACKAGE) else {
-                return cluster;
-            };
-            available.extend(offered.iter().filter_map(|version| Version::parse(version)));
+            let offered = facts.offered_packages.get(member::SERVER_PACKAGE);
+            all.extend(
+                offered
+                    .into_iter()
+                    .flatten()
+                    .filter_map(|version| Version::parse(version)),
+            );
         }
-        Install::Archive { path, .. } => {
-            available.extend(archives::versions(
-                context.call.run.files,
-                path,
-                &context.facts.arch,
-            ));
-        }
+        Install::Archive { path, .. } => all.extend(archives::versions(files, path, &facts.arch)),
     }
-    closest(cluster, &available).unwrap_or(cluster)
+    all
 }
 
 /// The same release, or else the newest of the same minor version, or else of the next one.

@@ -31,6 +31,7 @@ pub(crate) mod secrets;
 mod service;
 mod shell;
 mod snapshot;
+pub(crate) mod starting_version;
 mod sysctl;
 mod uninstall;
 mod version;

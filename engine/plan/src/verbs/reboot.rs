@@ -30,13 +30,18 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
     check_member(context)?;
     let wait_s = call.seconds("within").unwrap_or(DEFAULT_WAIT_S);
     let limit = units::duration(wait_s.saturating_mul(1000));
-    Ok(vec![ActionDraft {
+    let mut work = Work::from(vec![ActionDraft {
         summary: "reboot".to_owned(),
         action: Action::Reboot { wait_s },
         change: changes(format!("down for up to {limit}")),
         undo: vec![Action::Reboot { wait_s }],
-    }]
-    .into())
+    }]);
+    if let Some(spec) = call.member
+        && context.view.is_meant_to_run(&spec.host)
+    {
+        work.notes = super::starting_version::check(context, spec)?;
+    }
+    Ok(work)
 }
 
 fn check_host(context: &VerbContext<'_>) -> PlanResult<()> {

@@ -8,7 +8,7 @@ use runbook_model::version::Version;
 
 use super::member::wal_dir;
 use super::runtime::{self, Service};
-use super::{VerbCall, VerbContext, Work, refuse};
+use super::{VerbCall, VerbContext, Work, refuse, starting_version};
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::member;
 use crate::value::Value;
@@ -83,6 +83,9 @@ pub(super) fn work(context: &VerbContext<'_>) -> PlanResult<Work> {
         && state != ServiceState::Stopped
     {
         work.notes.extend(wal_dir::check_start(context, spec)?);
+        if state == ServiceState::Restarted || context.view.cluster.status(&spec.host).is_none() {
+            work.notes.extend(starting_version::check(context, spec)?);
+        }
     }
     let is_missing = context.facts.services.get(&unit.name).is_some_and(|found| {
         !found.exists && !found.is_running() && !found.runtime().is_started_by_kubelet()

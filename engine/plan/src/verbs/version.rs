@@ -14,7 +14,7 @@ use crate::error::PlanResult;
 use crate::member;
 
 /// The first version that doesn't start with v2 data.
-const WITHOUT_V2: (u32, u32) = (3, 6);
+pub(super) const WITHOUT_V2: (u32, u32) = (3, 6);
 
 /// The first etcdutl that also looks for v2 data in the write-ahead log. That of 3.6 has no check.
 const CHECKS_V2: Version = Version::new(3, 5, 32);
