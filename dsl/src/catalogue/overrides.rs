@@ -89,8 +89,9 @@ pub static OVERRIDES: &[OverrideEntry] = &[
     OverrideEntry {
         name: "replace-files",
         guards: &["foreign-files-kept"],
-        advice: "Use it if runbook should take over files that a person or another tool wrote. \
-                 Their settings no longer apply, but a copy of each file is kept.",
+        advice: "Use it if runbook should take over the files that the refusal lists, which a \
+                 person or another tool wrote. Their settings no longer apply, but a copy of \
+                 each file is kept.",
     },
     OverrideEntry {
         name: "restart-sick",

@@ -13,7 +13,7 @@ use runbook_model::pod::STOP_HOOK;
 use runbook_model::program::LOSE_QUORUM;
 use runbook_model::view::View;
 
-use super::{PlanBuilder, pods};
+use super::{PlanBuilder, pods, snapshot_warnings};
 use crate::guards::{
     CORRUPT_SNAPSHOT, OTHER_CLUSTER, REPLACE_FILES_OVERRIDE, SEVERAL_CLUSTERS_OVERRIDE,
     WITHOUT_HASH_OVERRIDE, WITHOUT_LOGIN,
@@ -52,8 +52,27 @@ impl PlanBuilder<'_> {
                 requires.push(guard);
             }
         }
+        self.list_encryption_configs();
         for (guard, place) in &self.implied {
             requires.push(self.implied_guard(guard.clone(), *place));
+        }
+    }
+
+    /// `replace-files` also restores an API server's encryption configuration. So a refusal that
+    /// offers the override has to list that file, although the run would otherwise keep it.
+    fn list_encryption_configs(&mut self) {
+        if !walk::uses(self.prepared.request.checked, Verb::RestoreSecrets) {
+            return;
+        }
+        for (guard, _) in &mut self.implied {
+            if let Guard::ForeignFilesKept { files } = guard {
+                for found in self.observed.snapshots.values() {
+                    let mut kept =
+                        snapshot_warnings::other_encryption_configs(found, &self.prediction.view);
+                    kept.retain(|file| !files.contains(file));
+                    files.append(&mut kept);
+                }
+            }
         }
     }
 

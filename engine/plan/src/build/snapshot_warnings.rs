@@ -1,6 +1,7 @@
 //! Warnings about snapshots: whose data they hold, and what they lack.
 
 use runbook_model::agreement::Agreement;
+use runbook_model::guard::ReplacedFile;
 use runbook_model::guard::{SnapshotOwner, listed_member, snapshot_owner};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::next_settings;
@@ -104,7 +105,7 @@ pub(super) fn of_run(
         out.extend(
             view.snapshots
                 .values()
-                .filter_map(|found| secrets_warning(found, view, afterwards)),
+                .filter_map(|found| secrets_warning(found, afterwards)),
         );
         if view.cluster.is_split() {
             out.push(format!(
@@ -144,14 +145,28 @@ fn source_warnings(found: &SnapshotFacts, view: &View) -> Vec<String> {
     out
 }
 
-fn secrets_warning(found: &SnapshotFacts, view: &View, afterwards: &View) -> Option<String> {
-    let saved = match found.source.as_ref()?.secrets.as_ref()? {
-        Ok(saved) => saved.files.get(ENCRYPTION_FILE)?,
-        Err(why) => return Some(format!("the backup's secrets aren't restored: {why}")),
+/// The API servers' files that differ from the one in the backup.
+pub(super) fn other_encryption_configs(found: &SnapshotFacts, view: &View) -> Vec<ReplacedFile> {
+    let other = |host: &HostName| {
+        let saved = found.source.as_ref()?.secrets.as_ref()?.as_ref().ok()?;
+        if installed_config(view, host)? == saved.files.get(ENCRYPTION_FILE)? {
+            return None;
+        }
+        Some(ReplacedFile {
+            host: host.clone(),
+            path: view.facts(host)?.encryption_config()?.clone(),
+            lost: Vec::new(),
+        })
     };
-    let differs =
-        |host: &&HostName| installed_config(afterwards, host).is_some_and(|own| own != saved);
-    let hosts = Vec::from_iter(view.hosts.keys().filter(differs).cloned());
+    view.hosts.keys().filter_map(other).collect()
+}
+
+fn secrets_warning(found: &SnapshotFacts, afterwards: &View) -> Option<String> {
+    if let Err(why) = found.source.as_ref()?.secrets.as_ref()? {
+        return Some(format!("the backup's secrets aren't restored: {why}"));
+    }
+    let files = other_encryption_configs(found, afterwards);
+    let hosts: Vec<_> = files.into_iter().map(|file| file.host).collect();
     (!hosts.is_empty()).then(|| format!("the encryption configuration on {} isn't the backup's: unless it has the old keys, API servers can't read the restored Secrets. `--override replace-files` replaces it", crate::targets::join_names(&hosts)))
 }
 

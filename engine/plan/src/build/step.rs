@@ -536,6 +536,9 @@ impl<'a> PlanBuilder<'a> {
         let work = verbs::runtime::instead_of(call.verb, &context).transpose();
         let work = work.unwrap_or_else(|| (verbs::definition(call.verb).work)(&context));
         let mut work = work.map_err(|p| p.at(call.span))?;
+        if matches!(call.verb, Verb::Configure | Verb::InstallCertificates) {
+            verbs::neighbors::check(&context, &work).map_err(|p| p.at(call.span))?;
+        }
         // A program of the runbook may have installed anything.
         if !self.has_own_program {
             work.requires

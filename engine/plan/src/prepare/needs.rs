@@ -136,6 +136,7 @@ fn member_needs(prepared: &PreparedRequest<'_>, spec: &MemberSpec) -> ProbeReque
     if spec.platform().has_own_host() && walk::uses(&prepared.runbook, Verb::Configure) {
         request.merge(&ProbeRequest {
             files: vec![verbs::with_content(spec.config.clone())],
+            services: verbs::neighbors::unit_to_probe(spec).into_iter().collect(),
             ..ProbeRequest::default()
         });
     }

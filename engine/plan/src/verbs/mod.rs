@@ -20,6 +20,7 @@ pub(crate) mod keys;
 mod leases;
 mod line;
 mod member;
+pub(crate) mod neighbors;
 mod package;
 pub(crate) mod programs;
 pub(crate) mod put_key;
@@ -328,12 +329,15 @@ impl VerbContext<'_> {
         Installation::new(member, self.facts, self.view)
     }
 
-    /// Whether the member gets runbook's own files: it has them already, or the run replaces those of
-    /// another tool.
+    /// Whether the member gets runbook's own files: it has them already, or the run converts it, and
+    /// may replace its files. In any other run, the override only covers the files of a refusal.
     pub(crate) fn writes_own_files(&self, member: &MemberSpec) -> bool {
         let installation = self.installation(member);
-        installation.settings.is_ours()
-            || self.call.run.replaces_files && runtime::is_convertible(&installation).is_ok()
+        let run = self.call.run;
+        let takes_over = run.replaces_files
+            && crate::walk::converts_members(run.checked)
+            && runtime::is_convertible(&installation).is_ok();
+        installation.settings.is_ours() || takes_over
     }
 }
 
