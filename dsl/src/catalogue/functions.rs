@@ -33,6 +33,8 @@ pub enum Function {
     Blank,
     /// `unready(TARGET)`
     Unready,
+    /// `writing(TARGET)`
+    Writing,
     /// `limited(TARGET)`
     Limited,
     /// `api-servers(TARGET)`
@@ -205,6 +207,13 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         true,
         "the hosts whose member changes its files without serving: it is starting, hangs, keeps being restarted, or compacts without a leader",
         "target restarting = unready(members) expect any",
+    ),
+    of_target(
+        Function::Writing,
+        "writing",
+        true,
+        "the hosts whose member may still acknowledge writes, because enough members run for a quorum; but not those whose disk wouldn't have that data after a stop",
+        "target busy = writing(members) expect any",
     ),
     of_target(
         Function::Limited,

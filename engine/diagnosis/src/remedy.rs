@@ -191,8 +191,7 @@ impl Remedy {
         let mut losses = plan.losses.iter();
         let loses = losses.any(|loss| loss.lacks.is_some() && loss.until.is_some());
         let discards = Stake::of(plan).is_some_and(|stake| match stake.kept {
-            // Clients can write between the snapshot and the stop.
-            Kept::Survivor { .. } => plan.quorum_before.holds(),
+            Kept::Survivor { .. } => plan.quorum_before.holds() && !stake.keeps_late_writes(plan),
             _ => loses && stake.is_chosen(),
         });
         if plan.forecast.open_access == Some(OpenAccess::WasEnabled) {

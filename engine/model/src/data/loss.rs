@@ -229,7 +229,9 @@ impl Loss {
 /// member stops. Otherwise, every loss has its [`Mark`], and a later write makes the run roll back.
 pub fn includes_later_writes(plan: &Plan) -> bool {
     let mut losses = plan.losses.iter();
-    plan.quorum_before.holds() || losses.any(|loss| loss.until.is_none() && !loss.is_read_in_run)
+    let keeps_them = Stake::of(plan).is_some_and(|stake| stake.keeps_late_writes(plan));
+    (plan.quorum_before.holds() && !keeps_them)
+        || losses.any(|loss| loss.until.is_none() && !loss.is_read_in_run)
 }
 
 /// Why it is unknown what a member's disk has.

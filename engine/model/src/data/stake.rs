@@ -174,6 +174,34 @@ impl Stake {
         matches!(self.kept, Kept::Snapshot { .. } | Kept::Nothing)
     }
 
+    /// Whether the survivor's own data is saved only after it has stopped. The snapshot then has
+    /// what clients write until then.
+    pub fn keeps_late_writes(&self, plan: &Plan) -> bool {
+        let Kept::Survivor { host, path } = &self.kept else {
+            return false;
+        };
+        let Some(spec) = plan
+            .members
+            .get(host)
+            .filter(|spec| spec.data_copy.is_none())
+        else {
+            return false;
+        };
+        let work = plan
+            .steps()
+            .flat_map(|step| &step.work)
+            .filter(|work| work.host == *host);
+        let actions = work
+            .flat_map(|work| &work.actions)
+            .map(|planned| &planned.action);
+        let mut before_snapshot = actions.take_while(
+            |action| !matches!(action, Action::SaveSnapshot { dest, .. } if dest == path),
+        );
+        before_snapshot.any(|action| {
+            action.service_state() == Some((spec.unit.as_str(), ServiceState::Stopped))
+        })
+    }
+
     /// The file on the control host that the cluster is restored from.
     pub fn snapshot(&self) -> Option<&str> {
         match &self.kept {

@@ -16,6 +16,11 @@ use crate::context::{Context, Failure, exit};
 /// For each release, newest first: the steps that it has inserted into shipped runbooks. A script
 /// that was written before that release counts without them.
 const INSERTED_STEPS: &[&[(&str, &str)]] = &[
+    // 0.7.0
+    &[(
+        "recover-majority",
+        "Stop the members that may still take writes",
+    )],
     // 28bf3f71
     &[
         ("recover-majority", "Stop the survivor to read its disk"),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use runbook_model::action::Action;
+use runbook_model::cluster::MemberProbe;
 use runbook_model::data::{DISCARD_DATA, DataCopy, Gap, GivenUp, Kept, Loss, Mark, Stage, Stake};
 use runbook_model::forecast::OpenAccess;
 use runbook_model::guard::{Guard, verdict_on_gaps};
@@ -148,6 +149,9 @@ fn losses(plan: &Plan, stake: &Stake, gaps: &[Gap], view: &View, discards: bool)
         .iter()
         .filter(|guard| guard.is_reason_for_loss());
     let is_over_live = stake.is_chosen() && reasons.any(|guard| guard.overridden.is_some());
+    // A survivor that is down gets no more writes, so whoever chooses it gives them up.
+    let is_survivor_down = matches!(&stake.kept, Kept::Survivor { host, .. } if view.cluster.members.get(host).is_some_and(MemberProbe::is_down));
+    let keeps_late_writes = stake.keeps_late_writes(plan) && !is_survivor_down;
     let loss = |host: &HostName| {
         let gap = gaps
             .iter()
@@ -160,6 +164,9 @@ fn losses(plan: &Plan, stake: &Stake, gaps: &[Gap], view: &View, discards: bool)
         let is_read_in_run = view.is_read_in_run(host) && view.cluster.status(host).is_none();
         let is_open = if is_read_in_run {
             discards
+        } else if keeps_late_writes {
+            // No override covers later writes, except those of a history that is discarded as a whole.
+            is_working && gap.is_some_and(Gap::is_other_history)
         } else {
             is_over_live || is_working && (stake.is_chosen() || discards || gap.is_some())
         };

@@ -9,6 +9,8 @@ use runbook_model::data::copies::newest_to_recover;
 use runbook_model::facts::{EtcdServersError, HostFacts};
 use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
+use runbook_model::installation::Runtime;
+use runbook_model::quorum::quorum;
 use runbook_model::saved_plan::SavedPlan;
 use runbook_model::stored::StoredData;
 use runbook_model::view::View;
@@ -36,6 +38,7 @@ pub(crate) fn needs_view(name: &str) -> bool {
             | "remaining"
             | "blank"
             | "unready"
+            | "writing"
             | "limited"
             | "unpatched"
             | API_SERVERS
@@ -86,6 +89,10 @@ pub(crate) fn select(
             .collect(),
         "limited" => hosts,
         "unready" => hosts.into_iter().filter(|h| is_unready(h, view)).collect(),
+        "writing" => hosts
+            .into_iter()
+            .filter(|h| may_write(h, view) && has_data_after_stop(h, view))
+            .collect(),
         "listed" if view.cluster.membership().is_none() => hosts,
         "listed" => hosts
             .into_iter()
@@ -122,6 +129,33 @@ fn is_unready(host: &HostName, view: &View) -> bool {
     let database = view.stored_data(host).and_then(StoredData::sound_database);
     let is_compacting = database.is_some_and(|database| database.is_compacting);
     is_wanted && (view.cluster.status(host).is_none() || is_compacting && !view.is_led(host))
+}
+
+/// Members without a leader count, too: over a link that flaps, they elect one now and then.
+fn may_write(host: &HostName, view: &View) -> bool {
+    let runs = |host: &HostName| {
+        view.is_meant_to_run(host)
+            && !view
+                .cluster
+                .members
+                .get(host)
+                .is_some_and(MemberProbe::is_down)
+    };
+    let running = view.specs.keys().filter(|other| runs(other)).count();
+    runs(host) && (view.is_led(host) || running >= quorum(view.quorum().voters))
+}
+
+/// A running member may serve from a database that was deleted, or have a WAL without its end.
+fn has_data_after_stop(host: &HostName, view: &View) -> bool {
+    if view.runtime(host).is_some_and(Runtime::loses_data_on_stop) {
+        return false;
+    }
+    let is_complete = |stored: &StoredData| {
+        let both = stored.log.as_ref().zip(stored.sound_database());
+        both.is_some_and(|(log, database)| log.damage.is_none() && log.continues(database))
+    };
+    view.stored_data(host)
+        .map_or_else(|| view.is_read_in_run(host), is_complete)
 }
 
 /// True if that is unknown: a host must not be passed over silently.

@@ -1,6 +1,6 @@
 //! What has to be observed to say what a run loses. Its actions aren't known yet, only its verbs.
 
-use runbook_dsl::catalogue::Verb;
+use runbook_dsl::catalogue::{Function, Verb};
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_model::data::CopySearch;
 use runbook_model::data::salvage::WAL_BASE;
@@ -9,7 +9,7 @@ use runbook_model::stored::DiskReading;
 use runbook_model::view::Needs;
 
 use crate::request::Request;
-use crate::walk::uses;
+use crate::walk::{arguments_of, uses};
 
 /// Whether the runbook may move a member's data away, or start a member.
 pub(crate) fn may_lose_data(runbook: &CheckedRunbook) -> bool {
@@ -44,6 +44,10 @@ pub(crate) fn of(request: &Request<'_>) -> Needs {
     } else {
         needs.users = true;
         needs.backups = request.files.backups_to_name();
+    }
+    if !arguments_of(runbook, Function::Writing).is_empty() {
+        needs.disks = DiskReading::Headers;
+        needs.disks_of_replicas = true;
     }
     needs
 }
