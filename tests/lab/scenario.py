@@ -48,6 +48,13 @@ def message(text: str) -> str:
     return text
 
 
+def matches(pattern: str, text: str, flags: int = 0) -> list:
+    """Like `re.findall`, but raises if there is no match. A loop over no matches would check nothing, and pass."""
+    if found := re.findall(pattern, text, flags):
+        return found
+    raise LookupError(f"nothing matches {pattern!r} in:\n{text[-2000:]}")
+
+
 def time_limit(text, took, limit):
     """Prints a time in seconds. It depends on the machine's load, so only `tests/bench/time-limits` checks it."""
     text = f"{text}: {took:.1f} s; the limit is {limit} s"
@@ -242,9 +249,17 @@ class Writer:
             if self.is_bystander:
                 fact(f"{name}: the other cluster stays up", is_true("not at all", outages), outages)
                 continue
-            for source, text in (("plan", plan), ("result", result.stdout + result.stderr)):
-                for down in re.findall(r"^Down +(.*(?:\n {7}.*)*)", text, re.MULTILINE)[-1:]:
-                    fact(f"{name}: `Down` in its {source} is what the client saw", is_true(down, outages), (down, outages))
+            check_down(name, plan, result.stdout + result.stderr, outages)
+
+
+def check_down(name: str, plan: str, result: str, outages: list[float]) -> None:
+    """Every plan with steps has the line. A result only has it after an outage."""
+    pattern = re.compile(r"^Down +(.*(?:\n {7}.*)*)", re.MULTILINE)
+    if not pattern.search(plan):
+        fact(f"{name}: its plan has no `Down`, because there is nothing to do", "Nothing to do:" in plan, plan)
+    for source, text in (("plan", plan), ("result", result)):
+        for down in pattern.findall(text)[-1:]:
+            fact(f"{name}: `Down` in its {source} is what the client saw", is_true(down, outages), (down, outages))
 
 
 def is_true(down: str, outages: list[float]) -> bool:
@@ -319,8 +334,11 @@ def main(scenarios, usage):
     for name in chosen:
         print(f"\n== {name}", flush=True)
         started = time.monotonic()
+        checks_before = passed + len(failed)
         try:
             scenarios[name]()
+            if passed + len(failed) == checks_before:
+                fact(f"{name} checked something", False)
         except Exception:  # an exception counts as a failure, and the next scenario still runs
             fact(f"{name} ran to its end", False, traceback.format_exc())
         print(f"      {name} took {time.monotonic() - started:.0f} s", flush=True)

@@ -17,6 +17,7 @@ from .launch import Outcome, launch
 from .reduce import reduce
 from .script import VERSIONS, Script
 from .system import ETCD, PRIVATE
+from .tally import Check, never_judged
 
 TOP = Path(__file__).resolve().parents[2]
 
@@ -33,6 +34,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--minutes", type=float, default=0, help="start lives from new seeds for this long")
     parser.add_argument("--jobs", type=int, default=2, help="lives at a time (default: 2)")
     parser.add_argument("--reduce", action="store_true", help="shorten each life that fails, by replaying it many times")
+    parser.add_argument("--require-checks", action="store_true", help="fail if a check that reads the output never judged a command")
     parser.add_argument("--print", action="store_true", help="only print the events of the seeds")
     parser.add_argument("--keep", action="store_true", help="also keep the transcripts of lives that pass")
     parser.add_argument("--out", type=Path, default=TOP / "target/lifetimes", help="where transcripts go (default: target/lifetimes)")
@@ -109,6 +111,22 @@ def report(results: list[tuple[Script, Outcome]]) -> None:
         print(f"{count:4}  {failure}")
 
 
+def report_checks(outcomes: list[Outcome], are_required: bool) -> bool:
+    """Returns whether the run has judged enough to pass."""
+    judged: Counter[str] = Counter()
+    skipped: Counter[str] = Counter()
+    for outcome in outcomes:
+        judged.update(outcome.judged)
+        skipped.update(outcome.skipped)
+    for check in Check:
+        print(f"{judged[check]:4} judged, {skipped[check]:3} skipped: {check}")
+
+    missing = never_judged(judged) if are_required else []
+    for check in missing:
+        print(f"FAIL  no life checked {check}: if runbook's wording has changed, update the judge's pattern")
+    return not missing
+
+
 def main() -> int:
     options = parse_options()
     if options.print:
@@ -127,7 +145,8 @@ def main() -> int:
                     future.result()
     results = [(script, future.result()) for future, script in started.items()]
     report(results)
-    return int(any(outcome.failure for _, outcome in results))
+    has_judged = report_checks([outcome for _, outcome in results], options.require_checks)
+    return int(not has_judged or any(outcome.failure for _, outcome in results))
 
 
 if __name__ == "__main__":

@@ -14,11 +14,14 @@ from .member import Member
 from .salvage import Salvage, image_of, mentioned
 from .state import State
 from .system import PATIENCE, process_file, wait_until
+from .tally import Check, judged, skipped
 from .transcript import Violation
 
 HEALTHY = re.compile(r"^([1-9]) of \1 members healthy|^cluster now: \S+ ([1-9])/\2 healthy")
 HEALTH = re.compile(r"^(?:\d of \d members healthy|cluster now:).*", re.MULTILINE)
 USED_BACKUP = re.compile(r"using \S+/([^/\s]+)/snapshot\.db\.zst")
+# `repair` has no such line. It names the backup in its advice.
+ADVISED_BACKUP = re.compile(r"it restores the backup ([^\s;]+);(?:(?!it restores |\nDoes ).)*\nDoes +restores ", re.DOTALL)
 
 
 @dataclass
@@ -32,8 +35,10 @@ class Claims:
     def check(self) -> None:
         command, members = self.command, self.clients.cluster.members
         health = HEALTH.findall(command.output[command.judged :])
-        if command.code == 0 and health and HEALTHY.match(health[-1]) and not self.clients.write_works(members):
-            raise Violation(3, f"{command.name} says healthy, but no write works", health[-1])
+        if command.code == 0 and health and HEALTHY.match(health[-1]):
+            judged(Check.HEALTH)
+            if not self.clients.write_works(members):
+                raise Violation(3, f"{command.name} says healthy, but no write works", health[-1])
         if command.code == 0 and not {"-C", "--dry-run"} & set(command.words):
             self.check_purpose([member for member in members if not member.is_gone])
             self.check_watcher()
@@ -89,9 +94,10 @@ class Claims:
         self.require(any(image and self.salvage.gives("the new backup", image, wanted) == wanted for image in images), "the backup lacks writes")
 
     def check_restored(self) -> None:
-        used = USED_BACKUP.search(self.command.output)
+        used = USED_BACKUP.search(self.command.output) or ADVISED_BACKUP.search(self.command.output)
         changed = self.command.name == "restore-keys" or self.before.disks.keys() != self.after.disks.keys()
         if used and used[1] in self.before.backups and changed and self.after.view:
+            judged(Check.RESTORED_BACKUP)
             image = image_of(self.before.backups[used[1]])
             missing = mentioned(image) - self.after.served
             if self.command.name == "restore-keys":
@@ -99,6 +105,8 @@ class Claims:
             else:
                 self.check_leases(used[1])
             self.require(not self.salvage.gives("the restored backup", image, missing), "keys of the backup are missing")
+        elif changed and self.command.name != "deploy":
+            skipped(Check.RESTORED_BACKUP, "the output names no backup of the store" if self.after.view else "no member serves")
 
     def check_leases(self, name: str) -> None:
         before, snapshot, member = self.before, unpack(self.before.backups[name]), next(iter(self.after.view))

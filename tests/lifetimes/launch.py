@@ -4,7 +4,7 @@ import json
 import os
 import subprocess
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from .script import Script
@@ -22,6 +22,9 @@ class Outcome:
     events: int = 0
     commands: int = 0
     writes: int = 0
+    # For each check of tally.py, the number of commands.
+    judged: dict[str, int] = field(default_factory=dict)
+    skipped: dict[str, int] = field(default_factory=dict)
 
 
 def launch(script: Script, transcript: Path) -> Outcome:

@@ -5,7 +5,7 @@ import random
 import sys
 import traceback
 
-from . import leases, system
+from . import leases, system, tally
 from .applications import Applications
 from .clients import Clients, describe, served
 from .cluster import Cluster, offer_archive
@@ -127,7 +127,7 @@ def main() -> None:
         print(f"\n== FAILED: {failure}: {details}")
         life.show_logs()
     counts = {"events": life.events, "commands": life.operators.commands, "writes": len(life.clients.ledger)}
-    print(json.dumps({"failure": failure, "details": details, **counts}), flush=True)
+    print(json.dumps({"failure": failure, "details": details, "judged": tally.JUDGED, "skipped": tally.SKIPPED, **counts}), flush=True)
 
 
 if __name__ == "__main__":

@@ -9,11 +9,12 @@ from .files import Image, read_image
 from .named import check_named
 from .salvage import Salvage, image_of, mentioned, summary
 from .state import Disk, State, data_directories
+from .tally import Check, judged, skipped
 from .transcript import Violation, note
 
 FIGURE = re.compile(r"(\d[\d,]*) (?:revisions?|writes?) (?:is|are|would be) lost|are lost \((\d[\d,]*)\)")
 # A plan that has counted keys doesn't show revisions.
-LOSES = re.compile(r"Plan: .*? Does restores .*? Loses ((?:\d|nothing so far).*?) Undo ")
+LOSES = re.compile(r"\bDoes restores .*? Loses ((?:\d|nothing so far|any write after).*?) Undo ")
 KEYS = re.compile(r"(\d[\d,]*) (?:new key|change|leased key|user)")
 DONE, ROLLED_BACK = 0, 5
 
@@ -103,9 +104,14 @@ def check_figure(command: Command, before: State, after: State) -> None:
     text = " ".join(command.output[command.judged :].split())
     figures = [int((found[1] or found[2]).replace(",", "")) for found in FIGURE.finditer(text)]
     counts = [sum(int(count.replace(",", "")) for count in KEYS.findall(line)) for line in LOSES.findall(text)]
-    if counts and after.view and (keys := len(before.agreed - after.served)) > max(counts):
-        raise Violation(1, f"{command.name} understated its loss", f"it said {max(counts)}, but {keys} keys are lost")
+    if counts and (command.judged or command.name in ("resume", "rollback")):
+        skipped(Check.LOST_KEYS, "clients have written since the plan")
+    elif counts and after.view:
+        judged(Check.LOST_KEYS)
+        if (keys := len(before.agreed - after.served)) > max(counts):
+            raise Violation(1, f"{command.name} understated its loss", f"it said {max(counts)}, but {keys} keys are lost")
     if figures and after.view:
+        judged(Check.LOST_REVISIONS)
         lost = before.agreed - after.served
         revisions = min((len({contents.keys[key] for key in lost} - {0}) for contents in before.view.values()), default=0)
         if revisions > max(figures):

@@ -6,6 +6,7 @@ from .command import Command
 from .endpoint import FOREIGN_KEY, USERS
 from .salvage import Salvage, image_of, mentioned, summary
 from .state import State
+from .tally import Check, judged, skipped
 from .transcript import Violation
 
 LOSES = re.compile(r"\bDoes (?:restores|rebuilds) .*? Loses (.*?) Undo ")
@@ -25,12 +26,21 @@ def check_named(command: Command, missing: set[str], salvage: Salvage, before: S
         raise Violation(1, f"{command.name} restored another cluster's backup", "the store has a backup of this cluster")
     # Clients have written since the plan of a run that has waited or was resumed.
     if command.judged or command.name in ("resume", "rollback"):
+        skipped(Check.NAMED_LOSS, "clients have written since the plan")
         return
     check_logins(command, before, after)
     # The report repeats the plan's line.
     lines = list(set(LOSES.findall(" ".join(command.output.split()))))
-    if len(lines) != 1 or UNCOUNTED.search(lines[0]):
+    if not lines and command.name == "restore" and command.code == 0:
+        raise Violation(1, "restore didn't say what it loses", f"nothing in its output matches `{LOSES.pattern}`")
+    # Other runs create data directories too, such as `scale-up`.
+    if not lines and command.name not in ("restore", "repair", "recover-majority"):
         return
+    if len(lines) != 1 or UNCOUNTED.search(lines[0]):
+        skipped(Check.NAMED_LOSS, f"it needs one line with a full count, and found {lines}")
+        return
+
+    judged(Check.NAMED_LOSS)
     copies = {f"the old data of {disk.member.name}": disk.image for inode, disk in before.disks.items() if inode not in after.disks}
     copies |= {f"backup {name}": image_of(before.backups[name]) for name in list(before.backups)[-1:]}
     users = {name for name in missing if name.startswith(USERS)}
