@@ -58,6 +58,12 @@ fn a_backup_needs_its_share_and_retire_needs_room() {
         cluster.etcdctl(&["put", "still", "serving"]);
     }
 
+    // Cloud images list a scratch disk that many machines don't have.
+    let below_absent_disk = format!("{listed}; mkdir share/deep; mount -t tmpfs none share/deep");
+    let words = ["exec", "backup", "-i", "1.inv", "-e", "to=share/deep/a.db"];
+    after_mounts(&cluster, &below_absent_disk, &words).assert_stderr(0, &[]);
+    std::fs::remove_dir(cluster.sandbox.path().join("share/deep")).unwrap();
+
     // The command may mount the share, so only the run can tell.
     let own = r#"runbook own {
         about "A test."

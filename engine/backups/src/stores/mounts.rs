@@ -1,6 +1,7 @@
 //! Notices a file system that should be mounted on the control node, but isn't. A backup would land
 //! on the local disk instead, and the next mount would hide it.
 
+use std::cmp::Reverse;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -27,9 +28,10 @@ pub fn create_dir(dir: &Path) -> Result<(), BackupError> {
 }
 
 /// # Errors
-/// If fstab or a mount unit has a mount point at or above the directory, and nothing is mounted there.
+/// If fstab or a mount unit has a mount point at or above the directory, and nothing is mounted there
+/// or further down on the way to the directory.
 pub fn check_mounted(dir: &Path) -> Result<(), BackupError> {
-    match missing_mount(dir, expected_mounts(Path::new("/"))) {
+    match missing_mount(dir, expected_mounts(Path::new("/")), is_mounted) {
         Some(ExpectedMount { point, source, .. }) => Err(BackupError::NotMounted {
             dir: dir.to_owned(),
             point,
@@ -39,18 +41,24 @@ pub fn check_mounted(dir: &Path) -> Result<(), BackupError> {
     }
 }
 
-fn missing_mount(dir: &Path, expected: Vec<ExpectedMount>) -> Option<ExpectedMount> {
+fn missing_mount(
+    dir: &Path,
+    expected: Vec<ExpectedMount>,
+    is_mounted: impl Fn(&Path) -> bool,
+) -> Option<ExpectedMount> {
     let real = resolve(dir);
     // Whoever keeps files below a mount point that is only used now and then has chosen this disk.
     let is_in_use = || fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some());
-    expected.into_iter().find(|mount| {
+    // Only the deepest mount decides where a file lands.
+    let deepest = real.ancestors().find(|above| is_mounted(above))?;
+    let is_missing = |point: &Path| point.starts_with(deepest) && !is_mounted(point);
+    let missing = expected.into_iter().filter(|mount| {
         // Resolving the mount points of other shares would hang if one of their servers is down.
         let is_above = real.starts_with(&mount.point) || dir.starts_with(&mount.point);
         let is_above = is_above || real.starts_with(resolve_parent(&mount.point));
-        is_above
-            && !is_mounted(&resolve(&mount.point))
-            && (mount.is_mounted_at_boot || !is_in_use())
-    })
+        is_above && is_missing(&resolve(&mount.point)) && (mount.is_mounted_at_boot || !is_in_use())
+    });
+    missing.min_by_key(|mount| Reverse(mount.point.components().count()))
 }
 
 /// Follows the links in the part of a path that exists.
@@ -215,15 +223,33 @@ mod tests {
             ("old", None),
             ("memory", None),
         ] {
-            let found = missing_mount(&root.join(dir), expected_mounts(&root));
+            let found = missing_mount(&root.join(dir), expected_mounts(&root), is_mounted);
             let expected = expected.map(|point| root.join(point));
             assert_eq!(found.map(|mount| mount.point), expected, "{dir}");
         }
     }
 
     #[test]
+    fn only_the_deepest_mount_counts() {
+        for (mounted, expected) in [
+            ("/", Some("/disk/share")),
+            ("/disk", Some("/disk/share")),
+            ("/disk/other", Some("/disk/share")),
+            ("/disk/share", None),
+            ("/disk/share/unlisted", None),
+        ] {
+            let listed = ["/dev/sdb /disk auto nofail", "files:/x /disk/share nfs"];
+            let listed = listed.map(|line| from_fstab(line, Path::new("fstab")).unwrap());
+            let is_mounted = |path: &Path| [mounted, "/"].map(Path::new).contains(&path);
+            let dir = Path::new("/disk/share/unlisted/new");
+            let found = missing_mount(dir, listed.into(), is_mounted).map(|mount| mount.point);
+            assert_eq!(found, expected.map(PathBuf::from), "{mounted}");
+        }
+    }
+
+    #[test]
     fn a_mounted_file_system_is_not_missing() {
         let mount = from_fstab("dev /dev devtmpfs defaults", Path::new("fstab"));
-        assert!(missing_mount(Path::new("/dev/new"), vec![mount.unwrap()]).is_none());
+        assert!(missing_mount(Path::new("/dev/new"), vec![mount.unwrap()], is_mounted).is_none());
     }
 }
