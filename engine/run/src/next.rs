@@ -1,14 +1,12 @@
 //! What a run does next: a function of its state alone.
 
-use std::cmp::Reverse;
-
 use runbook_model::event::RunEnd;
 use runbook_model::host::HostName;
 use runbook_model::plan::{Plan, PlanItem, PlanStep, PlannedGuard};
 
 use crate::blocks::Block;
 use crate::state::RunState;
-use crate::undo::hosts_to_undo;
+use crate::undo::{awaiting_restart, hosts_to_undo, undo_order};
 
 /// The next thing to do.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,25 +57,12 @@ pub fn next<'p>(plan: &'p Plan, state: &RunState) -> Next<'p> {
     }
 }
 
-/// Steps are undone from the highest position down. One that reacts to another is right below it.
-fn undo_position(plan: &Plan, step: &PlanStep) -> (usize, Reverse<usize>) {
-    let cause = step
-        .role
-        .reacts_to
-        .and_then(|number| plan.steps().find(|cause| cause.number == number));
-    cause
-        .filter(|cause| cause.number < step.number)
-        .map_or((step.number, Reverse(0)), |cause| {
-            let (number, Reverse(depth)) = undo_position(plan, cause);
-            (number, Reverse(depth + 1))
-        })
-}
-
 /// The last step that has something left to undo. A setup stays while another undo needs its block.
 fn next_undo<'p>(plan: &'p Plan, state: &RunState) -> Option<Next<'p>> {
-    let mut steps: Vec<_> = plan.steps().collect();
-    steps.sort_by_cached_key(|step| undo_position(plan, step));
-    steps.into_iter().rev().find_map(|step| {
+    undo_order(plan).into_iter().find_map(|step| {
+        if let Some((earlier, hosts)) = awaiting_restart(plan, step, state) {
+            return Some(Next::Undo(earlier, hosts));
+        }
         let hosts = hosts_to_undo(plan, step, state);
         let is_needed = || {
             let mut blocks = Block::around_rollback(plan, state).into_iter();

@@ -10,6 +10,7 @@ use super::{Executor, RunError};
 use crate::blocks::Block;
 use crate::cleanup::due_cleanups;
 use crate::failure::RunFailure;
+use crate::undo::undone_before_start;
 use crate::world::World;
 
 impl<W: World> Executor<W> {
@@ -37,7 +38,7 @@ impl<W: World> Executor<W> {
             return Ok(None);
         }
         if self.options.overrides.contains_key(WITHOUT_SETUP) {
-            return self.undo_batch(step, hosts).await;
+            return self.undo_within(&blocks, step, hosts).await;
         }
         for block in &blocks {
             if block.is_closed(&self.state) {
@@ -49,6 +50,30 @@ impl<W: World> Executor<W> {
                 return self.set_up_again(set_up, &behind).await;
             }
         }
+        self.undo_within(&blocks, step, hosts).await
+    }
+
+    /// Undoes the step, or first an earlier one whose files it would start a service with.
+    async fn undo_within(
+        &mut self,
+        open: &[Block<'_>],
+        step: &PlanStep,
+        hosts: Vec<HostName>,
+    ) -> Result<Option<RunFailure>, RunError> {
+        let plan = self.plan.clone();
+        let is_open = |step: &PlanStep| open.iter().any(|block| block.has_step(step.number));
+        let earlier =
+            undone_before_start(&plan, step, &hosts, &self.state).filter(|(earlier, hosts)| {
+                let needed = Block::around_undo(&plan, earlier, hosts, &self.state);
+                needed.iter().flat_map(Block::steps).all(is_open)
+            });
+        let (step, hosts) = match earlier {
+            Some((earlier, hosts)) => match Box::pin(self.next_undo_batch(earlier, hosts)).await? {
+                Ok(hosts) => (earlier, hosts),
+                Err(failure) => return Ok(Some(failure)),
+            },
+            None => (step, hosts),
+        };
         self.undo_batch(step, hosts).await
     }
 

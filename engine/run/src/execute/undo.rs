@@ -16,7 +16,9 @@ use super::{Executor, RunError};
 use crate::batch::{Batch, choose, is_serving_voter};
 use crate::failure::RunFailure;
 use crate::state::WorkPhase;
-use crate::undo::{hosts_to_undo, is_restart, undo_actions};
+use crate::undo::{
+    hosts_to_undo, is_restart, repeats_failed_restart, undo_actions, undo_with_restarts,
+};
 use crate::world::World;
 
 /// How long the undo of a program waits for a spare member, if nothing shows that it stops one.
@@ -179,7 +181,7 @@ impl<W: World> Executor<W> {
         let (mut restarts_member, mut restarts_any, mut runs_program) = (false, false, false);
         let mut mentions_stop = false;
         for host in &hosts {
-            let actions = undo_actions(&self.plan, step, host, &self.state);
+            let actions = undo_with_restarts(&self.plan, step, host, &self.state);
             let change = self.plan.member_change(host, actions.iter());
             restarts_member |=
                 change.is_some_and(|change| change.stops_at.is_some() && change.runs_afterwards);
@@ -188,6 +190,9 @@ impl<W: World> Executor<W> {
             runs_program |= actions
                 .iter()
                 .any(|action| matches!(action, Action::Shell { .. }));
+        }
+        if restarts_member && let Some(failed) = self.failed_together(step, &hosts).await? {
+            return Ok(Ok(failed));
         }
         // The undo of a program may stop a member just as the program itself may.
         let is_paced = step.pending_check().is_some()
@@ -212,6 +217,24 @@ impl<W: World> Executor<W> {
             Strategy::RollingQuorumSafe => 1,
         });
         Ok(Ok(hosts))
+    }
+
+    /// The members whose restarts have failed, if that has cost the quorum. On its own, each of them
+    /// would wait for the others in vain.
+    async fn failed_together(
+        &mut self,
+        step: &PlanStep,
+        hosts: &[HostName],
+    ) -> Result<Option<Vec<HostName>>, RunError> {
+        let mut failed = hosts.to_vec();
+        failed.retain(|host| repeats_failed_restart(&self.plan, step, host, &self.state));
+        if failed.len() < 2 {
+            return Ok(None);
+        }
+        let view = self.member_view().await?;
+        Ok(view
+            .is_some_and(|view| !view.quorum().holds())
+            .then_some(failed))
     }
 
     pub(super) async fn undo_batch(
