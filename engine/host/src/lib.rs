@@ -48,6 +48,7 @@ pub use probe::{
 mod tests;
 
 use runbook_model::format::Format;
+use runbook_model::host::MemberSpec;
 
 use crate::quote::{NulByte, word};
 
@@ -70,10 +71,10 @@ pub struct ProgramContext<'a> {
     pub run: &'a str,
     /// The data directory of the cluster's member on the host, empty for none.
     pub data_dir: &'a str,
-    /// The data directory of the host's member if it may hold other files, too, or else empty.
-    pub shared_dir: &'a str,
     /// The name of that member's container, empty for none.
     pub container: &'a str,
+    /// The host's member, of whichever cluster.
+    pub member: Option<&'a MemberSpec>,
     /// Whether the host is the control host.
     pub is_local: bool,
     /// What a program stores before it relies on the lock.

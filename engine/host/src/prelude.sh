@@ -109,3 +109,13 @@ digest() {
 # stamp_of DATABASE: differs after any write. Every transaction changes one of the first two pages, even
 # if the file's times stay the same.
 stamp_of() { { stat -L -c '%d %i %y %z' -- "$1"; head -c 131072 -- "$1"; } | cksum | tr ' ' -; }
+
+# is_boot_blocked UNIT: whether a run has disabled it with a drop-in. Sets BOOT_BLOCK to that file.
+is_boot_blocked() {
+  BOOT_BLOCK=/etc/systemd/system.control/$1.d/runbook-disabled.conf
+  [ -s "$BOOT_BLOCK" ] || BOOT_BLOCK=/usr/local/lib/systemd/system/$1.d/runbook-disabled.conf
+  [ -s "$BOOT_BLOCK" ]
+}
+
+# boot_state UNIT: is-enabled reads the files. systemd's own state may be from before its last reload.
+boot_state() { if is_boot_blocked "$1"; then echo disabled; else systemctl is-enabled -- "$1" 2>/dev/null; fi; }

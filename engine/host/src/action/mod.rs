@@ -17,6 +17,7 @@ use runbook_model::action::{Action, FileContent, RestoredMember};
 
 use self::container::CONTAINER;
 pub(crate) use self::container::{ENGINE, tool_word};
+pub(crate) use self::data_dir::data_dir_variables;
 use self::data_dir::{DATA_DIR, Destination, MOVE_DATA, Restore, TRIAL};
 pub(crate) use self::files::{FILES, access_words};
 use self::line::{LINE, PATCH};
@@ -24,7 +25,7 @@ use self::packages::PACKAGE;
 use self::pod::POD;
 pub use self::pod::{POD_NOTES, PREPARE_POD};
 use self::rehearse::REHEARSE;
-use self::service::SERVICE;
+use self::service::{BOOT, SERVICE};
 use self::shell::SHELL;
 pub(crate) use self::shell::export_secrets;
 use self::static_pod::STATIC_POD;
@@ -37,7 +38,7 @@ use crate::quote::words;
 #[expect(clippy::too_many_lines, reason = "one arm for each action")]
 pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), BadValue> {
     let on_files = |body| (vec![FILES], body);
-    let on_system = |body| (vec![FILES, SYSTEM], body);
+    let on_system = |body| (vec![FILES, BOOT, SYSTEM], body);
     let on_data = |body| (vec![FILES, DATA_DIR.as_str()], body);
     let restoring = |body| (vec![FILES, ENGINE, DATA_DIR.as_str(), TRIAL], body);
     Ok(match action {
@@ -104,7 +105,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             (vec![MEASURE], call_on_paths("measure_disk", &[data_dir])?)
         }
         Action::Package { name, change } => (
-            vec![FILES, SYSTEM, PACKAGE],
+            vec![FILES, BOOT, SYSTEM, PACKAGE],
             packages::compile(name, change)?,
         ),
 
@@ -116,7 +117,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             enabled,
             wait_s,
         } => (
-            vec![FILES, SERVICE],
+            vec![FILES, BOOT, SERVICE],
             service::compile(unit, *manager, process.as_ref(), *state, *enabled, *wait_s)?,
         ),
         Action::StaticPod {
@@ -146,7 +147,7 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
             wait_s,
             ..
         } => (
-            vec![FILES, ENGINE, SERVICE, DATA_DIR.as_str(), CONTAINER],
+            vec![FILES, ENGINE, BOOT, SERVICE, DATA_DIR.as_str(), CONTAINER],
             container::compile(
                 container,
                 data_dir,

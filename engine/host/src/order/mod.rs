@@ -3,7 +3,7 @@
 
 use runbook_model::action::{Access, Action, FileContent};
 
-use crate::action::{FILES, access_words, compile, export_secrets};
+use crate::action::{FILES, access_words, compile, data_dir_variables, export_secrets};
 use crate::link::link;
 use crate::lock::LOCK;
 use crate::names::{BadValue, check_name, normalize_path};
@@ -230,14 +230,14 @@ pub fn detached(
         }
     }
     let limit = format!("{}.{:03}", limit_ms / 1000, limit_ms % 1000);
-    let shared = word(context.shared_dir).map_err(|e| (first, e.into()))?;
+    let data_dir = data_dir_variables(context.member, &libraries).map_err(|e| (first, e.into()))?;
     let in_container = if context.container.is_empty() {
         ""
     } else {
         "1"
     };
     let program = format!(
-        "{assignments}SHARED={shared}\nIN_CONTAINER={in_container}\nLIMIT={limit}\n{bodies}case $1 in\nouter) outer ;;\ninner){calls}\nsettle\nframe stopped\n;;\nesac\n"
+        "{assignments}{data_dir}IN_CONTAINER={in_container}\nLIMIT={limit}\n{bodies}case $1 in\nouter) outer ;;\ninner){calls}\nsettle\nframe stopped\n;;\nesac\n"
     );
     let program = word(&link(&libraries, &program)).map_err(|e| (first, e.into()))?;
     let secrets = actions

@@ -40,7 +40,7 @@ pub fn context(spec: &MemberSpec) -> ProgramContext<'_> {
         host: spec.host.as_str(),
         run: "",
         data_dir: &spec.data_dir,
-        shared_dir: "",
+        member: Some(spec),
         container: "",
         is_local: false,
         journal: JournalRecords::default(),

@@ -389,6 +389,9 @@ fn data_dirs_empty(members: &[HostName], view: &View) -> Verdict {
         let result = data_dir_empty(spec, facts);
         if matches!(result, CheckResult::Failed(_)) && help.is_none() {
             help = Some(match stopped(spec, facts) {
+                CheckResult::Passed if facts.has_shared_data_dir(spec) => {
+                    hints::shared_data_dir(spec)
+                }
                 CheckResult::Passed => hints::unused_data_dir(spec),
                 _ => hints::DATA_DIR_IN_USE.to_owned(),
             });

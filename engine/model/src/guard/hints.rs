@@ -84,3 +84,10 @@ pub(super) fn unused_data_dir(spec: &MemberSpec) -> String {
         spec.host
     )
 }
+
+pub(super) fn shared_data_dir(spec: &MemberSpec) -> String {
+    format!(
+        "other programs may use {} on `{}`: move away only what you don't need, or set `etcd_data_dir` to a new directory",
+        spec.data_dir, spec.host
+    )
+}

@@ -582,6 +582,9 @@ pub struct DataDirFacts {
     /// The relative paths in it where something is mounted, or will be after a boot.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub mounts_below: BTreeSet<String>,
+    /// The size of etcd's entries, if its content shows that other programs use it, too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_bytes: Option<u64>,
 }
 
 /// Where a data directory came from: written next to it (`<data-dir>.runbook.json`) by the run that

@@ -113,16 +113,26 @@ impl MemberSpec {
 }
 
 impl HostFacts {
+    /// Whether the member's paths or the directory's content show that its data directory is shared.
+    pub fn has_shared_data_dir(&self, spec: &MemberSpec) -> bool {
+        let found = self.data_dirs.get(&spec.data_dir);
+        spec.shares_data_dir() || found.is_some_and(|dir| dir.own_bytes.is_some())
+    }
+
     /// Describes a shared data directory like a mount point that only holds etcd's files.
     pub fn ignore_other_files_in_data_dir(&mut self, spec: &MemberSpec) {
         let is_on_host = !spec.platform().is_isolated();
-        if let Some(dir) = self.data_dirs.get_mut(&spec.data_dir)
-            && is_on_host
-            && spec.shares_data_dir()
+        if is_on_host
+            && self.has_shared_data_dir(spec)
+            && let Some(dir) = self.data_dirs.get_mut(&spec.data_dir)
             && dir.exists
         {
+            // Other files in a directory that has never had a member suggest a mistyped path.
+            let had_member = dir.aside.iter().any(|old| is_within(old, &spec.data_dir));
+            dir.empty =
+                (spec.shares_data_dir() || had_member) && !dir.has_member && !dir.is_unreadable;
             dir.mount_point = true;
-            dir.empty = !dir.has_member && !dir.is_unreadable;
+            dir.bytes = dir.own_bytes.unwrap_or(dir.bytes);
         }
     }
 }

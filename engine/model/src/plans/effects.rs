@@ -409,6 +409,7 @@ fn archive_data_dir(host: &mut HostFacts, data_dir: &str, aside: &str) {
         empty: mount_point,
         aside: dirs,
         mount_point,
+        own_bytes: found.own_bytes.map(|_| 0),
         ..DataDirFacts::default()
     };
     if !mount_point {

@@ -130,7 +130,7 @@ pub(super) fn check_movable(context: &VerbContext<'_>, spec: &MemberSpec) -> Pla
             .map(|below| Path::new(&dir).join(below));
         // In a shared directory, only etcd's own files move.
         let would_move = |mount: &PathBuf| {
-            !spec.shares_data_dir()
+            !context.facts.has_shared_data_dir(spec)
                 || mount.starts_with(Path::new(&dir).join("member"))
                 || Path::new(spec.log_dir()).starts_with(mount)
         };

@@ -151,11 +151,7 @@ impl RealWorld {
             host: host.as_str(),
             run,
             data_dir: member.map_or("", |spec| &spec.data_dir),
-            shared_dir: self
-                .specs
-                .get(host)
-                .filter(|spec| spec.shares_data_dir() && spec.platform().has_own_host())
-                .map_or("", |spec| &spec.data_dir),
+            member: self.specs.get(host),
             container: member
                 .and_then(|spec| spec.container.as_deref())
                 .unwrap_or(""),

@@ -6,6 +6,7 @@
 use_container() {
   ENGINE=$1 CONTAINER=$2 OWNER_UNIT=$3 DATA=$4 WAIT_S=$5 COMPOSE_UNITS=$6
   HELD=${S%/*/*}/held/$ENGINE-$CONTAINER TWIN=$CONTAINER-runbook-join
+  [ -z "$OWNER_UNIT" ] || finish_disabling "$OWNER_UNIT"
   read_container
 }
 
@@ -37,14 +38,19 @@ hold_container() {
     engine update --restart no -- "$CONTAINER" >/dev/null || fail "the restart policy of \`$CONTAINER\` cannot be turned off"
   fi
   [ -n "$OWNER_UNIT" ] || return 0
-  [ "$(systemctl is-enabled -- "$OWNER_UNIT")" != enabled ] || { note_held enable && must systemctl -q disable -- "$OWNER_UNIT"; }
+  [ "$(boot_state "$OWNER_UNIT")" = enabled ] || return 0
+  note_held enable
+  disable_unit "$OWNER_UNIT"
+  must systemctl daemon-reload
 }
 
 # Quadlet's units can't be disabled. A masked unit has lost its ExecStop, so this comes after the stop.
 mask_generated_unit() {
-  [ -n "$OWNER_UNIT" ] && [ "$(systemctl is-enabled -- "$OWNER_UNIT")" = generated ] || return 0
+  [ -n "$OWNER_UNIT" ] && [ "$(boot_state "$OWNER_UNIT")" = generated ] || return 0
   note_held unmask
-  must systemctl -q mask -- "$OWNER_UNIT"
+  ! systemctl -q mask -- "$OWNER_UNIT" || return 0
+  note_held enable
+  block_boot "$OWNER_UNIT" || fail "\`$OWNER_UNIT\` cannot be kept from starting at boot"
 }
 
 release_container() {
@@ -53,7 +59,8 @@ release_container() {
   while read -r what value; do
     case $what in
       policy) policy=$value ;;
-      enable | unmask) [ -z "$OWNER_UNIT" ] || must systemctl -q "$what" -- "$OWNER_UNIT" ;;
+      enable) [ -z "$OWNER_UNIT" ] || { enable_unit "$OWNER_UNIT" && must systemctl daemon-reload; } ;;
+      unmask) [ -z "$OWNER_UNIT" ] || must systemctl -q unmask -- "$OWNER_UNIT" ;;
     esac
   done <"$HELD"
   # A container that was created anew has its policy from its definition.

@@ -1,5 +1,5 @@
 # is_system_dir and is_shared_dir are generated from `system_dirs` in engine/model. SHARED is the
-# member's data directory if it may hold other files, too.
+# member's data directory if it may hold other files, too. `mod.rs` describes the MEMBER_ variables.
 
 homes=
 
@@ -15,6 +15,7 @@ protected() {
   ! is_system_dir "$REAL" || fail "\`$1\` is $REAL, which no run may touch"
   [ "$1" != "$SHARED" ] || return 0
   ! is_shared_dir "$REAL" || fail "\`$1\` is $REAL, which no run may touch"
+  if [ "$1" = "$MEMBER_DIR" ] && has_other_users "$REAL"; then SHARED=$1 && return 0; fi
   # The home of etcd's user is often its data directory.
   [ -d "$REAL" ] && [ ! -d "$REAL/member" ] && ! is_bare "$REAL" || return 0
   [ -n "$homes" ] || homes=$(getent passwd 2>/dev/null || cat /etc/passwd)
@@ -34,20 +35,32 @@ in_place() {
   [ "$1" = "$SHARED" ] || [ "$REAL" != "$1" ] || is_mount_point "$REAL"
 }
 
-# is_etcds PATH: whether an entry of a data directory is etcd's. A shared one may also hold
-# settings and certificates. Bitnami's scripts keep the member's id next to its data.
+# is_etcds DIR NAME: whether a relative path in a data or WAL directory is the member's. Bitnami's
+# scripts keep the member's id next to its data.
 is_etcds() {
-  case ${1##*/} in .runbook-* | lost+found) return 1 ;; member | member_id | new_member_envs | *.wal | [01].tmp) return 0 ;; esac
-  [ -z "$SHARED" ] || [ -n "$(find "$1" -maxdepth 2 -name '????????????????-*.wal' ! -path '*/member*/wal/*' -print -quit)" ]
+  case $2/ in .runbook-* | lost+found/*) return 1 ;; esac
+  [ -n "$SHARED" ] || return 0
+  case ${1##*/} in .runbook-*) return 0 ;; esac
+  case $2/ in member/* | member_id/ | new_member_envs/ | "${MEMBER_WAL:-member}"/*) return 0 ;; esac
+  # The other names are those in a separate WAL directory.
+  [ ! "$1" -ef "$SHARED" ] || return 1
+  case $2 in ????????????????-????????????????.wal* | [01].tmp) ;; *) false ;; esac
+}
+
+# each_of_etcds FUNCTION DIR [ARGUMENT]: calls `FUNCTION DIR NAME ARGUMENT` for each of the member's
+# entries, until it fails.
+each_of_etcds() {
+  for entry in "$2"/* "$2"/.[!.]* "$2"/..?*; do
+    own=${entry##*/}
+    # The directories above the WAL may hold that of another etcd, too.
+    case $MEMBER_WAL in "$own"/*) is_etcds "$2" "$own" || own=$MEMBER_WAL ;; esac
+    [ -e "$2/$own" ] || [ -L "$2/$own" ] || continue
+    ! is_etcds "$2" "$own" || "$1" "$2" "$own" "${3-}" || return 1
+  done
 }
 
 # Whether the directory contains none of etcd's files.
-is_bare() {
-  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-    [ -e "$entry" ] || [ -L "$entry" ] || continue
-    ! is_etcds "$entry" || return 1
-  done
-}
+is_bare() { each_of_etcds false "$1"; }
 
 # uses_directory PID DIR
 uses_directory() {
@@ -60,11 +73,12 @@ uses_directory() {
   while :; do
     case $ud_open in *"$NL$ud_dir/"*) ud_open=${ud_open#*"$NL$ud_dir/"} ;; *) return 1 ;; esac
     # The copy of a rehearsal may be within the directory.
-    case $ud_open in .runbook-rehearsal-*) ;; *) return 0 ;; esac
+    case $ud_open in .runbook-rehearsal-*) continue ;; .runbook-*) return 0 ;; esac
+    ! is_etcds "$ud_dir" "${ud_open%%"$NL"*}" || return 0
   done
 }
 
-# Fails if a running etcd has a file in the directory open.
+# Fails if a running etcd has one of the member's files in the directory open.
 unused() {
   find_etcds
   for pid in $FOUND_PIDS; do
@@ -76,13 +90,33 @@ unused() {
 }
 
 # move_content FROM TO: moves etcd's files to another directory on the same file system.
-move_content() {
-  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-    [ -e "$entry" ] || [ -L "$entry" ] || continue
-    is_etcds "$entry" || continue
-    must mv -nT -- "$entry" "$2/${entry##*/}"
-    [ ! -e "$entry" ] || fail "\`$entry\` cannot be moved: \`$2/${entry##*/}\` already exists"
-  done
+move_content() { each_of_etcds move_entry "$1" "$2"; }
+
+is_above_wal() { case $MEMBER_WAL in "$1"/*) ;; *) false ;; esac; }
+
+# move_entry FROM NAME TO
+move_entry() {
+  if is_above_wal "$2" && [ "${2%%/*}" != member ] && [ -d "$3/$2" ]; then
+    for below in "$1/$2"/* "$1/$2"/.[!.]*; do
+      [ ! -e "$below" ] || move_entry "$1" "$2/${below##*/}" "$3"
+    done
+    must rmdir -- "$1/$2"
+    return
+  fi
+  case $2 in */*) must mkdir -p -- "$3/${2%/*}" ;; esac
+  must mv -nT -- "$1/$2" "$3/$2"
+  [ ! -e "$1/$2" ] || fail "\`$1/$2\` cannot be moved: \`$3/$2\` already exists"
+}
+
+# reinstate_entry KEPT NAME FAILED: releases up to 0.6 also moved files of other programs, which may
+# have created them again.
+reinstate_entry() {
+  if [ -e "$REAL/$2" ] && ! is_above_wal "$2"; then
+    [ -d "$3" ] || must mkdir -m 700 -- "$3"
+    move_entry "$1" "$2" "$3"
+  else
+    move_entry "$1" "$2" "$REAL"
+  fi
 }
 
 # rename FROM TO: renames within a file system. Never overwrites or copies.
@@ -103,8 +137,10 @@ rename_origin() {
 
 # A rename takes the mounts below a directory along, and the next boot puts them back.
 no_mount_below() {
-  while IFS=/ read -r _ entry rest; do
-    [ -z "$entry" ] || ! is_etcds "$1/$entry" || fail "\`$1/$entry/$rest\` is a mount point, so the data cannot be moved"
+  while IFS= read -r below; do
+    below=${below#/} && below=${below%/}
+    [ -n "$below" ] || continue
+    if is_etcds "$1" "$below" || is_above_wal "$below"; then fail "\`$1/$below\` is a mount point, so the data cannot be moved"; fi
   done <<MOUNTS
 $(mounts_within "$1")
 MOUNTS
@@ -120,7 +156,11 @@ archive() {
   no_mount_below "$REAL"
   if in_place "$1"; then
     kept=$REAL/.runbook-aside-${2##*/}
-    if is_bare "$REAL" && [ ! -e "$kept.part" ]; then return 0; fi
+    if is_bare "$REAL" && [ ! -e "$kept.part" ]; then
+      # Where only the content shows that a directory is shared, even an empty aside has a purpose: it
+      # tells later probes that a member belongs between these files.
+      if [ "$1" != "$SHARED" ] || [ "$1" != "$MEMBER_DIR" ] || has_aside "$REAL"; then return 0; fi
+    fi
     [ ! -e "$kept" ] || fail "\`$kept\` already exists"
     [ -d "$kept.part" ] || must mkdir -m 700 -- "$kept.part"
     move_content "$REAL" "$kept.part"
@@ -146,15 +186,15 @@ reinstate() {
   protected "$3"
   protected "$1"
   unused "$REAL"
-  if [ -d "$1" ] && in_place "$1"; then
-    kept=$REAL/.runbook-aside-${2##*/} failed=$REAL/.runbook-aside-${3##*/}
-    [ -d "$kept" ] || return 0
+  kept=$REAL/.runbook-aside-${2##*/} failed=$REAL/.runbook-aside-${3##*/}
+  # Other programs may have come or gone since, so the data's place tells how it was moved.
+  if [ -d "$kept" ]; then
     if ! is_bare "$REAL"; then
       [ -d "$failed" ] || must mkdir -m 700 -- "$failed"
       move_content "$REAL" "$failed"
       rename_origin "$1" "$3"
     fi
-    move_content "$kept" "$REAL"
+    each_of_etcds reinstate_entry "$kept" "$failed"
     must rmdir -- "$kept"
     must sync -- "$REAL"
   else
@@ -211,12 +251,13 @@ place_wal() {
   if ! is_bare "$REAL"; then
     # An interrupted restore of this run may have left a part of the log.
     [ "$(cat -- "$REAL/.runbook-restored" 2>/dev/null)" = "$4" ] || fail "\`$2\` is not empty: archive it first"
-    must rm -f -- "$REAL"/*.wal
+    must rm -f -- "$REAL"/????????????????-????????????????.wal
   fi
   printf '%s\n' "$4" >"$REAL/.runbook-restored" || fail "\`$2\` cannot be written"
+  give "$1" "$3"
   must cp -p -- "$1"/*.wal "$REAL"
   must rm -rf -- "$1"
-  give "$REAL" "$3"
+  [ -z "$3" ] || [ "$(id -u)" = "${3%:*}" ] || must chown -- "$3" "$REAL" "$REAL/.runbook-restored"
   find "$REAL" -exec sync {} + || fail "\`$2\` cannot be synced to disk"
 }
 
@@ -266,6 +307,7 @@ restore() {
     # On a host, other programs must keep their access to a shared directory.
     if [ "$data_dir" = "$SHARED" ] && [ -z "$IN_CONTAINER" ]; then
       [ "$(stat -c %u -- "$place")" = 0 ] && ! is_shared_dir "$place" || owner=
+      case $(stat -c %A -- "$place") in *rw[xt]) owner= ;; esac
     fi
     if [ -n "$owner" ] && [ "$(id -u)" != "${owner%:*}" ]; then must chown -- "$owner" "$place"; fi
     move_content "$fresh" "$place"

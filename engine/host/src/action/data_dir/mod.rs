@@ -4,25 +4,70 @@ use std::sync::LazyLock;
 
 use runbook_model::action::RestoredMember;
 use runbook_model::facts::DataDirOrigin;
+use runbook_model::host::MemberSpec;
 use runbook_model::system_dirs::{ESSENTIAL, RESERVED, SHARED};
 
 use super::call;
 use super::container::tool_word;
 use crate::names::{BadValue, check_name, normalize_path};
+use crate::quote::{NulByte, word};
 
 pub(super) static DATA_DIR: LazyLock<String> = LazyLock::new(|| {
     let reserved = RESERVED.map(|dir| format!("{dir} | {dir}/*"));
     format!(
         "is_system_dir() {{ case $1 in {} | {} | /home/*/.ssh) ;; *) false ;; esac; }}\n\
-         is_shared_dir() {{ case $1 in {}) ;; *) false ;; esac; }}\n{}",
+         is_shared_dir() {{ case $1 in {}) ;; *) false ;; esac; }}\n{}{}",
         ESSENTIAL.join(" | "),
         reserved.join(" | "),
         SHARED.join(" | "),
+        include_str!("../../probe/data_dirs/other_files.sh"),
         include_str!("data_dir.sh")
     )
 });
 pub(super) const TRIAL: &str = include_str!("trial.sh");
 pub(super) const MOVE_DATA: &str = include_str!("move_data.sh");
+
+/// Tells the scripts what is the member's in its data directory:
+///
+/// - `SHARED` is the directory if the member's paths show that it's shared.
+/// - `MEMBER_DIR` is the directory if its content has to show that.
+/// - `MEMBER_WAL` and `MEMBER_FILES` are the relative paths of its WAL, and of its configuration and
+///   certificates, if they are within the directory.
+pub(crate) fn data_dir_variables(
+    member: Option<&MemberSpec>,
+    libraries: &[&str],
+) -> Result<String, NulByte> {
+    if !libraries.contains(&DATA_DIR.as_str()) {
+        return Ok(String::new());
+    }
+    let Some(spec) = member.filter(|spec| spec.platform().has_own_host()) else {
+        return Ok("SHARED=\nMEMBER_DIR=\nMEMBER_WAL=\nMEMBER_FILES=\n".to_owned());
+    };
+
+    let dir = spec.data_dir.as_str();
+    let (shared, undecided) = if spec.shares_data_dir() {
+        (dir, "")
+    } else {
+        ("", dir)
+    };
+    let relative = |path: &String| {
+        let path = normalize_path(path).ok()?;
+        Some(path.strip_prefix(dir)?.strip_prefix('/')?.to_owned())
+    };
+    let wal = spec.wal_dir.as_ref().and_then(relative).unwrap_or_default();
+    let files = [&spec.config, &spec.pki_dir].into_iter();
+    let files = files
+        .chain(&spec.settings_files)
+        .chain(spec.pki_files.values());
+    let files: Vec<_> = files.filter_map(relative).collect();
+    Ok(format!(
+        "SHARED={}\nMEMBER_DIR={}\nMEMBER_WAL={}\nMEMBER_FILES={}\n",
+        word(shared)?,
+        word(undecided)?,
+        word(&wal)?,
+        word(&files.join("\n"))?
+    ))
+}
 
 /// How etcd's tool is called.
 pub(super) struct Restore<'a> {

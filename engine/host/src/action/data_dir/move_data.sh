@@ -11,9 +11,14 @@ finish_move() {
   changed
 }
 
-# content_digest DIR
-content_digest() {
-  (cd "$1" && find . \( -path './.runbook-*' -o -path ./lost+found \) -prune -o -type f -exec sha256sum {} + | sort)
+# content_digest DIR NAME
+content_digest() { (cd "$1" && find "./$2" -type f -exec sha256sum {} + | sort); }
+
+# copy_entry FROM NAME TO
+copy_entry() {
+  (cd "$1" && cp -a --parents -- "$2" "$3/") || fail "\`$1\` cannot be copied to \`${3%/*}\`: is that disk full?"
+  must sync -f -- "$3"
+  [ "$(content_digest "$1" "$2")" = "$(content_digest "$3" "$2")" ] || fail "the copy in \`${3%/*}\` differs from \`$1\`"
 }
 
 # copy_data FROM TO
@@ -25,16 +30,18 @@ copy_data() {
   trap 'rm -rf -- "$copying"' EXIT
   trap 'exit 143' TERM INT HUP
   must mkdir -m 700 -- "$copying"
-  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-    [ -e "$entry" ] || [ -L "$entry" ] || continue
-    case ${entry##*/} in .runbook-* | lost+found) continue ;; esac
-    cp -a -- "$entry" "$copying/" || fail "\`$1\` cannot be copied to \`$2\`: is that disk full?"
-  done
-  must sync -f -- "$copying"
-  [ "$(content_digest "$1")" = "$(content_digest "$copying")" ] || fail "the copy in \`$2\` differs from \`$1\`"
-  must chown --reference="$1/." -- "$2/."
-  must chmod --reference="$1/." -- "$2/."
-  label_like "$1/." "$2/."
+  each_of_etcds copy_entry "$1" "$copying"
+  # A static pod finds these through the same volume as its data.
+  [ "$1" != "$SHARED" ] || while IFS= read -r own; do
+    [ -z "$own" ] || [ ! -e "$1/$own" ] || copy_entry "$1" "$own" "$copying"
+  done <<FILES
+$MEMBER_FILES
+FILES
+  if [ "$2" != "$SHARED" ]; then
+    must chown --reference="$1/." -- "$2/."
+    must chmod --reference="$1/." -- "$2/."
+    label_like "$1/." "$2/."
+  fi
   [ ! -f "$1.runbook.json" ] || must cp -p -- "$1.runbook.json" "$2.runbook.json"
   must mv -T -- "$copying" "$2/.runbook-copied"
   must sync -- "$2"

@@ -7,6 +7,7 @@ use runbook_model::systemd::unit_name;
 use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::words;
 
+pub(super) const BOOT: &str = include_str!("boot.sh");
 pub(super) const SERVICE: &str = include_str!("service.sh");
 
 pub(super) fn compile(

@@ -29,10 +29,10 @@ unit_failed() {
 # service_systemd UNIT STATE ENABLED WAIT, with the unit's full name
 service_systemd() {
   [ -d /run/systemd/system ] || fail 'systemd is not running on this host'
+  finish_disabling "$1"
   unit_state "$1"
-  # is-enabled reads the files. systemd's own state may be from before its last reload.
   FILE=
-  [ -z "$3" ] || FILE=$(systemctl is-enabled -- "$1" 2>/dev/null)
+  [ -z "$3" ] || FILE=$(boot_state "$1")
   case $LOAD.$2 in
     not-found.stopped | masked.stopped) [ "$ACTIVE" = active ] || return 0 ;;
     not-found.*) fail "there is no unit \`$1\`" ;;
@@ -40,12 +40,17 @@ service_systemd() {
   esac
   at_boot=
   case $3.$FILE in
-    yes.enabled | yes.static | yes.generated | yes.alias | no.disabled | no.static | no.not-found | no. | .*) ;;
-    yes.*) at_boot=enable ;;
-    no.*) at_boot=disable ;;
+    # An earlier attempt, or `systemctl enable`, may have brought back only some of its links.
+    yes.enabled | yes.generated | yes.alias) [ ! -e "$LINKS" ] || restore_boot "$1" ;;
+    # Without its links, a unit that has no [Install] section counts as static.
+    yes.static) [ ! -e "$LINKS" ] || at_boot=enable_unit ;;
+    no.alias) [ -e "$LINKS" ] || at_boot=disable_unit ;;
+    no.disabled | no.linked | no.linked-runtime | no.static | no.not-found | no. | .*) ;;
+    yes.*) at_boot=enable_unit ;;
+    no.*) at_boot=disable_unit ;;
   esac
   if [ -n "$at_boot" ]; then
-    must systemctl --quiet --no-reload "$at_boot" -- "$1"
+    "$at_boot" "$1"
     changed
   fi
   case $2 in
@@ -90,6 +95,7 @@ unit_stop() {
 
 unit_start() {
   changed
+  allow_start "$2"
   # After an earlier crash loop, systemd would refuse to start the unit.
   systemctl reset-failed -- "$2" 2>/dev/null
   # With WAIT 0, don't wait: a member without a leader is running, but never reports that it's

@@ -35,8 +35,12 @@ install_packages() {
   install_missing "$@"
   [ -d /run/systemd/system ] || return 0
   for package in $MISSING; do
-    dpkg-query -L "$package" | sed -n 's|^.*/systemd/system/\([^/@]*\.service\)$|\1|p' | while IFS= read -r unit; do
-      systemctl --quiet disable -- "$unit" 2>/dev/null
+    for unit in $(dpkg-query -L "$package" | sed -n 's|^.*/systemd/system/\([^/@]*\.service\)$|\1|p'); do
+      [ "$(boot_state "$unit")" = enabled ] || continue
+      disable_unit "$unit"
+      # These links are the package's defaults, and nobody's choice.
+      must rm -f -- "$LINKS"
+      must systemctl daemon-reload
     done
   done
   return 0

@@ -129,7 +129,7 @@ container_units() {
     seen="$seen$unit "
     case $unit in *@.service) continue ;; "$1" | *etcd*) ;; *) grep -qE 'docker|podman' -- "$file" || continue ;; esac
     frame container-unit
-    printf '%s\n' "${unit%.service}" "$(systemctl is-active -- "$unit")" "$(systemctl is-enabled -- "$unit")"
+    printf '%s\n' "${unit%.service}" "$(systemctl is-active -- "$unit")" "$(boot_state "$unit")"
     grep -hs '' -- "$file" /etc/systemd/system/"$unit".d/*.conf
   done 2>/dev/null
 }

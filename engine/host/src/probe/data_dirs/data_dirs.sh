@@ -19,6 +19,7 @@ data_dir() {
     real_path "$2"
     printf '%s\n' "$REAL_PATH"
     [ "$member" = 1 ] || { [ -x "$2" ] && ls -- "$2" >/dev/null 2>&1; } || frame unreadable-dir "$1"
+    ! has_other_users "$REAL_PATH" || shared_dir "$1" "$2"
     ! is_locked "$2" || frame locked-dir "$1"
   elif is_hidden "$2"; then
     frame unreadable-dir "$1"
@@ -45,4 +46,15 @@ data_dir() {
     frame aside "$index"
     stat --printf='%Y %n\0' -- "$@"
   fi
+}
+
+# shared_dir INDEX PATH
+# Frames: `shared-dir INDEX BYTES`, with the size of etcd's entries.
+shared_dir() {
+  own_bytes=0
+  for entry in "$2"/*; do
+    looks_like_etcds "$entry" && used=$(du -sx -B1 -- "$entry" 2>/dev/null) || continue
+    own_bytes=$((own_bytes + ${used%%[!0-9]*}))
+  done
+  frame shared-dir "$1" "$own_bytes"
 }

@@ -12,6 +12,7 @@ use crate::text::escape_line;
 pub(super) const SCRIPTS: &str = concat!(
     include_str!("data_dirs.sh"),
     include_str!("mounts.sh"),
+    include_str!("other_files.sh"),
     include_str!("v2_store.sh")
 );
 
@@ -37,7 +38,9 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
             answers.facts.has_v2_keys = has_keys.number::<u8>().map(|found| found == 1);
         }
         "used" | "data-dir" | "origin" | "aside" | "old-trial" | "unreadable-dir"
-        | "locked-dir" | "mounts-within" | "missing-mount" => answers.read_data_dir(frame),
+        | "shared-dir" | "locked-dir" | "mounts-within" | "missing-mount" => {
+            answers.read_data_dir(frame)
+        }
         _ => {}
     }
 }
@@ -52,6 +55,10 @@ impl ProbeAnswers<'_> {
             "used" => {
                 let [_, bytes] = frame.arguments();
                 facts.bytes = bytes.number().unwrap_or(0);
+            }
+            "shared-dir" => {
+                let [_, bytes] = frame.arguments();
+                facts.own_bytes = bytes.number();
             }
             "data-dir" => {
                 let [_, has_member, is_empty] = frame.arguments();

@@ -1,6 +1,7 @@
 //! systemd's units, how each will start etcd next time, and services that run as plain processes.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use runbook_etcd::NextStart;
 use runbook_model::facts::{ServiceFacts, ServiceQuery};
@@ -23,10 +24,41 @@ pub(super) struct UnitFrames {
     pub(super) shown: BTreeMap<String, String>,
     /// Contents of the files that units read settings from, by path.
     files: BTreeMap<String, String>,
+    /// The real paths of those that are links.
+    links: BTreeMap<String, String>,
     /// Those that the user can't read.
     unreadable: Vec<String>,
     /// Unit files and programs that no longer exist.
     removed: Vec<String>,
+}
+
+impl UnitFrames {
+    fn read_link(&mut self, text: &str) {
+        if let Some((link, real)) = text.split_once('\n')
+            && let Some(content) = self.files.get(link).cloned()
+            // The extension tells a file's format, and spaces separate systemd's paths.
+            && Path::new(link).extension() == Path::new(real).extension()
+            && !real.contains(char::is_whitespace)
+        {
+            self.files.insert(real.to_owned(), content);
+            self.links.insert(link.to_owned(), real.to_owned());
+        }
+    }
+
+    /// A unit's properties with the real paths of its linked unit files, so that runs read and edit
+    /// those, and the links stay.
+    fn with_real_paths(&self, shown: &str) -> String {
+        let lines = shown.lines().map(|line| match line.split_once('=') {
+            Some((key @ ("FragmentPath" | "DropInPaths"), paths)) => {
+                let real = paths
+                    .split(' ')
+                    .map(|path| self.links.get(path).map_or(path, String::as_str));
+                format!("{key}={}", real.collect::<Vec<_>>().join(" "))
+            }
+            _ => line.to_owned(),
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    }
 }
 
 pub(super) fn calls(calls: &mut String, queries: &[ServiceQuery]) -> Result<(), NulByte> {
@@ -74,6 +106,7 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
         "at-boot" => answers.read_enabled(&frame.text()),
         "unloaded-files" => answers.read_unloaded_files(frame),
         "settings-file" => answers.read_settings_file(&frame.text()),
+        "settings-link" => answers.units.read_link(&frame.text()),
         "unreadable-file" => answers.units.unreadable.push(frame.text()),
         "removed-file" => answers.units.removed.push(frame.text()),
         "process" => answers.read_process(frame),
@@ -186,7 +219,8 @@ impl ProbeAnswers<'_> {
                 let why = format!("{unit}.service wouldn't start again: put the file back");
                 service.problem = Some(format!("{path} no longer exists, so {why}"));
             }
-            match NextStart::from_unit(unit, shown, &self.units.files) {
+            let shown = self.units.with_real_paths(shown);
+            match NextStart::from_unit(unit, &shown, &self.units.files) {
                 Ok(next_start) => service.next_start = next_start,
                 Err(error) => service.problem = Some(error.to_string()),
             }

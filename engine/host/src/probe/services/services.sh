@@ -9,9 +9,8 @@ units() {
   case $shown in *EnvironmentFile*) shown=$(printf '%s\n' "$shown" | one_file_per_line) ;; esac
   frame units
   printf '%s\n' "$shown"
-  # is-enabled reads the files. systemd's own state may be from before its last reload.
   frame at-boot
-  for unit; do printf '%s\n' "$(systemctl is-enabled -- "$unit" 2>/dev/null)"; done
+  for unit; do printf '%s\n' "$(boot_state "$unit")"; done
   case $shown in *'argv[]='*etcd*) settings_files; removed_files ;; esac
   case $shown in *NeedDaemonReload=yes*) unloaded_files "$@" ;; esac
   addresses
@@ -80,6 +79,7 @@ removed_files() {
 
 # Prints the units, their drop-ins, and the files from which they read settings.
 # Frames: `settings-file`, with the path on a line and then the text; or `unreadable-file`, with the path.
+# For a link also `settings-link`, with its path on a line and then the real path.
 settings_files() {
   printf '%s\n' "$shown" | sed -n -e 's/^FragmentPath=//p' -e '/^DropInPaths=/{s///;y/ /\n/;p;}' \
     -e 's/^EnvironmentFiles=\(.*\) (ignore_errors=[a-z]*)$/\1/p' -e 's/^Environment=.*ETCD_CONFIG_FILE=\([^ "]*\).*/\1/p' \
@@ -89,6 +89,9 @@ settings_files() {
     frame settings-file
     printf '%s\n' "$file"
     head -c 65536 -- "$file"
+    [ -L "$file" ] || continue
+    frame settings-link
+    printf '%s\n%s' "$file" "$(readlink -f -- "$file")"
   done
 }
 

@@ -177,7 +177,9 @@ fn create_data_dir(context: &VerbContext<'_>, spec: &MemberSpec) -> Option<Actio
     let is_foreign = |name: &String| name != "lost+found" && !name.starts_with(".runbook-");
     let mode = match context.facts.dirs.get(&spec.data_dir) {
         // Other programs must keep their access, and root does without being the owner.
-        Some(dir) if spec.shares_data_dir() && dir.entries.iter().any(is_foreign) => {
+        Some(dir)
+            if context.facts.has_shared_data_dir(spec) && dir.entries.iter().any(is_foreign) =>
+        {
             if dir.owner != "root" || system_dirs::SHARED.contains(&spec.data_dir.as_str()) {
                 return None;
             }

@@ -14,7 +14,7 @@ use super::configure::{has_no_data, member_version};
 use super::own_file;
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::host_files;
-use crate::verbs::file::with_reload;
+use crate::verbs::file::{reload_after, with_reload};
 use crate::verbs::{VerbContext, Work, refuse, runtime, with_content};
 
 /// How another tool installed a member, with the texts of its files by path.
@@ -211,10 +211,15 @@ pub(in crate::verbs) fn edit(
         work.actions.push(stop);
     }
     for file in changed {
-        let SettingsFile { path, text, .. } = file;
+        let SettingsFile {
+            path, text, format, ..
+        } = file;
         let place = runtime::place(&Installation::new(spec, &facts, context.view), &path);
         let edit = host_files::edit_file(&facts, &place, text);
-        work.actions.extend(with_reload(&path, edit));
+        // systemd knows a linked unit by its link.
+        let is_linked = format == Format::Unit && reload_after(&path).is_none();
+        let loaded = if is_linked { spec.unit_file() } else { path };
+        work.actions.extend(with_reload(&loaded, edit));
     }
     Ok(work)
 }

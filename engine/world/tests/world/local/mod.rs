@@ -12,6 +12,7 @@ mod patch;
 mod probe;
 mod receipts;
 mod search;
+mod shared_dirs;
 mod undo;
 
 use crate::hosts::{self, Lab, done, failed, lock_facts, order};

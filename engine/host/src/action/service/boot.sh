@@ -1,0 +1,114 @@
+# Keeps a unit from starting at boot, in a way that can be undone exactly. `systemctl enable` isn't the
+# opposite of `disable`: that deletes every link to a unit, even the one through which systemd finds
+# it, while `enable` only creates those that the unit's [Install] section lists.
+#
+# So the removed links are noted in LINKS, and whichever run enables the unit next puts them back. Its
+# first line is the checksum of the [Install] settings, and the others are `LINK TARGET`.
+
+use_boot_links() { LINKS=${S%/*/*}/boot-links/$1; }
+
+install_checksum() {
+  systemctl cat -- "$1" 2>/dev/null | grep -E '^ *(WantedBy|RequiredBy|UpheldBy|Alias|Also) *=' | cksum
+}
+
+# put_link_back LINK TARGET
+put_link_back() {
+  [ ! -L "$1" ] && [ ! -e "$1" ] || return 0
+  must mkdir -p -- "${1%/*}"
+  must ln -s -- "$2" "$1"
+  must sync -- "${1%/*}"
+  changed
+}
+
+# disable_unit UNIT: doesn't reload systemd.
+disable_unit() {
+  use_boot_links "$1"
+  must mkdir -p -- "${LINKS%/*}"
+  { install_checksum "$1" && find /etc/systemd/system/ -maxdepth 2 -type l -printf '%p %l\n'; } >"$LINKS.all" ||
+    fail "\`$LINKS.all\` cannot be written"
+  must sync -- "$LINKS.all" "${LINKS%/*}"
+  refusal=$(systemctl --quiet --no-reload disable -- "$1" 2>&1)
+  disabled=$?
+  note_removed_links "$1"
+  [ "$disabled" = 0 ] || block_boot "$1" || fail "\`$1\` cannot be kept from starting at boot: $refusal" "$disabled"
+}
+
+# note_removed_links UNIT: also puts back the links that stand for unit files.
+note_removed_links() {
+  {
+    read -r checksum
+    printf '%s\n' "$checksum"
+    while read -r link target; do
+      [ ! -L "$link" ] || continue
+      case ${link#/etc/systemd/system/} in
+        "$1" | "${target##*/}") put_link_back "$link" "$target" ;;
+        *) printf '%s %s\n' "$link" "$target" ;;
+      esac
+    done
+  } <"$LINKS.all" >"$LINKS" || fail "\`$LINKS\` cannot be written"
+  must sync -- "$LINKS"
+  must rm -f -- "$LINKS.all"
+}
+
+# finish_disabling UNIT: completes a call of disable_unit that was killed.
+finish_disabling() {
+  use_boot_links "$1"
+  [ -e "$LINKS.all" ] || return 0
+  note_removed_links "$1"
+  must systemctl daemon-reload
+}
+
+# block_boot UNIT: for a unit whose links are read-only. The condition's file is gone after a boot.
+block_boot() {
+  for units in /etc/systemd/system.control /usr/local/lib/systemd/system; do
+    block=$units/$1.d/runbook-disabled.conf
+    mkdir -p -- "${block%/*}" 2>/dev/null || continue
+    printf '%s\n' '# runbook has disabled this unit. To enable it, delete this file and reload systemd.' \
+      '[Unit]' 'ConditionPathExists=/run/runbook-may-start-%n' >"$block" || continue
+    allow_start "$1"
+    must sync -- "$block" "${block%/*}" "$units"
+    must systemctl daemon-reload
+    case $(systemctl show -p DropInPaths -- "$1") in *"$block"*) return 0 ;; esac
+    unblock_boot "$1"
+  done
+  return 1
+}
+
+# allow_start UNIT: a disabled unit can still be started.
+allow_start() { ! is_boot_blocked "$1" || must touch -- "/run/runbook-may-start-$1"; }
+
+unblock_boot() {
+  is_boot_blocked "$1" || return 0
+  must rm -f -- "$BOOT_BLOCK" "/run/runbook-may-start-$1"
+  must sync -- "${BOOT_BLOCK%/*}"
+  rmdir -- "${BOOT_BLOCK%/*}" "${BOOT_BLOCK%/*/*}" 2>/dev/null
+  must systemctl daemon-reload
+}
+
+# restore_boot UNIT: takes back what disable_unit has done, unless the unit now asks for other links.
+restore_boot() {
+  use_boot_links "$1"
+  unblock_boot "$1"
+  [ -e "$LINKS" ] || return 0
+  {
+    read -r checksum
+    [ "$checksum" != "$(install_checksum "$1")" ] || while read -r link target; do
+      case $target in /*) [ -e "$target" ] || continue ;; esac
+      put_link_back "$link" "$target"
+    done
+  } <"$LINKS"
+  # `disable` has also changed the links of a SysV script with this name.
+  if [ -x "/etc/init.d/${1%.service}" ] && [ -x /lib/systemd/systemd-sysv-install ]; then
+    /lib/systemd/systemd-sysv-install enable "${1%.service}"
+  fi
+  must rm -f -- "$LINKS"
+}
+
+# enable_unit UNIT: doesn't reload systemd.
+enable_unit() {
+  restore_boot "$1"
+  case $(boot_state "$1") in
+    enabled | static | generated | alias) ;;
+    *) must systemctl --quiet --no-reload enable -- "$1" ;;
+  esac
+}
