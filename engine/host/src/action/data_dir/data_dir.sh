@@ -159,7 +159,11 @@ archive() {
     if is_bare "$REAL" && [ ! -e "$kept.part" ]; then
       # Where only the content shows that a directory is shared, even an empty aside has a purpose: it
       # tells later probes that a member belongs between these files.
-      if [ "$1" != "$SHARED" ] || [ "$1" != "$MEMBER_DIR" ] || has_aside "$REAL"; then return 0; fi
+      if [ "$1" = "$SHARED" ] && [ "$1" = "$MEMBER_DIR" ] && ! has_aside "$REAL"; then
+        must mkdir -m 700 -- "$kept"
+        must sync -- "$REAL"
+      fi
+      return 0
     fi
     [ ! -e "$kept" ] || fail "\`$kept\` already exists"
     [ -d "$kept.part" ] || must mkdir -m 700 -- "$kept.part"

@@ -140,7 +140,8 @@ async fn another_programs_directory_is_only_free_once_a_member_was_archived_ther
     let found = facts(&lab, &dir).await;
     assert_eq!((found.empty, found.bytes), (false, 0));
 
-    change(&lab, 1, archive(&dir)).await;
+    let outcomes = lab.apply(attempt(1, vec![archive(&dir)])).await;
+    assert_eq!(outcomes.unwrap(), [done(false)], "no data was moved");
     assert_holds(&dir, &["orders.duckdb"]);
     assert!(facts(&lab, &dir).await.empty);
 }
