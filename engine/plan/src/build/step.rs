@@ -514,7 +514,6 @@ impl<'a> PlanBuilder<'a> {
             at_start: self.start_view(),
             scope,
             step_hosts: turn.step_hosts,
-            is_parallel: step.strategy == checked::Strategy::Parallel,
             changed: turn.changed,
             surely_changed: turn.surely_changed,
             needs_restart: turn.needs_restart,

@@ -12,7 +12,7 @@ use runbook_model::installation::next_settings;
 use runbook_model::plan::Change;
 use runbook_model::units;
 
-use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged, usual_guards};
+use super::{ActionDraft, VerbCall, VerbContext, Work, changes, refuse, unchanged};
 use crate::error::refuse_with_offer;
 use crate::error::{PlanErrorKind, PlanResult};
 use crate::eval::to_hosts;
@@ -116,7 +116,6 @@ pub(super) fn add(context: &VerbContext<'_>) -> PlanResult<Work> {
     let mut notes = Vec::new();
     if let Change::Changes { .. } = planned {
         notes.extend(super::joining_version::check(context, spec)?);
-        notes.extend(usual_guards::of_addition(context, learner));
         super::member::loopback::check(context)?;
         check_peer_schemes(context, spec)?;
         if learner {
@@ -291,7 +290,6 @@ pub(super) fn remove(context: &VerbContext<'_>) -> PlanResult<Work> {
     // `removal-safe` uses the same order.
     leaving.sort_by_key(|host| status(context, host).is_some_and(|s| s.leader != 0));
     let (mut actions, mut notes) = (Vec::new(), Vec::new());
-    notes.extend(usual_guards::of_removal(context, &leaving));
     for host in &leaving {
         let spec = context
             .view
@@ -553,9 +551,6 @@ pub(super) fn defragment(context: &VerbContext<'_>) -> PlanResult<Work> {
             members: vec![member.clone()],
         }],
     };
-    if !matches!(planned, Change::None { .. }) {
-        notes.extend(usual_guards::of_defragmentation(context));
-    }
     let change = ClusterChange::Defragment { member, above };
     Ok(Work {
         requires,

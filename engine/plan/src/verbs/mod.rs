@@ -35,7 +35,6 @@ mod snapshot;
 pub(crate) mod starting_version;
 mod sysctl;
 mod uninstall;
-mod usual_guards;
 mod version;
 
 use std::collections::BTreeMap;
@@ -206,8 +205,6 @@ pub(crate) struct VerbContext<'a> {
     pub(crate) scope: EvalScope<'a>,
     /// The step's hosts with work to do, in order.
     pub(crate) step_hosts: &'a [HostName],
-    /// Whether the step works on all of those hosts at once.
-    pub(crate) is_parallel: bool,
     /// Whether an earlier verb of the step changes something on the host, or may do so.
     pub(crate) changed: bool,
     /// Whether that is known before the run.
