@@ -360,13 +360,12 @@ impl ClusterView {
             return false;
         };
         let statuses = self.serving().map(|(_, status)| status);
-        let dissenters: Vec<_> = statuses
-            .filter(|other| {
-                other.leader != 0
-                    && (other.cluster_id, other.leader) == (own.cluster_id, own.leader)
-            })
-            .filter(|other| other.members.is_some() && !other.reports_list(list))
-            .collect();
+        let followers = statuses.filter(|other| {
+            other.leader != 0 && (other.cluster_id, other.leader) == (own.cluster_id, own.leader)
+        });
+        let mut dissenters: Vec<_> = followers.collect();
+        let seen_voters = dissenters.iter().filter(|other| !other.is_learner).count();
+        dissenters.retain(|other| other.members.is_some() && !other.reports_list(list));
 
         dissenters.iter().any(|other| {
             // No voter ever becomes a learner again.
@@ -381,7 +380,8 @@ impl ClusterView {
                 third.raft_applied_index >= own.raft_applied_index && third.reports_list(theirs)
             });
             let voters = theirs.iter().filter(|member| !member.is_learner).count();
-            is_demoted || agreeing.count() >= quorum(voters)
+            // A list that denies others their votes must not make its own majority.
+            is_demoted || agreeing.count() >= quorum(voters.max(seen_voters))
         })
     }
 
