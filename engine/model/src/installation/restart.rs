@@ -1,8 +1,8 @@
 //! The checks around every stop and start of a member. They follow from a plan's actions, so no
 //! runbook can leave them out.
 
-use runbook_etcd::Settings;
 use runbook_etcd::redaction::is_public;
+use runbook_etcd::{FlagClass, Format, Settings, SettingsFile};
 
 use super::{Hazard, Installation, Runtime};
 use crate::action::{Action, ServiceState};
@@ -114,9 +114,38 @@ fn hazards_of_action(
         _ => {
             let mut hazards = [installation.hazards(), installation.start_failures()].concat();
             hazards.extend(lowered_quota(view, &installation));
+            hazards.extend(dangerous_drop_in(view, &installation));
             hazards
         }
     }
+}
+
+/// The settings of the next start lack the drop-ins that systemd hasn't loaded yet. Without quorum,
+/// such a file may be the author's way to recover the cluster.
+fn dangerous_drop_in(view: &View, installation: &Installation<'_>) -> Option<Hazard> {
+    if !view.quorum().holds() || view.quorum().voters < 2 {
+        return None;
+    }
+
+    let directory = format!("/systemd/system/{}.service.d/", installation.spec.unit);
+    let loaded = installation.start_settings();
+    let mut drop_ins = installation
+        .facts
+        .files
+        .iter()
+        .filter(|(path, _)| path.contains(&directory) && path.ends_with(".conf"));
+    drop_ins.find_map(|(path, file)| {
+        let settings = SettingsFile::new(path, Format::Unit, file.content.as_deref()?).settings().ok()?;
+        let (flag, _) = settings.iter().find(|(flag, _)| {
+            FlagClass::of(flag) == FlagClass::Dangerous && settings.is_on(flag) && loaded.get(flag).is_none()
+        })?;
+        Some(Hazard {
+            host: installation.spec.host.clone(),
+            what: format!("{path} would set `{flag}`, so the member would throw all others out of a working cluster"),
+            help: format!("remove `{flag}` from the drop-in that the runbook writes"),
+            command: None,
+        })
+    })
 }
 
 /// The first write after such a start would raise an alarm in the whole cluster, which no undo clears.
