@@ -355,7 +355,7 @@ pub static GUARDS: &[GuardEntry] = &[
         GuardName::ClusterAbsent,
         "cluster-absent",
         MEMBERS,
-        "none of the hosts runs a member or has etcd data",
+        "none of the hosts runs a member, has etcd data, or belongs to a working cluster",
         "require cluster-absent(members)",
     ),
     entry(

@@ -12,8 +12,10 @@ use super::{
 use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool};
 use crate::host::{HostName, MemberSpec};
 use crate::installation::Platform;
+use crate::last_check::{FinalChange, Initiator, Objection, objection};
 use crate::units::bytes;
 use crate::view::View;
+use crate::witnesses::witnesses;
 
 /// Clocks may differ by this much, milliseconds.
 pub const CLOCK_LIMIT_MS: i64 = 1_000;
@@ -509,6 +511,21 @@ fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
         return violated_help(
             format!("run {run} has moved the data on `{host}` to {path}, and hasn't finished"),
             "finish or roll back that run. If the data is no longer needed, delete it",
+        );
+    }
+
+    // A member that has lost its data still belongs to its cluster.
+    let specs = members.iter().filter_map(|host| view.specs.get(host));
+    let stopped = specs.flat_map(MemberSpec::peer_urls).collect();
+    let answers = witnesses(view, &view.further_answers);
+    if let Some(Objection::WouldSplit { outside }) = objection(
+        &FinalChange::NewCluster { stopped },
+        &Initiator::Operator,
+        &answers,
+    ) {
+        return violated_help(
+            format!("the working cluster of {outside} still lists a member on these hosts"),
+            "add the hosts of all members to the inventory; `replace.etcdrb` then rebuilds that member, and `scale-down.etcdrb` removes it",
         );
     }
     check_each(

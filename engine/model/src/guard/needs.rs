@@ -123,9 +123,11 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
                 ..and_members(of_hosts_with(members, specs, probe), members)
             }
         }
-        Guard::ClusterFormed { members } | Guard::ClusterAbsent { members } => {
-            and_members(of_hosts(members, specs), members)
-        }
+        Guard::ClusterFormed { members } => and_members(of_hosts(members, specs), members),
+        Guard::ClusterAbsent { members } => Needs {
+            further_answers: true,
+            ..and_members(of_hosts(members, specs), members)
+        },
         Guard::Restartable { members } => Needs {
             inspected: members.iter().cloned().collect(),
             ignores_test_cache: true,
