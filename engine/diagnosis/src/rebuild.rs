@@ -27,7 +27,7 @@ const CHOOSE_COPY: &str =
 /// The plan of a remedy says more exactly what this override gives up.
 pub const DISCARD: Override = (
     DISCARD_DATA,
-    "the writes that only the other copies have are lost",
+    "writes that are only in the discarded data are lost",
 );
 const WITH_HOLES: Override = (DISCARD_DATA, "you accept data that may lack writes");
 const BEHIND_ANOTHER: Override = (

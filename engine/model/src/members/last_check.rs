@@ -55,7 +55,7 @@ impl Objection {
     pub const fn help(&self) -> &'static str {
         match self {
             Self::WouldSplit { .. } => {
-                "list the hosts of all members in the inventory, make them reachable, and leave none of them out of the run"
+                "list the hosts of all members in the inventory, make them reachable, and leave none out with `--limit` or a parameter"
             }
             Self::UnconfirmedList { .. } => {
                 "make sure that a majority of the voters responds, and compare `etcdctl member list` on each of them"
