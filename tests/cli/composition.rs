@@ -297,7 +297,7 @@ fn only_a_runbooks_opening_question_moves_to_the_start() {
     let texts = items.map(|item| item["prompt"].as_str().or(item["title"].as_str()).unwrap());
     assert_eq!(
         texts.collect::<Vec<_>>().join(" "),
-        "Begin? outer to-h1 Is h1 good? to-h2 Is h2 good?"
+        "Begin? This happens later in the run, after step 1 (outer). outer to-h1 Is h1 good? to-h2 Is h2 good?"
     );
     fixture.own("exec", &["--yes"]).assert_stderr(0, &[]);
     assert_eq!(fixture.text_of("log"), "outer\nto-h1\nto-h2\n");

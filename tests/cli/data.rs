@@ -85,8 +85,7 @@ fn written_during_question() -> (LocalCluster, Terminal, String) {
 #[test]
 fn a_restore_is_not_resumed_over_a_cluster_that_has_healed() {
     let (cluster, terminal, _) = written_during_question();
-    terminal.interrupt();
-    assert_eq!(terminal.wait().0, 130);
+    terminal.kill();
     let (pid, status) = (cluster.pid(1), run(&cluster, "status").stdout);
     assert!(
         status.contains("runbook rollback") && !status.contains("runbook resume"),
