@@ -96,6 +96,7 @@ impl Model {
         StoredData {
             database: Some(damage(DataDamage::Database).map_or(Ok(database), Err)),
             is_partial: query != DiskQuery::Whole,
+            members: member.members.clone(),
             log: Some(StoredLog {
                 cluster_id: member.cluster_id,
                 base_index: applied.index,
