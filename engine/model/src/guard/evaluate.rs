@@ -516,13 +516,13 @@ fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
 
     // A member that has lost its data still belongs to its cluster.
     let specs = members.iter().filter_map(|host| view.specs.get(host));
-    let stopped = specs.flat_map(MemberSpec::peer_urls).collect();
+    let bootstrap = FinalChange::NewCluster {
+        stopped: specs.flat_map(MemberSpec::peer_urls).collect(),
+    };
     let answers = witnesses(view, &view.further_answers);
-    if let Some(Objection::WouldSplit { outside }) = objection(
-        &FinalChange::NewCluster { stopped },
-        &Initiator::Operator,
-        &answers,
-    ) {
+    if let Some(Objection::WouldSplit { outside }) =
+        objection(&bootstrap, &Initiator::Operator, &answers)
+    {
         return violated_help(
             format!("the working cluster of {outside} still lists a member on these hosts"),
             "add the hosts of all members to the inventory; `replace.etcdrb` then rebuilds that member, and `scale-down.etcdrb` removes it",
