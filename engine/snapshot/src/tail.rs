@@ -26,6 +26,8 @@ pub struct Tail {
     /// Including former members.
     pub member_ids: Vec<u64>,
     pub members: Vec<StoredMember>,
+    /// The voters that bucket `members` still has as learners. `members` has them as voters.
+    pub stale_learners: Vec<u64>,
     /// Empty before etcd 3.5.
     pub raft: RaftConfig,
     /// The last puts and the last deletions, the oldest first.
@@ -153,7 +155,10 @@ impl TreeVisitor for TailReader<'_> {
                 let mut raft = RaftMeta::default();
                 raft.set_conf_state(&value.read_all(MEMBER_BYTES)?.unwrap_or_default());
                 for member in &mut tail.members {
-                    member.is_learner &= !raft.voters.contains(&member.id);
+                    if member.is_learner && raft.voters.contains(&member.id) {
+                        tail.stale_learners.push(member.id);
+                        member.is_learner = false;
+                    }
                     member.is_learner |= raft.learners.contains(&member.id);
                 }
                 tail.raft.voters.extend(raft.voters);

@@ -27,6 +27,7 @@ pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadErr
         applied_index: tail.consistent_index,
         term: tail.term,
         member_ids: tail.member_ids,
+        stale_learners: tail.stale_learners,
         members: tail.members.into_iter().map(describe_member).collect(),
         users: read_users(history)?,
         compact_revision: compact_revision(history),

@@ -90,6 +90,9 @@ pub struct StoredDatabase {
     pub member_ids: Vec<u64>,
     /// etcd 3.4 may also list former members here.
     pub members: Vec<Member>,
+    /// The voters whose promotion the file's member list lacks. `members` has them as voters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_learners: Vec<u64>,
     /// None if they weren't read.
     pub users: Option<StoredUsers>,
     pub alarms: Vec<Alarm>,

@@ -343,16 +343,14 @@ fn outdated_entry(stored: &StoredData, before: &[Member], now: &[Member]) -> Opt
     {
         return None;
     }
-    stored.sound_database()?.members.iter().find_map(|entry| {
+    let database = stored.sound_database()?;
+    database.members.iter().find_map(|entry| {
         let name = member_text(entry, None);
-        let is_voter_in = |list: &[Member]| {
-            list.iter()
-                .any(|member| member.id == entry.id && !member.is_learner)
-        };
-        if before.iter().all(|member| member.id != entry.id) {
+        let is_in = |list: &[Member]| list.iter().any(|member| member.id == entry.id);
+        if !is_in(before) {
             return Some(format!("still has the removed member {name}"));
         }
-        (entry.is_learner && is_voter_in(before) && is_voter_in(now))
+        (database.stale_learners.contains(&entry.id) && is_in(now))
             .then(|| format!("still has the voter {name} as a learner"))
     })
 }
@@ -363,12 +361,11 @@ mod tests {
 
     use super::*;
 
-    /// Each letter is a member, and learners are in upper case.
+    /// Each letter is a member, and those whose promotion wasn't stored are in upper case.
     fn list(letters: &str) -> Vec<Member> {
         let member = |letter: char| Member {
             id: letter.to_ascii_lowercase().into(),
             name: letter.to_lowercase().collect(),
-            is_learner: letter.is_uppercase(),
             ..Member::default()
         };
         letters.chars().map(member).collect()
@@ -393,12 +390,15 @@ mod tests {
                 Some("still has the removed member `d`"),
             ),
             ("abC", 9, "abc", "ab", None),
-            ("aBc", 9, "aBc", "aBc", None),
             ("aBc", 0, "abc", "ab", None),
         ] {
             let stored = StoredData {
                 database: Some(Ok(StoredDatabase {
                     members: list(database),
+                    stale_learners: list(&database.replace(char::is_lowercase, ""))
+                        .iter()
+                        .map(|member| member.id)
+                        .collect(),
                     ..StoredDatabase::default()
                 })),
                 log: Some(StoredLog {
