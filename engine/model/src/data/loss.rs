@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 use super::compare::unexplained_keys;
+use super::moments::keeps_up_with;
 use super::{Comparison, CopyId, CopyState, DataCopy, Kept, Source, Stake, compare, found};
 use crate::cluster::MemberProbe;
 use crate::data::copies::newest_data;
@@ -496,8 +497,18 @@ pub fn gaps<'h>(
         if view.is_replica(host) && kept.iter().all(|kept| !kept.is_working) {
             copy.source = Source::Cluster;
         }
+        let gap = gap_in_all(kept, &copy)?;
+
+        // The gate compares such members again once they have stopped.
+        let mut working = kept
+            .iter()
+            .filter(|kept| kept.is_working)
+            .filter_map(DataCopy::host);
+        if !gap.is_other_history() && working.any(|survivor| keeps_up_with(view, survivor, host)) {
+            return None;
+        }
         let host = Some(host.clone());
-        gap_in_all(kept, &copy).map(|gap| Gap { host, ..gap })
+        Some(Gap { host, ..gap })
     };
     hosts.into_iter().filter_map(gap).collect()
 }

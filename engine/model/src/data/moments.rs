@@ -105,6 +105,21 @@ pub fn commit_indexes(
         .collect()
 }
 
+/// Whether a replica has since applied all that another replica had at its first answer. Under
+/// writes, no single reading shows two members at the same point.
+pub fn keeps_up_with(view: &View, host: &HostName, other: &HostName) -> bool {
+    let (Some(LaterReading::At { applied_index, .. }), Some(first)) =
+        (view.later.get(host), view.cluster.status(other))
+    else {
+        return false;
+    };
+    host != other
+        && view.quorum().holds()
+        && view.is_replica(host)
+        && view.is_replica(other)
+        && *applied_index >= first.raft_index
+}
+
 /// The members that follow the same leader as this one, including itself.
 fn peers<'a>(
     cluster: &'a ClusterView,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use runbook_model::cluster::MemberStatus;
 use runbook_model::data::moments::{
-    LaterReading, commit_indexes, later_readings, read_too_early, seemingly_behind,
+    LaterReading, commit_indexes, keeps_up_with, later_readings, read_too_early, seemingly_behind,
 };
 use runbook_model::data::{Comparison, Kept, Stake, compare};
 use runbook_model::host::HostName;
@@ -131,4 +131,16 @@ fn a_later_answer_counts_once_a_member_has_applied_what_the_leader_has_committed
     ] {
         assert_eq!(reading_of_member_2(later), LaterReading::Unknown);
     }
+}
+
+#[test]
+fn a_follower_keeps_up_once_it_has_reached_an_earlier_answer() {
+    let keeps_up = |later| {
+        let mut view = three(|view| (1..=3).for_each(|n| move_to(view, n, 40)));
+        move_to(&mut view, 2, 38);
+        view.later.insert(host(2), later);
+        keeps_up_with(&view, &host(2), &host(1))
+    };
+    assert!(keeps_up(at(40)));
+    assert!(!keeps_up(at(39)) && !keeps_up(LaterReading::Unknown));
 }
