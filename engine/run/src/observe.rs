@@ -97,14 +97,7 @@ pub async fn observe<W: Observe>(
         }
     }
     // Only now: asking a member may have fetched the certificate from its host.
-    let members = needs.members.values();
-    view.client_not_after = members
-        .filter_map(|spec| world.client_not_after(spec))
-        .min();
-    view.client_name = needs
-        .members
-        .values()
-        .find_map(|spec| world.client_name(spec));
+    describe_client_certificate(&**world, needs, &mut view);
     explain_silences(world, &mut view, &semaphore).await;
     read_votes(&**world, &mut view, needs.votes).await;
     // Boxed, because it holds a query of a member, which is a large future.
@@ -124,6 +117,17 @@ pub async fn observe<W: Observe>(
             .await;
     }
     view
+}
+
+fn describe_client_certificate(world: &impl Observe, needs: &Needs, view: &mut View) {
+    let members = needs.members.values();
+    view.client_not_after = members
+        .filter_map(|spec| world.client_not_after(spec))
+        .min();
+    view.client_name = needs
+        .members
+        .values()
+        .find_map(|spec| world.client_name(spec));
 }
 
 pub(crate) async fn read_votes(world: &impl Observe, view: &mut View, reading: VoteReading) {

@@ -16,6 +16,8 @@ use crate::commands::Command;
 use crate::refusals::cluster_states::{ClusterCase, case, host};
 use crate::refusals::exec::{check_shipped, run_options};
 
+type Damage = fn(&mut Model);
+
 const BACKUP: &str = "/home/ops/backup.db";
 
 /// None if there is no plan at all. Also returns whether the planner would have refused.
@@ -74,7 +76,7 @@ fn clusters_that_take_writes(mut model: Model) -> usize {
 #[runbook_test::needs(time)]
 #[test]
 fn a_short_inventory_never_leaves_two_clusters() {
-    let faults: [(&str, fn(&mut Model)); 5] = [
+    let faults: [(&str, Damage); 5] = [
         ("healthy", |_| {}),
         ("etcd1 is stopped", |model| {
             model.apply_event(&host(1), HostEvent::EtcdStops)
