@@ -30,7 +30,17 @@ disable_unit() {
   refusal=$(systemctl --quiet --no-reload disable -- "$1" 2>&1)
   disabled=$?
   note_removed_links "$1"
-  [ "$disabled" = 0 ] || block_boot "$1" || fail "\`$1\` cannot be kept from starting at boot: $refusal" "$disabled"
+  [ "$disabled" != 0 ] || return 0
+  # `systemctl enable` doesn't lift a block, so it's only for hosts where that command can't work either.
+  has_read_only_links && block_boot "$1" && return 0
+  fail "\`$1\` cannot be kept from starting at boot: $refusal" "$disabled"
+}
+
+has_read_only_links() {
+  for links in /etc/systemd/system /etc/systemd/system/*.wants /etc/systemd/system/*.requires; do
+    [ -w "$links" ] || [ ! -d "$links" ] || return 0
+  done
+  return 1
 }
 
 # note_removed_links UNIT: also puts back the links that stand for unit files.
