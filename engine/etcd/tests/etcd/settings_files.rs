@@ -267,12 +267,11 @@ fn images_have_their_version_in_the_tag() {
 }
 
 /// Settings that have a part in another place, so that they can't be changed here.
-const ELSEWHERE: [(&str, &str); 5] = [
+const ELSEWHERE: [(&str, &str); 4] = [
     ("manifest.yaml", "listen-client-urls"),
     ("debian.env", "quota-backend-bytes"),
     ("debian.env", "max-wals"),
     ("debian.service", "name"),
-    ("drop-in.conf", "data-dir"),
 ];
 
 fn any_file() -> impl Strategy<Value = SettingsFile> {
@@ -322,6 +321,10 @@ proptest! {
             let mut expected = before.clone();
             expected.insert(flag.clone(), new.clone());
             prop_assert_eq!(values(&changed), expected);
+            // A reference to a variable can be replaced, but a new value is always literal.
+            if old.contains("${") {
+                continue;
+            }
             let restored = changed.set(flag, old).unwrap();
             prop_assert_eq!(values(&restored), before.clone());
             // `--client-cert-auth` becomes `--client-cert-auth=true`.
