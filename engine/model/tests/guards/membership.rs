@@ -471,3 +471,20 @@ fn all_unlisted() {
     (1..=3).for_each(|n| silence(&mut silent, n, SilentCause::Timeout));
     unknown(unlisted(&silent, &[3]), "no member reports the member list");
 }
+
+#[test]
+fn a_loopback_url_makes_no_other_host_a_member() {
+    let mut view = healthy_cluster(1);
+    view.specs.insert(host(2), spec(2));
+    for spec in view.specs.values_mut() {
+        "localhost".clone_into(&mut spec.address);
+    }
+    let listed = Member {
+        peer_urls: vec!["https://localhost:2380".to_owned()],
+        ..member(2)
+    };
+    status(&mut view, 1).members = Some(vec![listed.clone()]);
+
+    assert_eq!(listed_member(&host(2), &view), Some(&listed));
+    assert_eq!(listed_member(&host(1), &view), None);
+}

@@ -15,10 +15,15 @@ use super::containers;
 /// The variable for a member's name, which each host has for itself.
 pub(super) const NAME: &str = "etcd_name";
 
+/// A host that is added to the group later must not get these values from its only member.
+const ADDRESSES: [&str; 2] = ["etcd_address", "etcd_peer_address"];
+
 /// How much an inventory says.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
     Full,
+    /// The addresses of a single member are set for its whole group, as in versions 0.3 to 0.6.
+    SharedAddresses,
     /// Without containers' data directories and units, and without options for ssh. Version 0.2 writes
     /// this, and its inventories still describe their clusters.
     Basic,
@@ -45,12 +50,12 @@ pub fn whole_inventory(
     detail: Detail,
 ) -> String {
     let mut members = adopted(view, detail);
-    if detail == Detail::Full {
+    if detail != Detail::Basic {
         members
             .values_mut()
             .for_each(containers::add_container_variable);
     }
-    let Variables { shared, mut own } = found_variables(&members);
+    let Variables { shared, mut own } = found_variables(&members, detail);
     let mut hosts = String::new();
     for (host, spec) in &members {
         // A host reports its own name. Anything but a plain one could set variables here.
@@ -60,7 +65,7 @@ pub fn whole_inventory(
         };
         let mut variables = own.remove(host).unwrap_or_default();
         // Once its container has stopped, etcd's default name would be assumed.
-        if detail == Detail::Full && containers::has_script(host, view) && name == spec.name {
+        if detail != Detail::Basic && containers::has_script(host, view) && name == spec.name {
             variables += &format!(" {NAME}={name}");
         }
         let address = quoted(address.unwrap_or(host).as_str());
@@ -74,7 +79,7 @@ pub fn whole_inventory(
 /// What an existing inventory lacks to describe these members; empty if it lacks nothing.
 pub fn missing_parts(view: &View, request: &ClusterRequest, detail: Detail) -> String {
     let (members, group) = (adopted(view, detail), &request.group);
-    let Variables { shared, mut own } = found_variables(&members);
+    let Variables { shared, mut own } = found_variables(&members, detail);
     for (host, spec) in &members {
         if spec.found.contains(NAME) && is_plain(&spec.name) {
             let _ = write!(own.entry(host).or_default(), " {NAME}={}", spec.name);
@@ -123,7 +128,7 @@ struct Variables<'a> {
     own: BTreeMap<&'a HostName, String>,
 }
 
-fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
+fn found_variables(members: &BTreeMap<HostName, MemberSpec>, detail: Detail) -> Variables<'_> {
     // What a pod shows may change with its next start.
     let found = members
         .values()
@@ -138,7 +143,13 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
             .map(|spec| spec.found_value(variable))
             .collect();
         let everywhere = members.values().all(|spec| spec.found.contains(variable));
-        if let (true, 1, Some(first)) = (everywhere, values.len(), members.values().next()) {
+        let is_of_one_host =
+            detail == Detail::Full && members.len() == 1 && ADDRESSES.contains(&variable.as_str());
+        if everywhere
+            && values.len() == 1
+            && !is_of_one_host
+            && let Some(first) = members.values().next()
+        {
             let source = first.origins.get(variable).unwrap_or("the command line");
             let value = quoted(&first.found_value(variable));
             let _ = writeln!(shared, "# {}\n{variable}={value}", escape(source));
@@ -187,7 +198,7 @@ fn login(connection: &ConnectionOptions, detail: Detail) -> String {
     ];
     let set = variables
         .into_iter()
-        .chain(more.into_iter().filter(|_| detail == Detail::Full))
+        .chain(more.into_iter().filter(|_| detail != Detail::Basic))
         .filter_map(|(name, value)| Some((name, value?)));
     set.map(|(name, value)| format!("{name}={}\n", quoted(&value)))
         .collect()
@@ -234,5 +245,19 @@ mod tests {
             text,
             "[etcd]\n10.0.0.11 ansible_host=10.0.0.11\n\n[etcd:vars]\n"
         );
+    }
+
+    #[test]
+    fn a_single_members_address_is_not_the_groups() {
+        let spec = MemberSpec {
+            address: "localhost".to_owned(),
+            found: ["etcd_address".to_owned()].into(),
+            ..MemberSpec::default()
+        };
+        let members = BTreeMap::from([(HostName::new("one"), spec)]);
+
+        let Variables { shared, own } = found_variables(&members, Detail::Full);
+        assert_eq!(shared, "");
+        assert_eq!(own[&HostName::new("one")], " etcd_address=localhost");
     }
 }

@@ -133,12 +133,9 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
         );
     } else {
         if let Some(existing) = read_existing(out)? {
-            let basic = text_with(Detail::Basic);
-            return compare(
-                &existing,
-                if existing == basic { &basic } else { &text },
-                out,
-            );
+            let older = [Detail::SharedAddresses, Detail::Basic].map(text_with);
+            let same = older.iter().find(|older| **older == existing);
+            return compare(&existing, same.unwrap_or(&text), out);
         }
         write(out, &text)?;
         inventory.push(out.display().to_string());
