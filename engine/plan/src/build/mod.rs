@@ -4,6 +4,7 @@ mod awaited_hosts;
 mod blocks;
 mod calls;
 mod changed_steps;
+mod closing_guards;
 mod conditions;
 mod destinations;
 mod exposure;
@@ -445,6 +446,7 @@ impl<'a> PlanBuilder<'a> {
                 Item::Ensure(used) if !self.is_in_force(used) => {}
                 Item::Ensure(used) => {
                     let guard = self.plan_ensure(used, &[])?;
+                    self.foresee_closing_guard(&guard);
                     self.note_ensure(used, &guard);
                     self.items.push(PlanItem::Ensure(Box::new(guard)));
                 }
