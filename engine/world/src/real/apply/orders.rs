@@ -394,6 +394,22 @@ impl OrderExecutor<'_> {
         } else {
             "it was interrupted on the host (a power cut, or it was killed)".to_owned()
         };
-        Ok(receipt.outcomes(range, &why))
+        let mut outcomes = receipt.outcomes(range.clone(), &why);
+
+        // A command that changes nothing has no effect to be unsure about.
+        for (at, outcome) in range.zip(&mut outcomes) {
+            if receipt.has_timed_out_in(at)
+                && matches!(
+                    self.order.actions[at],
+                    Action::Shell {
+                        read_only: true,
+                        ..
+                    }
+                )
+            {
+                *outcome = receipt.failure(at, why.clone());
+            }
+        }
+        Ok(outcomes)
     }
 }

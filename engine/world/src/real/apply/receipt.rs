@@ -250,7 +250,7 @@ impl HostReceipt {
                 }
                 None => {
                     // After a timeout, actions that hadn't started never will.
-                    ended = self.timed_out() && self.started.contains(&at);
+                    ended = self.has_timed_out_in(at);
                     Outcome::Unknown {
                         reason: why_unknown.to_owned(),
                     }
@@ -267,12 +267,27 @@ impl HostReceipt {
         matches!(self.status.as_deref(), Some("124" | "137"))
     }
 
+    /// Whether this action was running when the time was up.
+    pub fn has_timed_out_in(&self, at: usize) -> bool {
+        self.timed_out() && self.started.contains(&at) && !self.ended.contains_key(&at)
+    }
+
+    /// A failure without an exit status, with what the action has printed.
+    pub fn failure(&self, at: usize, reason: String) -> Outcome {
+        Outcome::Failed {
+            status: None,
+            reason,
+            output: self.output_of(at),
+        }
+    }
+
+    fn output_of(&self, at: usize) -> String {
+        let output = self.output.get(&at);
+        output.map_or_else(String::new, |output| self.output_text(at, output))
+    }
+
     fn failed(&self, at: usize, status: i32) -> Outcome {
-        let output = self
-            .output
-            .get(&at)
-            .map(|output| self.output_text(at, output))
-            .unwrap_or_default();
+        let output = self.output_of(at);
         match &self.failure {
             Some(failure) if failure.action == at && !failure.text.is_empty() => {
                 let text = failure.text.trim_end_matches('\n');

@@ -206,6 +206,28 @@ async fn f12_kills_an_endless_script() {
 }
 
 #[tokio::test]
+async fn a_command_that_changes_nothing_has_failed_at_its_time_limit() {
+    let lab = Lab::local().locked("r1").await;
+    let waiting = Action::Shell {
+        script: "sleep 60".to_owned(),
+        env: vec![],
+        creates: None,
+        check: None,
+        read_only: true,
+        late: Default::default(),
+    };
+    let order = Order {
+        timeout_ms: 500,
+        ..order("r1", vec![waiting, Action::DaemonReload])
+    };
+    let outcomes = lab.apply(order).await.unwrap();
+    assert!(
+        matches!(&outcomes[..], [Outcome::Failed { reason, .. }, Outcome::NotStarted] if reason.contains("time limit")),
+        "{outcomes:?}"
+    );
+}
+
+#[tokio::test]
 async fn reuses_a_shell_and_replaces_a_dead_one() {
     let lab = Lab::local().locked("r1").await;
     let shell_of = async |step: usize| {
