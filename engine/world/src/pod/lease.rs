@@ -85,6 +85,24 @@ impl Pod {
         self.unless_fenced(self.change(|records| records.release(run, turn)).await?)
     }
 
+    /// Releases the lock unless it is that of another process, which may have started the same saved plan.
+    pub async fn release_own_lock(&self, lock: &LockFacts, turn: u32) -> Result<(), HostError> {
+        let release = |records: &mut Records| {
+            if records.lock.as_ref() == Some(lock) {
+                records.release(&lock.run, turn)
+            } else {
+                Ok(())
+            }
+        };
+        self.unless_fenced(self.change(release).await?)
+    }
+
+    /// The lock, if this run holds it.
+    pub async fn lock_of(&self, run: &str) -> Result<Option<LockFacts>, HostError> {
+        let records = self.records(Duration::ZERO).await?;
+        Ok(records.lock.filter(|lock| lock.run == run))
+    }
+
     pub async fn break_lock(&self, summary: &RunSummary) -> Result<BrokenLock, HostError> {
         self.change(|records| BrokenLock {
             was_held: records.give_up(summary),

@@ -78,7 +78,8 @@ impl Pod {
     }
 
     /// Makes sure that a maintenance pod runs on the member's node. `run` must hold the Lease.
-    pub async fn open_shell(&self, spec: &MemberSpec, run: &str) -> Result<(), HostError> {
+    /// Returns whether this process hasn't used that pod before.
+    pub async fn open_shell(&self, spec: &MemberSpec, run: &str) -> Result<bool, HostError> {
         let mut prepared = self.prepared_uid.lock().await;
         let opened = async {
             let mut ids = None;
@@ -88,8 +89,9 @@ impl Pod {
                     ids = self.prepare(&mount, run).await?;
                 }
                 if *prepared == uid || ids.is_none() {
+                    let is_new = *prepared != uid;
                     *prepared = uid;
-                    return Ok(());
+                    return Ok(is_new);
                 }
                 self.delete_maintenance_pod().await?;
             }

@@ -8,7 +8,7 @@ use runbook_model::facts::HostError;
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::KubectlFault;
 use runbook_model::stored::DiskQuery;
-use runbook_run::world::{Order, Progress};
+use runbook_run::world::{JournalUpdate, Order, Progress};
 use tokio::time::Instant;
 
 use crate::pod::Pod;
@@ -27,10 +27,30 @@ impl OrderExecutor<'_> {
                 // Its preparation would remove the lock of a later run from the claim.
                 let Order { run, journal, .. } = self.order;
                 pod.touch_lock(run, journal).await?;
-                pod.open_shell(spec, run).await
+                if pod.open_shell(spec, run).await? {
+                    self.lock_new_shell(pod).await?;
+                }
+                Ok(())
             }
             _ => Ok(()),
         }
+    }
+
+    /// Without a PVC, the lock in a maintenance pod is lost with that pod. The Lease still has it.
+    async fn lock_new_shell(&self, pod: &Pod) -> Result<(), HostError> {
+        let Some(lock) = pod.lock_of(&self.order.run).await? else {
+            return Ok(());
+        };
+        let only_turn = JournalUpdate {
+            turn: self.order.journal.turn,
+            ..JournalUpdate::default()
+        };
+        let cluster = &self.order.cluster;
+        let answer = self.world.take_lock(self.host, cluster, &lock, &only_turn);
+        answer.await?.map_err(|holder| HostError::Fenced {
+            host: self.host.clone(),
+            lock: Some(holder),
+        })
     }
 
     /// `Err` means that nothing was started.

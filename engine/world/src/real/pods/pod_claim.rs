@@ -99,7 +99,12 @@ impl RealWorld {
         journal: &JournalUpdate,
     ) -> Result<Result<(), LockFacts>, HostError> {
         let was_held = pod.held_lock_before(&lock.run, journal.turn).await?;
-        let answer = pod.take_lock(lock, journal).await?;
+        let answer = pod.take_lock(lock, journal).await;
+        if answer.is_err() && !was_held {
+            // The Lease may have been reserved, or the write may have arrived. The first error says more.
+            let _ = pod.release_own_lock(lock, journal.turn).await;
+        }
+        let answer = answer?;
         let Some(spec) = self.maintained(pod.host()).filter(|_| answer.is_ok()) else {
             return Ok(answer);
         };
@@ -108,7 +113,7 @@ impl RealWorld {
             self.take_lock(pod.host(), cluster, lock, journal).await
         };
         let answer = Box::pin(opened).await;
-        if answer.is_err() && !was_held {
+        if !matches!(answer, Ok(Ok(()))) && !was_held {
             // The first error says more.
             let _ = self.leave_claim(pod, ShellState::Unknown).await;
             let _ = pod.release_lock(&lock.run, journal.turn).await;
