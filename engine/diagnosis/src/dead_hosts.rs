@@ -8,7 +8,7 @@ use crate::remedy::{Doubt, Override, Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
 
 pub(crate) const ATTESTED_DEAD: Override = (
-    "attested-dead",
+    runbook_model::host::ATTESTED_DEAD,
     "you confirm that the unreachable hosts are off for good; writes that only they have are lost",
 );
 

@@ -48,6 +48,9 @@ pub struct RunState {
     pub rollback: Option<String>,
     /// The members before the first change. None if they weren't inspected.
     pub baseline: Option<Baseline>,
+    /// The hosts that this process continues without, because the operator has attested them as dead.
+    /// Unlike the other fields, it isn't in the journal: they may be back for the next process.
+    pub left_behind: BTreeSet<HostName>,
     /// As last seen.
     pub quorum: Option<Quorum>,
     /// How the run ended; none: it is running or crashed.
@@ -449,16 +452,28 @@ impl RunState {
             .any(|h| h.forward.may_have_changed())
     }
 
+    /// Whether no one waits for the outcome of this work anymore, because its host is dead. A rollback
+    /// that finds the host alive asks it again.
+    pub(crate) fn is_given_up(&self, host: &HostName, progress: &HostProgress) -> bool {
+        self.left_behind.contains(host) || (progress.skipped.is_some() && self.rollback.is_none())
+    }
+
     /// Work with an unknown outcome.
     pub fn unresolved(&self) -> Vec<UnresolvedWork> {
         let mut found = Vec::new();
-        let is_given_up = |step: &StepState| {
+        let is_passed_over = |step: &StepState| {
             step.is_passed
                 && step.end != Some(StepEnd::Changed)
                 && step.end != Some(StepEnd::Unchanged)
         };
-        for (number, step) in self.regular_steps().filter(|(_, step)| !is_given_up(step)) {
+        for (number, step) in self
+            .regular_steps()
+            .filter(|(_, step)| !is_passed_over(step))
+        {
             for (host, state) in &step.hosts {
+                if self.is_given_up(host, state) {
+                    continue;
+                }
                 let undone = state.is_undone();
                 for (work, undo) in [(&state.forward, false), (&state.undo, true)] {
                     if matches!(work.phase(), WorkPhase::InFlight | WorkPhase::Unknown) && !undone {
@@ -486,7 +501,10 @@ impl RunState {
                 let changed =
                     |index| state.is_some_and(|s| s.forward.impact(index) != Impact::None);
                 for (index, action) in work.actions.iter().enumerate() {
-                    let stays = action.undo.is_empty() && !action.action.needs_no_undo()
+                    let is_undone = state.is_some_and(HostProgress::is_undone);
+                    let lacks_undo = action.undo.is_empty()
+                        || (self.left_behind.contains(&work.host) && !is_undone);
+                    let stays = (lacks_undo && !action.action.needs_no_undo())
                         || self.holds_new_password(&action.action);
                     if action.change == Change::Reads || !stays || !changed(index) {
                         continue;

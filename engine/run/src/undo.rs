@@ -278,7 +278,8 @@ pub(crate) fn awaiting_restart<'p>(
 ) -> Option<(&'p PlanStep, Vec<HostName>)> {
     let progress = state.steps.get(&step.number)?;
     let mut waiting = Vec::new();
-    for host in step.work.iter().rev().map(|work| &work.host) {
+    let hosts = step.work.iter().rev().map(|work| &work.host);
+    for host in hosts.filter(|host| !state.left_behind.contains(host)) {
         if undo_actions(plan, step, host, state).is_empty() {
             let whole = HostUndo::after_attempt(plan, step, host, state, 0);
             waiting
@@ -379,6 +380,7 @@ fn is_start(action: &Action) -> bool {
 pub fn hosts_to_undo(plan: &Plan, step: &PlanStep, state: &RunState) -> Vec<HostName> {
     let hosts = step.work.iter().rev().map(|work| &work.host);
     hosts
+        .filter(|host| !state.left_behind.contains(host))
         .filter(|host| !undo_actions(plan, step, host, state).is_empty())
         .cloned()
         .collect()

@@ -15,6 +15,9 @@ use crate::version::Version;
 /// Begins the names in [`MemberSpec::pki_files`] of certificates that etcd has made for itself.
 pub(crate) const SELF_SIGNED: &str = "self-signed ";
 
+/// The override with which the operator confirms that unreachable hosts are off for good.
+pub const ATTESTED_DEAD: &str = "attested-dead";
+
 /// Unless the inventory or the host says otherwise.
 pub const DEFAULT_UNIT: &str = "etcd";
 pub const DEFAULT_DATA_DIR: &str = "/var/lib/etcd";

@@ -72,7 +72,9 @@ impl StoredRun {
         Takeover {
             local: self.copy.as_ref(),
             is_own: self.is_own,
-            skips_dead_hosts: request.overrides.contains_key("attested-dead"),
+            skips_dead_hosts: request
+                .overrides
+                .contains_key(runbook_model::host::ATTESTED_DEAD),
             skips_waiting: request.overrides.contains_key("take-over"),
         }
     }

@@ -2,7 +2,7 @@
 
 use runbook_model::advice::command::{RESUME, ROLLBACK};
 use runbook_model::event::{Event, RunEnd};
-use runbook_model::plan::PlanStep;
+use runbook_model::plan::{HostWork, PlanStep};
 use runbook_model::step_role::WITHOUT_HOOKS;
 
 use super::{Executor, RunError};
@@ -85,6 +85,11 @@ impl<W: World> Executor<W> {
                 _,
             ) if self.state.is_passed(step.number) => {
                 self.warn_about(step, &format!("failed, and the run went on: {why}"))?;
+                let untried = self.untried_hosts(step);
+                if !untried.is_empty() {
+                    let hosts = untried.join(", ");
+                    self.warn_about(step, &format!("never ran on {hosts}"))?;
+                }
                 return Ok(None);
             }
             (RunFailure::Interrupted | RunFailure::Locked(_), _) | (_, None) => {}
@@ -96,6 +101,19 @@ impl<W: World> Executor<W> {
             }
         }
         Ok(Some(failure))
+    }
+
+    /// The hosts whose turn a failure in an earlier batch has prevented.
+    fn untried_hosts<'s>(&self, step: &'s PlanStep) -> Vec<&'s str> {
+        let is_untried = |work: &&HostWork| {
+            let progress = self.state.steps.get(&step.number);
+            let progress = progress.map(|s| s.host(&work.host)).unwrap_or_default();
+            progress.forward.outcomes.is_empty()
+                && progress.skipped.is_none()
+                && !self.nothing_to_do(work)
+        };
+        let untried = step.work.iter().filter(is_untried);
+        untried.map(|work| work.host.as_str()).collect()
     }
 
     fn warn_about(&mut self, step: &PlanStep, what: &str) -> Result<(), RunError> {

@@ -93,6 +93,7 @@ impl<W: World> Executor<W> {
         guard: &PlannedGuard,
         ahead: &Needs,
     ) -> Result<Option<RunFailure>, RunError> {
+        let guard = &self.for_living_hosts(guard);
         let Some(verdict) = self.poll_guard(step, guard, ahead).await? else {
             return Ok(Some(RunFailure::Interrupted));
         };

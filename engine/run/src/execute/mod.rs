@@ -3,6 +3,7 @@
 
 mod cleanup;
 mod copies;
+mod dead_hosts;
 mod deliver;
 mod first_starts;
 mod fresh_view;
@@ -428,6 +429,7 @@ impl<W: World> Executor<W> {
         if let Some(reason) = undo.filter(|_| self.state.rollback.is_none()) {
             self.record(vec![Event::RollbackStarted { reason }])?;
         }
+        Box::pin(self.leave_dead_hosts_behind()).await?;
         self.reconcile().await?;
         Box::pin(self.reopen_cleanups()).await?;
         self.reopen_steps()?;

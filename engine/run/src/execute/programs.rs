@@ -122,6 +122,9 @@ impl<W: World> Executor<W> {
     /// No program runs without one of its values. A cleanup then has nothing to take back.
     pub(super) fn check_inputs(&mut self, step: &PlanStep) -> Result<Option<RunFailure>, RunError> {
         for work in &step.work {
+            if self.state.left_behind.contains(&work.host) {
+                continue;
+            }
             let Some(reason) = self.missing_input(work) else {
                 continue;
             };

@@ -69,6 +69,7 @@ impl<W: World> Executor<W> {
     }
 
     async fn run_batches(&mut self, step: &PlanStep) -> Result<Option<RunFailure>, RunError> {
+        self.skip_dead_hosts(step)?;
         if let Some(failure) = self.check_inputs(step)? {
             return Ok(Some(failure));
         }
@@ -241,7 +242,7 @@ impl<W: World> Executor<W> {
     }
 
     /// The plan found nothing to change, and this run hasn't touched the host since.
-    fn nothing_to_do(&self, work: &HostWork) -> bool {
+    pub(super) fn nothing_to_do(&self, work: &HostWork) -> bool {
         let unchanged = |a: &PlannedAction| matches!(a.change, Change::None { .. });
         work.actions.iter().all(unchanged) && !self.state.touched_host(&work.host)
     }
@@ -332,8 +333,9 @@ impl<W: World> Executor<W> {
         let unfinished = started.clone().filter(|(_, h)| !h.is_done());
         let started: Vec<_> = started.map(|(host, _)| host.clone()).collect();
         let unfinished: Vec<_> = unfinished.map(|(host, _)| host.clone()).collect();
-        let guards = step.requires.iter().cloned();
+        let guards = step.requires.iter();
         guards
+            .map(|guard| self.for_living_hosts(guard))
             .map(|guard| exclude_own_changes(guard, &started, &unfinished))
             .collect()
     }
@@ -408,7 +410,8 @@ impl<W: World> Executor<W> {
         let state = self.state.steps.get(&step.number)?;
         state.hosts.iter().find_map(|(host, state)| {
             let work = if undo { &state.undo } else { &state.forward };
-            let unknown = work.phase() == WorkPhase::Unknown;
+            let unknown =
+                work.phase() == WorkPhase::Unknown && !self.state.is_given_up(host, state);
             unknown.then(|| {
                 let why = work.reason();
                 let why = why.as_deref().unwrap_or("no result was reported");

@@ -14,6 +14,7 @@ mod commands;
 mod composition;
 mod conditions;
 mod crash;
+mod dead_hosts;
 mod discovery;
 mod faults;
 mod final_quorum;
