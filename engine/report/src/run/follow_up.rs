@@ -31,28 +31,28 @@ pub fn connection_command(plan: &Plan) -> Option<String> {
     Some(format!("connect: {} member list", escape(&command)))
 }
 
-/// Names the hosts whose members have left for good. `host_lines` has their places in the inventory.
-pub fn inventory_edit(plan: &Plan, host_lines: &BTreeMap<HostName, String>) -> Option<String> {
-    let has_left = |spec: &&MemberSpec| {
+/// The members that the run removes, and doesn't add again.
+pub(super) fn removed_members(plan: &Plan) -> impl Iterator<Item = &MemberSpec> {
+    plan.members.values().filter(|spec| {
         let changes = plan.steps().flat_map(|step| &step.work);
         let changes = changes
             .flat_map(|work| &work.actions)
             .map(|one| &one.action);
         let own = changes
             .filter(|action| action.added_member().or(action.removed_member()) == Some(&spec.name));
-        !spec.platform().is_orchestrated()
-            && own
-                .last()
-                .is_some_and(|last| last.removed_member().is_some())
-    };
-    let hosts =
-        plan.members
-            .values()
-            .filter(has_left)
-            .map(|spec| match host_lines.get(&spec.host) {
-                Some(line) => format!("{} ({line})", spec.host),
-                None => spec.host.to_string(),
-            });
+        own.last()
+            .is_some_and(|last| last.removed_member().is_some())
+    })
+}
+
+/// Names the hosts whose members have left for good. `host_lines` has their places in the inventory.
+pub fn inventory_edit(plan: &Plan, host_lines: &BTreeMap<HostName, String>) -> Option<String> {
+    let hosts = removed_members(plan)
+        .filter(|spec| !spec.platform().is_orchestrated())
+        .map(|spec| match host_lines.get(&spec.host) {
+            Some(line) => format!("{} ({line})", spec.host),
+            None => spec.host.to_string(),
+        });
     let hosts: Vec<_> = hosts.collect();
     (!hosts.is_empty()).then(|| {
         format!(

@@ -3,12 +3,14 @@
 use std::path::Path;
 
 use runbook_model::action::{Action, Outcome};
-use runbook_model::advice::command::{RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK};
+use runbook_model::advice::command::{REPAIR, RESUME, ROLLBACK, SHOW, STATUS, Subcommand, UNLOCK};
 use runbook_model::advice::{NextSteps, Suggestion};
 use runbook_model::backup_name::PendingBackup;
-use runbook_model::event::{REQUESTED_BY, RunEnd};
+use runbook_model::event::{REQUESTED_BY, RunEnd, StepEnd};
+use runbook_model::host::ATTESTED_DEAD;
 use runbook_model::plan::Plan;
 
+use super::follow_up::removed_members;
 use super::tracker::Tracker;
 
 /// `flags` are the options that the commands need to reach the same hosts.
@@ -36,6 +38,13 @@ pub(crate) fn next_commands(
         }
         steps
     };
+    let without_dead_hosts = || {
+        let hosts = silent_hosts(tracker, plan)?;
+        Some(Suggestion::new(
+            command(RESUME).overrides([ATTESTED_DEAD]),
+            format!("continues without {hosts}; only for a host that is off for good"),
+        ))
+    };
     match end {
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
         _ if end.is_declined() => NextSteps::default(),
@@ -43,9 +52,16 @@ pub(crate) fn next_commands(
             NextSteps::task("fix what the guard reports, then run the same command again")
         }
         // The reason of a refusal says what to do.
-        RunEnd::Done { .. } | RunEnd::Refused { .. } => NextSteps::default(),
+        RunEnd::Refused { .. } => NextSteps::default(),
+        // A repair goes on by itself.
+        RunEnd::Done { .. } if tracker.is_brief => NextSteps::default(),
+        RunEnd::Done { .. } => rejoin_pods(plan, flags),
         RunEnd::Failed { .. } => resume(Some("fix the cause of the failure above")),
-        RunEnd::Unreachable { .. } => resume(Some("make the host reachable again")),
+        RunEnd::Unreachable { .. } => {
+            let mut steps = resume(Some("make the host reachable again"));
+            steps.alternatives.extend(without_dead_hosts());
+            steps
+        }
         RunEnd::Interrupted => resume(None),
         RunEnd::Unknown { .. } => {
             let check = Suggestion::new(
@@ -53,10 +69,14 @@ pub(crate) fn next_commands(
                 "checks the outcome on the hosts, then continues",
             );
             let repeat = command(RESUME).flag("--repeat-unknown");
-            NextSteps::run(check).or(Suggestion::new(
+            let mut steps = NextSteps::run(check).or(Suggestion::new(
                 repeat,
                 "also repeats what the hosts can't report",
-            ))
+            ));
+            steps.alternatives.extend(without_dead_hosts());
+            let gives_up =
+                "gives the run up; its changes stay, and its hosts are locked until then";
+            steps.or(Suggestion::new(command(UNLOCK), gives_up))
         }
         RunEnd::RolledBack { reason, .. } if reason.starts_with(REQUESTED_BY) => {
             NextSteps::run(show("full details"))
@@ -69,7 +89,9 @@ pub(crate) fn next_commands(
                 .or(show("shows the full details first"))
         }
         RunEnd::Locked { .. } => NextSteps::task(format!(
-            "wait for that run to finish; {STATUS} shows how far it is, and what to do if its process has died"
+            "wait for that run to finish; {STATUS} shows how far it is. If it has stopped or its process has died, {} continues it, and {} gives it up",
+            RESUME.with("RUN"),
+            UNLOCK.with("RUN")
         )),
         RunEnd::LockLost { .. } => NextSteps::task(format!(
             "{STATUS} shows who has the cluster now, and whether this run can continue"
@@ -85,6 +107,42 @@ pub(crate) fn next_commands(
             steps
         }
     }
+}
+
+/// The hosts that didn't get their work, or didn't report its end. None if there are none, or if one of
+/// them has a member: a run can't continue without that.
+fn silent_hosts(tracker: &Tracker, plan: &Plan) -> Option<String> {
+    let step = tracker
+        .steps
+        .values()
+        .rfind(|step| matches!(step.end, Some(StepEnd::Unknown | StepEnd::Unreachable)))?;
+    let is_silent = |outcomes: &Vec<Outcome>| {
+        outcomes.first() == Some(&Outcome::NotStarted)
+            || (outcomes.iter()).any(|outcome| matches!(outcome, Outcome::Unknown { .. }))
+    };
+    let silent = step.hosts.iter().filter(|(host, view)| {
+        !host.is_here() && view.skipped.is_none() && view.outcomes.as_ref().is_none_or(is_silent)
+    });
+    let hosts: Vec<_> = silent.map(|(host, _)| host).collect();
+    if hosts.is_empty() || hosts.iter().any(|host| plan.members.contains_key(*host)) {
+        return None;
+    }
+    let names: Vec<_> = hosts.iter().map(|host| host.as_str()).collect();
+    Some(names.join(", "))
+}
+
+/// A StatefulSet keeps its pods, so those that a run has removed from the cluster have to join again.
+fn rejoin_pods(plan: &Plan, flags: &str) -> NextSteps {
+    let pods = removed_members(plan).filter(|spec| spec.platform().is_orchestrated());
+    let pods: Vec<_> = pods.map(|spec| spec.host.as_str()).collect();
+    if pods.is_empty() {
+        return NextSteps::default();
+    }
+    let effect = format!(
+        "adds {} again; until then, the cluster has fewer members than pods",
+        pods.join(", ")
+    );
+    NextSteps::run(Suggestion::new(REPAIR.on(flags), effect))
 }
 
 /// The file with a snapshot that this run saved. Not even a rollback removes it, and no run
