@@ -42,6 +42,7 @@ pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies
     }
     let mut out = by_state(&situation);
     situation.ask_about_dead_hosts(&mut out);
+    out.leave_removal_to_operator();
     if view.specs.keys().any(|host| situation.is_blocked(host)) {
         out.put_off_rebuilds();
     }
@@ -327,10 +328,10 @@ impl<'a> Situation<'a> {
             let also = [others, &unfinished].concat();
             all.push(Remedy::replace(first, &also, effect));
         }
-        // Also if no member can be added yet, as in the middle of an upgrade.
+        // If no member can be replaced yet, as in the middle of an upgrade, a person may want this.
         if !failed.is_empty() {
             let effect = format!(
-                "removes {}, and keeps the old data as a copy; a later run adds the hosts again",
+                "removes {}, and keeps the old data as a copy; the cluster is smaller until a later run adds the hosts again",
                 names(&failed)
             );
             let members = owned(&failed);
@@ -509,6 +510,22 @@ impl<'a> Situation<'a> {
 }
 
 impl Remedies {
+    /// Whatever keeps a member from being replaced would also keep its host from joining again. So a
+    /// removal is only a candidate where no replacement is: if quorum needs it, or a join never ended.
+    fn leave_removal_to_operator(&mut self) {
+        let mut candidates = self.candidates.iter();
+        if !candidates.any(|remedy| matches!(remedy.job, Job::Replace { .. })) {
+            return;
+        }
+        let removals: Vec<_> = self
+            .candidates
+            .extract_if(.., |remedy| matches!(remedy.job, Job::ScaleDown { .. }))
+            .collect();
+        if self.choices.is_empty() && !removals.is_empty() {
+            self.choices.push(removals);
+        }
+    }
+
     /// A rebuild starts every member, so a blocked member would fail it. If a rebuild is a choice,
     /// all choices wait: the other ones would discard the data that the rebuild keeps.
     fn put_off_rebuilds(&mut self) {

@@ -304,6 +304,7 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
                 .iter()
                 .filter_map(|flag| Some(settings?.get(flag)?.to_owned()))
                 .collect(),
+            pod_obstacles: spec.is_pod && !is_healthy,
             log_of: (!is_healthy).then(|| spec.unit.clone()),
             evidence: Some(EvidenceQuery {
                 service: service(spec),

@@ -5,7 +5,7 @@ use runbook_model::advice::Job;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostError;
 use runbook_model::host::HostName;
-use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodOrder, Readiness};
+use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodOrder, PodWork, Readiness};
 use runbook_model::view::View;
 
 use crate::Cause;
@@ -42,7 +42,12 @@ impl<'a> Situation<'a> {
         }
         // These were read before their start, and the replacement compares their data again.
         failed.retain(|host| !self.was_started(host));
-        if failed.is_empty() || !self.can_restart_pods(&failed) {
+        // A pod that can't join would only be held for a replacement that is then refused.
+        let cannot_join = |host: &&HostName| {
+            let mut obstacles = view.pod(host).into_iter().flat_map(|pod| &pod.obstacles);
+            obstacles.any(|obstacle| obstacle.prevents == PodWork::Join)
+        };
+        if failed.is_empty() || failed.iter().any(cannot_join) || !self.can_restart_pods(&failed) {
             return None;
         }
         let effect = format!(

@@ -1,7 +1,7 @@
 //! Which remedy is recommended, and which ones a person may choose instead.
 
 use runbook_model::advice::command::{Command, REPAIR};
-use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_model::advice::{Job, NextSteps, Suggestion};
 use runbook_model::data::DISCARD_DATA;
 use runbook_model::view::View;
 use serde::Serialize;
@@ -160,10 +160,11 @@ impl<P: PlannedRemedy> Selection<P> {
         matches!(self.doubt, Some(Doubt::MayComeBack(_))) && finding.cause == Cause::HostUnreachable
     }
 
-    /// The choice that loses no write, unless a found copy may be better.
+    /// The choice that loses no write and no member, unless a found copy may be better.
     fn harmless_choice(&self) -> Option<&P> {
         match self.choices.as_slice() {
             _ if self.rival.is_some() => None,
+            [only] if matches!(only.remedy().job, Job::ScaleDown { .. }) => None,
             // Its plan would need an override to lose a write.
             [only] if only.overrides().is_empty() && self.not_chosen.is_empty() => Some(only),
             all => all.iter().find(|choice| choice.remedy().keeps_all),

@@ -1,6 +1,6 @@
 //! The members' states choose the repair, whatever etcd has printed.
 
-use runbook_diagnosis::{Cause, Doubt, Remedies, diagnose, remedies};
+use runbook_diagnosis::{Cause, Doubt, Remedies, Remedy, diagnose, remedies};
 use runbook_model::cluster::SilentCause;
 use runbook_model::data::KeyEvidence;
 use runbook_model::data::reading::unproven_pairs;
@@ -262,4 +262,21 @@ fn a_wrong_member_list_gets_a_warning_and_costs_no_member() {
             .iter()
             .any(|found| found.cause == Cause::WrongMemberList && found.host == Some(host(3)))
     );
+}
+
+#[test]
+fn a_member_that_may_be_replaced_is_only_removed_by_choice() {
+    for state in [Wiped, UNKNOWN, Loops("panic: crc mismatch")] {
+        let found = advice(&cluster([Runs, Runs, state]));
+        let runbooks = |remedies: &[Remedy]| -> Vec<_> {
+            remedies.iter().map(|remedy| remedy.job.runbook()).collect()
+        };
+        let candidates = runbooks(&found.candidates);
+        assert!(
+            candidates.contains(&"replace.etcdrb"),
+            "{state:?}: {candidates:?}"
+        );
+        assert!(!candidates.contains(&"scale-down.etcdrb"), "{state:?}");
+        assert_eq!(runbooks(&found.choices.concat()), ["scale-down.etcdrb"]);
+    }
 }

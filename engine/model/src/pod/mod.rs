@@ -259,6 +259,7 @@ impl HostFacts {
             pod.unread.extend(evidence.unread);
             pod.ordered_set = evidence.ordered_set;
             pod.template = evidence.template;
+            pod.obstacles = evidence.obstacles;
             pod.end_own_recovery = evidence.end_own_recovery;
         }
     }

@@ -119,7 +119,9 @@ impl<'a> Repair<'a> {
     pub fn has_only_outsiders(&self, examination: &Examination) -> bool {
         let is_outsider = |host: &HostName| {
             let is_named = |listed: &String| listed.split(',').any(|name| name == host.as_str());
-            !self.listed.as_ref().is_none_or(is_named) && examination.view.entry_of(host).is_none()
+            !self.listed.as_ref().is_none_or(is_named)
+                && examination.view.entry_of(host).is_none()
+                && !self.was_member_with_live_host(host, examination)
         };
         examination.view.has_working_quorum() == Some(true)
             && self
@@ -129,6 +131,14 @@ impl<'a> Repair<'a> {
             && examination.findings.iter().all(|found| {
                 found.cause != Cause::UniqueData && found.host.as_ref().is_some_and(is_outsider)
             })
+    }
+
+    /// The repair isn't finished while it could still add a member again that it has removed.
+    fn was_member_with_live_host(&self, host: &HostName, examination: &Examination) -> bool {
+        let view = &examination.view;
+        let spec = view.specs.get(host);
+        view.facts(host).is_some()
+            && spec.is_some_and(|spec| self.allowed.removed.contains(&spec.name))
     }
 
     /// The advice for a cluster with findings, and its run or why that may not start.
