@@ -29,6 +29,7 @@ mod host_sets;
 mod host_values;
 mod inline;
 mod items;
+mod leaving;
 mod loader;
 mod loop_lets;
 mod loops;

@@ -2,6 +2,7 @@
 
 use super::analysis::MemberStop;
 use super::host_sets::{covers, is_single_host, named_hosts, step_requires};
+use super::leaving::{Fate, fate};
 use super::reporter::ViolationReporter;
 use super::verbs::{is_etcd, may_be_etcd};
 use super::visitor::{Visitor, walk};
@@ -20,6 +21,7 @@ pub(super) fn check(runbook: &CheckedRunbook, problems: &mut Vec<Diagnostic>) ->
     let mut check = SafetyCheck {
         reporter: ViolationReporter::new(problems),
         targets: &targets,
+        body: &runbook.body,
         on_failure: runbook.on_failure,
         snapshots: SnapshotChecks::default(),
         removed: Vec::new(),
@@ -79,6 +81,7 @@ struct TrialRestore<'a> {
 struct SafetyCheck<'a> {
     reporter: ViolationReporter<'a>,
     targets: &'a [Target],
+    body: &'a [Item],
     on_failure: OnFailure,
     snapshots: SnapshotChecks<'a>,
     /// Hosts whose members were removed unconditionally.
@@ -291,7 +294,8 @@ impl<'a> SafetyCheck<'a> {
     fn check_data_change(&mut self, step: &Step, call: &'a Call) {
         let on = self.reporter.target_name(&step.on.value);
         // The remaining members have all data of a removed one.
-        let removed = call.verb == Verb::Archive && self.is_removed(&step.on.value);
+        let removed = call.verb == Verb::Archive
+            && (self.is_removed(&step.on.value) || self.check_later_removal(step, call));
         if !self.in_outage && !removed {
             self.reporter.report_call(
                 Code::DataOutsideOutage,
@@ -322,6 +326,23 @@ impl<'a> SafetyCheck<'a> {
         if call.verb == Verb::Restore {
             self.check_restore(step, call);
         }
+    }
+
+    /// Returns whether a later step removes the members whose data this call moves away.
+    fn check_later_removal(&mut self, step: &Step, call: &Call) -> bool {
+        let fate = fate(self.body, self.targets, step, call);
+        // An outage with a verified snapshot allows any change of data.
+        let is_allowed_anyway = self.in_outage && !self.snapshots.verified.is_empty();
+        if fate == Fate::LeaveEnabled && !is_allowed_anyway {
+            self.reporter.report_call(
+                Code::DataWhileRunning,
+                call,
+                "after a reboot, etcd would start without data before its member is removed",
+                "the cluster still lists this member",
+                "stop it with `service etcd stopped disabled`".to_owned(),
+            );
+        }
+        fate != Fate::Stay
     }
 
     fn check_restore(&mut self, step: &Step, call: &'a Call) {
@@ -434,7 +455,7 @@ pub(super) fn stops_voter(call: &Call) -> bool {
     }
 }
 
-fn starts_voter(call: &Call) -> bool {
+pub(super) fn starts_voter(call: &Call) -> bool {
     call.verb == Verb::Service
         && is_member_service(call)
         && (is_word(call, "state", "running") || is_word(call, "state", "restarted"))

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use common::diagnostics;
+use runbook_dsl::checked::SourceText;
 use runbook_dsl::codes::{CODES, Code, Severity};
 use runbook_dsl::explain;
 
@@ -146,4 +147,48 @@ fn refuses_the_mistakes_of_the_original_text() {
         assert!(!found.is_empty());
         assert_eq!(found, expected, "{}", file.display());
     }
+}
+
+#[test]
+fn data_only_moves_before_a_removal_that_is_sure_to_come() {
+    let codes = |stop: &str, between: &str, removal_head: &str| {
+        let text = format!(
+            r#"runbook leave {{
+  about "Removes a member."
+  edition 1
+  param member: host(etcd) "who leaves"
+  target members = group(etcd)
+  target lost = member
+  target staying = members except lost
+  confirm "Go on?"
+  step "Stop" on lost rolling 1 {{
+    require quorum-safe(members)
+    service etcd {stop}
+  }}
+  step "Move" on lost {{
+    require all-stopped(lost)
+    archive data-dir
+  }}
+  {between}
+  irreversible "it leaves"
+  step "Remove" on first(staying) {removal_head} {{
+    require removal-safe(members, lost)
+    remove-member of lost
+  }}
+}}"#
+        );
+        let name = "leave.etcdrb".to_owned();
+        let loader = common::DirectoryLoader(PathBuf::from("."));
+        let problems = runbook_dsl::check(SourceText { name, text }, &loader).err();
+        let errors = problems.into_iter().flatten();
+        let errors = errors.filter(|problem| problem.severity() == Severity::Error);
+        errors.map(|problem| problem.code()).collect::<Vec<_>>()
+    };
+    let start = r#"step "Start" on lost { service etcd running }"#;
+
+    assert_eq!(codes("stopped disabled", "", ""), []);
+    assert!(codes("stopped", "", "").contains(&Code::DataWhileRunning));
+    assert!(codes("stopped disabled", start, "").contains(&Code::DataOutsideOutage));
+    let maybe = codes("stopped disabled", "", "when count(members) > 3");
+    assert!(maybe.contains(&Code::DataOutsideOutage), "{maybe:?}");
 }
