@@ -118,6 +118,7 @@ pub fn order(run: &str, actions: Vec<Action>) -> Order {
         actions,
         timeout_ms: 20_000,
         verified_next: None,
+        empties_listed_member: false,
         journal: Default::default(),
     }
 }

@@ -9,6 +9,7 @@
 //! | `probe` | reads a host, and turns the answer into facts; one folder for each topic |
 //! | `action` | the part of a script that carries out one action; one folder for each topic |
 //! | `order` | the scripts around actions: they start them, keep receipts, and receive files |
+//! | `precondition` | tries what later actions need, with those actions' own functions |
 //! | `lock` | locks, and the journals and histories on a host |
 //! | `inspect` | tests a running member |
 //! | `disk` | sends a member's data |
@@ -23,6 +24,7 @@ mod link;
 mod lock;
 mod names;
 mod order;
+mod precondition;
 mod probe;
 pub mod quote;
 pub mod text;
@@ -40,6 +42,7 @@ pub use order::{
     FileUpload, ForwardOrder, OrderPart, OwnFiles, PartKey, RebootMode, SMALL_UPLOAD, UploadStep,
     check, detached, parts, reboot, receipt, uploaded_file, uploads,
 };
+pub use precondition::{check_preconditions, precondition_answers};
 pub use probe::{
     ContainerQuery, KnownSystem, KnownTools, ProbeAnswers, ProbedMember, is_leaderless,
     locate_container, parse_lock, probe,
@@ -75,6 +78,8 @@ pub struct ProgramContext<'a> {
     pub container: &'a str,
     /// The host's member, of whichever cluster.
     pub member: Option<&'a MemberSpec>,
+    /// Whether the program moves that member's data away while its cluster still lists it.
+    pub empties_listed_member: bool,
     /// Whether the host is the control host.
     pub is_local: bool,
     /// What a program stores before it relies on the lock.

@@ -53,8 +53,8 @@ pub use members::{
     witnesses,
 };
 pub use plans::{
-    action, change, effects, final_changes, forecast, line, patch, plan, program_values,
-    saved_plan, secret, step_quorum, step_role, unstored_diffs,
+    action, change, effects, final_changes, forecast, line, patch, plan, precondition,
+    program_values, saved_plan, secret, step_quorum, step_role, unstored_diffs,
 };
 pub use records::{event, format, history, json};
 

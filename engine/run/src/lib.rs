@@ -36,6 +36,7 @@ mod observe_again;
 mod observe_data;
 mod overtaken;
 mod plan_use;
+mod preconditions;
 mod refusal;
 mod repeated_steps;
 mod runs_dir;

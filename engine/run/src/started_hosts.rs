@@ -38,6 +38,7 @@ pub async fn started_hosts<W: World>(world: &Arc<W>, plan: &Plan, forks: usize) 
             actions: work.actions.iter().map(|a| a.action.clone()).collect(),
             timeout_ms: step.timeout_ms,
             verified_next: None,
+            empties_listed_member: false,
             journal: JournalUpdate::default(),
         };
         let (world, semaphore, host) = (world.clone(), semaphore.clone(), host.clone());
@@ -107,6 +108,7 @@ mod tests {
             ],
             timeout_ms: 1,
             verified_next: None,
+            empties_listed_member: false,
             journal: JournalUpdate::default(),
         }
     }

@@ -15,10 +15,11 @@ use runbook_model::data::{
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::history::RunSummary;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::inspection::{TestAnswers, TestRequest};
+use runbook_model::inspection::{Answer, TestAnswers, TestRequest};
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem, WrittenKeys};
 use runbook_model::leases::Leases;
 use runbook_model::peer_tls::{PeerCheck, RefusedCertificate};
+use runbook_model::precondition::Precondition;
 use runbook_model::program_values::ProgramReport;
 use runbook_model::secret::KnownSecrets;
 use runbook_model::snapshot_name::SnapshotName;
@@ -308,6 +309,8 @@ pub struct Order {
     pub timeout_ms: u64,
     /// The path of an uploaded snapshot that a trial verifies next, so the host needn't hash it.
     pub verified_next: Option<String>,
+    /// It moves a member's data away while the cluster still lists that member.
+    pub empties_listed_member: bool,
     /// The host stores it before it starts the order.
     pub journal: JournalUpdate,
 }
@@ -453,6 +456,23 @@ pub trait World: Observe {
         run: &str,
         turn: u32,
     ) -> impl Future<Output = Result<(), HostError>> + Send;
+
+    /// Recorded hosts, and most simulated ones, have no files to try things on.
+    fn can_check_preconditions(&self) -> bool {
+        false
+    }
+
+    /// Tries what later actions need on a host that this run has locked, in one round trip. Returns one
+    /// answer for each precondition. Whatever it creates there, it removes again.
+    fn check_preconditions(
+        &self,
+        _host: &HostName,
+        _cluster: &str,
+        _run: &str,
+        _: &[Precondition],
+    ) -> impl Future<Output = Result<Vec<Answer>, HostError>> + Send {
+        async { Ok(Vec::new()) }
+    }
 
     /// Sends a member a write that changes no key, and waits until the cluster has committed it.
     /// After an order, that takes a new connection.

@@ -1,6 +1,6 @@
 //! The simulated world: the model, behind connections that take time and fail.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,7 +11,9 @@ use runbook_model::cluster::{MemberProbe, MemberQuery};
 use runbook_model::data::KeyEvidence;
 use runbook_model::facts::{HostError, HostFacts, LockFacts, ProbeRequest};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::inspection::Answer;
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
+use runbook_model::precondition::Precondition;
 use runbook_model::program_values::ProgramReport;
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
@@ -71,6 +73,8 @@ struct WorldState {
     repeated_callback: Option<RepeatedCallback>,
     triggered_faults: Vec<(OrderRef, Fault)>,
     last_probe: LastProbe,
+    /// Hosts that deny every precondition of a later action.
+    obstructed: BTreeSet<HostName>,
 }
 
 /// Called at every trigger; may change the model.
@@ -102,6 +106,7 @@ impl SimWorld {
                     repeated_callback: None,
                     triggered_faults: Vec::new(),
                     last_probe: LastProbe::default(),
+                    obstructed: BTreeSet::new(),
                 }),
                 started: Instant::now(),
             }),
@@ -127,6 +132,11 @@ impl SimWorld {
         state.faults.entry(order).or_default().push(fault);
     }
 
+    /// Lets the host deny every precondition that a run asks for.
+    pub fn obstruct(&self, host: &HostName) {
+        self.lock().obstructed.insert(host.clone());
+    }
+
     /// Calls a function once, when the trigger fires. It may change the model.
     pub fn on(&self, trigger: Trigger, callback: impl FnOnce(&mut Model) + Send + 'static) {
         self.lock().callbacks.push((trigger, Box::new(callback)));
@@ -141,6 +151,7 @@ impl SimWorld {
     pub fn clear_faults(&self) {
         let mut state = self.lock();
         state.faults.clear();
+        state.obstructed.clear();
         state.repeated_callback = None;
         let callbacks = std::mem::take(&mut state.callbacks);
         // A callback may own this world.
@@ -604,6 +615,26 @@ impl World for SimWorld {
         let release = |found: &mut SimHost, _| found.release_lock(cluster, run, turn);
         let released = self.on_host(host, release).await?;
         released.map_err(|lock| fenced_by(host, lock))
+    }
+
+    fn can_check_preconditions(&self) -> bool {
+        !self.lock().obstructed.is_empty()
+    }
+
+    async fn check_preconditions(
+        &self,
+        host: &HostName,
+        _: &str,
+        _: &str,
+        preconditions: &[Precondition],
+    ) -> Result<Vec<Answer>, HostError> {
+        self.cross_network(host).await?;
+        let answer = if self.lock().obstructed.contains(host) {
+            Answer::Bad("obstacle injected by the simulation".to_owned())
+        } else {
+            Answer::Good
+        };
+        Ok(vec![answer; preconditions.len()])
     }
 
     async fn empty_write(&self, member: &MemberSpec) -> Result<(), WriteError> {

@@ -15,21 +15,21 @@ mod tree;
 
 use runbook_model::action::{Action, FileContent, RestoredMember};
 
-use self::container::CONTAINER;
-pub(crate) use self::container::{ENGINE, tool_word};
-pub(crate) use self::data_dir::data_dir_variables;
-use self::data_dir::{DATA_DIR, Destination, MOVE_DATA, Restore, TRIAL};
+pub(crate) use self::container::{CONTAINER, ENGINE, tool_word};
+pub(crate) use self::data_dir::{DATA_DIR, data_dir_variables};
+use self::data_dir::{Destination, MOVE_DATA, Restore, TRIAL};
 pub(crate) use self::files::{FILES, access_words};
 use self::line::{LINE, PATCH};
 use self::packages::PACKAGE;
 use self::pod::POD;
 pub use self::pod::{POD_NOTES, PREPARE_POD};
-use self::rehearse::REHEARSE;
-use self::service::{BOOT, SERVICE};
+pub(crate) use self::rehearse::REHEARSE;
+pub(crate) use self::service::{BOOT, SERVICE, state_word};
 use self::shell::SHELL;
 pub(crate) use self::shell::export_secrets;
 use self::static_pod::STATIC_POD;
-use self::system::{MEASURE, SYSTEM};
+use self::system::MEASURE;
+pub(crate) use self::system::SYSTEM;
 use self::tree::TREE;
 use crate::names::{BadValue, normalize_path};
 use crate::quote::words;
@@ -39,7 +39,7 @@ use crate::quote::words;
 pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), BadValue> {
     let on_files = |body| (vec![FILES], body);
     let on_system = |body| (vec![FILES, BOOT, SYSTEM], body);
-    let on_data = |body| (vec![FILES, DATA_DIR.as_str()], body);
+    let on_data = |body| (vec![FILES, BOOT, DATA_DIR.as_str()], body);
     let restoring = |body| (vec![FILES, ENGINE, DATA_DIR.as_str(), TRIAL], body);
     Ok(match action {
         Action::Directory { path, access } => on_files(files::directory(path, access)?),
@@ -160,13 +160,18 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
         Action::Pod { join, .. } => (vec![FILES, POD], pod::join(join.as_deref())?),
 
         Action::ArchiveDataDir { data_dir, aside } => {
-            on_data(call_on_paths("archive", &[data_dir, aside])?)
+            let guard = call_on_paths("forbid_empty_start", &[data_dir])?;
+            let archive = call_on_paths("archive", &[data_dir, aside])?;
+            on_data(format!("{guard}\n{archive}"))
         }
         Action::ReinstateDataDir {
             data_dir,
             aside,
             failed,
-        } => on_data(call_on_paths("reinstate", &[data_dir, aside, failed])?),
+        } => {
+            let reinstate = call_on_paths("reinstate", &[data_dir, aside, failed])?;
+            on_data(format!("{reinstate}\nallow_empty_start \"$MEMBER_UNIT\""))
+        }
         Action::MoveDataDir { from, to, aside } => (
             vec![FILES, DATA_DIR.as_str(), MOVE_DATA],
             call_on_paths("move_data", &[from, to, aside])?,
@@ -260,11 +265,14 @@ pub(super) fn compile(action: &Action) -> Result<(Vec<&'static str>, String), Ba
     })
 }
 
-fn call(function: &str, arguments: impl IntoIterator<Item = String>) -> Result<String, BadValue> {
+pub(crate) fn call(
+    function: &str,
+    arguments: impl IntoIterator<Item = String>,
+) -> Result<String, BadValue> {
     Ok(format!("{function} {}", words(arguments)?))
 }
 
-fn call_on_paths(function: &str, paths: &[&str]) -> Result<String, BadValue> {
+pub(crate) fn call_on_paths(function: &str, paths: &[&str]) -> Result<String, BadValue> {
     let paths = paths.iter().map(|path| normalize_path(path));
     call(function, paths.collect::<Result<Vec<_>, _>>()?)
 }

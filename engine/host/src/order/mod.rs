@@ -230,7 +230,7 @@ pub fn detached(
         }
     }
     let limit = format!("{}.{:03}", limit_ms / 1000, limit_ms % 1000);
-    let data_dir = data_dir_variables(context.member, &libraries).map_err(|e| (first, e.into()))?;
+    let data_dir = data_dir_variables(context, &libraries).map_err(|e| (first, e.into()))?;
     let in_container = if context.container.is_empty() {
         ""
     } else {

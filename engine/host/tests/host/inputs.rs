@@ -42,6 +42,7 @@ pub fn context(spec: &MemberSpec) -> ProgramContext<'_> {
         data_dir: &spec.data_dir,
         member: Some(spec),
         container: "",
+        empties_listed_member: false,
         is_local: false,
         journal: JournalRecords::default(),
     }

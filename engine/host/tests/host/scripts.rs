@@ -16,6 +16,7 @@ use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::inspection::{
     Answer, HostTest, MemberFiles, Subject, Test, TestAnswers, TestRequest,
 };
+use runbook_model::precondition::{self, Precondition, StartTrial};
 
 use crate::actions;
 use crate::answers::container_query;
@@ -47,6 +48,7 @@ fn all_scripts() -> BTreeMap<String, Vec<String>> {
         ("lock".to_owned(), locks(&context)),
         ("disk".to_owned(), disk_readers(&context, &spec)),
         ("inspect".to_owned(), inspections(&context)),
+        ("precondition".to_owned(), vec![preconditions(&context)]),
     ]);
     for (topic, actions) in actions::by_topic() {
         let compile = |action| runbook_host::detached(&context, &key, &[(0, action)], 1_500);
@@ -204,6 +206,39 @@ fn inspections(context: &ProgramContext<'_>) -> Vec<String> {
     let passed = PassedTests::from_answers(&request, &answers, &[]);
     let compile = |passed| runbook_host::member_tests(context, &request, passed).unwrap();
     vec![compile(None), compile(Some(&passed))]
+}
+
+fn preconditions(context: &ProgramContext<'_>) -> String {
+    let mut all = vec![
+        Precondition::NoData {
+            data_dir: "/var/lib/etcd".to_owned(),
+        },
+        Precondition::Port {
+            endpoint: Endpoint {
+                address: "10.0.0.1".to_owned(),
+                port: 2380,
+            },
+            spares_etcd: true,
+        },
+        Precondition::Trial(StartTrial {
+            etcd: "/usr/bin/etcd".to_owned(),
+            user: "etcd".to_owned(),
+            dirs: texts(["/var/lib/etcd", "/srv/wal"]),
+            lacks_version: false,
+            has_wal: true,
+        }),
+    ];
+    for (_, actions) in actions::by_topic() {
+        let of_actions = actions
+            .iter()
+            .flat_map(|action| precondition::preconditions(action, &[]));
+        for precondition in of_actions {
+            if !all.contains(&precondition) {
+                all.push(precondition);
+            }
+        }
+    }
+    runbook_host::check_preconditions(context, &all).unwrap()
 }
 
 /// The names of all functions in the crate's `.sh` files.

@@ -369,7 +369,12 @@ pub fn first_start_request(
 ) -> Option<TestRequest> {
     let mut request = start_test_request(view, host)?;
     let spec = view.specs.get(host)?;
-    if !is_configured || !spec.settings_files.is_empty() {
+    if !spec.settings_files.is_empty() {
+        // A run only changes single settings in another tool's files, so the flags stay.
+        request
+            .tests
+            .retain(|test| test.subject == Subject::Program);
+    } else if !is_configured {
         request.tests.clear();
     }
     let parents = |dir: &String| -> Vec<String> {

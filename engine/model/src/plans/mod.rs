@@ -9,6 +9,7 @@ pub mod line;
 pub(crate) mod member_checks;
 pub mod patch;
 pub mod plan;
+pub mod precondition;
 pub mod program_values;
 pub mod saved_plan;
 pub mod secret;

@@ -136,6 +136,7 @@ impl Copies {
             actions,
             timeout_ms: step.timeout_ms,
             verified_next: None,
+            empties_listed_member: false,
             journal: JournalUpdate::default(),
         };
         let (sender, mut progress) = tokio::sync::mpsc::unbounded_channel();

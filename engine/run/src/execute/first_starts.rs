@@ -1,7 +1,6 @@
 //! Tests the members that a run starts for the first time, while it can still be rolled back.
 
 use runbook_model::action::Action;
-use runbook_model::change::ClusterChange;
 use runbook_model::guard::member_probe;
 use runbook_model::host::HostName;
 use runbook_model::inspection::Answer;
@@ -12,6 +11,7 @@ use tokio::task::JoinSet;
 
 use super::{Executor, RunError};
 use crate::failure::RunFailure;
+use crate::preconditions::{NewData, new_data};
 use crate::world::World;
 
 impl<W: World> Executor<W> {
@@ -70,29 +70,17 @@ impl<W: World> Executor<W> {
     }
 }
 
-/// Whether the plan gives data to a host that had none.
+/// Whether the member gets new data. In a restore, only hosts without old data are tested, because each
+/// test prolongs the outage.
 fn is_first_start(plan: &Plan, host: &HostName) -> bool {
-    let work = plan
-        .steps()
-        .flat_map(|step| &step.work)
-        .filter(|work| work.host == *host);
-    let changes: Vec<_> = work
-        .flat_map(|work| &work.actions)
-        .filter(|planned| planned.may_change())
-        .map(|planned| &planned.action)
-        .collect();
-    let gets_data = |action: &&Action| {
-        matches!(
-            action,
-            Action::RestoreDataDir { .. }
-                | Action::ChangeCluster {
-                    change: ClusterChange::AddMember { .. },
-                    ..
-                }
-        )
-    };
-    changes.iter().any(gets_data)
-        && !changes
-            .iter()
-            .any(|action| matches!(action, Action::ArchiveDataDir { .. }))
+    let work = plan.steps().flat_map(|step| &step.work);
+    let mut actions = work
+        .filter(|work| work.host == *host)
+        .flat_map(|work| &work.actions);
+    let had_data = actions.any(|planned| {
+        planned.may_change() && matches!(planned.action, Action::ArchiveDataDir { .. })
+    });
+    let is_restore =
+        (plan.members.keys()).any(|host| new_data(plan, host) == Some(NewData::Restored));
+    new_data(plan, host).is_some() && !(had_data && is_restore)
 }

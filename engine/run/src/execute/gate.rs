@@ -106,6 +106,9 @@ impl<W: World> Executor<W> {
                 .filter_map(move |planned| planned.action.data_effect(member))
         });
         let effects: Vec<_> = effects.collect();
+        if let Some(failure) = Box::pin(self.check_before_step(step, &effects)).await? {
+            return Ok(Some(failure));
+        }
         self.pass_gate(Some(step.number), &effects).await
     }
 
@@ -120,6 +123,9 @@ impl<W: World> Executor<W> {
     /// After a point of no return, a refusal couldn't leave the cluster as it was.
     pub(super) async fn pass_point_of_no_return(&mut self) -> Result<Option<RunFailure>, RunError> {
         if let Some(failure) = Box::pin(self.test_first_starts()).await? {
+            return Ok(Some(failure));
+        }
+        if let Some(failure) = Box::pin(self.check_before_point_of_no_return()).await? {
             return Ok(Some(failure));
         }
         let failure = self.pass_gate(None, &[DataEffect::Moves]).await?;
@@ -165,7 +171,7 @@ impl<W: World> Executor<W> {
     }
 
     /// If no step is left, a number after all others.
-    fn next_step_number(&self) -> usize {
+    pub(super) fn next_step_number(&self) -> usize {
         let mut left = self.plan.items.iter().skip(self.state.cursor);
         let next = left.find_map(|item| match item {
             PlanItem::Step(step) => Some(step.number),

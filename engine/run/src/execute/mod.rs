@@ -1,6 +1,7 @@
 //! Carries out a plan. [`crate::next()`], [`crate::choose`] and [`crate::after_failure`] decide
 //! what to do; this module does it, and records each event before it acts on it.
 
+mod check_ahead;
 mod cleanup;
 mod copies;
 mod dead_hosts;
@@ -253,6 +254,7 @@ struct Executor<W> {
     /// None once the run has sent an order or has waited.
     last_view: Option<LastView>,
     gate: Gate,
+    ahead: check_ahead::ChecksAhead,
     checks: member_checks::MemberChecks,
     undone_rounds: rounds::UndoneRounds,
     /// The steps that have failed in this process. Only after a rollback does it try such a cleanup
@@ -292,6 +294,7 @@ impl<W: World> Executor<W> {
             quorum: None,
             last_view: None,
             gate: Gate::default(),
+            ahead: Default::default(),
             checks: Default::default(),
             undone_rounds: Default::default(),
             failed_steps: BTreeSet::new(),

@@ -12,6 +12,7 @@ use tokio::task::{JoinError, JoinSet};
 
 use super::deliver::{Mode, OrderEnd, OrderResult, deliver, unknown_outcomes};
 use super::{Executor, RunError};
+use crate::preconditions::empties_listed_member;
 use crate::state::{Impact, WorkPhase};
 use crate::stop::Stop;
 use crate::trials::verified_next;
@@ -83,6 +84,7 @@ impl<W: World> Executor<W> {
             actions,
             timeout_ms,
             verified_next: verified_next(&self.plan, step, host).map(str::to_owned),
+            empties_listed_member: !undo && empties_listed_member(&self.plan, step, work),
             journal: JournalUpdate::default(),
         };
         Some(Task {

@@ -111,6 +111,7 @@ impl<W: World> Executor<W> {
             timeout_ms: step.timeout_ms,
             journal: self.copies.update_for(host),
             verified_next: None,
+            empties_listed_member: false,
         };
         let (events, mut stop) = (
             tokio::sync::mpsc::unbounded_channel().0,

@@ -155,6 +155,7 @@ impl RealWorld {
             container: member
                 .and_then(|spec| spec.container.as_deref())
                 .unwrap_or(""),
+            empties_listed_member: false,
             is_local: self.state.link(host).is_ok_and(|link| link.is_local()),
             journal: JournalRecords::default(),
         }

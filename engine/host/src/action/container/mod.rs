@@ -8,7 +8,7 @@ use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::words;
 
 pub(crate) const ENGINE: &str = include_str!("engine.sh");
-pub(super) const CONTAINER: &str =
+pub(crate) const CONTAINER: &str =
     concat!(include_str!("container.sh"), include_str!("compose.sh"));
 
 /// A tool of the host by its absolute path, or of an image as `ENGINE:IMAGE:PROGRAM`.

@@ -146,14 +146,22 @@ $(mounts_within "$1")
 MOUNTS
 }
 
-# archive DATA_DIR ASIDE: reports where the data is afterwards.
-archive() {
-  protected "$2"
+# can_archive DATA_DIR: sets REAL. Whether etcd still uses the data can only be told after its stop.
+can_archive() {
   protected "$1"
   [ -e "$1" ] || return 0
   [ -d "$1" ] || fail "\`$1\` is not a directory"
-  unused "$REAL"
   no_mount_below "$REAL"
+  ! is_bare "$REAL" || return 0
+  if in_place "$1"; then can_rename "$REAL/member"; else can_rename "$1"; fi
+}
+
+# archive DATA_DIR ASIDE: reports where the data is afterwards.
+archive() {
+  protected "$2"
+  can_archive "$1"
+  [ -e "$1" ] || return 0
+  unused "$REAL"
   if in_place "$1"; then
     kept=$REAL/.runbook-aside-${2##*/}
     if is_bare "$REAL" && [ ! -e "$kept.part" ]; then

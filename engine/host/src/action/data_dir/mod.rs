@@ -4,15 +4,16 @@ use std::sync::LazyLock;
 
 use runbook_model::action::RestoredMember;
 use runbook_model::facts::DataDirOrigin;
-use runbook_model::host::MemberSpec;
 use runbook_model::system_dirs::{ESSENTIAL, RESERVED, SHARED};
+use runbook_model::systemd::unit_name;
 
 use super::call;
 use super::container::tool_word;
+use crate::ProgramContext;
 use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::{NulByte, word};
 
-pub(super) static DATA_DIR: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static DATA_DIR: LazyLock<String> = LazyLock::new(|| {
     let reserved = RESERVED.map(|dir| format!("{dir} | {dir}/*"));
     format!(
         "is_system_dir() {{ case $1 in {} | {} | /home/*/.ssh) ;; *) false ;; esac; }}\n\
@@ -33,15 +34,18 @@ pub(super) const MOVE_DATA: &str = include_str!("move_data.sh");
 /// - `MEMBER_DIR` is the directory if its content has to show that.
 /// - `MEMBER_WAL` and `MEMBER_FILES` are the relative paths of its WAL, and of its configuration and
 ///   certificates, if they are within the directory.
+/// - `MEMBER_UNIT` is its unit, unless runbook starts it itself.
+/// - `LISTED_DIR` is the directory if its data moves away while the cluster still lists the member.
 pub(crate) fn data_dir_variables(
-    member: Option<&MemberSpec>,
+    context: &ProgramContext<'_>,
     libraries: &[&str],
 ) -> Result<String, NulByte> {
     if !libraries.contains(&DATA_DIR.as_str()) {
         return Ok(String::new());
     }
-    let Some(spec) = member.filter(|spec| spec.platform().has_own_host()) else {
-        return Ok("SHARED=\nMEMBER_DIR=\nMEMBER_WAL=\nMEMBER_FILES=\n".to_owned());
+    let Some(spec) = context.member.filter(|spec| spec.platform().has_own_host()) else {
+        let unset = "SHARED=\nMEMBER_DIR=\nMEMBER_WAL=\nMEMBER_FILES=\nMEMBER_UNIT=\nLISTED_DIR=\n";
+        return Ok(unset.to_owned());
     };
 
     let dir = spec.data_dir.as_str();
@@ -60,12 +64,24 @@ pub(crate) fn data_dir_variables(
         .chain(&spec.settings_files)
         .chain(spec.pki_files.values());
     let files: Vec<_> = files.filter_map(relative).collect();
+    let unit = if spec.manager.is_runbook() {
+        String::new()
+    } else {
+        unit_name(&spec.unit)
+    };
+    let listed = if context.empties_listed_member {
+        dir
+    } else {
+        ""
+    };
     Ok(format!(
-        "SHARED={}\nMEMBER_DIR={}\nMEMBER_WAL={}\nMEMBER_FILES={}\n",
+        "SHARED={}\nMEMBER_DIR={}\nMEMBER_WAL={}\nMEMBER_FILES={}\nMEMBER_UNIT={}\nLISTED_DIR={}\n",
         word(shared)?,
         word(undecided)?,
         word(&wal)?,
-        word(&files.join("\n"))?
+        word(&files.join("\n"))?,
+        word(&unit)?,
+        word(listed)?
     ))
 }
 

@@ -134,7 +134,7 @@ link_to() {
 }
 
 directory() {
-  if [ -e "$1" ] && [ ! -d "$1" ]; then fail "\`$1\` exists and is not a directory"; fi
+  can_make_dir "$1"
   make_dir "$1"
   access "$@"
 }
@@ -254,6 +254,7 @@ prepare_file() {
     printf '%s %s\n' "$I" "${use:-0}" >>"$D/files"
     return
   fi
+  can_replace "$1"
   [ -e "$1" ] || [ -L "$1" ] || make_dir_above "$1"
   keep "$1"
   check_room "$3" "$1"
@@ -367,6 +368,7 @@ settle_later() { printf '%s\n' "$1" >>"$D/settle"; }
 remove_file() {
   [ -e "$1" ] || [ -L "$1" ] || return 0
   [ -L "$1" ] || [ -f "$1" ] || fail "\`$1\` is not a regular file"
+  can_replace "$1"
   [ -z "$2" ] || keep "$1" removal
   must rm -f -- "$1"
   settle_later "${1%/*}/"

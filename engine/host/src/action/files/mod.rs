@@ -10,6 +10,7 @@ use crate::names::{BadValue, check_name, normalize_path};
 pub(crate) const FILES: &str = concat!(
     include_str!("files.sh"),
     include_str!("keep.sh"),
+    include_str!("writable.sh"),
     include_str!("../../probe/disks/room.sh"),
     include_str!("labels.sh")
 );

@@ -6,7 +6,7 @@ use super::container::tool_word;
 use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::words;
 
-pub(super) const REHEARSE: &str = include_str!("rehearse.sh");
+pub(crate) const REHEARSE: &str = include_str!("rehearse.sh");
 
 pub(super) fn compile(dir: &str, part: &Rehearsal) -> Result<String, BadValue> {
     let dir = normalize_path(dir)?;

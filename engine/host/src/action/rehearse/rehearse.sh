@@ -60,10 +60,15 @@ prepare_copy() {
   make_dir_above "$dir"
   # Owned by root, so that no one else can replace the files in it.
   must mkdir -m 711 -- "$dir"
-  : >"$dir/.runbook-scratch"
-  must mkdir -m 700 -- "$dir/run"
-  if [ -n "$user" ] && [ "$(id -un)" != "$user" ]; then ids_of "$user" && give "$dir/run" "$IDS"; fi
+  make_copy_dir "$dir" "$user"
   changed
+}
+
+# make_copy_dir DIR USER: marks DIR, and creates the copy's working directory in it.
+make_copy_dir() {
+  must touch -- "$1/.runbook-scratch"
+  must mkdir -m 700 -- "$1/run"
+  if [ -n "$2" ] && [ "$(id -un)" != "$2" ]; then ids_of "$2" && give "$1/run" "$IDS"; fi
 }
 
 # ask_copy DIR ETCDCTL ARGUMENTS...: runs etcdctl against the copy. Sets SAID to its output.
@@ -86,33 +91,38 @@ number_of() {
   case $SAID in *"\"$1\":"[0-9]*) NUMBER=${SAID#*"\"$1\":"} NUMBER=${NUMBER%%[!0-9]*} ;; esac
 }
 
-# launch_copy DIR ETCD NAME USER QUOTA LIFE
+# launch_copy DIR ETCD NAME USER QUOTA LIFE: the copy yields processor and disk to the member.
 launch_copy() {
+  yield='nice -n 19'
+  ! command -v ionice >/dev/null || yield="$yield ionice -c 3"
+  launch_apart "$1" "$2" "$4" "$6" "$yield" "ETCD_NAME=$3" "ETCD_DATA_DIR=$(readlink -f -- "$1")/data" \
+    "ETCD_QUOTA_BACKEND_BYTES=$5" ETCD_LISTEN_CLIENT_URLS=unix://client:1 ETCD_LISTEN_PEER_URLS=unix://peer:1
+}
+
+# launch_apart DIR ETCD USER LIFE PREFIX SETTING...: starts etcd with only these settings, for at most LIFE
+# seconds. PREFIX is a command that runs it, or empty. Sets PID and PSTART.
+launch_apart() {
   umask 077
-  dir=$1
+  dir=$1 etcd=$2 life=$4 prefix=$5
   log=$dir/etcd.log
-  set -- "$2" "$3" "$4" "$5" "$6"
   other=
   if [ -n "$3" ] && [ "$(id -un)" != "$3" ]; then
     ids_of "$3"
     other=--init-groups
     id -u -- "$3" >/dev/null 2>&1 || other=--clear-groups
   fi
+  shift 5
   (
     cd "$dir/run" || exit 126
-    # If memory gets short, the copy is killed, and not the member. The copy also yields processor
-    # and disk.
+    # If memory gets short, the copy is killed, and not the member.
     printf '1000\n' >/proc/self/oom_score_adj
-    etcd=$1 name=$2 quota=$4 life=$5
     launcher_of "$etcd"
     real=$(readlink -f -- "$dir")
-    set -- env -i PATH="$PATH" "ETCD_NAME=$name" "ETCD_DATA_DIR=$real/data" "ETCD_QUOTA_BACKEND_BYTES=$quota" \
-      ETCD_LISTEN_CLIENT_URLS=unix://client:1 ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:1 ETCD_LISTEN_PEER_URLS=unix://peer:1 \
-      ETCD_ENABLE_GRPC_GATEWAY=false TOOL_DIR="$real" TOOL_CWD="$real/run" /bin/sh -c "$LAUNCHER" "$etcd"
+    set -- env -i PATH="$PATH" "$@" ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:1 ETCD_ENABLE_GRPC_GATEWAY=false \
+      TOOL_DIR="$real" TOOL_CWD="$real/run" /bin/sh -c "$LAUNCHER" "$etcd"
     [ -z "$other" ] || set -- setpriv --reuid "${IDS%:*}" --regid "${IDS#*:}" "$other" --inh-caps=-all --no-new-privs "$@"
-    ! command -v ionice >/dev/null || set -- ionice -c 3 "$@"
     # An engine's client can't pass SIGKILL on.
-    exec setsid timeout -k 5 "$life" nice -n 19 "$@"
+    exec setsid timeout -k 5 "$life" $prefix "$@"
   ) </dev/null >"$log" 2>&1 &
   PID=$!
   start_of "$PID"

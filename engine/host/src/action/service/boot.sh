@@ -68,18 +68,55 @@ finish_disabling() {
   must systemctl daemon-reload
 }
 
+# add_drop_in UNIT NAME LINE...: puts it where `systemctl disable` and other tools leave it alone.
+add_drop_in() {
+  d_unit=$1 d_name=$2
+  shift 2
+  for units in /etc/systemd/system.control /usr/local/lib/systemd/system; do
+    d_file=$units/$d_unit.d/$d_name
+    mkdir -p -- "${d_file%/*}" 2>/dev/null && printf '%s\n' "$@" >"$d_file" || continue
+    must sync -- "$d_file" "${d_file%/*}" "$units"
+    must systemctl daemon-reload
+    case $(systemctl show -p DropInPaths -- "$d_unit") in *"$d_file"*) return 0 ;; esac
+    remove_drop_in "$d_unit" "$d_name"
+  done
+  return 1
+}
+
+# remove_drop_in UNIT NAME
+remove_drop_in() {
+  for d_dir in "/etc/systemd/system.control/$1.d" "/usr/local/lib/systemd/system/$1.d"; do
+    [ -e "$d_dir/$2" ] || continue
+    must rm -f -- "$d_dir/$2"
+    must sync -- "$d_dir"
+    rmdir -- "$d_dir" "${d_dir%/*}" 2>/dev/null
+    must systemctl daemon-reload
+  done
+}
+
 # block_boot UNIT: for a unit whose links are read-only. The condition's file is gone after a boot.
 block_boot() {
-  for units in /etc/systemd/system.control /usr/local/lib/systemd/system; do
-    block=$units/$1.d/runbook-disabled.conf
-    mkdir -p -- "${block%/*}" 2>/dev/null || continue
-    printf '%s\n' '# runbook has disabled this unit. To enable it, delete this file and reload systemd.' \
-      '[Unit]' 'ConditionPathExists=/run/runbook-may-start-%n' >"$block" || continue
-    allow_start "$1"
-    must sync -- "$block" "${block%/*}" "$units"
-    must systemctl daemon-reload
-    case $(systemctl show -p DropInPaths -- "$1") in *"$block"*) return 0 ;; esac
-    unblock_boot "$1"
+  add_drop_in "$1" runbook-disabled.conf '# runbook has disabled this unit. To enable it, delete this file and reload systemd.' \
+    '[Unit]' 'ConditionPathExists=/run/runbook-may-start-%n' && allow_start "$1"
+}
+
+# forbid_empty_start DATA_DIR: a member that starts without data, but under its old ID, has forgotten its
+# votes. Disabling its unit doesn't prevent that if another unit wants it.
+forbid_empty_start() {
+  [ "$1" = "$LISTED_DIR" ] && [ -d "$1/member" ] && [ -n "$MEMBER_UNIT" ] && is_wanted_by_others "$MEMBER_UNIT" || return 0
+  add_drop_in "$MEMBER_UNIT" runbook-needs-data.conf \
+    "# runbook has moved this member's data away. To start etcd without data, delete this file and reload systemd." \
+    '[Unit]' "ConditionPathExists=$(printf '%s\n' "$1" | sed 's/%/%%/g')/member" ||
+    fail "\`$MEMBER_UNIT\` cannot be kept from starting without its data"
+}
+
+allow_empty_start() { [ -z "$1" ] || remove_drop_in "$1" runbook-needs-data.conf; }
+
+# is_wanted_by_others UNIT: until its next reload, systemd still lists the links that disable_unit has removed.
+is_wanted_by_others() {
+  use_boot_links "$1"
+  for other in $(systemctl show -p WantedBy -p RequiredBy -p BoundBy -p UpheldBy -p TriggeredBy -- "$1" 2>/dev/null | sed 's/^[A-Za-z]*=//'); do
+    grep -qsF -e "/$other.wants/$1 " -e "/$other.requires/$1 " "$LINKS" || return 0
   done
   return 1
 }
@@ -89,10 +126,8 @@ allow_start() { ! is_boot_blocked "$1" || must touch -- "/run/runbook-may-start-
 
 unblock_boot() {
   is_boot_blocked "$1" || return 0
-  must rm -f -- "$BOOT_BLOCK" "/run/runbook-may-start-$1"
-  must sync -- "${BOOT_BLOCK%/*}"
-  rmdir -- "${BOOT_BLOCK%/*}" "${BOOT_BLOCK%/*/*}" 2>/dev/null
-  must systemctl daemon-reload
+  remove_drop_in "$1" runbook-disabled.conf
+  must rm -f -- "/run/runbook-may-start-$1"
 }
 
 # restore_boot UNIT: takes back what disable_unit has done, unless the unit now asks for other links.
@@ -112,6 +147,12 @@ restore_boot() {
     /lib/systemd/systemd-sysv-install enable "${1%.service}"
   fi
   must rm -f -- "$LINKS"
+}
+
+# can_enable_unit UNIT: a unit that is only blocked still has its links.
+can_enable_unit() {
+  [ "$WHO" = 0 ] && ! is_boot_blocked "$1" && [ ! -w /etc/systemd/system/multi-user.target.wants ] || return 0
+  can_create "/etc/systemd/system/$1"
 }
 
 # enable_unit UNIT: doesn't reload systemd.

@@ -7,8 +7,8 @@ use runbook_model::systemd::unit_name;
 use crate::names::{BadValue, check_name, normalize_path};
 use crate::quote::words;
 
-pub(super) const BOOT: &str = include_str!("boot.sh");
-pub(super) const SERVICE: &str = include_str!("service.sh");
+pub(crate) const BOOT: &str = include_str!("boot.sh");
+pub(crate) const SERVICE: &str = include_str!("service.sh");
 
 pub(super) fn compile(
     unit: &str,
@@ -19,12 +19,7 @@ pub(super) fn compile(
     wait_s: u64,
 ) -> Result<String, BadValue> {
     let unit = check_name("unit", unit)?;
-    let state = match state {
-        ServiceState::Running => "running",
-        ServiceState::Stopped => "stopped",
-        ServiceState::Restarted => "restarted",
-        ServiceState::Reloaded => "reloaded",
-    };
+    let state = state_word(state);
     match manager {
         ServiceManager::Systemd => {
             let wait = wait_s.to_string();
@@ -54,5 +49,14 @@ pub(super) fn compile(
                 words([unit, state, &wait, &binary, &config, &run_dir])?
             ))
         }
+    }
+}
+
+pub(crate) const fn state_word(state: ServiceState) -> &'static str {
+    match state {
+        ServiceState::Running => "running",
+        ServiceState::Stopped => "stopped",
+        ServiceState::Restarted => "restarted",
+        ServiceState::Reloaded => "reloaded",
     }
 }

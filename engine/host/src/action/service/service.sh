@@ -1,7 +1,7 @@
-# Reads a unit's state into LOAD, ACTIVE, SUB, RESTARTS and TYPE.
+# Reads a unit's state into LOAD, ACTIVE, SUB, RESTARTS, TYPE and CAN_START.
 unit_state() {
-  LOAD= ACTIVE= SUB= RESTARTS=0 TYPE=
-  shown=$(systemctl show -p LoadState -p ActiveState -p SubState -p NRestarts -p Type -- "$1") ||
+  LOAD= ACTIVE= SUB= RESTARTS=0 TYPE= CAN_START=
+  shown=$(systemctl show -p LoadState -p ActiveState -p SubState -p NRestarts -p Type -p CanStart -- "$1") ||
     fail 'systemd does not answer' $?
   while IFS= read -r shown_line; do
     case $shown_line in
@@ -10,6 +10,7 @@ unit_state() {
       SubState=*) SUB=${shown_line#*=} ;;
       NRestarts=*) RESTARTS=${shown_line#*=} ;;
       Type=*) TYPE=${shown_line#*=} ;;
+      CanStart=*) CAN_START=${shown_line#*=} ;;
     esac
   done <<STATE
 $shown
@@ -26,18 +27,34 @@ unit_failed() {
   fail "\`$1\` $2; it is $ACTIVE ($SUB), restarted $RESTARTS times" "$3"
 }
 
-# service_systemd UNIT STATE ENABLED WAIT, with the unit's full name
-service_systemd() {
+needs_systemd() {
   [ -d /run/systemd/system ] || fail 'systemd is not running on this host'
-  finish_disabling "$1"
+  command -v systemctl >/dev/null || fail 'this host has no `systemctl`'
+}
+
+# can_change_unit UNIT STATE ENABLED: reads the unit's state, and with ENABLED, its boot state into FILE.
+can_change_unit() {
   unit_state "$1"
   FILE=
   [ -z "$3" ] || FILE=$(boot_state "$1")
-  case $LOAD.$2 in
-    not-found.stopped | masked.stopped) [ "$ACTIVE" = active ] || return 0 ;;
-    not-found.*) fail "there is no unit \`$1\`" ;;
-    masked.*) fail "\`$1\` is masked" ;;
+  [ "$2" != stopped ] || return 0
+  case $LOAD in
+    not-found) fail "there is no unit \`$1\`" ;;
+    masked) fail "\`$1\` is masked" ;;
   esac
+  case $CAN_START.$2.$ACTIVE in
+    no.running.active | no.reloaded.active) ;;
+    no.*) fail "systemd refuses to start \`$1\` (it is $LOAD): \`systemd-analyze verify $1\` or its \`RefuseManualStart\` shows why" ;;
+  esac
+  [ "$3.$FILE" != yes.disabled ] || can_enable_unit "$1"
+}
+
+# service_systemd UNIT STATE ENABLED WAIT, with the unit's full name
+service_systemd() {
+  needs_systemd
+  finish_disabling "$1"
+  can_change_unit "$@"
+  case $LOAD in not-found | masked) [ "$ACTIVE" = active ] || return 0 ;; esac
   at_boot=
   case $3.$FILE in
     # An earlier attempt, or `systemctl enable`, may have brought back only some of its links.
@@ -96,6 +113,7 @@ unit_stop() {
 unit_start() {
   changed
   allow_start "$2"
+  allow_empty_start "$2"
   # After an earlier crash loop, systemd would refuse to start the unit.
   systemctl reset-failed -- "$2" 2>/dev/null
   # With WAIT 0, don't wait: a member without a leader is running, but never reports that it's

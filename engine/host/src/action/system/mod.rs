@@ -4,7 +4,7 @@ use super::call;
 use super::packages::package_words;
 use crate::names::{BadValue, check_name, normalize_path, sysctl_path};
 
-pub(super) const SYSTEM: &str = include_str!("system.sh");
+pub(crate) const SYSTEM: &str = include_str!("system.sh");
 pub(super) const MEASURE: &str = include_str!("measure.sh");
 
 pub(super) fn user(name: &str, home: &str) -> Result<String, BadValue> {

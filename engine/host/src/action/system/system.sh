@@ -1,5 +1,8 @@
+can_add_user() { id -u -- "$1" >/dev/null 2>&1 || can_replace /etc/passwd; }
+
 user() {
   ! id -u -- "$1" >/dev/null 2>&1 || return 0
+  can_add_user "$1"
   must useradd --system --user-group --home-dir "$2" --no-create-home --shell /usr/sbin/nologin -- "$1"
   changed
 }

@@ -8,6 +8,8 @@ use runbook_host::{ForwardOrder, LockCommand, OrderPart, PartKey, ProgramContext
 use runbook_model::action::{Action, Outcome};
 use runbook_model::facts::{HostError, LockFacts};
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::inspection::Answer;
+use runbook_model::precondition::Precondition;
 use runbook_model::program_values::{LateValues, ProgramReport};
 use runbook_run::world::{JournalUpdate, Order, Progress, SetAside, World, WriteError};
 use tokio::sync::mpsc::UnboundedSender;
@@ -18,6 +20,7 @@ use super::lock::{LockTarget, journal_records};
 use super::receipt::HostReceipt;
 use crate::frame;
 use crate::real::host_access::HostAccess;
+use crate::real::observe::exchange::garbled;
 use crate::real::world::RealWorld;
 
 /// Time for a write to succeed and to be readable on every member.
@@ -179,6 +182,27 @@ impl World for RealWorld {
             .await
     }
 
+    fn can_check_preconditions(&self) -> bool {
+        true
+    }
+
+    async fn check_preconditions(
+        &self,
+        host: &HostName,
+        cluster: &str,
+        run: &str,
+        preconditions: &[Precondition],
+    ) -> Result<Vec<Answer>, HostError> {
+        let compile = |nonce: &str| {
+            let context = self.context(nonce, host, cluster, run);
+            runbook_host::check_preconditions(&context, preconditions)
+                .map_err(|error| garbled(host, error))
+        };
+        let frames = self.exchange(host, &compile).await?;
+        let count = preconditions.len();
+        Ok(runbook_host::precondition_answers(count, &frames))
+    }
+
     async fn empty_write(&self, member: &MemberSpec) -> Result<(), WriteError> {
         self.members.empty_write(member).await
     }
@@ -306,6 +330,7 @@ impl OrderExecutor<'_> {
         let Order { cluster, run, .. } = self.order;
         ProgramContext {
             journal: journal_records(&self.order.journal),
+            empties_listed_member: self.order.empties_listed_member,
             ..self.world.context(nonce, self.host, cluster, run)
         }
     }

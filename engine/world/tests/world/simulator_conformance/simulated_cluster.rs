@@ -312,6 +312,7 @@ impl SimulatedCluster {
             actions: vec![action],
             timeout_ms: 20_000,
             verified_next: None,
+            empties_listed_member: false,
             journal: Default::default(),
         };
         let host = self.host(i);

@@ -1,0 +1,37 @@
+# shellcheck shell=sh disable=SC2154
+# Fails with the reason if a path can't be changed. `test -w` may be wrong on network file systems, so a
+# refusal always comes from a real attempt.
+
+# nearest_dir PATH: sets NEAREST to the path if it is a directory, or else to the closest one above it.
+nearest_dir() {
+  NEAREST=$1
+  while [ -n "$NEAREST" ] && [ ! -d "$NEAREST" ]; do NEAREST=${NEAREST%/*}; done
+  NEAREST=${NEAREST:-/}
+}
+
+# can_create PATH: whether its directory takes new entries, or can be created.
+can_create() {
+  nearest_dir "${1%/*}"
+  [ ! -w "$NEAREST" ] || return 0
+  w_try=$NEAREST/.runbook-$RUN-$HOST.try
+  w_said=$(mkdir -- "$w_try" 2>&1) || fail "nothing can be written in \`$NEAREST\`: ${w_said##*: }"
+  rmdir -- "$w_try"
+}
+
+# can_rename PATH: for root, only an attribute or a mount protects a single file or directory.
+can_rename() {
+  can_create "$1"
+  [ "$WHO" = 0 ] && [ -e "$1" ] && [ ! -L "$1" ] && [ ! -w "$1" ] || return 0
+  w_said=$(touch -c -r "$1" -- "$1" 2>&1) || fail "\`$1\` is immutable or read-only: ${w_said##*: }"
+}
+
+can_replace() {
+  [ -L "$1" ] || [ ! -d "$1" ] || fail "\`$1\` is a directory"
+  can_rename "$1"
+}
+
+can_make_dir() {
+  [ ! -d "$1" ] || return 0
+  [ ! -e "$1" ] || fail "\`$1\` exists and is not a directory"
+  can_create "$1"
+}
