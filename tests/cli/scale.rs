@@ -285,3 +285,36 @@ fn a_declared_learner_joins_and_stays_one() {
     run(&["exec", "replace", "-e", "member=etcd4"]);
     assert_is_learner();
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_limit_that_leaves_out_a_newcomer_is_refused_before_any_change() {
+    let cluster = LocalCluster::new(5, 3);
+    let up = ["exec", "scale-up", "-i", "5.inv", "--yes", "-l", "!etcd5"];
+    let output = cluster.sandbox.runbook(&up);
+    let text = format!("{}{}", output.stdout, output.stderr);
+    assert_eq!(output.code, 3, "{text}");
+    assert!(
+        text.contains("in vain") && text.contains("new=HOST"),
+        "{text}"
+    );
+    assert_eq!(cluster.voters().len(), 3);
+    assert!(!cluster.sandbox.path().join("e4").exists());
+}
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_replacement_can_still_start_at_the_removal() {
+    let cluster = LocalCluster::new(3, 3);
+    let start_at = |step| {
+        let words = "exec replace -i 3.inv -e member=etcd3 -C --start-at-step".split(' ');
+        let words: Vec<_> = words.chain([step]).collect();
+        cluster.sandbox.runbook(&words).code
+    };
+    assert_eq!(start_at("Remove it"), 3);
+
+    cluster.kill(3);
+    // Up to 0.6, the removal was the second step.
+    assert_eq!([start_at("Remove it"), start_at("2")], [0, 0]);
+    assert_eq!(start_at("Join"), 3);
+}

@@ -452,3 +452,40 @@ fn accepts_the_stricter_guards_of_release_0_5() {
         output.assert_stderr(0, &["makes the same changes"]);
     }
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_replacement_that_removes_first_is_stale() {
+    use runbook_model::plan::PlanItem;
+
+    let cluster = crate::local_cluster::LocalCluster::new(3, 3);
+    let plan = "plan replace -i 3.inv -e member=etcd3 -o a.plan";
+    cluster.succeeds(&plan.split(' ').collect::<Vec<_>>());
+    let text = fs::read_to_string(cluster.sandbox.path().join("a.plan")).unwrap();
+    let mut saved = read_plan_file(&text).unwrap().saved;
+
+    // Release 0.6 had the point of no return and the removal right before the move.
+    let items = &mut saved.plan.items;
+    let place = |title: &str| {
+        let has_title =
+            |item: &PlanItem| matches!(item, PlanItem::Step(step) if step.title == title);
+        items.iter().position(has_title).unwrap()
+    };
+    let (moves, removes) = (place("Move its data away"), place("Remove it"));
+    items[moves..=removes].rotate_right(2);
+    let steps = items.iter_mut().filter_map(|item| match item {
+        PlanItem::Step(step) => Some(step),
+        _ => None,
+    });
+    for (number, step) in (1..).zip(steps) {
+        step.number = number;
+    }
+    "0.6.0".clone_into(&mut saved.plan.tool);
+    cluster
+        .sandbox
+        .write("a.plan", write_plan_file(&saved).unwrap().0.as_bytes());
+
+    let output = cluster.sandbox.runbook(&["exec", "a.plan", "--yes"]);
+    output.assert_stderr(8, &["0.6.0", "only removes a member once"]);
+    assert_eq!(cluster.voters().len(), 3);
+}

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use runbook_model::action::Action;
 use runbook_model::host::HostName;
 use runbook_model::last_check::Initiator;
-use runbook_model::plan::Source;
+use runbook_model::plan::{Plan, Source};
 use runbook_model::saved_plan::SavedPlan;
 use runbook_model::unstored_diffs::UnstoredDiffs;
 use runbook_model::view::View;
@@ -251,13 +252,19 @@ impl DriftCheck<'_> {
             1 => "one difference".to_owned(),
             n => format!("{n} differences"),
         };
-        let versions = match self.is_of_other_version() {
-            true => format!(
-                ". It was made by runbook {}, and this is version {}, which may plan differently",
+        let versions = if self.is_of_other_version() {
+            let difference = if removes_member_first(&self.saved.plan) {
+                "only removes a member once the host of its replacement is prepared"
+            } else {
+                "may plan differently"
+            };
+            format!(
+                ". It was made by runbook {}, and this is version {}, which {difference}",
                 escape(&self.saved.plan.tool),
                 self.context.environment.tool
-            ),
-            false => String::new(),
+            )
+        } else {
+            String::new()
         };
         Err(Failure::with_message(
             exit::STALE,
@@ -275,6 +282,17 @@ impl DriftCheck<'_> {
         failure.reports.extend(why.reports);
         failure
     }
+}
+
+/// Whether the plan has the order of `replace` up to 0.6, which prepared the host after the removal.
+fn removes_member_first(plan: &Plan) -> bool {
+    let replace = format!("{EMBEDDED}replace.etcdrb");
+    let mut until_join = plan
+        .actions()
+        .map(|planned| &planned.action)
+        .skip_while(|action| action.removed_member().is_none())
+        .take_while(|action| action.added_member().is_none());
+    plan.sources.iter().any(|source| source.name == replace) && until_join.any(Action::is_on_host)
 }
 
 /// The current version of a source; none if it's gone.

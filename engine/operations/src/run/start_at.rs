@@ -59,13 +59,18 @@ const INSERTED_STEPS: &[&[(&str, &str)]] = &[
 /// This was the first step up to 28bf3f71, so starting there still means the whole run.
 const FORMER_FIRST_STEP: (&str, &str) = ("retire", "Save a last backup");
 
+/// Up to 0.6, `replace` removed its member right before it moved the data.
+const MOVED_STEP: (&str, &str) = ("replace", "Remove it");
+const FORMERLY_BEFORE: &str = "Move its data away";
+
 /// Refuses if a step before this one (a title or a number) may change something.
 pub(super) fn check(plan: &Plan, name: Option<&str>, context: &Context) -> Result<(), Failure> {
     let Some(name) = name else {
         return Ok(());
     };
     let first = find(plan, name).ok_or_else(|| unknown_step(plan, name))?;
-    if (plan.runbook.as_str(), name) == FORMER_FIRST_STEP {
+    if (plan.runbook.as_str(), name) == FORMER_FIRST_STEP || is_allowed_in_former_order(plan, name)
+    {
         return Ok(());
     }
     // Steps that are done change nothing, so a number may mean any step up to the first change.
@@ -97,15 +102,41 @@ fn find<'p>(plan: &'p Plan, name: &str) -> Option<&'p PlanStep> {
     titled.or_else(|| plan.steps().find(|step| Some(step.number) == number))
 }
 
+/// The name of the shipped runbook that is this source of the plan.
+fn shipped_name(plan: &Plan, source: usize) -> Option<&str> {
+    let name = &plan.sources.get(source)?.name;
+    name.strip_prefix("embedded:")?.strip_suffix(".etcdrb")
+}
+
+/// Whether the step has moved, and nothing would have changed before it in its former place.
+fn is_allowed_in_former_order(plan: &Plan, name: &str) -> bool {
+    let mut steps: Vec<_> = plan.steps().collect();
+    let is_titled = |step: &PlanStep, title| {
+        shipped_name(plan, step.place.source) == Some(MOVED_STEP.0) && step.title == title
+    };
+    for at in 0..steps.len() {
+        let former = steps[..at]
+            .iter()
+            .rposition(|step| is_titled(step, FORMERLY_BEFORE));
+        if let Some(former) = former
+            && is_titled(steps[at], MOVED_STEP.1)
+        {
+            steps[former..=at].rotate_right(1);
+        }
+    }
+
+    let titled = steps.iter().position(|step| step.title == name);
+    let numbered = || name.parse::<usize>().ok()?.checked_sub(1);
+    let Some(at) = titled.or_else(numbered).filter(|at| *at < steps.len()) else {
+        return false;
+    };
+    let mut earlier = steps[..at].iter().filter(|step| step.skipped.is_none());
+    steps[at].number != at + 1 && earlier.all(|step| step.changing_hosts().next().is_none())
+}
+
 /// The furthest step that has had this number in an earlier release.
 fn former_step(plan: &Plan, number: usize) -> Option<&PlanStep> {
-    let runbook = |source: usize| {
-        plan.sources
-            .get(source)?
-            .name
-            .strip_prefix("embedded:")?
-            .strip_suffix(".etcdrb")
-    };
+    let runbook = |source| shipped_name(plan, source);
     // Users' runbooks can only `run` a shipped one since 9ea03302, the third entry from the end.
     let too_early = if runbook(0).is_some() { 0 } else { 3 };
     let releases = &INSERTED_STEPS[..INSERTED_STEPS.len() - too_early];
@@ -167,13 +198,14 @@ fn earlier_changes(plan: &Plan, first: &PlanStep, pending: &PlanStep) -> Failure
 mod tests {
     use std::fs::read_to_string;
 
-    use super::{FORMER_FIRST_STEP, INSERTED_STEPS};
+    use super::{FORMER_FIRST_STEP, INSERTED_STEPS, MOVED_STEP};
 
     #[test]
     fn every_step_that_moves_a_number_is_listed() {
         let read = |path: &str| {
             read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
         };
+        let moved = [FORMER_FIRST_STEP, MOVED_STEP];
         // With the number of entries in `INSERTED_STEPS` that the release already had.
         for (release, known) in [
             ("0f41864", 2),
@@ -188,7 +220,7 @@ mod tests {
             let steps: Vec<_> = stored
                 .lines()
                 .filter_map(|line| line.split_once(".etcdrb "))
-                .filter(|step| *step != FORMER_FIRST_STEP)
+                .filter(|step| !moved.contains(step))
                 .collect();
             assert!(steps.len() > 50);
             for before in steps.chunk_by(|a, b| a.0 == b.0) {
@@ -199,7 +231,7 @@ mod tests {
                     .filter_map(|line| line.trim().strip_prefix("step \"")?.split('"').next());
                 let now: Vec<_> = titles
                     .map(|title| (name, title))
-                    .filter(|step| !inserted.contains(step) && *step != FORMER_FIRST_STEP)
+                    .filter(|step| !inserted.contains(step) && !moved.contains(step))
                     .collect();
                 assert!(
                     now.starts_with(before),
