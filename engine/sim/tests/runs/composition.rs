@@ -94,7 +94,7 @@ const VERSIONS: [&str; 3] = ["3.5.36", "3.6.17", "3.7.4"];
 const RUN_IDS: [&str; 3] = ["first-run", "second-run", "joint-run"];
 
 impl Start {
-    fn inventory(self, more: &str) -> Inventory {
+    pub fn inventory(self, more: &str) -> Inventory {
         let hosts = if self == Self::SpareHosts { 5 } else { 3 };
         let sha256 = "ab".repeat(32);
         let variables = format!(
@@ -167,14 +167,19 @@ impl Shipped {
         format!("run \"{}.etcdrb\" {word} {with}\n", self.name)
     }
 
-    async fn exec(&self, inventory: &Inventory, world: &SimWorld, run: &str) -> Ending {
-        let checked = check_shipped(self.name);
+    /// Its values as `-e` gives them.
+    pub fn arguments(&self) -> BTreeMap<String, serde_json::Value> {
         let arguments = self.with.iter().map(|(name, value)| {
             let json = serde_json::from_str(value).unwrap_or_else(|_| (*value).into());
             ((*name).to_owned(), json)
         });
+        arguments.collect()
+    }
+
+    async fn exec(&self, inventory: &Inventory, world: &SimWorld, run: &str) -> Ending {
+        let checked = check_shipped(self.name);
         let command = Command {
-            arguments: arguments.collect(),
+            arguments: self.arguments(),
             run,
             ..Command::new(&checked, inventory)
         };

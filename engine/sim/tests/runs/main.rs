@@ -16,6 +16,7 @@ mod conditions;
 mod crash;
 mod dead_hosts;
 mod discovery;
+mod failing_actions;
 mod faults;
 mod final_quorum;
 mod incidents;
