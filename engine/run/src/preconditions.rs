@@ -42,6 +42,7 @@ pub(crate) fn later_actions<'p>(plan: &'p Plan, state: &RunState) -> Vec<LaterAc
                 unpredictable.insert(&work.host);
             }
 
+            let member = plan.members.get(&work.host);
             let earlier = changes.entry(&work.host).or_default();
             for planned in &work.actions {
                 if is_certain(step, planned) && !unpredictable.contains(&work.host) {
@@ -56,7 +57,9 @@ pub(crate) fn later_actions<'p>(plan: &'p Plan, state: &RunState) -> Vec<LaterAc
                 if may_change_anything(plan, work, planned) {
                     unpredictable.insert(&work.host);
                 }
-                if planned.may_change() {
+                // A member may have started since the plan, and the stop's own guards decide about that.
+                let stops = planned.action.data_effect(member) == Some(DataEffect::Stops);
+                if planned.may_change() || stops {
                     earlier.push(&planned.action);
                 }
             }
