@@ -244,6 +244,9 @@ fn snapshot_fits(members: &[HostName], path: &str, view: &View) -> Verdict {
             return CheckResult::Failed(format!("`{host}` has no etcd"));
         };
         match &found.needs_version {
+            Some(_) if etcd.version.is_empty() => {
+                CheckResult::Failed(format!("`{}` on `{host}` prints no version", etcd.path))
+            }
             Some(needed) if minor_version(&etcd.version) < minor_version(needed) => {
                 CheckResult::Failed(format!(
                     "the snapshot was written by etcd {needed} or later, `{host}` has {}",
