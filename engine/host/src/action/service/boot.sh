@@ -74,7 +74,8 @@ add_drop_in() {
   shift 2
   for units in /etc/systemd/system.control /usr/local/lib/systemd/system; do
     d_file=$units/$d_unit.d/$d_name
-    mkdir -p -- "${d_file%/*}" 2>/dev/null && printf '%s\n' "$@" >"$d_file" || continue
+    mkdir -p -- "${d_file%/*}" 2>/dev/null || continue
+    printf '%s\n' "$@" >"$d_file" || continue
     must sync -- "$d_file" "${d_file%/*}" "$units"
     must systemctl daemon-reload
     case $(systemctl show -p DropInPaths -- "$d_unit") in *"$d_file"*) return 0 ;; esac
