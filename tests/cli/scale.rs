@@ -304,6 +304,39 @@ fn a_limit_that_leaves_out_a_newcomer_is_refused_before_any_change() {
 
 #[runbook_test::needs(server)]
 #[test]
+fn a_limit_leaves_no_half_of_a_replacement() {
+    let cluster = LocalCluster::new(4, 3);
+    let replace = "replace -i 4.inv -e member=etcd2";
+    for (words, code, text) in [
+        (
+            format!("{replace} -e with=etcd4 -l !etcd4"),
+            10,
+            "keeps etcd4 from joining",
+        ),
+        (format!("{replace} -l etcd2"), 10, "doesn't remove etcd2"),
+        (
+            format!("{replace} -l etcd4 -e with=etcd4 -C"),
+            0,
+            "doesn't remove etcd2",
+        ),
+        ("scale-up -i 4.inv -l !etcd4".to_owned(), 3, "in vain"),
+    ] {
+        let words = format!("exec {words} --yes");
+        let output = cluster
+            .sandbox
+            .runbook(&words.split(' ').collect::<Vec<_>>());
+        let screen = format!("{}{}", output.stdout, output.stderr);
+        assert!(
+            output.code == code && screen.contains(text),
+            "{words}: {}: {screen}",
+            output.code
+        );
+    }
+    assert_eq!(cluster.voters(), ["etcd1", "etcd2", "etcd3"]);
+}
+
+#[runbook_test::needs(server)]
+#[test]
 fn a_replacement_can_still_start_at_the_removal() {
     let cluster = LocalCluster::new(3, 3);
     let start_at = |step| {

@@ -1,6 +1,6 @@
 //! Finds an `ensure` that waits for a member which doesn't serve, and which no step starts.
 
-use runbook_model::guard::{Guard, Verdict, listed_member};
+use runbook_model::guard::{Guard, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::plan::{PlanStep, PlannedGuard};
 
@@ -17,7 +17,6 @@ impl PlanBuilder<'_> {
             .collect();
         let view = &self.prediction.view;
         if !planned.is_binding()
-            || changed.is_empty()
             || self.has_own_program
             || changed.iter().any(|host| host.is_here())
             || view.cluster.membership().is_none()
@@ -30,12 +29,11 @@ impl PlanBuilder<'_> {
         missing.retain(|host| view.cluster.status(host).is_none() && !changed.contains(&host));
         missing.dedup();
         let mut left_out = missing.clone();
-        left_out
-            .retain(|host| !self.prepared.is_allowed(host) && listed_member(host, view).is_none());
+        left_out.retain(|host| self.kept_from_joining.contains(host));
 
         if !left_out.is_empty() {
             self.refuse_for_limit(planned, &left_out);
-        } else if !missing.is_empty() {
+        } else if !missing.is_empty() && !changed.is_empty() {
             self.warn_about_missing(planned, &missing);
         }
     }
@@ -53,7 +51,7 @@ impl PlanBuilder<'_> {
 
     fn refuse_for_limit(&mut self, planned: &PlannedGuard, left_out: &[HostName]) {
         let observed = format!(
-            "the run would make its changes, and then wait in vain for {}, which `--limit` keeps from joining",
+            "the run would wait in vain for {}, which `--limit` keeps from joining",
             join_names(left_out)
         );
         if (self.certain_refusals.iter()).any(|known| known.verdict.headline() == observed) {

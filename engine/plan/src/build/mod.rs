@@ -18,6 +18,7 @@ mod last_check;
 mod later_backups;
 mod later_programs;
 mod later_values;
+mod limited_members;
 mod lockouts;
 mod losses;
 mod pacing;
@@ -196,6 +197,8 @@ struct PlanBuilder<'a> {
     /// Guards of steps that don't hold now, and that no earlier step fixes. It is better to refuse
     /// before the first step than halfway.
     certain_refusals: Vec<PlannedGuard>,
+    /// The hosts that a step would add as members, but for `--limit`.
+    kept_from_joining: Vec<HostName>,
     /// What would go wrong where the run stops or starts a member.
     hazards: Vec<Hazard>,
     /// Whether members were found that would refuse each other.
@@ -269,6 +272,7 @@ impl<'a> PlanBuilder<'a> {
             implied: Vec::new(),
             undecided: Vec::new(),
             certain_refusals: Vec::new(),
+            kept_from_joining: Vec::new(),
             hazards: Vec::new(),
             has_distrust: false,
             is_opaque: false,

@@ -47,6 +47,7 @@ impl<'a> PlanBuilder<'a> {
             ..self.scope(&self.prediction.view)
         };
         let mut hosts = eval_hosts(&scope, &step.on)?;
+        self.check_limit_on_members(step, &hosts)?;
         let is_outside_limit =
             !hosts.is_empty() && !hosts.iter().any(|host| self.prepared.is_allowed(host));
         hosts.retain(|host| self.prepared.is_allowed(host));
