@@ -1,6 +1,7 @@
 //! Lets a run continue without the hosts that the operator has attested as dead. A member's host is
 //! never left behind: the plan's steps and guards count on that member.
 
+use runbook_model::advice::command::UNLOCK;
 use runbook_model::event::Event;
 use runbook_model::facts::ProbeRequest;
 use runbook_model::guard::Guard;
@@ -38,7 +39,8 @@ impl<W: World> Executor<W> {
             step: 0,
             host: host.clone(),
             text: format!(
-                "the run left `{host}` behind, because it was attested as dead: its work there may be half done"
+                "the run left `{host}` behind, because it was attested as dead: its work there may be half done. If the host comes back, `{}` releases its lock",
+                UNLOCK.with(&self.plan.run)
             ),
         });
         self.record(warnings.collect())
