@@ -18,7 +18,7 @@ pub(crate) struct LaterAction<'p> {
     pub step: &'p PlanStep,
     pub host: &'p HostName,
     action: &'p Action,
-    /// The changes on its host until then.
+    /// The changes and stops on its host until then.
     earlier: Vec<&'p Action>,
     /// The cluster is down now, and is back before this action. Its failure is no reason to stay down.
     pub follows_recovery: bool,

@@ -49,6 +49,22 @@ can_use_container() {
   read_container
 }
 
+# has_first_command UNIT WRITTEN...: the trial only runs etcd itself. Nothing is certain about the unit's later
+# commands, which the first one may create, or about a place that the unit mounts or fills when it starts.
+has_first_command() {
+  f_unit=$1
+  shift
+  [ -z "$(systemctl show --value -p ExecCondition -p RootDirectory -p RootImage -p BindPaths -p BindReadOnlyPaths -- "$f_unit")" ] || return 0
+  [ "$(systemctl show --value -p NeedDaemonReload -- "$f_unit")" = no ] || return 0
+  f_first=$(for f_kind in ExecStartPre ExecStart; do systemctl show --value -p "$f_kind" -- "$f_unit"; done | grep -m 1 .)
+  case $f_first in '{ path=/run/'*) return 0 ;; '{ path=/'*'; ignore_errors=no ;'*) ;; *) return 0 ;; esac
+  f_path=${f_first#*=}
+  f_path=${f_path%% ;*}
+  for f_written; do [ "$f_written" != "$f_path" ] || return 0; done
+  [ "$WHO" != 0 ] || [ -x "$f_path" ] || [ -z "$(ls -A -- "${f_path%/*}/")" ] ||
+    fail "\`$f_unit\` starts with \`$f_path\`, which is missing or not executable"
+}
+
 # A kubelet that systemd keeps restarting may still come up in time.
 kubelet_runs() {
   ! grep -qsx kubelet /proc/[0-9]*/comm || return 0

@@ -68,6 +68,10 @@ fn compile(precondition: &Precondition) -> Result<String, BadValue> {
                 [unit, state_word(*state).into(), enabled.into()],
             )
         }
+        Precondition::FirstCommand { unit, written } => {
+            let unit = unit_name(check_name("unit", unit)?);
+            call("has_first_command", [&[unit], &written[..]].concat())
+        }
         Precondition::Kubelet => Ok("kubelet_runs".to_owned()),
         Precondition::Container(container) => call(
             "can_use_container",

@@ -213,6 +213,10 @@ fn preconditions(context: &ProgramContext<'_>) -> String {
         Precondition::NoData {
             data_dir: "/var/lib/etcd".to_owned(),
         },
+        Precondition::FirstCommand {
+            unit: "etcd".to_owned(),
+            written: texts(["/etc/etcd/etcd.conf"]),
+        },
         Precondition::Port {
             endpoint: Endpoint {
                 address: "10.0.0.1".to_owned(),

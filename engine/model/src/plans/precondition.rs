@@ -40,6 +40,8 @@ pub enum Precondition {
         /// It has to start at boot afterward.
         is_enabled: bool,
     },
+    /// The unit's first command exists, unless it's among the files that the run writes until then.
+    FirstCommand { unit: String, written: Vec<String> },
     /// The kubelet runs, so that it can start a static pod.
     Kubelet,
     /// The engine answers, and has the container.
@@ -204,6 +206,13 @@ pub fn start_preconditions(
         all.clear();
     }
 
+    if installation.runtime == Runtime::Unit && spec.manager == ServiceManager::Systemd {
+        let resources = earlier.iter().flat_map(|action| action.resources());
+        all.push(Precondition::FirstCommand {
+            unit: spec.unit.clone(),
+            written: resources.filter_map(file_path).collect(),
+        });
+    }
     if let Some(etcd) = binary(installation) {
         all.push(Precondition::Trial(StartTrial {
             etcd: etcd.to_owned(),
@@ -216,6 +225,13 @@ pub fn start_preconditions(
     }
     all.retain(|precondition| !precondition.is_touched_by(earlier));
     all
+}
+
+fn file_path(resource: Resource<'_>) -> Option<String> {
+    let Resource::File { path, .. } = resource else {
+        return None;
+    };
+    Some(path.to_owned())
 }
 
 fn stopped(action: &Action) -> Option<&str> {
@@ -287,7 +303,7 @@ impl Precondition {
             | Self::Movable { data_dir: path }
             | Self::NoData { data_dir: path } => resources.any(|other| changes_place(other, path)),
             Self::Room { .. } => resources.any(may_free_space),
-            Self::Unit { .. } => resources.any(may_define_unit),
+            Self::Unit { .. } | Self::FirstCommand { .. } => resources.any(may_define_unit),
             Self::Trial(trial) => resources.any(|other| {
                 may_define_unit(other)
                     || may_free_space(other)
