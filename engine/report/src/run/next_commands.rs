@@ -38,13 +38,7 @@ pub(crate) fn next_commands(
         }
         steps
     };
-    let without_dead_hosts = || {
-        let hosts = silent_hosts(tracker, plan)?;
-        Some(Suggestion::new(
-            command(RESUME).overrides([ATTESTED_DEAD]),
-            format!("continues without {hosts}; only for a host that is off for good"),
-        ))
-    };
+    let without_hosts = || without_dead_hosts(tracker, plan, flags);
     match end {
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
         _ if end.is_declined() => NextSteps::default(),
@@ -59,7 +53,7 @@ pub(crate) fn next_commands(
         RunEnd::Failed { .. } => resume(Some("fix the cause of the failure above")),
         RunEnd::Unreachable { .. } => {
             let mut steps = resume(Some("make the host reachable again"));
-            steps.alternatives.extend(without_dead_hosts());
+            steps.alternatives.extend(without_hosts());
             steps
         }
         RunEnd::Interrupted => resume(None),
@@ -73,7 +67,7 @@ pub(crate) fn next_commands(
                 repeat,
                 "also repeats what the hosts can't report",
             ));
-            steps.alternatives.extend(without_dead_hosts());
+            steps.alternatives.extend(without_hosts());
             let gives_up =
                 "gives the run up; its changes stay, and its hosts are locked until then";
             steps.or(Suggestion::new(command(UNLOCK), gives_up))
@@ -107,6 +101,15 @@ pub(crate) fn next_commands(
             steps
         }
     }
+}
+
+fn without_dead_hosts(tracker: &Tracker, plan: &Plan, flags: &str) -> Option<Suggestion> {
+    let hosts = silent_hosts(tracker, plan)?;
+    let resume = RESUME.on(flags).operand(&plan.run);
+    Some(Suggestion::new(
+        resume.overrides([ATTESTED_DEAD]),
+        format!("continues without {hosts}; only for a host that is off for good"),
+    ))
 }
 
 /// The hosts that didn't get their work, or didn't report its end. None if there are none, or if one of
