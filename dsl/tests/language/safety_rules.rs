@@ -189,6 +189,6 @@ fn data_only_moves_before_a_removal_that_is_sure_to_come() {
     assert_eq!(codes("stopped disabled", "", ""), []);
     assert!(codes("stopped", "", "").contains(&Code::DataWhileRunning));
     assert!(codes("stopped disabled", start, "").contains(&Code::DataOutsideOutage));
-    let maybe = codes("stopped disabled", "", "when count(members) > 3");
+    let maybe = codes("stopped disabled", "", "when reachable(members)");
     assert!(maybe.contains(&Code::DataOutsideOutage), "{maybe:?}");
 }
