@@ -75,8 +75,8 @@ pub struct StartTrial {
 /// The preconditions of an action, without those that one of the `earlier` changes on its host may
 /// still fulfill.
 pub fn preconditions(action: &Action, earlier: &[&Action]) -> Vec<Precondition> {
-    let mut all = of_runtime(action);
-    all.extend(action.resources().flat_map(of_resource));
+    let mut all = runtime_preconditions(action);
+    all.extend(action.resources().flat_map(resource_preconditions));
     if let Action::InstallArchive { bin_dir, .. } = action {
         all.push(Precondition::File {
             path: format!("{bin_dir}/etcd"),
@@ -87,7 +87,7 @@ pub fn preconditions(action: &Action, earlier: &[&Action]) -> Vec<Precondition> 
     all
 }
 
-fn of_runtime(action: &Action) -> Vec<Precondition> {
+fn runtime_preconditions(action: &Action) -> Vec<Precondition> {
     if let Action::Service {
         unit,
         manager: ServiceManager::Systemd,
@@ -132,9 +132,9 @@ fn of_runtime(action: &Action) -> Vec<Precondition> {
     Vec::new()
 }
 
-fn of_resource(resource: Resource<'_>) -> Vec<Precondition> {
+fn resource_preconditions(resource: Resource<'_>) -> Vec<Precondition> {
     match resource {
-        Resource::File { path, state } => of_file(path, state),
+        Resource::File { path, state } => file_preconditions(path, state),
         Resource::DataDir { path, change, .. } => {
             let data_dir = path.to_owned();
             match change {
@@ -161,7 +161,7 @@ fn of_resource(resource: Resource<'_>) -> Vec<Precondition> {
     }
 }
 
-fn of_file(path: &str, state: FileState<'_>) -> Vec<Precondition> {
+fn file_preconditions(path: &str, state: FileState<'_>) -> Vec<Precondition> {
     let path = path.to_owned();
     let sha256 = match state {
         FileState::Directory(_) => return vec![Precondition::Directory { path }],

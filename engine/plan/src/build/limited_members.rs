@@ -68,7 +68,8 @@ impl PlanBuilder<'_> {
             return Ok(());
         }
 
-        let (names, excluded) = (join_names(&hosts), join_names(excluded));
+        let names = join_names(&hosts);
+        let excluded = join_names(excluded);
         let why = format!("`--limit` leaves out {excluded}, so the run doesn't remove {names}");
         if self.has_changed(|host, action| {
             hosts.contains(host) && matches!(action, Action::ArchiveDataDir { .. })

@@ -89,7 +89,8 @@ fn only_an_attestation_resumes_a_run_without_it() {
 fn a_rollback_names_what_stays_on_it() {
     run(async {
         let (world, journal, _) = start(0, TWO_STEPS, DEATH).await;
-        let (ledger, records) = (Box::new(journal.clone()), journal.records());
+        let ledger = Box::new(journal.clone());
+        let records = journal.records();
         let undone = rollback(Arc::new(world.clone()), ledger, &records, attested()).await;
         let RunEnd::RolledBack { except, .. } = undone.unwrap().end else {
             panic!("it wasn't rolled back");
