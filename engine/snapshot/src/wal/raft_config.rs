@@ -61,6 +61,10 @@ impl Membership {
         }
     }
 
+    pub fn ids(&self) -> BTreeSet<u64> {
+        self.members.iter().map(|member| member.id).collect()
+    }
+
     /// The members whose role no later entry can change: the voters, and the learners that can't be
     /// promoted.
     pub fn settled(&self) -> RaftConfig {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use runbook_backups::{PlainSnapshot, TemporaryFile, describe_database, members_on_disk};
 use runbook_host::DatabasePart;
 use runbook_host::text::escape_line;
+use runbook_model::cluster::Member;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::keys::KeyName;
 use runbook_model::stored::{DiskQuery, LoggedWrite, StoredData, StoredDatabase, StoredLog, Write};
@@ -65,9 +66,34 @@ impl RealWorld {
         }
         if let Some(wal) = &sent.wal {
             stored.members = members_on_disk(stored.sound_database(), wal);
+            if stored.members.is_empty() && !matches!(query, DiskQuery::Entries(..)) {
+                let listed = Box::pin(self.members_by_raft(spec, &stored, wal)).await;
+                stored.members = listed.unwrap_or_default();
+            }
         }
         (stored.log, stored.changed_s) = (sent.wal.as_deref().map(describe_log), sent.changed_s);
         Ok(stored)
+    }
+
+    /// The database of etcd 3.4 keeps the members that a restore has dropped. Raft's snapshot and the
+    /// WAL say which of them are left. None if these don't show the whole list.
+    async fn members_by_raft(
+        &self,
+        spec: &MemberSpec,
+        stored: &StoredData,
+        wal: &Wal,
+    ) -> Option<Vec<Member>> {
+        let database = stored.sound_database()?;
+        let (mut membership, index) = self.read_raft_snapshot(spec).await.ok()?;
+        if wal.damage.is_some() || wal.base_index > index {
+            return None;
+        }
+        membership.follow(wal, index, true);
+
+        let ids = membership.ids();
+        let named = database.members.iter().filter(|one| ids.contains(&one.id));
+        let members: Vec<_> = named.cloned().collect();
+        (members.len() == ids.len()).then_some(members)
     }
 
     /// A large database takes several more blocks than the `first`, one after another. A recovery

@@ -232,7 +232,10 @@ impl RealWorld {
     }
 
     /// Also returns the index of its last entry. A young cluster has no snapshot yet.
-    async fn read_raft_snapshot(&self, spec: &MemberSpec) -> Result<(Membership, u64), String> {
+    pub(crate) async fn read_raft_snapshot(
+        &self,
+        spec: &MemberSpec,
+    ) -> Result<(Membership, u64), String> {
         let sent = self.receive(&spec.host, self.transfer(), |context| {
             runbook_host::send_raft_snapshot(context, spec)
         });
