@@ -3,6 +3,8 @@
 //! Only variables that the inventory sets are claims. Discovery gives the others the values that the
 //! host has.
 
+use std::borrow::Cow;
+
 use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 
 use super::{Installation, Runtime};
@@ -95,7 +97,15 @@ pub(crate) fn differences(
 
 /// Only for the settings that the process shows.
 fn process_differences(spec: &MemberSpec, process: &EtcdProcess) -> Vec<SettingDifference> {
-    let mut found = settings_differences(spec, &process.settings);
+    // A relative data directory, such as etcd's default, is in the process's working directory.
+    let mut settings = Cow::Borrowed(&process.settings);
+    if let Some(dir) = &process.data_dir
+        && !settings.value("data-dir").starts_with('/')
+    {
+        settings.to_mut().set("data-dir", dir, "running process");
+    }
+
+    let mut found = settings_differences(spec, &settings);
     found.retain(|difference| {
         process.shows(match difference.variable {
             Some("etcd_name") => "name",

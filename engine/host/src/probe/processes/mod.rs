@@ -73,6 +73,11 @@ impl ProbeAnswers<'_> {
         let needs_environment = MEMBER_FLAGS.iter().any(|flag| settings.get(flag).is_none());
         let has_hidden_settings = reads_file || needs_environment && hides_variables.is_set();
         let data_dir = data_dir(&settings, directory).filter(|_| !reads_file);
+        // Empty settings mean that none could be read. This etcd was read, and has only defaults.
+        if settings.is_empty() && !has_hidden_settings {
+            let name = settings.value("name").to_owned();
+            settings.set("name", &name, RUNNING);
+        }
         // The current time and the process's start, in hundredths of a second.
         let age = || {
             i64::try_from(now.number::<u64>()?.checked_sub(started.number()?)?)
