@@ -6,8 +6,9 @@ use std::path::Path;
 use runbook_model::action::{CertificateNames, CertificateRequest};
 use runbook_model::facts::FileKind;
 use runbook_model::guard::{certificates, listed_member};
-use runbook_model::host::MemberSpec;
+use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::installation::{SettingsOwner, next_settings};
+use runbook_model::peer_tls::peer_checks;
 use runbook_model::view::Needs;
 use runbook_model::view::View;
 use runbook_pki::layout::Layout;
@@ -229,7 +230,8 @@ pub(super) fn lacking_names(context: &VerbContext<'_>, spec: &MemberSpec) -> Vec
     all
 }
 
-/// Whether a certificate on the member's host lacks a name, or expires within `renew_s` seconds.
+/// Whether a certificate on the member's host lacks a name, or expires within `renew_s` seconds. A
+/// renewal also replaces one that all peers refuse, such as one from another CA.
 pub(super) fn fall_short(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
@@ -239,6 +241,15 @@ pub(super) fn fall_short(
     let mut found = certificates([&spec.host], context.observed).into_iter();
     found.any(|c| c.host.is_some() && c.kind != "CA" && Some(c.not_after) <= limit)
         || !lacking_names(context, spec).is_empty()
+        || (renew_s.is_some() && is_refused_by_all(context.observed, &spec.host))
+}
+
+/// If only some peers refuse it, their own CA files are at fault.
+fn is_refused_by_all(view: &View, owner: &HostName) -> bool {
+    let checks = peer_checks(view, true);
+    let verifiers = checks.iter().filter(|check| check.owner == owner).count();
+    let refusals = view.refused_certificates.iter();
+    verifiers > 0 && refusals.filter(|one| one.owner == *owner).count() >= verifiers
 }
 
 /// Whether the member has certificates of which this machine has no copy, and gets none by default.
