@@ -17,8 +17,9 @@ impl View {
         });
         let healthy = self.cluster.serving();
         let healthy = healthy.filter(|(_, s)| self.votes.is_healthy_voter(s));
-        // Members of different clusters don't add up.
-        let ids: Vec<_> = healthy.map(|(_, s)| s.cluster_id).collect();
+        // Members of different clusters don't add up, and two names may lead to the same member.
+        let members: BTreeSet<_> = healthy.map(|(_, s)| (s.cluster_id, s.member_id)).collect();
+        let ids: Vec<_> = members.iter().map(|(cluster_id, _)| *cluster_id).collect();
         let sizes = ids
             .iter()
             .map(|id| ids.iter().filter(|other| *other == id).count());
