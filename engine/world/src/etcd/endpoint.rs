@@ -35,6 +35,10 @@ impl ClientEndpoint {
                 SilentCause::NoRoute,
                 format!("ssh doesn't forward to {self}"),
             )
+        } else if self.route == Route::Kubectl {
+            // A forward also ends like this if etcd exits, and a pod's settings show its scheme.
+            let why = format!("the connection to {self} through `kubectl port-forward` was closed");
+            ConnectError::new(SilentCause::Error, why)
         } else {
             ConnectError::new(cause, format!("{self} closes the connection {why}"))
         }

@@ -20,6 +20,8 @@ use crate::real::apply::orders::OrderExecutor;
 const POLL: Duration = Duration::from_millis(500);
 /// With the kubelet's pauses, this many attempts take over two minutes.
 const MOST_EXITS: u64 = 6;
+/// A member that already has its data has nothing to wait for.
+const MOST_EXITS_WITH_DATA: u64 = 3;
 const DONE: Outcome = Outcome::Done { changed: true };
 
 impl OrderExecutor<'_> {
@@ -67,10 +69,8 @@ impl OrderExecutor<'_> {
         at: usize,
         deadline: Instant,
     ) -> Result<Outcome, HostError> {
-        match method {
-            // The promotion waits for the member.
-            JoinMethod::StartFirst => return Ok(DONE),
-            JoinMethod::PromoteFirst => {}
+        let most_exits = match method {
+            JoinMethod::StartFirst | JoinMethod::PromoteFirst => MOST_EXITS_WITH_DATA,
             JoinMethod::InOwnPod => {
                 let limit = Instant::now() + Duration::from_secs(START_TIME_S.unsigned_abs());
                 self.await_member(pod, 1, limit).await?;
@@ -81,9 +81,10 @@ impl OrderExecutor<'_> {
                 {
                     return Ok(error.into());
                 }
+                MOST_EXITS
             }
-        }
-        if self.await_member(pod, MOST_EXITS, deadline).await? {
+        };
+        if self.await_member(pod, most_exits, deadline).await? {
             return Ok(DONE);
         }
         Ok(failed(format!(
