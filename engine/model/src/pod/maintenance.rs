@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::PodFacts;
-use crate::action::Action;
+use crate::action::{Action, ServiceState};
 use crate::guard::Verdict;
 use crate::host::HostName;
 use crate::installation::{Hazard, Installation, Runtime};
@@ -21,6 +21,10 @@ pub const PROGRAM_DIR: &str = "/runbook/bin";
 pub const STOP_HOOK: &str = "stop-hook";
 /// For Bitnami's image, which restores from the chart's own snapshots.
 pub const OWN_RECOVERY_TASK: &str = "the image's own recovery would undo a restore, so turn it off until the repair is done: with `kubectl`, not with Helm, which would delete the PVC with the chart's snapshots; before you turn it on again, delete `/snapshots/.disaster_recovery`";
+/// While this file exists, that image replaces the data of each pod that starts.
+pub const RECOVERY_MARKER: &str = "/snapshots/.disaster_recovery";
+pub const END_OWN_RECOVERY: &str =
+    "delete `/snapshots/.disaster_recovery` through a pod that serves";
 pub const DISK_UNREAD: &str = "a pod's disk can only be read during a run";
 
 /// Why a run can't do something with a pod.
@@ -36,6 +40,7 @@ pub struct PodObstacle {
 pub enum PodWork {
     /// Any stop, start, or work on its claim.
     Any,
+    Start,
     Restore,
     Join,
 }
@@ -131,6 +136,9 @@ impl Installation<'_> {
         };
         let is_done = |work| match work {
             PodWork::Any => matches!(action, Action::Pod { .. }),
+            PodWork::Start => {
+                matches!(action, Action::Pod { state, .. } if *state != ServiceState::Stopped)
+            }
             PodWork::Restore => matches!(action, Action::RestoreDataDir { .. }),
             PodWork::Join => matches!(action, Action::Pod { join: Some(_), .. }),
         };

@@ -20,8 +20,8 @@ use crate::secret::SecretText;
 use crate::view::View;
 
 pub use maintenance::{
-    DISK_UNREAD, FINALIZER, JoinMethod, OWN_RECOVERY_TASK, PROGRAM_DIR, PodJoin, PodObstacle,
-    PodWork, STOP_HOOK, TOOLS_IMAGE,
+    DISK_UNREAD, END_OWN_RECOVERY, FINALIZER, JoinMethod, OWN_RECOVERY_TASK, PROGRAM_DIR, PodJoin,
+    PodObstacle, PodWork, RECOVERY_MARKER, STOP_HOOK, TOOLS_IMAGE,
 };
 
 pub use order::{OrderReason, OrderedSet, PodOrder, Readiness};

@@ -82,6 +82,7 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
         plan.warnings
             .push(format!("the run {notes}, if they have these files"));
     }
+    plan.warnings.extend(own_recovery_warning(plan, view));
     let left = left_stopped(plan);
     plan.warnings.extend((!left.is_empty()).then(|| {
         format!(
@@ -91,6 +92,16 @@ pub(super) fn add(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, Str
     ask_for_hooks(plan, view, overrides);
     pod_joins::choose_methods(plan, view);
     check_restarts(plan, view, overrides);
+}
+
+/// The run refuses to start a pod while the image's marker exists, but the image may create it later.
+fn own_recovery_warning(plan: &Plan, view: &View) -> Option<String> {
+    let changed = plan.steps().flat_map(changed_pods);
+    let mut started = changed.filter(|(_, state)| *state != ServiceState::Stopped);
+    let command = started.find_map(|(host, _)| view.pod(host)?.end_own_recovery.as_ref())?;
+    Some(format!(
+        "with `ETCD_DISASTER_RECOVERY`, a pod that starts while the cluster has no quorum replaces its data with one of the chart's snapshots; this turns it off: {command}"
+    ))
 }
 
 fn check_restarts(plan: &mut Plan, view: &View, overrides: &BTreeMap<String, String>) {

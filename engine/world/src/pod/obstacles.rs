@@ -8,7 +8,10 @@ use futures_util::future::join_all;
 use http::Method;
 use runbook_host::text::{escape, escape_line};
 use runbook_model::host::MemberSpec;
-use runbook_model::pod::{KubectlFault, OWN_RECOVERY_TASK, PodFacts, PodObstacle, PodWork};
+use runbook_model::pod::{
+    END_OWN_RECOVERY, KubectlFault, OWN_RECOVERY_TASK, PodFacts, PodObstacle, PodWork,
+    RECOVERY_MARKER,
+};
 use runbook_model::shell::quote;
 use runbook_model::version::Version;
 use serde_json::{Value, json};
@@ -83,12 +86,17 @@ impl Pod {
         if let Err(found) = any.await {
             return vec![found];
         }
-        let (restore, join) = tokio::join!(
+        let (start, restore, join) = tokio::join!(
+            self.check_start(template.pod),
             self.check_restore(template.pod),
             self.check_join(template, facts, spec)
         );
-        let found = [(PodWork::Restore, restore), (PodWork::Join, join)].into_iter();
-        let found = found.filter_map(|(prevents, checked)| {
+        let found = [
+            (PodWork::Start, start),
+            (PodWork::Restore, restore),
+            (PodWork::Join, join),
+        ];
+        let found = found.into_iter().filter_map(|(prevents, checked)| {
             Some(PodObstacle {
                 prevents,
                 ..checked.err()?
@@ -226,6 +234,26 @@ impl Pod {
         created.map_err(|error| denial("a maintenance pod", &error))?;
         held.map_err(|error| denial("a finalizer on its pod", &error))?;
         deleted.map_err(|error| denial("the deletion of its pod", &error))
+    }
+
+    /// Only a maintenance pod can see the marker. A run checks again once it has started that pod.
+    async fn check_start(&self, pod: &Value) -> Checked {
+        let set = self.stateful_set(pod).await?;
+        let is_on = self.end_own_recovery(pod, &set).await.is_some();
+        if !is_on || self.find_shell(MAX_AGE).await.is_none() {
+            return Ok(());
+        }
+        let script = r#"[ ! -e "$0" ] || echo found"#;
+        let found = self
+            .execute(&["/bin/sh", "-c", script, RECOVERY_MARKER])
+            .await?;
+        unless(
+            found.is_empty(),
+            format!(
+                "with `{OWN_RECOVERY}`, its image would replace its data at each start, because {RECOVERY_MARKER} exists"
+            ),
+            END_OWN_RECOVERY,
+        )
     }
 
     async fn check_restore(&self, pod: &Value) -> Checked {
