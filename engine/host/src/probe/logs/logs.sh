@@ -120,6 +120,14 @@ evidence() {
   fi
   kernel_complaints "${own_group:-kubepods}"
   [ -n "$(timed_journal 1 _PID=1)" ] || frame no-journal
+  [ -n "$member_pid$is_pod" ] || etcd_units "$2" 2>/dev/null
+}
+
+# etcd_units UNIT: the loaded services with `etcd` in their name, of which one may start the member.
+# Frames: `etcd-units UNIT`, with the output of `systemctl show`.
+etcd_units() {
+  frame etcd-units "$1"
+  systemctl show -p Id -p LoadState -p ActiveState -p Type -- '*etcd*.service'
 }
 
 # kubelet_complaints: what the kubelet says about the member's pod, about the container runtime, and as

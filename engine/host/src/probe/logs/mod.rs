@@ -1,11 +1,12 @@
 //! What the logs say about a member that doesn't answer.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use jiff::Timestamp;
 use runbook_model::etcd_log::log_patterns;
 use runbook_model::facts::{
-    EvidenceQuery, LogLine, ProbeRequest, ProcessState, Speaker, StartEnd, UnitStart,
+    EvidenceQuery, LogLine, OtherUnit, ProbeRequest, ProcessState, Speaker, StartEnd, UnitStart,
 };
 use runbook_model::systemd::unit_name;
 use serde_json::{Map, Value};
@@ -135,6 +136,10 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
         "peer-callers" => {
             log.peer_callers = frame.text().lines().filter_map(remote_address).collect()
         }
+        "etcd-units" => {
+            let [own] = frame.arguments();
+            log.other_units = other_units(&frame.text(), own.word().unwrap_or_default());
+        }
         "paused-supervisor" => log.paused_supervisor = Some(frame.text()),
         "process-state" => log.processes.extend(process_state(frame)),
         "inodes" => {
@@ -144,6 +149,22 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
         }
         _ => {}
     }
+}
+
+/// A unit that runs once, such as a job for backups, is no member.
+fn other_units(shown: &str, own: &str) -> Vec<OtherUnit> {
+    let other_unit = |block: &str| {
+        let properties: BTreeMap<_, _> = block.lines().filter_map(|l| l.split_once('=')).collect();
+        let id = *properties.get("Id")?;
+        let state = *properties.get("ActiveState")?;
+        let is_daemon = properties.get("LoadState") == Some(&"loaded")
+            && properties.get("Type") != Some(&"oneshot");
+        (is_daemon && id != own && state != "active").then(|| OtherUnit {
+            name: escape_line(id.trim_end_matches(".service").as_bytes()),
+            state: escape_line(state.as_bytes()),
+        })
+    };
+    shown.split("\n\n").filter_map(other_unit).collect()
 }
 
 fn leaderless_process(frame: &Frame) -> Option<u32> {
@@ -323,6 +344,25 @@ mod tests {
             ..LogFacts::default()
         };
         log.crash_loop().map(str::to_owned)
+    }
+
+    #[test]
+    fn only_a_stopped_daemon_may_be_the_member_under_another_name() {
+        let units = [
+            ("etcd", "loaded", "failed", "notify"),
+            ("etcd-backup", "loaded", "inactive", "oneshot"),
+            ("etcd-events", "loaded", "active", "notify"),
+            ("etcd2", "not-found", "inactive", ""),
+            ("snap.etcd.etcd", "loaded", "failed", "simple"),
+        ];
+        let shown = units.map(|(name, load, state, kind)| {
+            format!("Type={kind}\nId={name}.service\nLoadState={load}\nActiveState={state}\n")
+        });
+        let expected = OtherUnit {
+            name: "snap.etcd.etcd".to_owned(),
+            state: "failed".to_owned(),
+        };
+        assert_eq!(other_units(&shown.join("\n"), "etcd.service"), [expected]);
     }
 
     #[test]

@@ -46,6 +46,18 @@ pub struct LogFacts {
     /// The addresses that are connected to the member's peer port. Empty on a host without `ss`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub peer_callers: BTreeSet<IpAddr>,
+    /// Only known if the member is down.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_units: Vec<OtherUnit>,
+}
+
+/// A service that doesn't run, and has `etcd` in its name, but isn't the member's unit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherUnit {
+    /// Without `.service`.
+    pub name: String,
+    /// Such as `failed`.
+    pub state: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
