@@ -6,7 +6,7 @@
 //! 1. [`host`]: hosts and etcd members as the inventory declares them ([`MemberSpec`]).
 //! 2. [`view`]: what has to be observed ([`Needs`]), and the result ([`View`]). It consists of
 //!    [`facts`] about hosts and the answers of the members ([`cluster`]). [`installation`] says
-//!    how etcd is installed on a host.
+//!    how etcd is installed on a host, and [`sight`] tells what is absent from what wasn't seen.
 //! 3. [`guard`]: conditions on a view. [`evaluate()`] returns a [`Verdict`]. [`data`] says what a
 //!    run would lose.
 //! 4. [`plan`]: the steps of a run, each a list of [`action`]s; [`saved_plan`] is the file format.
@@ -41,6 +41,7 @@ mod plans;
 pub mod pod;
 mod records;
 pub mod shell;
+pub mod sight;
 pub mod units;
 pub mod view;
 

@@ -2,6 +2,7 @@
 
 use super::{Installation, Installer, Runtime};
 use crate::host::{HostName, Install};
+use crate::sight::{Sight, is_set_up};
 use crate::view::View;
 
 impl<'a> Installation<'a> {
@@ -31,8 +32,8 @@ impl<'a> Installation<'a> {
 /// The hosts on which nothing would start etcd.
 pub fn hosts_without_etcd(view: &View) -> Vec<&HostName> {
     let is_missing = |host: &&HostName| {
-        view.installation_on_host(host)
-            .is_some_and(|found| found.is_missing() || found.trace().is_some())
+        let found = view.installation_on_host(host);
+        is_set_up(view, host) == Sight::No || found.is_some_and(|found| found.trace().is_some())
     };
     view.specs.keys().filter(is_missing).collect()
 }

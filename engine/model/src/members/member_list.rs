@@ -8,7 +8,7 @@ use crate::cluster::Member;
 use crate::data::{CopyState, found};
 use crate::endpoint_url::EndpointUrl;
 use crate::facts::{Connect, Endpoint};
-use crate::guard::host_of;
+use crate::guard::{host_of, member_text};
 use crate::host::{HostName, MemberSpec};
 use crate::stored::StoredData;
 use crate::view::View;
@@ -126,16 +126,7 @@ impl View {
     }
 
     pub(crate) fn initial_cluster(&self, spec: &MemberSpec) -> Vec<Member> {
-        self.settings_on(spec)
-            .into_iter()
-            .flat_map(|settings| settings.list("initial-cluster"))
-            .filter_map(|entry| entry.split_once('='))
-            .map(|(name, url)| Member {
-                name: name.to_owned(),
-                peer_urls: vec![url.to_owned()],
-                ..Member::default()
-            })
-            .collect()
+        self.settings_on(spec).map(founders).unwrap_or_default()
     }
 
     fn settings_on(&self, spec: &MemberSpec) -> Option<&Settings> {
@@ -221,6 +212,43 @@ fn has_lost_address(view: &View, entry: &Member, spec: &MemberSpec) -> bool {
         && spec.former_addresses.is_empty()
         && is_own(&spec.peer_url()) == Some(true)
         && entry.peer_urls.iter().all(|url| is_own(url) == Some(false))
+}
+
+/// The names of the voters that may exist on other hosts than the inventory's. Without a member list,
+/// the hosts' settings name them, and those may be out of date.
+pub fn voters_elsewhere(view: &View) -> Vec<String> {
+    let mut members: Vec<_> = view.unqueried_voters().cloned().collect();
+    if view.member_list().is_none() {
+        let installations = view
+            .specs
+            .keys()
+            .filter_map(|host| view.installation_on_host(host));
+        members.extend(installations.flat_map(|found| founders(&found.start_settings())));
+    }
+    let is_known = |member: &Member| {
+        member.has_default_peer_url()
+            || host_of(member, view).is_some()
+            || view
+                .specs
+                .values()
+                .any(|spec| view.is_on_host(member, spec))
+    };
+    let others = members.iter().filter(|member| !is_known(member));
+    let names: BTreeSet<_> = others.map(|member| member_text(member, None)).collect();
+    names.into_iter().collect()
+}
+
+/// The members in `initial-cluster`.
+fn founders(settings: &Settings) -> Vec<Member> {
+    let entries = settings.list("initial-cluster");
+    entries
+        .filter_map(|entry| entry.split_once('='))
+        .map(|(name, url)| Member {
+            name: name.to_owned(),
+            peer_urls: vec![url.to_owned()],
+            ..Member::default()
+        })
+        .collect()
 }
 
 /// The addresses of members that the inventory doesn't have.
