@@ -3,7 +3,7 @@
 //! Each process of a run has a turn, and within a turn the journal only grows. So the newest copy is
 //! the longest one of the latest turn.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use runbook_model::event::Record;
@@ -233,6 +233,7 @@ pub async fn unfinished_run<W: Observe>(world: &Arc<W>, view: &View) -> Option<U
     let journal = survey.newest_sound(None);
     let hosts = survey.involved(journal.as_ref().and_then(|j| j.state.plan.as_deref()));
     let is_needless = is_needless(journal.as_ref(), view);
+    let awaited = awaited_members(journal.as_ref());
     let mut summary = journal.and_then(|journal| summarize(&journal.records));
     let cluster = summary
         .as_ref()
@@ -252,8 +253,19 @@ pub async fn unfinished_run<W: Observe>(world: &Arc<W>, view: &View) -> Option<U
         summary,
         overtaken,
         is_needless,
+        awaited,
         ..UnfinishedRun::default()
     })
+}
+
+/// A rollback waits for no guard.
+fn awaited_members(journal: Option<&JournalCopy>) -> BTreeSet<HostName> {
+    let state = journal.map(|journal| &journal.state);
+    let plan = state
+        .filter(|state| state.rollback.is_none())
+        .and_then(|state| state.plan.as_ref());
+    plan.map(|plan| plan.awaited_with_own_data())
+        .unwrap_or_default()
 }
 
 /// Whether the gate would refuse to resume the run, because the cluster is no longer broken.
@@ -291,6 +303,7 @@ async fn stopped_run<W: Observe>(
             let journal = survey.newest_sound(None);
             return Some(UnfinishedRun {
                 is_needless: is_needless(journal.as_ref(), view),
+                awaited: awaited_members(journal.as_ref()),
                 is_elsewhere: journal.is_none() && view.platform().uses_kubernetes_api(),
                 run: last.run.clone(),
                 summary: Some(last),

@@ -1,7 +1,10 @@
 //! Which members a run has to check after a step, and how healthy the cluster has to be at its end.
 //! Both follow from the plan, so no runbook can leave them out.
 
+use std::collections::BTreeSet;
+
 use crate::action::{DataDirChange, Resource};
+use crate::data::DataEffect;
 use crate::forecast::Reach;
 use crate::guard::Guard;
 use crate::host::HostName;
@@ -17,6 +20,34 @@ enum Promise {
     /// A program may have stopped a member, but nothing in the plan announces an outage.
     Quorum,
     EveryMember,
+}
+
+impl Plan {
+    /// The members that have to serve with the data that they have: a guard waits for them, and no step
+    /// replaces their data.
+    pub fn awaited_with_own_data(&self) -> BTreeSet<HostName> {
+        let binding = self.guards().filter(|planned| planned.is_binding());
+        let mut hosts = BTreeSet::new();
+        for guard in binding.flat_map(PlannedGuard::demanded) {
+            if let Guard::ClusterHealthy { members } | Guard::AllServing { members } = guard {
+                hosts.extend(members.iter().cloned());
+            }
+        }
+
+        // A member that joins gets new data, which an undo would move away.
+        for work in self.all_steps().flat_map(|step| &step.work) {
+            let with_undos = work
+                .actions
+                .iter()
+                .flat_map(|planned| std::iter::once(&planned.action).chain(&planned.undo));
+            let member = self.members.get(&work.host);
+            let mut effects = with_undos.filter_map(|action| action.data_effect(member));
+            if effects.any(|effect| effect == DataEffect::Moves) {
+                hosts.remove(&work.host);
+            }
+        }
+        hosts
+    }
 }
 
 impl PlannedGuard {

@@ -1,14 +1,14 @@
 //! What hosts remember of runs, and how a run that hasn't finished is described.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::advice::command::{RESUME, ROLLBACK, Subcommand, UNLOCK};
+use crate::advice::command::{Command, REPAIR, RESUME, ROLLBACK, Subcommand, UNLOCK};
 use crate::advice::{NextSteps, Suggestion};
 use crate::event::RunEnd;
 use crate::facts::LockFacts;
-
+use crate::host::HostName;
 use crate::units::age;
 
 /// Seconds between two touches of a lock by the run that holds it.
@@ -74,6 +74,15 @@ impl Overtaken {
     }
 }
 
+/// The end of a run that can't finish. `unlock` is the command that gives it up.
+pub fn instead_of_resume(unlock: Command, why: &str) -> NextSteps {
+    let effect = format!("gives that run up; {REPAIR} can then continue");
+    NextSteps {
+        rejected: vec![format!("resume: {why}")],
+        ..NextSteps::run(Suggestion::new(unlock, effect))
+    }
+}
+
 /// A run that holds the cluster's lock, or has stopped halfway.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct UnfinishedRun {
@@ -93,6 +102,9 @@ pub struct UnfinishedRun {
     /// It worked on pods, and its only journal is on another machine.
     #[serde(skip)]
     pub is_elsewhere: bool,
+    /// See [`crate::plan::Plan::awaited_with_own_data`]. Empty if its plan is unknown.
+    #[serde(skip)]
+    pub awaited: BTreeSet<HostName>,
     /// The flags that make another command reach the same hosts.
     #[serde(skip)]
     pub flags: String,
@@ -130,14 +142,33 @@ impl UnfinishedRun {
         }
     }
 
+    fn suggest(&self, subcommand: Subcommand, effect: &str) -> Suggestion {
+        Suggestion::new(subcommand.on(&self.flags).operand(&self.run), effect)
+    }
+
+    fn unlock(&self) -> Suggestion {
+        self.suggest(UNLOCK, "gives that run up; its changes stay")
+    }
+
+    fn is_running(&self) -> bool {
+        let is_silent = self.silent_s.is_some_and(|s| s >= SILENCE_LIMIT_S);
+        !self.has_stopped() && !is_silent
+    }
+
+    /// What to do instead of resuming it. A rollback would wait for the same members.
+    pub fn steps_to_end(&self, why_not_resume: &str) -> NextSteps {
+        if self.is_running() || self.overtaken.is_some() {
+            return self.next_steps();
+        }
+        instead_of_resume(UNLOCK.on(&self.flags).operand(&self.run), why_not_resume)
+    }
+
     /// What to do about it.
     pub fn next_steps(&self) -> NextSteps {
-        let suggest = |subcommand: Subcommand, effect: &str| {
-            Suggestion::new(subcommand.on(&self.flags).operand(&self.run), effect)
-        };
-        let unlock = suggest(UNLOCK, "gives that run up; its changes stay");
+        let suggest = |subcommand, effect| self.suggest(subcommand, effect);
+        let unlock = self.unlock();
         if let Some(why) = &self.overtaken {
-            return NextSteps::run(suggest(
+            return NextSteps::run(self.suggest(
                 UNLOCK,
                 &format!("releases the lock of that run, which is overtaken: {why}"),
             ));
@@ -157,8 +188,7 @@ impl UnfinishedRun {
         } else {
             unlock
         };
-        let is_silent = self.silent_s.is_some_and(|s| s >= SILENCE_LIMIT_S);
-        let is_running = !self.has_stopped() && !is_silent;
+        let is_running = self.is_running();
         if self.is_needless {
             let steps = NextSteps::task("the cluster has recovered, so don't continue that run");
             return if is_running {
@@ -173,6 +203,9 @@ impl UnfinishedRun {
         if is_running {
             return NextSteps::task("wait for that run")
                 .or(suggest(RESUME, "continues it, if its process has died"));
+        }
+        if matches!(summary.end, Some(RunEnd::Stuck { .. })) {
+            return NextSteps::run(suggest(ROLLBACK, "tries the undo again")).or(self.unlock());
         }
         NextSteps::run(suggest(RESUME, "continues that run")).or(way_out)
     }
