@@ -28,7 +28,7 @@ pub struct Confirmation {
     pub addresses: Vec<String>,
 }
 
-/// A cluster that a host's files name, but that the host isn't a member of.
+/// A cluster that a host's files name, but that doesn't confirm the host as its member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherCluster {
     pub outsider: HostName,
@@ -45,17 +45,32 @@ pub enum Denial {
     OtherAddress(String),
 }
 
+impl OtherCluster {
+    /// False if the host may well be a member, and only the proof is missing.
+    pub const fn is_proven(&self) -> bool {
+        match self.denial {
+            Denial::NotListedBy(_) | Denial::OtherAddress(_) => true,
+            Denial::UnreadOn(_) => false,
+        }
+    }
+}
+
 impl fmt::Display for OtherCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (outsider, addresses) = (&self.outsider, self.addresses.join(", "));
-        write!(
-            f,
-            "{outsider} has files of the cluster on {addresses}, but "
-        )?;
+        let outsider = &self.outsider;
+        let addresses = self.addresses.join(", ");
+        let has_files = format!("{outsider} has files of the cluster on {addresses}");
         match &self.denial {
-            Denial::NotListedBy(host) => write!(f, "{host} doesn't list it as a member"),
-            Denial::UnreadOn(host) => write!(f, "the member list on {host} can't be read"),
-            Denial::OtherAddress(address) => write!(f, "it isn't the machine at {address}"),
+            Denial::NotListedBy(host) => {
+                write!(f, "{has_files}, but {host} doesn't list it as a member")
+            }
+            Denial::OtherAddress(address) => {
+                write!(f, "{has_files}, but it isn't the machine at {address}")
+            }
+            Denial::UnreadOn(host) => write!(
+                f,
+                "whether {outsider} is in one cluster with {addresses} is unknown: the member list on {host} can't be read"
+            ),
         }
     }
 }

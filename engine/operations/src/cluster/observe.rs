@@ -131,10 +131,12 @@ pub(crate) async fn observe_all(
             (with_more_hosts(request, &hosts, context), None)
         }
         Err(other) => {
-            context.warn_once(&escape(&format!(
-                "{other}; that cluster is left alone, and `-i {},` names it",
-                other.addresses.join(",")
-            )));
+            let addresses = other.addresses.join(",");
+            context.warn_once(&escape(&if other.is_proven() {
+                format!("{other}; that cluster is left alone, and `-i {addresses},` names it")
+            } else {
+                format!("{other}; those hosts are left alone")
+            }));
             (request.clone(), Some(other))
         }
     };
@@ -151,6 +153,9 @@ pub(crate) async fn observe_all(
             && found.iter().any(|host| all.view.answers(host))
             && !is_cluster_of_one(&observed.view, &other.outsider)
     });
+    if (observed.view.other_cluster.as_ref()).is_some_and(|other| !other.is_proven()) {
+        observed.view.coverage = Coverage::Unknown;
+    }
     Ok(observed)
 }
 
@@ -289,9 +294,12 @@ pub fn with_all_members(
                 &read_with_hooks(&request, context)?,
                 context,
             );
-            context.inform(escape(&format!(
-                "if you meant that cluster, run: {command}"
-            )));
+            let meant = if other.is_proven() {
+                "that cluster"
+            } else {
+                "all of these hosts"
+            };
+            context.inform(escape(&format!("if you meant {meant}, run: {command}")));
         }
         request.inventory.inventory = found.cluster.inventory.inventory;
         // The operator may have named its host by the member's name.
@@ -320,7 +328,11 @@ fn command_for(
     context: &Context,
 ) -> String {
     let mut request = request.clone();
-    request.inventory = request.cluster().with_hosts(&other.addresses).inventory;
+    let mut hosts = other.addresses.clone();
+    if !other.is_proven() {
+        hosts.insert(0, other.outsider.to_string());
+    }
+    request.inventory = request.cluster().with_hosts(&hosts).inventory;
     request.inventory.limit = None;
     request.overrides.clear();
     request.reason = None;

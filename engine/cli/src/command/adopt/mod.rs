@@ -207,6 +207,7 @@ fn check_found(view: &View, cluster: &ClusterRequest, context: &Context) -> Resu
         return Ok(());
     }
     check_readable(view)?;
+    check_whole(view, cluster)?;
     let Some((code, why)) = obstacle(view) else {
         return Ok(());
     };
@@ -264,6 +265,29 @@ fn check_readable(view: &View) -> Result<(), Failure> {
         )),
         false => Ok(()),
     }
+}
+
+/// An inventory of one host would hide that the member may have peers.
+fn check_whole(view: &View, cluster: &ClusterRequest) -> Result<(), Failure> {
+    let Some(other) = view
+        .other_cluster
+        .as_ref()
+        .filter(|other| !other.is_proven())
+    else {
+        return Ok(());
+    };
+    let all = format!("{} {}", other.outsider, other.addresses.join(" "));
+    let name_all = format!("if they are one cluster, name all of its hosts: `{all}`");
+    let help = if cluster.connection.r#become {
+        name_all
+    } else {
+        format!("{BECOME_HELP}; or, {name_all}")
+    };
+    Err(Failure::with_message(
+        exit::UNREACHABLE,
+        "the cluster's other members can't be confirmed, so there is nothing to write",
+        help,
+    ))
 }
 
 /// Why no inventory can be written, with the exit code.
