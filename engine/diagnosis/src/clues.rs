@@ -53,10 +53,14 @@ pub(crate) fn clues(spec: &MemberSpec, cause: Cause, view: &View) -> Vec<String>
     .contains(&cause)
     {
         let is_routine = |line: &LogLine| ROUTINE.iter().any(|text| line.text.contains(text));
-        all.extend(distinct(
-            recent(Speaker::Etcd).filter(|line| !is_routine(line)),
-            SHOWN,
-        ));
+        // A member that is down has logged nothing since, however long ago that was.
+        let is_down = view.member_process(&spec.host).is_none();
+        let lines = facts.log.lines.iter().rev().filter(|line| {
+            line.speaker == Speaker::Etcd
+                && (is_down || line.age_s <= RECENT_S)
+                && !is_routine(line)
+        });
+        all.extend(distinct(lines, SHOWN));
     }
     all.extend(differences(&spec.host, view).into_iter().take(SHOWN));
     let changed = facts

@@ -69,6 +69,32 @@ pub(crate) fn findings(view: &View) -> Vec<Finding> {
     all
 }
 
+/// A name and an address of one machine look like two members, of which the cluster lists only one.
+pub(crate) fn listed_twice(view: &View) -> Option<Finding> {
+    let is_same = |one: &MemberSpec, other: &MemberSpec| {
+        let Some((own, theirs)) = view.facts(&one.host).zip(view.facts(&other.host)) else {
+            return false;
+        };
+        // The paths of a pod or a container may only exist within it.
+        let is_on_host = !one.platform().is_isolated() && !other.platform().is_isolated();
+        is_on_host
+            && !own.boot_id.is_empty()
+            && own.is_same_machine(theirs)
+            && own.addresses == theirs.addresses
+            && one.data_dir == other.data_dir
+    };
+    let specs = || view.specs.values();
+    let mut pairs = specs().flat_map(|one| specs().map(move |other| (one, other)));
+    let (one, other) = pairs.find(|(one, other)| one.host < other.host && is_same(one, other))?;
+
+    let summary = format!(
+        "{} and {} are the same machine, with the same data directory",
+        one.host, other.host
+    );
+    let task = "remove one of the two from the inventory or from `-i`";
+    Some(Finding::new(Cause::ListedTwice, summary).with_task(task))
+}
+
 fn different_data(view: &View) -> Vec<Finding> {
     let finding =
         |summary| Finding::new(Cause::DataDiffers, summary).shown_by([view.cluster.hashes_text()]);

@@ -1,7 +1,8 @@
-//! Unreachable hosts. However a connection fails, only a person knows whether the host will come back.
+//! Hosts that are unreachable, or that the inventory lacks. Only a person knows whether they are gone.
 
 use runbook_model::advice::Job;
 use runbook_model::host::HostName;
+use runbook_model::member_list::voters_elsewhere;
 
 use crate::Cause;
 use crate::remedy::{Doubt, Override, Remedies, Remedy, names, owned};
@@ -32,6 +33,22 @@ impl Situation<'_> {
                 remedy.gives_up_hosts = true;
                 out.doubt = Some(doubt.clone());
             }
+        }
+    }
+
+    /// A member that the inventory lacks may serve, or have the newest data. The operator has chosen that
+    /// inventory, so a rebuild still runs, but it isn't recommended.
+    pub fn mention_missing_hosts(&self, out: &mut Remedies) {
+        let missing = voters_elsewhere(self.view);
+        if missing.is_empty() || self.view.other_cluster.is_some() {
+            return;
+        }
+        let doubt = Doubt::NotInInventory(missing.join(", "));
+        for remedy in out.candidates.iter_mut().filter(|one| one.is_rebuild()) {
+            remedy.doubt = Some(doubt.clone());
+        }
+        if out.choices.iter().flatten().any(Remedy::is_rebuild) {
+            out.doubt.get_or_insert(doubt);
         }
     }
 

@@ -10,13 +10,13 @@ use crate::clues::quote;
 pub enum Cause {
     /// It is down, and nothing shows that it couldn't start.
     Stopped,
-    /// It exits at its start, for a reason that runbook doesn't know.
+    /// Its last start failed, for a reason that runbook doesn't know, or that may be gone.
     Crashes,
     /// Nothing starts or stops its static pod.
     KubeletStopped,
     DamagedLog,
     DamagedDatabase,
-    /// It lacks entries that it had confirmed, as after a return to an old disk image.
+    /// It lacks entries that it had acknowledged, as with an old disk image or a new volume.
     OutdatedData,
     NoData,
     /// Its host has the data, but not what it takes to run etcd.
@@ -36,6 +36,8 @@ pub enum Cause {
     /// Its host no longer has the address that it listens on, or the cluster has another one for it.
     AddressChanged,
     PortTaken,
+    /// It waits for the lock on its database.
+    DataLocked,
     /// etcd refuses its settings, or its unit or program is missing.
     BadSetting,
     /// Its etcd is older than its data.
@@ -47,6 +49,8 @@ pub enum Cause {
     /// Its host is in the inventory, but it hasn't joined.
     NotAMember,
     NotInInventory,
+    /// Two of the inventory's hosts are the same member.
+    ListedTwice,
     /// A learner that the inventory doesn't declare, or a member that never started.
     UnfinishedJoin,
     /// It is listed as a voter, but Raft has it as a learner.
@@ -138,12 +142,14 @@ impl Cause {
             Self::SlowDisk => "slow-disk",
             Self::AddressChanged => "address-changed",
             Self::PortTaken => "port-taken",
+            Self::DataLocked => "data-locked",
             Self::BadSetting => "bad-setting",
             Self::OldBinary => "old-binary",
             Self::DangerousSetting => "dangerous-setting",
             Self::Removed => "removed",
             Self::NotAMember => "not-a-member",
             Self::NotInInventory => "not-in-inventory",
+            Self::ListedTwice => "listed-twice",
             Self::UnfinishedJoin => "unfinished-join",
             Self::NoVote => "no-vote",
             Self::OtherCluster => "other-cluster",
@@ -208,6 +214,19 @@ pub struct Finding {
     /// If the only evidence is a log line that etcd repeats while the fault lasts: that line's age.
     #[serde(skip)]
     pub log_age_s: Option<i64>,
+    #[serde(skip)]
+    pub(crate) hint: Option<Hint>,
+}
+
+/// What the error of a member's last start suggests, if it proves no cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hint {
+    /// Nothing: the error is old, or its cause is gone.
+    Outdated,
+    /// etcd has just blamed data that reads as intact.
+    DisputedData,
+    /// etcd has just failed on its data, in a way that runbook doesn't know.
+    FailedOnData,
 }
 
 impl Finding {
@@ -220,6 +239,7 @@ impl Finding {
             task: None,
             command: None,
             log_age_s: None,
+            hint: None,
         }
     }
 
@@ -248,6 +268,11 @@ impl Finding {
             command: command.into(),
             ..self
         }
+    }
+
+    pub(crate) const fn with_hint(mut self, hint: Option<Hint>) -> Self {
+        self.hint = hint;
+        self
     }
 
     pub(crate) fn with_task(mut self, task: impl Into<String>) -> Self {

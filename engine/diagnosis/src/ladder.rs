@@ -18,12 +18,11 @@ use runbook_model::view::View;
 
 use crate::by_hand::start_control_plane;
 use crate::cluster::{backup_ahead_of_disks, lacked_backup};
-use crate::pod::is_starting;
 use crate::rebuild::{
     DECIDE, DISCARD, between_hashes, from_copy, histories, rebuild, rival, separate,
 };
 use crate::remedy::{Doubt, Remedies, Remedy, names, owned};
-use crate::situation::{MemberState, Need, Situation, is_only_unqueried};
+use crate::situation::{MemberState, Situation};
 use crate::{Cause, Finding};
 
 /// `tried` has the runs that have just failed, or have changed nothing. None of them is repeated.
@@ -34,7 +33,13 @@ pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies
         tried,
     };
     // A run would wait in vain for a pod, perhaps after its point of no return.
-    if [Cause::Locked, Cause::KubeletStopped, Cause::StartedByHand]
+    let prevent_any_run = [
+        Cause::Locked,
+        Cause::KubeletStopped,
+        Cause::StartedByHand,
+        Cause::ListedTwice,
+    ];
+    if prevent_any_run
         .into_iter()
         .any(|cause| situation.has(cause))
     {
@@ -42,6 +47,7 @@ pub fn remedies(view: &View, findings: &[Finding], tried: &[Remedy]) -> Remedies
     }
     let mut out = by_state(&situation);
     situation.ask_about_dead_hosts(&mut out);
+    situation.mention_missing_hosts(&mut out);
     out.leave_removal_to_operator();
     if view.specs.keys().any(|host| situation.is_blocked(host)) {
         out.put_off_rebuilds();
@@ -68,7 +74,11 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
     if let Some(remedies) = situation.stateful_set_task() {
         return remedies;
     }
-    if view.other_cluster.is_some() {
+    if let Some(other) = &view.other_cluster {
+        // The host may be a member after all. Only an operator who names a snapshot wants it alone.
+        if !other.is_proven() && !view.has_named_backup() {
+            return Remedies::default();
+        }
         return separate(view);
     }
     // A database that is ahead of the leader's log has writes that a replacement wouldn't get.
@@ -113,9 +123,7 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
             out.rival = rival(&sources, view);
         }
         if view.has_working_quorum() == Some(true) {
-            let mut replacements = situation.replacements(&situation.unexplained());
-            replacements.retain(|remedy| matches!(remedy.job, Job::Replace { .. }));
-            out.offer_in_doubt([replacements], Doubt::MayBeSlow);
+            situation.offer_replacement(&mut out);
         }
         if out.rival.is_some() {
             let restores = out
@@ -299,7 +307,7 @@ impl<'a> Situation<'a> {
     }
 
     /// etcd adds no member while another one is down, so all failed members have to leave first.
-    fn replacements(&self, lost: &[&HostName]) -> Vec<Remedy> {
+    pub(crate) fn replacements(&self, lost: &[&HostName]) -> Vec<Remedy> {
         let view = self.view;
         if lost.iter().any(|host| self.is_blocked(host)) {
             return Vec::new();
@@ -338,25 +346,6 @@ impl<'a> Situation<'a> {
             all.push(Remedy::new(Job::ScaleDown { members }, effect));
         }
         all
-    }
-
-    /// The members that don't serve, although nothing shows why.
-    fn unexplained(&self) -> Vec<&'a HostName> {
-        // One member's disk, firewall or key also keeps the others from serving.
-        if self.has_cause_outside_data() {
-            return Vec::new();
-        }
-        let mut hosts = [MemberState::Waits, MemberState::Unclear]
-            .map(|state| self.in_state(state))
-            .concat();
-        hosts.retain(|host| !is_starting(host, self.view));
-        hosts.retain(|host| {
-            self.view.facts(host).is_some()
-                && !is_only_unqueried(host, self.view)
-                && !self.is_blocked(host)
-                && !self.needs(host, Need::OwnCure)
-        });
-        hosts
     }
 
     /// Whether enough voters still have their data and their address to elect a leader.
@@ -462,22 +451,17 @@ impl<'a> Situation<'a> {
 
     /// Once enough members run, the cluster should repair itself. If it doesn't, a person may rebuild it.
     fn revive(&self, elsewhere: usize, out: &mut Remedies) {
-        let (view, needed) = (self.view, quorum(self.view.quorum().voters));
+        let needed = quorum(self.view.quorum().voters);
         let mut killed = self.in_state(MemberState::Blocked);
         killed.retain(|host| self.is_only_killed(host));
         let coming = self.startable().len() + killed.len();
         let is_enough = self.in_state(MemberState::Waits).len() + coming + elsewhere >= needed;
         out.candidates.extend(self.start().filter(|_| is_enough));
-        if out.candidates.is_empty()
-            && !self.has(Cause::CutOff)
-            && self.unexplained().len() + coming >= needed
-        {
-            let mut anew = Remedies::default();
-            rebuild(view, &mut anew);
-            out.offer_in_doubt(
-                [anew.candidates].into_iter().chain(anew.choices),
-                Doubt::MayBeSlow,
-            );
+        if !self.in_state(MemberState::Fails).is_empty() {
+            out.candidates.extend(self.read_pvcs());
+        }
+        if out.candidates.is_empty() && self.unexplained().len() + coming >= needed {
+            self.offer_rebuild(out);
         }
     }
 
@@ -510,6 +494,15 @@ impl<'a> Situation<'a> {
 }
 
 impl Remedies {
+    /// After a run has failed, the operator decides whether another one follows.
+    pub fn leave_to_operator(&mut self) {
+        let candidates = std::mem::take(&mut self.candidates);
+        if !candidates.is_empty() {
+            self.choices.insert(0, candidates);
+        }
+        self.with_discard = None;
+    }
+
     /// Whatever keeps a member from being replaced would also keep its host from joining again. So a
     /// removal is only a candidate where no replacement is: if quorum needs it, or a join never ended.
     fn leave_removal_to_operator(&mut self) {

@@ -17,6 +17,7 @@ pub mod explain;
 mod finding;
 pub mod kubernetes;
 mod ladder;
+mod last_error;
 mod log;
 mod member;
 mod peers;
@@ -28,6 +29,8 @@ mod remedy;
 mod situation;
 mod split_brain;
 mod supervisors;
+mod unexplained;
+mod unseen;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,15 +43,14 @@ pub use pod::rollout::pending_rollout;
 pub use rebuild::{DISCARD, pass_snapshot};
 pub use remedy::{Doubt, Override, Remedies, Remedy, Rival};
 pub use split_brain::{SplitBrain, split_brain};
+pub use unseen::not_checked;
 pub use waiting::obstacles;
 
 use runbook_model::cluster::MemberProbe;
-use runbook_model::data::copy_list::unchecked_copies;
 use runbook_model::etcd_log::log_output;
 use runbook_model::facts::{EvidenceQuery, ProbeRequest, ServiceQuery};
 use runbook_model::guard::{peers, service};
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
-use runbook_model::inspection::Inspection;
 use runbook_model::installation::Runtime;
 use runbook_model::peer_tls::PEER_FILES;
 use runbook_model::view::{EvidenceQuestions, View};
@@ -67,6 +69,10 @@ const KUBELET: &str = "kubelet";
 
 /// Everything that is wrong: first with each member, then with the cluster. Empty if it is healthy.
 pub fn diagnose(view: &View) -> Vec<Finding> {
+    if let Some(twice) = cluster::listed_twice(view) {
+        return vec![twice];
+    }
+
     let members = view.specs.values();
     let mut findings: Vec<_> = members
         .flat_map(|spec| member::findings(spec, view))
@@ -169,55 +175,6 @@ fn not_restartable(host: &HostName, view: &View) -> Option<Finding> {
     })
 }
 
-/// What was wanted, but couldn't be read; each with its hosts and the reason.
-pub fn not_checked(view: &View) -> Vec<String> {
-    let mut hosts: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
-    for host in view.specs.keys() {
-        let mut add = |what, why| hosts.entry((what, why)).or_default().push(host.as_str());
-        for (what, why) in pod::not_checked(host, view) {
-            add(what, why);
-        }
-        if let Some(sample) = view.vitals.get(host).map(|vitals| vitals.latest()) {
-            if let RaftRead::NotChecked { why } = &sample.read {
-                add("reads through Raft", why.as_str());
-            }
-            if let Err(why) = &sample.metrics {
-                add("metrics", why);
-            }
-        }
-        if let Some(Err(why)) = view.indexes.get(host) {
-            add("whether the WAL has lost its end", why);
-        }
-        if view
-            .facts(host)
-            .is_some_and(|facts| facts.log.lacks_journal)
-        {
-            add("the journal", "there is none, or it needs `--become`");
-        }
-        if let Some(why) = split_brain::why_log_is_unread(host, view) {
-            add("signs of a split brain in etcd's log", why);
-        }
-    }
-    let lines = hosts
-        .iter()
-        .map(|((what, why), hosts)| format!("{what} on {}: {why}", hosts.join(", ")));
-    let prefixes = view
-        .largest_prefixes
-        .as_ref()
-        .and_then(|read| read.as_ref().err());
-    lines
-        .chain(view.inspection.iter().flat_map(Inspection::unchecked))
-        .chain(unchecked_copies(view))
-        .chain(
-            view.votes
-                .unchecked
-                .iter()
-                .map(|why| format!("whether each listed voter has a vote: {why}")),
-        )
-        .chain(prefixes.map(|why| format!("the largest prefixes: {why}")))
-        .collect()
-}
-
 /// The files that say how the member runs.
 fn files_of(spec: &MemberSpec, view: &View) -> Option<Vec<String>> {
     let installation = view.installation_on_host(&spec.host)?;
@@ -292,7 +249,8 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
                 || !view.refused_certificates.is_empty()
                 || has_history(spec, view)
                 || split_brain::is_at_risk(&spec.host, view)
-                || performance::has_shaky_paths(view));
+                || performance::has_shaky_paths(view)
+                || performance::is_any_slow(view));
         is_needed.then(|| ProbeRequest {
             endpoints: peers.map(|(_, endpoint)| endpoint).collect(),
             services: vec![ServiceQuery {

@@ -1,12 +1,15 @@
 //! What a member's reads and metrics show.
 
+use runbook_model::etcd_log::sync_duration;
+use runbook_model::facts::Speaker;
 use runbook_model::host::HostName;
 use runbook_model::thresholds;
-use runbook_model::units::{bytes, duration};
+use runbook_model::units::{age, bytes, duration};
 use runbook_model::view::View;
 use runbook_model::vitals::{Durations, Metrics, RaftRead};
 
 use crate::log::{RECENT_S, recent_elections};
+use crate::remedy::names;
 use crate::{Cause, Finding};
 
 pub(crate) const FASTER_DISK: &str = "move other work off that disk, or give etcd a faster one";
@@ -22,15 +25,46 @@ pub(crate) fn stalled(host: &HostName, view: &View) -> Option<Finding> {
         "a read through Raft got no response within {}",
         duration(ms)
     );
-    Some(
-        Finding::new(
-            Cause::CannotServe,
-            "it knows a leader, but requests time out",
-        )
-        .shown_by([read])
+    let summary = "it knows a leader, but requests time out";
+    let finding = Finding::new(Cause::CannotServe, summary).shown_by([read]);
+    Some(with_reason_for_slowness(finding, host, view))
+}
+
+/// Every write waits for the disks of a majority, so one member's disk can slow down the others.
+fn with_reason_for_slowness(finding: Finding, host: &HostName, view: &View) -> Finding {
+    let hosts = view.specs.keys();
+    let slow: Vec<_> = hosts.filter(|host| has_slow_disk(host, view)).collect();
+    let task = if slow.is_empty() {
+        LESS_LOAD.to_owned()
+    } else {
+        format!("on {}, {FASTER_DISK}", names(&slow))
+    };
+    finding
+        .shown_by(slow.iter().filter_map(|host| slow_sync(host, view)))
         .shown_by(load(host, view))
-        .with_task(slow_disk(host, view).map_or(LESS_LOAD, |_| FASTER_DISK)),
-    )
+        .with_task(task)
+}
+
+/// The log may show a slow sync before the metrics do.
+pub(crate) fn has_slow_disk(host: &HostName, view: &View) -> bool {
+    slow_disk(host, view).is_some() || slow_sync(host, view).is_some()
+}
+
+/// The last slow sync of the member's WAL, if it is recent.
+fn slow_sync(host: &HostName, view: &View) -> Option<String> {
+    let lines = view.facts(host)?.log.lines.iter().rev();
+    let mut recent = lines.filter(|line| line.speaker == Speaker::Etcd && line.age_s <= RECENT_S);
+    recent.find_map(|line| {
+        let took = sync_duration(&line.text)?;
+        let when = age(line.age_s.max(0));
+        Some(format!(
+            "on {host}, a sync of the WAL took {took}, {when} ago"
+        ))
+    })
+}
+
+pub(crate) fn is_any_slow(view: &View) -> bool {
+    view.specs.keys().any(|host| slowness(host, view).is_some())
 }
 
 /// What is wrong although the member may still serve.
@@ -63,22 +97,23 @@ fn both<'a>(host: &HostName, view: &'a View) -> Option<[&'a Metrics; 2]> {
 }
 
 fn slow(host: &HostName, view: &View) -> Option<Finding> {
+    let finding = Finding::new(Cause::Slow, slowness(host, view)?);
+    Some(with_reason_for_slowness(finding, host, view))
+}
+
+fn slowness(host: &HostName, view: &View) -> Option<String> {
     let read = &view.vitals.get(host)?.second.as_ref()?.read;
-    let summary = match read {
-        RaftRead::TimedOut { .. } => return None,
-        RaftRead::Answered { ms } if view.is_slow_read(host, read) => {
-            format!("it is slow: a read through Raft takes {}", duration(*ms))
-        }
+    match read {
+        RaftRead::TimedOut { .. } => None,
+        RaftRead::Answered { ms } if view.is_slow_read(host, read) => Some(format!(
+            "it is slow: a read through Raft takes {}",
+            duration(*ms)
+        )),
         _ if both(host, view)?.into_iter().all(Metrics::is_backlogged) => {
-            "writes are queuing up".to_owned()
+            Some("writes are queuing up".to_owned())
         }
-        _ => return None,
-    };
-    Some(
-        Finding::new(Cause::Slow, summary)
-            .shown_by(load(host, view))
-            .with_task(LESS_LOAD),
-    )
+        _ => None,
+    }
 }
 
 fn load(host: &HostName, view: &View) -> Vec<String> {

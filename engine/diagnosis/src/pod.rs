@@ -6,17 +6,24 @@ use runbook_model::advice::command::{KEYS, REPAIR};
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::LogFacts;
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::pod::{FINALIZER, PodFacts, PodStart, START_TIME_S};
+use runbook_model::pod::{END_OWN_RECOVERY, FINALIZER, PodFacts, PodStart, PodWork, START_TIME_S};
+use runbook_model::sight::{Sight, has_data};
 use runbook_model::units::age;
 use runbook_model::view::View;
 
-use crate::clues::quote;
-use crate::log::{RECENT_S, complaint};
-use crate::member::cannot_start;
+use crate::clues::distinct;
+use crate::last_error::LastError;
+use crate::log::RECENT_S;
+use crate::member::{cannot_start, waits_for_lock};
 use crate::peers::refusal;
 use crate::{Cause, Finding};
 
 pub(crate) const HAS_FINALIZER: &str = "its pod has runbook's finalizer";
+const RESTORES_ITSELF: &str = "with `ETCD_DISASTER_RECOVERY`, its image restores one of the chart's snapshots at each start, and so undoes any repair";
+/// What Bitnami's script logs then.
+const OWN_RESTORE: &str = "Restoring etcd cluster from snapshot";
+/// How many distinct lines are shown of a log without a known error.
+const LAST_LINES: usize = 3;
 
 /// `of_api` is the finding that etcd's own answers support, and `of_claim` the damage of its data.
 pub(crate) fn findings(
@@ -42,7 +49,10 @@ pub(crate) fn findings(
     let is_known = view.pod(&spec.host).is_some();
     all.extend(of_api.filter(|found| silence.is_none() || is_known && is_about_membership(found)));
     if all.iter().any(|found| found.cause == Cause::Stopped) {
-        all.splice(..0, of_claim);
+        all.splice(..0, of_claim.or_else(|| failure_before_hold(spec, view)));
+    }
+    if silence.is_some() && restores_itself(&spec.host, view) {
+        all = vec![Finding::new(Cause::PodFails, RESTORES_ITSELF).with_task(END_OWN_RECOVERY)];
     }
     let pod = view.pod(&spec.host).filter(|pod| !pod.is_stopped());
     all.extend(pod.and_then(|pod| held(pod, Cause::PodFails, HAS_FINALIZER)));
@@ -57,11 +67,22 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
         (_, Some(Err(error))) => return finding.with_task(error.help()),
         _ => return finding,
     };
+    if cause.is_about_member()
+        && let Some(locked) = waits_for_lock(spec, view)
+    {
+        return locked;
+    }
+
+    let error = LastError::from_log(spec, view);
     let settings = &pod.etcd.settings;
     let is_self_signed = settings.is_on("auto-tls") && !settings.is_on("cert-file");
     let finding = match cause {
         SilentCause::Down if pod.is_stopped() => {
-            return stopped(spec, pod, view).unwrap_or(finding);
+            let finding = stopped(spec, pod, view).unwrap_or(finding);
+            return match &error {
+                Some(error) => error.support(finding).with_hint(error.hint()),
+                None => finding,
+            };
         }
         _ if is_starting(&spec.host, view) => Finding::new(
             Cause::NoAnswer,
@@ -70,7 +91,10 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
         .with_task(format!(
             "wait two minutes, or run {REPAIR} without `-C`, which waits for the pod"
         )),
-        SilentCause::Down => rollout::blame(down(pod, log, view.now), &spec.host, view),
+        SilentCause::Down => {
+            let finding = down(pod, log, error.as_ref(), view.now);
+            rollout::blame(finding, &spec.host, view)
+        }
         SilentCause::Timeout | SilentCause::Refused | SilentCause::Error => {
             finding.with_task(format!("if this lasts, {}", describe(pod)))
         }
@@ -86,24 +110,27 @@ fn silent(spec: &MemberSpec, cause: SilentCause, detail: &str, view: &View) -> F
             };
         }
     };
-    let logged = complaint(log).map(|(_, text)| format!("etcd says \"{text}\""));
-    finding
+    let finding = finding
         .shown_by(
             pod.message
                 .iter()
                 .map(|text| format!("Kubernetes says \"{text}\"")),
         )
-        .shown_by(last_exit(pod, view.now))
-        .shown_by(logged.or_else(|| {
-            log.lines
-                .last()
-                .map(|line| format!("last log line of {}", quote(line)))
-        }))
+        .shown_by(last_exit(pod, view.now));
+    match &error {
+        Some(error) => error.support(finding),
+        None => finding.shown_by(distinct(log.lines.iter().rev(), LAST_LINES)),
+    }
+}
+
+/// What was wrong with the data of a pod that a run has stopped since, if only etcd could tell.
+fn failure_before_hold(spec: &MemberSpec, view: &View) -> Option<Finding> {
+    let cause = LastError::from_log(spec, view)?.cause()?;
+    cause.needs_new_data().then(|| cannot_start(cause))
 }
 
 fn stopped(spec: &MemberSpec, pod: &PodFacts, view: &View) -> Option<Finding> {
-    let dir = view.data_dir(&spec.host).filter(|dir| !dir.is_unreadable);
-    if dir.is_some_and(|dir| !dir.has_member) {
+    if has_data(view, &spec.host) == Sight::No {
         held(
             pod,
             Cause::NoData,
@@ -150,7 +177,7 @@ pub fn is_starting(host: &HostName, view: &View) -> bool {
     }
 }
 
-fn down(pod: &PodFacts, log: &LogFacts, now: i64) -> Finding {
+fn down(pod: &PodFacts, log: &LogFacts, error: Option<&LastError>, now: i64) -> Finding {
     if pod.start(log, now) == PodStart::NotAttempted {
         let summary = format!("down: its pod's state is {}", pod.state);
         return Finding::new(Cause::PodFails, summary).with_task(describe(pod));
@@ -163,7 +190,7 @@ fn down(pod: &PodFacts, log: &LogFacts, now: i64) -> Finding {
         return Finding::new(Cause::LowMemory, "down: it was killed for lack of memory")
             .with_task("raise the memory limit in the StatefulSet");
     }
-    match complaint(log).map(|(cause, _)| cause) {
+    match error.and_then(LastError::cause) {
         Some(cause) if cause.needs_new_data() => cannot_start(cause),
         Some(cause @ Cause::DiskFull) => {
             cannot_start(cause).with_task("enlarge its PersistentVolumeClaim")
@@ -173,6 +200,7 @@ fn down(pod: &PodFacts, log: &LogFacts, now: i64) -> Finding {
         None => Finding::new(Cause::Crashes, "down: its container fails to start etcd")
             .with_task(describe(pod)),
     }
+    .with_hint(error.and_then(LastError::hint))
 }
 
 fn describe(pod: &PodFacts) -> String {
@@ -211,11 +239,16 @@ pub(crate) fn restarts(pod: &PodFacts, now: i64) -> Option<Finding> {
 }
 
 /// Bitnami's script leaves a file on the shared volume once it has seen no quorum. While that file is
-/// there, each pod that starts deletes its data.
-fn restores_itself(finding: &Finding, view: &View) -> bool {
-    let facts = finding.host.as_ref().and_then(|host| view.facts(host));
-    let mut tail = facts.into_iter().flat_map(|facts| &facts.log.tail);
-    view.quorum().holds() && tail.any(|line| line.contains("Restoring etcd cluster from snapshot"))
+/// there, each pod that starts deletes its data. A held pod's obstacles show whether it still is.
+fn restores_itself(host: &HostName, view: &View) -> bool {
+    let Some((pod, facts)) = view.pod(host).zip(view.facts(host)) else {
+        return false;
+    };
+    let has_logged_it = facts.log.tail.iter().any(|line| line.contains(OWN_RESTORE));
+    let mut obstacles = pod.obstacles.iter();
+    view.quorum().holds()
+        && (obstacles.any(|found| found.prevents == PodWork::Start)
+            || (has_logged_it && !pod.is_stopped()))
 }
 
 fn lacks_certificate(finding: &Finding, view: &View) -> bool {
@@ -236,15 +269,6 @@ fn lacks_certificate(finding: &Finding, view: &View) -> bool {
 pub(crate) fn adapt_task(mut finding: Finding, view: &View) -> Finding {
     let task = match finding.cause {
         _ if !view.has_pods() => return finding,
-        Cause::Crashes
-        | Cause::NoData
-        | Cause::NotAMember
-        | Cause::OtherCluster
-        | Cause::Removed
-            if restores_itself(&finding, view) =>
-        {
-            "its image restores one of the chart's snapshots at each start, although the other members serve, and so undoes any repair: delete `/snapshots/.disaster_recovery` through a pod that serves"
-        }
         Cause::NearQuota => &format!(
             "if compaction and defragmentation free too little, delete keys or raise `quota-backend-bytes` in the StatefulSet; {keys} shows the largest prefixes",
             keys = KEYS.with("top --from live")

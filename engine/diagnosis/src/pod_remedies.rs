@@ -22,7 +22,9 @@ impl<'a> Situation<'a> {
     /// The one rule for pods that have failed: read their PVCs, and let the data decide.
     pub(crate) fn read_pvcs(&self) -> Option<Remedy> {
         let view = self.view;
-        let mut failed = self.in_state(MemberState::Lost);
+        let mut failed = [MemberState::Lost, MemberState::Fails]
+            .map(|state| self.in_state(state))
+            .concat();
         failed.retain(|host| {
             has_unread_pvc(host, view)
                 && view

@@ -63,50 +63,61 @@ pub struct Remedies {
 /// Why a person's task may be better than a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Doubt {
-    /// Nothing shows why members don't serve.
-    MayBeSlow,
+    /// Nothing shows why members don't serve, and a restart hasn't helped.
+    UnknownCause,
     /// These hosts are unreachable.
     MayComeBack(String),
     /// These hosts were members once, and someone may have removed them on purpose.
     MayHaveLeft(String),
+    /// These members are on none of the inventory's hosts, so nothing is known about them.
+    NotInInventory(String),
 }
 
 impl Doubt {
     /// What to do, for an operator who is given commands.
     pub fn task(&self) -> String {
         match self {
-            Self::MayBeSlow => "members may only be slow, or the network may be at fault: look \
-                again in a minute, and if nothing has changed, run the command of the choice"
-                .to_owned(),
+            Self::UnknownCause => {
+                "look for the cause on the hosts; nothing shows that the data is \
+                at fault, so the command of the choice may not help"
+                    .to_owned()
+            }
             Self::MayComeBack(hosts) => format!(
                 "bring {hosts} back if you can (recommended), and then try again; otherwise, use one of the commands above"
             ),
             Self::MayHaveLeft(hosts) => {
                 format!("if you have removed {hosts} on purpose, remove it from the inventory, too")
             }
+            Self::NotInInventory(members) => format!(
+                "add the host of {members} to the inventory (recommended), and then try again; only if it is gone for good, use one of the commands above"
+            ),
         }
     }
 
     /// When the run is right after all.
     pub fn condition(&self) -> String {
         match self {
-            Self::MayBeSlow => "only if nothing has changed after a minute".to_owned(),
+            Self::UnknownCause => "only if you can't find the cause".to_owned(),
             Self::MayComeBack(hosts) => format!("only if {hosts} will never come back"),
             Self::MayHaveLeft(hosts) => format!("if {hosts} should be in the cluster"),
+            Self::NotInInventory(members) => format!("only if {members} is gone for good"),
         }
     }
 
     /// The heading of the numbered answers.
     pub fn question(&self) -> String {
         match self {
-            Self::MayBeSlow => {
-                "Members may only be slow, or the network may be at fault. If this lasts, choose:"
+            Self::UnknownCause => {
+                "Nothing shows that the data is at fault, so look for the cause first (recommended). If you can't find it, choose:"
                     .to_owned()
             }
             Self::MayComeBack(hosts) => format!(
                 "Will {hosts} come back? If so, stop here, and repair again afterward (recommended). If not, choose:"
             ),
             Self::MayHaveLeft(hosts) => format!("If {hosts} should be in the cluster, choose:"),
+            Self::NotInInventory(members) => format!(
+                "The inventory lacks {members}. If it still exists, stop here, and add its host (recommended). If not, choose:"
+            ),
         }
     }
 }
@@ -173,7 +184,8 @@ impl Remedy {
         if let Some(reason) = &plan.converged {
             return Err(format!("it would do nothing: {reason}"));
         }
-        let (mut needed, mut refusals) = (Vec::new(), Vec::new());
+        let mut needed = Vec::new();
+        let mut refusals = Vec::new();
         let guards = plan.requires.iter();
         for guard in guards.filter(|guard| guard.is_open()) {
             let mut known = self.may_override.iter();
@@ -187,6 +199,11 @@ impl Remedy {
         if !refusals.is_empty() {
             return Err(refusals.join("; "));
         }
+        // A start also waits for a member that its service manager is already starting.
+        if !plan.has_changes() && !matches!(self.job, Job::Start { .. }) {
+            return Err("it would change nothing".to_owned());
+        }
+
         // A restore asks no more than its question, but here the operator hasn't chosen it.
         let mut losses = plan.losses.iter();
         let loses = losses.any(|loss| loss.lacks.is_some() && loss.until.is_some());

@@ -2,14 +2,13 @@
 //! member that fails for an unknown reason has one, too.
 
 use runbook_model::cluster::{MemberProbe, SilentCause};
-use runbook_model::etcd_log::SLOW_SYNC;
 use runbook_model::host::HostName;
 use runbook_model::inspection::{Inspection, Subject};
 use runbook_model::installation::Platform;
 use runbook_model::view::View;
 
-use crate::log::RECENT_S;
-use crate::performance::slow_disk;
+use crate::finding::Hint;
+use crate::performance::has_slow_disk;
 use crate::remedy::Remedy;
 use crate::supervisors::keeps_failing;
 use crate::{Cause, Finding};
@@ -21,8 +20,10 @@ pub(crate) enum MemberState {
     Waits,
     /// It is down, and a start is worth trying.
     Stopped,
-    /// It can't run with the data that it has, or it keeps failing to start.
+    /// Its data was read and is unusable, or a start has just failed on it.
     Lost,
+    /// Its starts fail, and nothing shows that its data is to blame.
+    Fails,
     /// It is down until a person has done something.
     Blocked,
     /// It doesn't serve, but it may only be slow, or out of this machine's reach.
@@ -58,6 +59,7 @@ impl Cause {
             | Self::DataDiffers => Need::NewData,
             Self::DiskFull
             | Self::PortTaken
+            | Self::DataLocked
             | Self::DangerousSetting
             | Self::NotMounted
             | Self::UnfinishedRollout
@@ -74,6 +76,7 @@ impl Cause {
             | Self::AddressChanged
             | Self::NotAMember
             | Self::NotInInventory
+            | Self::ListedTwice
             | Self::UnfinishedJoin
             | Self::CutOff
             | Self::HostUnreachable
@@ -142,6 +145,12 @@ impl<'a> Situation<'a> {
         own.map(|found| found.cause)
     }
 
+    fn hint(&self, host: &HostName) -> Option<Hint> {
+        let findings = self.findings.iter();
+        let mut own = findings.filter(|found| found.host.as_ref() == Some(host));
+        own.find_map(|found| found.hint)
+    }
+
     pub fn needs(&self, host: &HostName, need: Need) -> bool {
         self.causes(host).any(|cause| cause.need() == need)
     }
@@ -172,18 +181,7 @@ impl<'a> Situation<'a> {
             .flat_map(Inspection::defects)
             .next()
             .is_some();
-        // The log may show a slow sync before the metrics do.
-        let logs_slow_sync = |host| {
-            let mut lines = view
-                .facts(host)
-                .into_iter()
-                .flat_map(|facts| &facts.log.lines);
-            lines.any(|line| line.age_s <= RECENT_S && line.text.contains(SLOW_SYNC))
-        };
-        let has_slow_disk = view
-            .specs
-            .keys()
-            .any(|host| slow_disk(host, view).is_some() || logs_slow_sync(host));
+        let has_slow_disk = view.specs.keys().any(|host| has_slow_disk(host, view));
         // A member that replies with an error has said what it lacks, such as a usable key.
         let reports_error = view.cluster.members.values().any(|probe| {
             matches!(
@@ -250,22 +248,38 @@ impl<'a> Situation<'a> {
         }
     }
 
+    /// For a member whose start has failed for no known cause. This is the one rule that lets such a
+    /// member's data go.
+    fn state_after_failed_start(&self, host: &HostName) -> MemberState {
+        match self.hint(host) {
+            Some(Hint::FailedOnData) => MemberState::Lost,
+            Some(Hint::DisputedData) if self.was_started(host) => MemberState::Lost,
+            Some(Hint::DisputedData | Hint::Outdated) | None => MemberState::Fails,
+        }
+    }
+
     /// The kubelet has already tried to start it, so only a held pod is worth a start. `pod_remedies`
-    /// has a lost member's PVC read before the member is replaced.
+    /// has a failed member's PVC read first.
     fn state_of_down_pod(&self, host: &HostName) -> MemberState {
         let has = |wanted| self.causes(host).any(|cause| cause == wanted);
         let has_joined = !has(Cause::NotAMember) && !has(Cause::UnfinishedJoin);
+        let loses_data_anyway = self.view.pod(host).is_some_and(|pod| pod.is_ephemeral);
         if self.needs(host, Need::Person)
             || self.needs(host, Need::PersonEarlier)
             || has(Cause::UniqueData)
         {
             MemberState::Blocked
-        } else if has(Cause::Stopped) && has_joined && !self.was_started(host) {
-            MemberState::Stopped
-        } else if has(Cause::Stopped) || has(Cause::Crashes) {
-            MemberState::Lost
-        } else {
+        } else if !has(Cause::Stopped) && !has(Cause::Crashes) {
             MemberState::Unclear
+        } else if !has_joined || loses_data_anyway {
+            MemberState::Lost
+        } else if has(Cause::Stopped)
+            && !self.was_started(host)
+            && self.hint(host) != Some(Hint::FailedOnData)
+        {
+            MemberState::Stopped
+        } else {
+            self.state_after_failed_start(host)
         }
     }
 
@@ -287,14 +301,19 @@ impl<'a> Situation<'a> {
         let has_own_cure = self
             .causes(host)
             .any(|cause| cause.need() == Need::OwnCure && cause != Cause::CutOff);
+        let is_untested = matches!(self.hint(host), Some(Hint::Outdated | Hint::DisputedData));
+        let is_worth_a_start =
+            has(Cause::Stopped) || has(Cause::WrongOwner) || has_given_up || is_untested;
         if self.needs(host, Need::Person) || has_own_cure {
             MemberState::Blocked
-        } else if !was_started && (has(Cause::Stopped) || has(Cause::WrongOwner) || has_given_up) {
+        } else if has(Cause::NoAnswer) {
+            MemberState::Unclear
+        } else if is_worth_a_start && !was_started {
             MemberState::Stopped
         } else if self.needs(host, Need::PersonEarlier) {
             MemberState::Blocked
         } else if has(Cause::Crashes) && (was_started || keeps_failing(host, self.view)) {
-            MemberState::Lost
+            self.state_after_failed_start(host)
         } else {
             MemberState::Unclear
         }

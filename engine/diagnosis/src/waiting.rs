@@ -49,6 +49,7 @@ const fn is_obstacle(cause: Cause) -> bool {
         | Cause::DiskFault
         | Cause::SlowDisk
         | Cause::PortTaken
+        | Cause::DataLocked
         | Cause::BadSetting
         | Cause::OldBinary
         | Cause::CutOff
@@ -75,6 +76,7 @@ const fn is_obstacle(cause: Cause) -> bool {
         | Cause::Removed
         | Cause::NotAMember
         | Cause::NotInInventory
+        | Cause::ListedTwice
         | Cause::UnfinishedJoin
         | Cause::NoVote
         | Cause::OtherCluster

@@ -16,6 +16,7 @@ use runbook_diagnosis::{Finding, not_checked, warnings};
 use runbook_model::cluster::{DEFAULT_QUOTA, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::host::HostName;
 use runbook_model::quorum::{MAX_VOTERS, Quorum, quorum};
+use runbook_model::sight::why_cluster_is_unseen;
 use runbook_model::units::bytes;
 use runbook_model::view::View;
 use serde_json::{Value, json};
@@ -207,6 +208,8 @@ pub fn quorum_text(view: &View, style: Style) -> String {
             "quorum unknown: no member reports the member list; ask the other members, too"
                 .to_owned(),
         )
+    } else if let Some(why) = why_cluster_is_unseen(view) {
+        StatusLine::Bad(escape(&why))
     } else if view.has_stale_leader() {
         StatusLine::Bad(
             "quorum unknown: too few members are left, but one still reports a leader; ask again"

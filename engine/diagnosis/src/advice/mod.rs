@@ -12,4 +12,4 @@ mod stopped_run;
 pub use obstacle::Obstacle;
 pub use refusal::{Diagnosis, Outcome, Trials, after_refusal};
 pub use selection::{NotChosen, PlannedRemedy, Selection, select};
-pub use stopped_run::{stopped_run, with_stopped_run};
+pub use stopped_run::{stopped_run, why_run_is_futile, with_stopped_run};

@@ -13,10 +13,6 @@ use crate::{Doubt, Finding};
 /// An override may uncover a further obstacle, but not without end.
 const MOST_PLANS: usize = 4;
 
-const FOLLOW_HELP: &str = "do what the refusal above says, and run the same command again";
-const DECIDE: &str = "remove the cause of the refusal above, or accept it and run the alternative";
-const NO_WAY: &str = "no way past this refusal is known: change what it names, if you can";
-
 /// What a command would do now.
 pub enum Outcome {
     Runs,
@@ -46,6 +42,8 @@ pub struct Diagnosis {
     /// Whether its tasks refer to choices or commands that only `status` and `repair` list.
     pub needs_own_screen: bool,
     pub doubt: Option<Doubt>,
+    /// The flags that the operator's command lacks to see the cluster, such as `--become`.
+    pub missing_flags: Vec<&'static str>,
     /// `repair` for this cluster, without overrides.
     pub repair: Command,
 }
@@ -63,16 +61,6 @@ pub fn after_refusal(obstacles: &[Obstacle], trials: &mut impl Trials) -> NextSt
         add_job(obstacles, trials, &mut steps);
     }
     add_concessions(obstacles, trials, &mut steps);
-
-    if !steps.has_way() {
-        steps.add_task(if !steps.alternatives.is_empty() {
-            DECIDE
-        } else if obstacles.iter().any(|obstacle| obstacle.has_help) {
-            FOLLOW_HELP
-        } else {
-            NO_WAY
-        });
-    }
     steps
 }
 
@@ -83,8 +71,13 @@ fn for_faults(diagnosis: Diagnosis) -> NextSteps {
         mut steps,
         needs_own_screen,
         doubt,
+        missing_flags,
         repair,
     } = diagnosis;
+    // A `status` with these flags would see more, but the request would be refused all the same.
+    if !missing_flags.is_empty() {
+        steps = NextSteps::task(format!("add `{}` to the command", missing_flags.join(" ")));
+    }
     let needs_decision = steps
         .next
         .as_ref()

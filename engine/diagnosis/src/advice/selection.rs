@@ -6,12 +6,11 @@ use runbook_model::data::DISCARD_DATA;
 use runbook_model::view::View;
 use serde::Serialize;
 
+use super::stopped_run::steps_for_run;
 use crate::remedy::{Doubt, Remedies, Remedy, Rival};
 use crate::{Cause, Finding};
 
 const UNCOUNTED: &str = "the cluster serves, and the keys that it would lose couldn't be counted: only run the command of a choice if you don't need its present data";
-
-const NO_RUN: &str = "fix the cause that is shown above: no run can do that";
 
 /// A remedy whose plan no guard refuses.
 pub trait PlannedRemedy {
@@ -79,6 +78,10 @@ pub fn select<P: PlannedRemedy>(
 
     if run.is_none() {
         choices.extend(found.choices.into_iter().filter_map(first_of));
+        // Nothing justifies a loss if the run may not even help.
+        if found.doubt == Some(Doubt::UnknownCause) {
+            choices.retain(|choice| choice.overrides().is_empty());
+        }
     } else if !found.choices.is_empty() {
         // The task is about the choices, which the run makes needless for now.
         task = None;
@@ -106,7 +109,7 @@ impl<P: PlannedRemedy> Selection<P> {
     pub fn next_steps(&self, view: &View, findings: &[Finding], options: &str) -> NextSteps {
         if let Some(run) = view.unfinished.as_ref().filter(|run| run.lock.is_some()) {
             // The other findings may be that run's own work, but it can't do a person's.
-            let mut steps = run.next_steps();
+            let mut steps = steps_for_run(run, findings);
             let needs_person =
                 |found: &&Finding| found.cause != Cause::Locked && !found.cause.is_only_symptom();
             for task in findings
@@ -148,9 +151,6 @@ impl<P: PlannedRemedy> Selection<P> {
             for NotChosen { runbook, reason } in &self.not_chosen[self.unplanned..] {
                 steps.add_task(format!("fix what keeps {runbook} from running: {reason}"));
             }
-        }
-        if !steps.has_way() && self.choices.is_empty() && !findings.is_empty() {
-            steps.add_task(NO_RUN);
         }
         steps
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
-use runbook_model::etcd_log::{FAULTS, Fault};
+use runbook_model::etcd_log::{FAULTS, Fault, has_system_error};
 
 use super::{ERRORS, KnownError, VAGUE_ERRORS, describe};
 use crate::log::OF_CLIENTS;
@@ -101,7 +101,9 @@ impl Catalog {
                 && OF_CLIENTS
                     .iter()
                     .any(|text| ends_with(&line[..hit.end()], text));
-            if !is_about_client {
+            let is_only_context = has_system_error(line)
+                && matches!(message.meaning, Meaning::Fault(fault) if fault.is_corruption());
+            if !is_about_client && !is_only_context {
                 found.push(index);
             }
         }

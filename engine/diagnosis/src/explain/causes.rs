@@ -26,7 +26,7 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
     ),
     (
         Cause::OutdatedData,
-        "The member lacks writes that it had acknowledged, as after a revert to an old disk image.",
+        "The member lacks writes that it had acknowledged. Its data was lost, or reverted to an old disk image.",
         "`replace`",
     ),
     (
@@ -191,7 +191,7 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
     ),
     (
         Cause::DiskFault,
-        "The member's disk is read-only or failing.",
+        "The member's disk or file system is read-only or failing.",
         "repair or replace the disk",
     ),
     (
@@ -235,6 +235,11 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         "stop the other process, then `start`",
     ),
     (
+        Cause::DataLocked,
+        "Another process, such as a second etcd, has locked the member's database or WAL. etcd also logs this if a database is slow to open.",
+        "end the other process",
+    ),
+    (
         Cause::NoPermission,
         "etcd's user isn't allowed to open a file or directory that etcd needs.",
         "correct the owner or mode, then `start`",
@@ -251,8 +256,8 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
     ),
     (
         Cause::Crashes,
-        "etcd exits for a reason that `runbook` doesn't recognize. The finding quotes etcd's log.",
-        "`replace`, if the member keeps crashing or fails again after `start`",
+        "The member's last start failed, for a reason that `runbook` doesn't recognize, or that may be gone. The finding quotes etcd's log.",
+        "`start`; `replace` if that fails on the member's data",
     ),
     (
         Cause::DangerousSetting,
@@ -263,6 +268,11 @@ pub const FINDINGS: &[(Cause, &str, &str)] = &[
         Cause::NotInInventory,
         "A member matches no host in the inventory. This isn't reported with `--limit`.",
         "add the member's host to the inventory",
+    ),
+    (
+        Cause::ListedTwice,
+        "Two hosts of the inventory are the same machine, with the same data directory. No other finding is reported, because the member would count twice.",
+        "remove one of the two from the inventory",
     ),
     (
         Cause::Locked,

@@ -125,14 +125,6 @@ const MEMBERS: &[KnownError] = &[
     },
     KnownError {
         messages: &[
-            "db file is flocked by another process",
-            "file already locked",
-        ],
-        meaning: "Another etcd is using this data directory.",
-        advice: "`runbook status` shows the process. End the one that was started by hand.",
-    },
-    KnownError {
-        messages: &[
             "snap: snapshot file doesn't exist",
             "wal: snapshot not found",
             "is out of range [lastIndex",

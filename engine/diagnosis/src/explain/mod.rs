@@ -37,6 +37,13 @@ pub fn describe(cause: Cause) -> String {
     })
 }
 
+/// What a line means that names no cause, if it has one of the other known messages.
+pub(crate) fn meaning(line: &str) -> Option<String> {
+    let mut known = ERRORS.iter().flat_map(|(_, errors)| *errors);
+    let error = known.find(|error| error.messages.iter().any(|text| line.contains(text)))?;
+    Some(error.meaning.to_owned())
+}
+
 /// The known messages in a pasted line.
 pub fn log_line(line: &str) -> Vec<Explanation> {
     // A terminal may have wrapped the line.

@@ -1,5 +1,6 @@
 //! What a member's data directory shows.
 
+use runbook_model::sight::{Sight, has_data};
 use runbook_model::skipped_writes::{Indexes, skipped_writes};
 use runbook_model::stored::{StoredDatabase, StoredLog};
 
@@ -8,9 +9,8 @@ use super::down::cannot_start;
 use crate::{Cause, Finding};
 
 impl Member<'_> {
-    pub(super) fn has_data(&self) -> Option<bool> {
-        let dir = self.view.data_dir(&self.spec.host)?;
-        (!dir.is_unreadable).then_some(dir.has_member)
+    pub(super) fn has_data(&self) -> Sight<'_> {
+        has_data(self.view, &self.spec.host)
     }
 
     /// What its disk shows.
@@ -50,10 +50,7 @@ impl Member<'_> {
 
     pub(super) fn data_left(&self) -> Option<String> {
         let host = &self.spec.host;
-        let stored = match self.view.stored.get(host)? {
-            Ok(stored) => stored,
-            Err(why) => return Some(format!("its data couldn't be read: {why}")),
-        };
+        let stored = self.view.stored_data(host)?;
         let Some(data) = self.view.usable_data(host) else {
             let why = stored.salvaged.as_ref()?.as_ref().err()?;
             return Some(format!("it can't be salvaged: {why}"));
@@ -63,6 +60,7 @@ impl Member<'_> {
                 format!("salvage saves {}", self.view.salvaged(host)?.saved)
             }
             Some(base) => format!("its WAL can be applied to {base}"),
+            None if data.is_blank() => "its database has no keys".to_owned(),
             None if stored.is_partial => format!("its database is at {}", data.position()),
             None => format!("its database is intact, at {}", data.position()),
         })

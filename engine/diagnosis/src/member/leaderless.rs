@@ -4,18 +4,20 @@ use runbook_model::data::DataCopy;
 use runbook_model::member_list::outdated_peer_url;
 use runbook_model::quorum::quorum;
 
+use super::Member;
 use super::data::mismatch;
 use super::down::cannot_start;
-use super::{Member, quote};
+use crate::last_error::LastError;
 use crate::{Cause, Finding};
 
 impl Member<'_> {
     pub(super) fn leaderless(&self) -> Finding {
         let (view, host) = (self.view, &self.spec.host);
-        let logged = view.facts(host).and_then(|facts| self.complaint(facts));
-        if let Some((Cause::OtherCluster, text)) = logged {
-            return Finding::new(Cause::OtherCluster, "its data belongs to another cluster")
-                .shown_by([quote(&text)]);
+        if let Some(error) = LastError::from_log(self.spec, view)
+            && error.cause() == Some(Cause::OtherCluster)
+        {
+            let summary = "its data belongs to another cluster";
+            return error.support(Finding::new(Cause::OtherCluster, summary));
         }
         if let Some(finding) = self.started_anew() {
             return finding;

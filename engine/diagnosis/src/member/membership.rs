@@ -3,6 +3,7 @@
 use runbook_model::cluster::MemberProbe;
 use runbook_model::guard::listed_member;
 use runbook_model::restored_alone::{RestoredAlone, is_scattered, restored_alone};
+use runbook_model::sight::{Blindness, Sight};
 
 use super::Member;
 use crate::{Cause, Finding};
@@ -45,16 +46,18 @@ impl Member<'_> {
         let Some(listed) = listed_member(host, self.view) else {
             let finding = match self.has_data() {
                 _ if matches!(probe, MemberProbe::Serving(_)) => return None,
-                Some(true) => Finding::new(
+                Sight::Yes => Finding::new(
                     Cause::Removed,
                     "not a member of this cluster, but it has data: it was removed, or the cluster was created without it",
                 ),
-                None if self.view.facts(host).is_none() => {
+                Sight::Unseen(Blindness::NoLogin(_)) => {
                     Finding::new(Cause::NotAMember, "not a member of this cluster").with_task(
                         "bring unreachable hosts back one at a time, and repair again after each: old members that start together can form a second cluster. If a host is gone for good, remove it from the inventory or from `-i`"
                     )
                 }
-                _ => Finding::new(Cause::NotAMember, "not a member of this cluster"),
+                Sight::No | Sight::Unseen(_) => {
+                    Finding::new(Cause::NotAMember, "not a member of this cluster")
+                }
             };
             return Some(finding);
         };

@@ -8,7 +8,7 @@ mod membership;
 mod silent;
 mod volumes;
 
-pub(crate) use down::cannot_start;
+pub(crate) use down::{cannot_start, waits_for_lock};
 
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::HostFacts;
@@ -16,11 +16,12 @@ use runbook_model::guard::{listed_member, member_text};
 use runbook_model::host::MemberSpec;
 use runbook_model::installation::Platform;
 use runbook_model::installation::missing::{hosts_without_etcd, setup_task};
+use runbook_model::sight::Sight;
 use runbook_model::view::View;
 
 use self::host::clock;
 use crate::clues::clues;
-use crate::log::complaint;
+use crate::finding::Hint;
 use crate::peers::{cut_off, refusal};
 use crate::performance::stalled;
 use crate::supervisors::Supervisors;
@@ -97,11 +98,13 @@ pub(crate) fn failed_start(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let member = Member { spec, view };
     let finding = member.failed_start(facts);
     // The log may still be about the data that the run has replaced.
-    let finding = if finding.cause == Cause::Stopped || finding.cause.needs_new_data() {
-        member.supervisors(facts).idle_kubelet()?
-    } else {
-        finding
-    };
+    let is_unproven = matches!(finding.hint, Some(Hint::Outdated | Hint::DisputedData));
+    let finding =
+        if finding.cause == Cause::Stopped || finding.cause.needs_new_data() || is_unproven {
+            member.supervisors(facts).idle_kubelet()?
+        } else {
+            finding
+        };
     Some(finding.on(&spec.host))
 }
 
@@ -165,7 +168,7 @@ impl<'a> Member<'a> {
         // A live cluster may be on hosts that weren't named, so the only task is to name one of them.
         let may_miss_cluster = view.lacks_voters()
             && without_etcd.len() == view.specs.len()
-            && self.has_data() != Some(true);
+            && self.has_data() != Sight::Yes;
         if finding.task.is_none() && without_etcd.contains(&host) && !may_miss_cluster {
             finding.task = setup_task(view, host);
         }
@@ -217,6 +220,7 @@ impl<'a> Member<'a> {
             .or_else(|| self.wrong_host_path())
             .or_else(|| self.unreadable(probe))
             .or_else(|| distribution::without_etcd(&self.spec.host, self.view))
+            .or_else(|| self.unknown_installation(probe))
             .or_else(|| self.unmounted())
             .or_else(|| self.restored_alone())
             .or_else(|| self.membership(probe))
@@ -244,6 +248,7 @@ impl<'a> Member<'a> {
             _ => match self
                 .moved()
                 .or_else(|| self.crashing(cause, facts?))
+                .or_else(|| waits_for_lock(self.spec, self.view))
                 .or_else(|| self.supervisors(facts?).hang(self.view))
             {
                 Some(finding) => finding,
@@ -252,14 +257,6 @@ impl<'a> Member<'a> {
         };
         let answer = [Some(detail.clone()), self.service()].into_iter().flatten();
         Some(finding.shown_by([answer.collect::<Vec<_>>().join("; ")]))
-    }
-
-    /// Both sides log a mismatch of cluster IDs. It only shows who is foreign if the others have quorum,
-    /// and the ID on the member's disk shows it better.
-    fn complaint(&self, facts: &HostFacts) -> Option<(Cause, String)> {
-        let may_be_foreign =
-            self.view.quorum().holds() && self.view.stored_data(&self.spec.host).is_none();
-        complaint(&facts.log).filter(|(cause, _)| *cause != Cause::OtherCluster || may_be_foreign)
     }
 }
 

@@ -3,12 +3,15 @@
 use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::facts::HostError;
 use runbook_model::installation::BECOME_HELP;
+use runbook_model::sight::{Sight, is_set_up};
 
 use super::Member;
 use crate::log::RECENT_S;
 use crate::{Cause, Finding};
 
 const BRING_BACK: &str = "check that the host is up and that the control node can reach it";
+const OPEN_PATH: &str =
+    "check that the control node can reach `etcd_address` on `etcd_client_port`";
 /// What Go says about files that are empty, cut off, or of different pairs.
 const BAD_KEY_PAIR: [&str; 4] = [
     "failed to find any PEM data",
@@ -68,7 +71,12 @@ impl Member<'_> {
             );
             return Finding::new(Cause::NoAnswer, summary).with_task(task);
         }
-        let tasks = [error.map(HostError::help), cause.help()];
+        let help = if cause == SilentCause::Timeout && error.is_none() {
+            Some(OPEN_PATH)
+        } else {
+            cause.help()
+        };
+        let tasks = [error.map(HostError::help), help];
         let task = tasks.into_iter().flatten().collect::<Vec<_>>().join("; ");
         Finding {
             task: (!task.is_empty()).then_some(task),
@@ -112,12 +120,15 @@ impl Member<'_> {
         if !service.exists {
             return Some(match self.view.member_process(&self.spec.host) {
                 Some(process) => format!("etcd runs {}", process.launcher),
-                None => "service is not installed".to_owned(),
+                None => match is_set_up(self.view, &self.spec.host) {
+                    Sight::Unseen(why) => why.to_string(),
+                    Sight::Yes | Sight::No => "service is not installed".to_owned(),
+                },
             });
         }
         let problem = match &service.problem {
             Some(why) => format!("; {why}"),
-            None if facts.tool("etcd").is_none() => "; there is no program `etcd`".to_owned(),
+            None if facts.tool("etcd").is_none() => "; no `etcd` binary was found".to_owned(),
             None if service.restarts > 0 => format!("; restarts: {}", service.restarts),
             None => String::new(),
         };

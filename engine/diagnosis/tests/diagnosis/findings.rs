@@ -92,8 +92,9 @@ fn a_healthy_cluster_costs_no_further_round_trip() {
 fn an_unknown_complaint_is_quoted_and_not_explained() {
     let view = three(|view| {
         stop(view, 2);
-        let line = r#"{"level":"fatal","msg":"the moon is full"}"#;
-        facts(view, 2).log.notable = vec![line.to_owned()];
+        let now = jiff::Timestamp::from_second(view.now).unwrap().to_string();
+        let line = serde_json::json!({"level": "fatal", "ts": now, "msg": "the moon is full"});
+        facts(view, 2).log.notable = vec![line.to_string()];
     });
     let finding = &diagnose(&view)[0];
     assert_eq!(finding.summary, "can't run: the cause is unknown");

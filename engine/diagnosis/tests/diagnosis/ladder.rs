@@ -112,6 +112,7 @@ fn a_readable_copy_always_leads_to_a_run_or_a_specific_task() {
         assert!(
             view.stored.is_empty()
                 || has_task
+                || found.task.is_some()
                 || !found.candidates.is_empty()
                 || !found.choices.is_empty(),
             "{states:?}: {found:?}"
@@ -120,8 +121,9 @@ fn a_readable_copy_always_leads_to_a_run_or_a_specific_task() {
 }
 
 #[test]
-fn a_member_that_keeps_failing_is_lost_even_if_the_cause_is_unknown() {
-    for failing in [UNKNOWN, Loops("")] {
+fn a_member_that_keeps_failing_on_its_data_is_lost_even_if_the_cause_is_unknown() {
+    let stray_file = r#"{"level":"fatal","msg":"remove /data/member/snap/db.tmp: not empty"}"#;
+    for failing in [UNKNOWN, Loops(stray_file)] {
         assert_eq!(
             first_run([Runs, Runs, failing]).unwrap(),
             "replace.etcdrb member=etcd3"
@@ -145,19 +147,47 @@ fn no_run_starts_that_would_fail_on_a_full_disk() {
 }
 
 #[test]
-fn a_person_decides_about_members_that_may_only_be_slow() {
+fn members_that_may_only_be_slow_get_no_run() {
     for states in [[Runs, Runs, Hangs], [Runs, Hangs, Hangs]] {
         let found = advice(&cluster(states));
-        assert!(
-            found.candidates.is_empty() && found.doubt.is_some() && !found.choices.is_empty(),
-            "{found:?}"
-        );
+        assert_eq!((found.candidates, found.choices), (vec![], vec![]));
     }
 }
 
 #[test]
+fn new_data_is_only_a_choice_if_nothing_blames_the_old() {
+    let refused = r#"{"level":"fatal","msg":"failed to open WAL","error":"file too large"}"#;
+    for failing in [Loops(""), Loops(refused), Loops("panic: out of memory")] {
+        for (states, runbook) in [
+            ([Runs, Runs, failing], "replace.etcdrb"),
+            ([failing, failing, Wiped], "recover-majority.etcdrb"),
+        ] {
+            let found = advice(&cluster(states));
+            assert_eq!(found.candidates, [], "{states:?}");
+            assert_eq!(found.choices[0][0].job.runbook(), runbook);
+            assert_eq!(found.doubt, Some(Doubt::UnknownCause));
+        }
+    }
+}
+
+#[test]
+fn an_error_that_the_data_contradicts_is_tested_with_a_start() {
+    let view = cluster([Runs, Runs, Loops("panic: crc mismatch")]);
+    let findings = diagnose(&view);
+    assert_eq!(findings[0].cause, Cause::Crashes);
+
+    let start = remedies(&view, &findings, &[]).candidates.remove(0);
+    assert_eq!(start.job.runbook(), "start.etcdrb");
+    let after_failure = remedies(&view, &findings, &[start]).candidates.remove(0);
+    assert_eq!(after_failure.job.runbook(), "replace.etcdrb");
+}
+
+#[test]
 fn a_run_that_has_just_failed_leads_to_the_next() {
-    let view = cluster([GivenUp, GivenUp, Wiped]);
+    let mut view = cluster([GivenUp, GivenUp, Wiped]);
+    for n in 1..=2 {
+        facts(&mut view, n).log.notable = vec!["panic: the moon is full".to_owned()];
+    }
     let mut tried = Vec::new();
     for expected in ["start.etcdrb", "recover-majority.etcdrb"] {
         let next = remedies(&view, &diagnose(&view), &tried)
@@ -266,7 +296,7 @@ fn a_wrong_member_list_gets_a_warning_and_costs_no_member() {
 
 #[test]
 fn a_member_that_may_be_replaced_is_only_removed_by_choice() {
-    for state in [Wiped, UNKNOWN, Loops("panic: crc mismatch")] {
+    for state in [Wiped, UNKNOWN] {
         let found = advice(&cluster([Runs, Runs, state]));
         let runbooks = |remedies: &[Remedy]| -> Vec<_> {
             remedies.iter().map(|remedy| remedy.job.runbook()).collect()

@@ -88,6 +88,7 @@ pub fn running(i: usize) -> HostFacts {
     });
     HostFacts {
         user: "root".into(),
+        has_systemd: true,
         services: BTreeMap::from([(
             "etcd".into(),
             ServiceFacts {

@@ -47,7 +47,7 @@ pub fn advise(examination: &Examination, context: &Context) -> Advice {
     if let Some(run) = stopped_run(&examination.view)
         && !examination.findings.is_empty()
     {
-        advice.steps = with_stopped_run(run, advice.steps);
+        advice.steps = with_stopped_run(run, &examination.findings, advice.steps);
         advice.has_stopped_run = true;
     }
     advice

@@ -4,9 +4,11 @@ use runbook_diagnosis::{Finding, Rival, split_brain};
 use runbook_model::advice::command::Command;
 use runbook_model::advice::command::{REPAIR, STATUS};
 use runbook_model::advice::{NextSteps, Suggestion};
+use runbook_model::confirmation::OtherCluster;
 use runbook_model::facts::HostError;
 use runbook_model::host::{Connection, Transport};
 use runbook_model::member_list::moved_hosts;
+use runbook_model::sight::{Blindness, Sight, has_data};
 use runbook_report::status::Advice;
 
 use super::borrowed_ca::missing_ca;
@@ -23,6 +25,14 @@ pub(super) fn complete(
     context: &Context,
 ) {
     let repair = REPAIR.on(examination.flags(context));
+    if let Some(other) = &examination.view.other_cluster
+        && !other.is_proven()
+    {
+        if advice.run.is_none() {
+            advice.steps = NextSteps::run(status_of_all(other, examination, context));
+        }
+        return;
+    }
     if let Some(other) = &examination.view.other_cluster {
         let cluster = examination.request().with_hosts(&other.addresses);
         advice.other_cluster_command = Some(REPAIR.on(cluster.flags(context)).to_string());
@@ -76,6 +86,17 @@ pub(super) fn complete(
     }
 }
 
+/// Shows whether the host is in one cluster with the hosts that its files name.
+fn status_of_all(other: &OtherCluster, examination: &Examination, context: &Context) -> Command {
+    with_missing_flags(examination, context).unwrap_or_else(|| {
+        let own = examination.view.specs.keys().map(ToString::to_string);
+        let all = examination
+            .request()
+            .with_hosts(own.chain(other.addresses.clone()));
+        STATUS.on(all.flags(context))
+    })
+}
+
 /// Whether the operator has passed `--yes` without a terminal. The next command couldn't ask either.
 pub(super) fn is_unattended(context: &Context) -> bool {
     context.cluster.may_use_host_certificate.get() == Some(&true) && !context.ui.can_confirm()
@@ -122,6 +143,16 @@ fn with_other_cluster(examination: &Examination, context: &Context) -> Option<Co
 
 /// A `status` that sees more, with all flags that this command turned out to lack.
 fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Command> {
+    let flags = missing_flags(examination, context);
+    if flags.is_empty() || examination.findings.is_empty() {
+        return None;
+    }
+    let status = STATUS.on(examination.flags(context));
+    Some(flags.into_iter().fold(status, Command::flag))
+}
+
+/// The flags with which the operator's command would see more.
+pub(super) fn missing_flags(examination: &Examination, context: &Context) -> Vec<&'static str> {
     let (view, connection) = (&examination.view, &examination.cluster.connection);
     let needs_password = view
         .hosts
@@ -129,9 +160,11 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Co
         .any(|answer| matches!(answer, Err(HostError::SudoPassword { .. })));
     let lacks_certificate = context.lacks_host_certificate();
     let hides_data = |host| {
-        let is_user = view.facts(host).is_some_and(|facts| facts.user != "root");
-        let is_unreadable = view.data_dir(host).is_some_and(|dir| dir.is_unreadable);
-        is_user && is_unreadable && !view.lacks_own_host(host) && !view.is_led(host)
+        let is_denied = matches!(
+            has_data(view, host),
+            Sight::Unseen(Blindness::NotPermitted(user)) if user != "root"
+        );
+        is_denied && !view.lacks_own_host(host) && !view.is_led(host)
     };
     let needs_root = view.unreadable_warning().is_some() || view.specs.keys().any(hides_data);
     let flags = [
@@ -140,11 +173,7 @@ fn with_missing_flags(examination: &Examination, context: &Context) -> Option<Co
         ("--yes", lacks_certificate && !context.ui.can_confirm()),
     ];
     let missing = flags.into_iter().filter(|(_, is_missing)| *is_missing);
-    let command = missing.fold(
-        STATUS.on(examination.flags(context)),
-        |command, (flag, _)| command.flag(flag),
-    );
-    (!command.flags.is_empty() && !examination.findings.is_empty()).then_some(command)
+    missing.map(|(flag, _)| flag).collect()
 }
 
 /// The findings' commands, as they are typed on this machine.

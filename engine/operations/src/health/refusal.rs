@@ -8,7 +8,7 @@ pub use runbook_diagnosis::advice::Obstacle;
 
 use super::advice::advise;
 use super::examination::{Depth, KEPT_BY_REPAIR, as_extra, examine};
-use super::next_step::is_unattended;
+use super::next_step::{is_unattended, missing_flags};
 use crate::context::Context;
 use crate::inputs::command_line::request_command;
 use crate::inputs::request::{ClusterRequest, RunbookRequest};
@@ -118,6 +118,7 @@ impl Trials for RealTrials<'_> {
             needs_own_screen: advice.lists_commands(),
             steps: advice.steps,
             doubt: advice.doubt,
+            missing_flags: missing_flags(&examination, &self.context),
             repair: REPAIR.on(examination.flags(&self.context)),
             findings: examination.findings,
         })

@@ -3,6 +3,7 @@
 use runbook_diagnosis::{Cause, Finding, pending_rollout};
 use runbook_model::advice::command::STATUS;
 use runbook_model::quorum::Quorum;
+use runbook_model::sight::why_cluster_is_unseen;
 use runbook_model::units::age;
 use runbook_model::view::View;
 use runbook_model::vitals::ClientTrial;
@@ -15,6 +16,8 @@ use crate::text::paragraph;
 const NEW_CLUSTER_S: i64 = 24 * 3600;
 /// Of a finding that a person has to act on.
 const MOST_EVIDENCE: usize = 4;
+/// Of a finding that names no cause, so that the evidence is all that a person has.
+const MOST_CLUES: usize = 8;
 
 fn keys(count: u64) -> String {
     format!("{count} {}", if count == 1 { "key" } else { "keys" })
@@ -37,12 +40,13 @@ fn headline(view: &View, findings: &[Finding], style: Style) -> String {
     let has_alarm = findings
         .iter()
         .any(|found| matches!(found.cause, Cause::Nospace | Cause::Corrupt));
+    let is_down = view.quorum().is_lost()
+        && !view.cluster.is_split()
+        && why_cluster_is_unseen(view).is_none();
     let state = match view.has_working_quorum() {
         Some(true) if has_alarm => "etcd runs, but writes fail",
         Some(true) => "etcd has quorum",
-        Some(false) if view.quorum().is_lost() && !view.cluster.is_split() => {
-            "etcd is down: writes fail"
-        }
+        Some(false) if is_down => "etcd is down: writes fail",
         Some(false) | None => return quorum_text(view, style),
     };
     let line = format!("{state} ({})", serving(view));
@@ -73,7 +77,7 @@ fn summary(finding: &Finding, is_first: bool, view: &View) -> String {
         .filter(|_| matches!(finding.cause, Cause::Stopped | Cause::Crashes));
     let data = host
         .and_then(|host| view.usable_data(host))
-        .filter(|data| data.base.is_none());
+        .filter(|data| data.base.is_none() && !data.is_blank());
     match data.and_then(|data| Some((data.database.keys?, data.position()))) {
         Some((count, position)) => format!(
             "{}; data intact: {} at {position}",
@@ -92,6 +96,7 @@ pub fn state_text(view: &View, findings: &[Finding], has_run: bool, style: Style
             .iter()
             .all(|other| other.host != finding.host);
         let shown = match (&finding.task, &finding.host) {
+            (Some(_), _) if !has_run && finding.cause.is_only_symptom() => MOST_CLUES,
             (Some(_), _) if !has_run => MOST_EVIDENCE,
             (_, None) => MOST_EVIDENCE,
             (Some(_), Some(_)) => 1,

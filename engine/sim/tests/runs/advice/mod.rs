@@ -7,7 +7,7 @@
 
 mod draw;
 mod operator;
-mod site;
+pub mod site;
 
 use std::collections::BTreeMap;
 

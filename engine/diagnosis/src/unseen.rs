@@ -1,0 +1,108 @@
+//! What a diagnosis wanted to read, but couldn't.
+
+use std::collections::BTreeMap;
+
+use runbook_model::data::copy_list::unchecked_copies;
+use runbook_model::host::HostName;
+use runbook_model::inspection::Inspection;
+use runbook_model::sight::{
+    Blindness, Sight, has_data, has_intact_database, why_cluster_is_unseen,
+};
+use runbook_model::view::View;
+use runbook_model::vitals::RaftRead;
+
+use crate::{pod, split_brain};
+
+/// Each line has what wasn't checked, its hosts, and the reason.
+pub fn not_checked(view: &View) -> Vec<String> {
+    let mut hosts: BTreeMap<(&str, String), Vec<&str>> = BTreeMap::new();
+    for host in view.specs.keys() {
+        for gap in gaps_on(host, view) {
+            hosts.entry(gap).or_default().push(host.as_str());
+        }
+    }
+    let mut lines: Vec<_> = hosts
+        .iter()
+        .map(|((what, why), hosts)| format!("{what} on {}: {why}", hosts.join(", ")))
+        .collect();
+
+    lines.extend(view.inspection.iter().flat_map(Inspection::unchecked));
+    lines.extend(unchecked_copies(view));
+    lines.extend(unseen_members(view));
+    if let Some(why) = &view.votes.unchecked {
+        lines.push(format!("whether each listed voter has a vote: {why}"));
+    }
+    if let Some(Err(why)) = &view.largest_prefixes {
+        lines.push(format!("the largest prefixes: {why}"));
+    }
+    lines
+}
+
+/// A cluster's first member has settings that name no other, so only its data lists those that joined.
+fn unseen_members(view: &View) -> Option<String> {
+    let host = view.specs.keys().next()?;
+    let is_unlisted = view.specs.len() == 1
+        && view.member_list().is_none()
+        && has_data(view, host) == Sight::No
+        && why_cluster_is_unseen(view).is_none();
+    is_unlisted.then(|| {
+        format!("whether the cluster has other members: {host} has no data that lists them")
+    })
+}
+
+fn gaps_on<'a>(host: &HostName, view: &'a View) -> Vec<(&'a str, String)> {
+    let mut gaps = Vec::new();
+    let mut add = |what, why: &str| gaps.push((what, why.to_owned()));
+    for (what, why) in pod::not_checked(host, view) {
+        add(what, why);
+    }
+
+    if let Some(sample) = view.vitals.get(host).map(|vitals| vitals.latest()) {
+        if let RaftRead::NotChecked { why } = &sample.read {
+            add("reads through Raft", why);
+        }
+        if let Err(why) = &sample.metrics {
+            add("metrics", why);
+        }
+    }
+    if let Some(Err(why)) = view.indexes.get(host) {
+        add("whether the WAL has lost its end", why);
+    }
+
+    if let Some(facts) = view.facts(host) {
+        if facts.log.lacks_journal {
+            add("the journal", "there is none, or it needs `--become`");
+        }
+        if let Some(why) = split_brain::why_log_is_unread(host, view) {
+            add("signs of a split brain in etcd's log", why);
+        } else if let Some(why) = &facts.log.unread
+            && !view.is_led(host)
+        {
+            add("etcd's log", why);
+        }
+    }
+
+    if let Some((what, why)) = unseen_host(host, view) {
+        add(what, &why.to_string());
+    }
+    gaps
+}
+
+/// The data of a member that serves is of no interest. One that doesn't has a finding about its host.
+fn unseen_host<'a>(host: &HostName, view: &'a View) -> Option<(&'static str, Blindness<'a>)> {
+    let why = (has_data(view, host).blindness())
+        .or_else(|| has_intact_database(view, host).blindness())?;
+    match why {
+        Blindness::NoLogin(_) => {
+            let responds = view.cluster.status(host).is_some();
+            responds.then_some(("disks, clock and logs", why))
+        }
+        Blindness::NotPermitted(_)
+        | Blindness::NoSystemd
+        | Blindness::OtherUnit(_)
+        | Blindness::UnknownSettings(_)
+        | Blindness::Failed(_) => (!view.is_led(host)).then_some(("the member's data", why)),
+        // A repair reads these if it needs them.
+        Blindness::PodDisk | Blindness::NotRead => None,
+    }
+}
