@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::container::Container;
 use super::kubectl::{Kind, KubectlError};
+use super::log::LAST_ERRORS;
 use super::maintenance::POLL;
 use super::{Pod, items, state, text};
 
@@ -39,7 +40,12 @@ impl Pod {
             let pod = self.wait(deadline, "exist", |_, _| true).await?;
             let was_stopped = self.facts(&pod)?.is_stopped();
             if !has_finalizer(&pod) {
-                self.patch(&self.name, &hold_patch(&pod, run)).await?;
+                let mut patch = hold_patch(&pod, run);
+                // The kubelet deletes the log with the container. A stop doesn't depend on reading it.
+                if let Ok(Some(lines)) = self.last_errors(&pod).await {
+                    patch["metadata"]["annotations"][LAST_ERRORS] = lines.into();
+                }
+                self.patch(&self.name, &patch).await?;
             }
             self.delete(&pod).await?;
             self.wait(deadline, "end", |_, facts| facts.is_stopped())
@@ -58,7 +64,7 @@ impl Pod {
             if is_held {
                 let patch = json!({"metadata": {
                     "$deleteFromPrimitiveList/finalizers": [FINALIZER],
-                    "annotations": {HELD_BY: null},
+                    "annotations": {HELD_BY: null, LAST_ERRORS: null},
                 }});
                 self.patch(&self.name, &patch).await?;
             }
@@ -102,7 +108,7 @@ impl Pod {
         }
     }
 
-    fn facts(&self, pod: &Value) -> Result<PodFacts, KubectlError> {
+    pub(super) fn facts(&self, pod: &Value) -> Result<PodFacts, KubectlError> {
         Ok(state::read(pod, Container::of(self, pod)?.name()))
     }
 

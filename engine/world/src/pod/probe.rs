@@ -113,7 +113,7 @@ impl Pod {
         }
         (facts.lock, facts.last_run) = (records.lock, records.history.pop().map(Box::new));
         if request.log_of.is_some() || request.evidence.is_some() {
-            let log = Box::pin(self.log(&pod)).await;
+            let log = Box::pin(self.log(&object, &pod)).await;
             pod.unread
                 .extend(log.as_ref().err().map(|why| ("the log", why.to_string())));
             facts.log = log.unwrap_or_default();
