@@ -153,13 +153,8 @@ fn repeat(
         } else {
             repair.examine_once_started()?
         };
-        let Examination { view, findings, .. } = &examination;
-        report["healthy"] = json!(findings.is_empty());
-        report["findings"] = json!(findings);
-        report["warnings"] = json!(repair.warnings(&examination));
-        report["not_checked"] = json!(not_checked(view));
-        report["advice"] = Value::Null;
-        if findings.is_empty() {
+        record_state(&examination, repair, report);
+        if examination.findings.is_empty() {
             return finish(args, &examination, repair, report, context);
         }
         let (mut advice, next) = repair.advise(&examination);
@@ -174,7 +169,12 @@ fn repeat(
             return finish(args, &examination, repair, report, context);
         }
         report["advice"] = json!(advice);
-        let question = advice.question().filter(|_| can_ask && next.is_err());
+        let needs_answer = can_ask && next.is_err() && !repair.has_failed();
+        let question = if needs_answer {
+            advice.question()
+        } else {
+            None
+        };
         args.say(&situation(
             args,
             &examination,
@@ -223,6 +223,15 @@ fn repeat(
         }
         args.say("\n")?;
     }
+}
+
+fn record_state(examination: &Examination, repair: &Repair<'_>, report: &mut Value) {
+    let Examination { view, findings, .. } = examination;
+    report["healthy"] = json!(findings.is_empty());
+    report["findings"] = json!(findings);
+    report["warnings"] = json!(repair.warnings(examination));
+    report["not_checked"] = json!(not_checked(view));
+    report["advice"] = Value::Null;
 }
 
 /// An operator who is about to be asked needs no commands.

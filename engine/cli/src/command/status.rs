@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
+use runbook_diagnosis::Cause;
 use runbook_diagnosis::advice::stopped_run;
-use runbook_diagnosis::{Cause, Finding};
 use runbook_model::advice::command::EXEC;
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::units::age;
@@ -104,14 +104,14 @@ pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
 /// It has no advice: advised commands repeat the command line, which may have secrets.
 fn save_bundle(file: &Path, examination: &Examination) -> Result<(), Failure> {
     let view = &examination.view;
-    let findings = examination.findings.iter().map(|found| Finding {
-        task: found.task.clone().filter(|_| found.cause != Cause::Locked),
-        ..found.clone()
-    });
+    let mut findings = examination.findings.clone();
+    for found in findings.iter_mut().filter(|one| one.cause == Cause::Locked) {
+        found.task = None;
+    }
     let bundle = serde_json::json!({
         "tool": crate::version::TOOL,
         "at": runbook_model::units::time(view.now),
-        "status": to_json(view, &Vec::from_iter(findings)),
+        "status": to_json(view, &findings),
         "members": members_for_bundle(view),
     });
     replace(file, format!("{bundle:#}\n").as_bytes(), 0o600).map_err(|error| {

@@ -186,6 +186,10 @@ impl RunUi for ProgressView {
         });
     }
 
+    fn advise_against_resume(&self, why: String) {
+        self.with(|state| state.tracker.why_not_resume = Some(why));
+    }
+
     fn confirm(&self, prompt: &str, cluster: &str) -> bool {
         let here = |item: &PlanItem| matches!(item, PlanItem::Confirm { prompt: p } if p == prompt);
         let question = format!(

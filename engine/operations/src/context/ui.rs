@@ -107,6 +107,9 @@ pub trait RunUi: Send + Sync {
     /// The run has been waiting for members, and the diagnosis has found these causes.
     fn still_waiting(&self, findings: &[Finding]);
 
+    /// The run has failed, and the diagnosis shows that it would fail again.
+    fn advise_against_resume(&self, why: String);
+
     /// Whether the run may pass a `confirm` line.
     fn confirm(&self, prompt: &str, cluster: &str) -> bool;
 

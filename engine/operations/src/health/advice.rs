@@ -34,6 +34,8 @@ pub struct Allowed {
     pub reason: Option<String>,
     /// The names of the members that earlier runs of this repair were to remove.
     pub removed: Vec<String>,
+    /// A run of this repair has failed, so the repair starts no further one.
+    pub has_failed: bool,
 }
 
 impl Allowed {
@@ -61,7 +63,7 @@ pub fn plan_remedy(
     context: &Context,
 ) -> (Advice, Option<PlannedRun>) {
     let Examination { view, findings, .. } = examination;
-    let found = match (blind_spot(examination), recovery(view, findings)) {
+    let mut found = match (blind_spot(examination), recovery(view, findings)) {
         (Some(_), _) if findings.is_empty() => return (Advice::default(), None),
         (None, Some(recovery)) | (_, Some(recovery @ Recovery::Nothing)) => {
             if let Some(advice) = distribution::advise(recovery, examination, context) {
@@ -81,6 +83,9 @@ pub fn plan_remedy(
         },
         (None, None) => remedies(view, findings, tried),
     };
+    if allowed.has_failed {
+        found.leave_to_operator();
+    }
     plan_remedies(found, examination, allowed, context)
 }
 

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use runbook_diagnosis::{Cause, Finding, Remedy, is_starting, warnings};
+use runbook_model::advice::Job;
 use runbook_model::event::RunEnd;
 use runbook_model::final_changes::removals_in;
 use runbook_model::host::HostName;
@@ -193,6 +194,10 @@ impl<'a> Repair<'a> {
     fn without_run(&self, examination: &Examination, state: &State) -> Failure {
         const IN_VAIN: &str = "the last run didn't change what is wrong: manual work is needed";
         let (code, why) = match self.runs.last() {
+            Some(run) if self.has_failed() => (
+                run.exit_code,
+                "the repair ends, because its last run failed",
+            ),
             Some(run) if run.exit_code == exit::ROLLED_BACK => (run.exit_code, IN_VAIN),
             Some(run) if run.state == *state && run.exit_code != exit::OK => {
                 (run.exit_code, IN_VAIN)
@@ -229,7 +234,7 @@ impl<'a> Repair<'a> {
                 let allowed = Allowed {
                     overrides,
                     reason: Some(reason),
-                    removed: self.allowed.removed.clone(),
+                    ..self.allowed.clone()
                 };
                 Ok(Some(NextRun {
                     planned: plan_choice(examination, &choice.remedy, &allowed, self.context)?,
@@ -240,8 +245,13 @@ impl<'a> Repair<'a> {
         }
     }
 
-    /// Returns the run's end if the repair can't go on after it. A run that failed may have shown the
-    /// real cause, so the repair goes on after a failure.
+    /// Whether a run has failed, so that the repair only reports from now on.
+    pub const fn has_failed(&self) -> bool {
+        self.allowed.has_failed
+    }
+
+    /// Returns the run's end if the repair ends with it. A run that failed may have shown the real
+    /// cause, so the cluster is examined again after a failure.
     pub fn start(&mut self, next: NextRun, is_confirmed: bool) -> Result<Option<RunEnd>, Failure> {
         let NextRun {
             mut planned,
@@ -266,6 +276,9 @@ impl<'a> Repair<'a> {
         };
         let end = execute_plan(planned, None, questions, self.context)?;
         let exit_code = end.exit_code();
+        // A start is a test, and its failure is the evidence for the next run.
+        let is_test = matches!(remedy.job, Job::Start { .. });
+        self.allowed.has_failed = exit_code != exit::OK && !is_test;
         self.runs.push(RepairRun {
             run,
             runbook,

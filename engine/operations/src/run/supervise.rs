@@ -126,8 +126,15 @@ impl Supervision<'_> {
                 runbook_run::rollback(world, journal, records, options).await
             }
         };
+        let watch = reader.await;
+        if let (Ok(finished), Ok(watch)) = (&finished, watch)
+            && matches!(finished.end, RunEnd::Failed { .. })
+            && !finished.end.is_declined()
+            && let Some(why) = watch.why_resume_is_futile().await
+        {
+            ui.advise_against_resume(why);
+        }
         signals.abort();
-        let _ = reader.await;
         ui.finish();
         finished.map(|finished| finished.end).map_err(failure)
     }
@@ -138,13 +145,13 @@ async fn pass_on(
     mut watch: WaitWatch,
     ui: Arc<dyn RunUi>,
     has_locked: Arc<AtomicBool>,
-) {
+) -> WaitWatch {
     loop {
         tokio::select! {
             // An event may show that the findings are out of date.
             biased;
             received = events.recv() => {
-                let Some((at_ms, event)) = received else { return };
+                let Some((at_ms, event)) = received else { return watch };
                 has_locked.fetch_or(matches!(event, Event::Locked { .. }), Ordering::Relaxed);
                 watch.apply(&event);
                 ui.event(at_ms, &event);

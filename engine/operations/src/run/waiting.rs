@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use runbook_diagnosis::{Cause, Finding, QUESTIONS, obstacles};
+use runbook_diagnosis::advice::why_run_is_futile;
+use runbook_diagnosis::{Cause, Finding, QUESTIONS, diagnose, obstacles};
 use runbook_model::action::Action;
 use runbook_model::change::ClusterChange;
 use runbook_model::event::{Event, Record};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::Plan;
+use runbook_model::view::View;
 use runbook_run::{gather_logs, observe};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -66,11 +68,14 @@ struct Wait {
     orders: BTreeMap<HostName, Order>,
     /// The run checks the members, or repeats a guard that doesn't hold yet.
     is_checking: bool,
+    /// See [`Plan::awaited_with_own_data`].
+    awaited_with_own_data: BTreeSet<HostName>,
 }
 
 impl Wait {
     fn begin(&mut self, plan: &Plan) {
         self.members.clone_from(&plan.members);
+        self.awaited_with_own_data = plan.awaited_with_own_data();
         if plan.quorum_before.healthy == plan.quorum_before.voters {
             self.running = plan.members.keys().cloned().collect();
         }
@@ -244,15 +249,30 @@ impl WaitWatch {
         if awaited.is_empty() {
             return;
         }
+        let view = self.observe();
+        self.running
+            .spawn(async move { obstacles(&view.await, &awaited) });
+    }
+
+    /// For a run that has failed: why resuming it can't work, if the members show that.
+    pub async fn why_resume_is_futile(&self) -> Option<String> {
+        if self.wait.awaited_with_own_data.is_empty() {
+            return None;
+        }
+        let findings = diagnose(&self.observe().await);
+        why_run_is_futile(&self.wait.awaited_with_own_data, &findings)
+    }
+
+    fn observe(&self) -> impl Future<Output = View> + use<> {
         let world = Arc::clone(&self.world);
         let members = self.wait.members.clone();
         let forks = self.forks;
-        self.running.spawn(async move {
+        async move {
             let needs = needs(&members, Inquiry::default());
             let mut view = Box::pin(observe(&world, &needs, &members, forks)).await;
             Box::pin(gather_logs(&world, &mut view, QUESTIONS)).await;
-            obstacles(&view, &awaited)
-        });
+            view
+        }
     }
 }
 

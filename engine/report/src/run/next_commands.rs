@@ -7,6 +7,7 @@ use runbook_model::advice::command::{REPAIR, RESUME, ROLLBACK, SHOW, STATUS, Sub
 use runbook_model::advice::{NextSteps, Suggestion};
 use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{REQUESTED_BY, RunEnd, StepEnd};
+use runbook_model::history::instead_of_resume;
 use runbook_model::host::ATTESTED_DEAD;
 use runbook_model::plan::Plan;
 
@@ -42,15 +43,15 @@ pub(crate) fn next_commands(
     match end {
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
         _ if end.is_declined() => NextSteps::default(),
-        RunEnd::Refused { .. } if tracker.failed_guard.is_some() => {
-            NextSteps::task("fix what the guard reports, then run the same command again")
-        }
         // The reason of a refusal says what to do.
         RunEnd::Refused { .. } => NextSteps::default(),
         // A repair goes on by itself.
         RunEnd::Done { .. } if tracker.is_brief => NextSteps::default(),
         RunEnd::Done { .. } => rejoin_pods(plan, flags),
-        RunEnd::Failed { .. } => resume(Some("fix the cause of the failure above")),
+        RunEnd::Failed { .. } => match &tracker.why_not_resume {
+            Some(why) => instead_of_resume(command(UNLOCK), why),
+            None => resume(Some("fix the cause of the failure above")),
+        },
         RunEnd::Unreachable { .. } => {
             let mut steps = resume(Some("make the host reachable again"));
             steps.alternatives.extend(without_hosts());

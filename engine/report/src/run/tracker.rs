@@ -43,6 +43,8 @@ pub struct Tracker {
     /// How many points of no return have been passed.
     pub points_of_no_return: usize,
     pub end: Option<RunEnd>,
+    /// Set if a diagnosis after its failure shows that it can't finish.
+    pub why_not_resume: Option<String>,
 }
 
 #[derive(Clone, Debug)]
