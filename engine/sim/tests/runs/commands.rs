@@ -15,6 +15,7 @@ use runbook_plan::{
     BackupProblem, FileDigest, Files, Observer, PlanError, PlannedCluster, PlanningError,
     PreparedRequest, Request, Wanted, plan_cluster,
 };
+use runbook_run::world::Observe;
 use runbook_run::{observe, refusal};
 use runbook_sim::{ControlFile, SimWorld};
 use serde_json::Value as Json;
@@ -85,6 +86,15 @@ impl<'a> Command<'a> {
 
     /// The plan, even if a guard refuses it.
     pub async fn planned(&self, world: &SimWorld) -> Result<PlannedCluster, Vec<PlanError>> {
+        self.planned_through(world, Arc::new(world.clone())).await
+    }
+
+    /// The same, if `eyes` observes the hosts of `world`.
+    pub async fn planned_through(
+        &self,
+        world: &SimWorld,
+        eyes: Arc<impl Observe>,
+    ) -> Result<PlannedCluster, Vec<PlanError>> {
         let request = Request {
             checked: self.checked,
             inventory: self.inventory,
@@ -98,7 +108,7 @@ impl<'a> Command<'a> {
             now: 1_767_225_600,
         };
         let mut hosts = Hosts {
-            world: Arc::new(world.clone()),
+            world: eyes,
             declared: BTreeMap::new(),
             moves_peers: runbook_plan::moves_peers(self.checked),
             rounds: 0,
@@ -126,15 +136,15 @@ impl<'a> Command<'a> {
 }
 
 /// Finds out how etcd is installed, as on real hosts: an earlier command may have changed that.
-struct Hosts {
-    world: Arc<SimWorld>,
+struct Hosts<W> {
+    world: Arc<W>,
     /// The members as the inventory describes them.
     declared: BTreeMap<HostName, MemberSpec>,
     moves_peers: bool,
     rounds: usize,
 }
 
-impl Observer for Hosts {
+impl<W: Observe> Observer for Hosts<W> {
     type Error = Infallible;
 
     async fn observe(&mut self, prepared: &PreparedRequest<'_>) -> Result<View, Infallible> {

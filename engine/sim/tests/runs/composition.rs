@@ -96,11 +96,14 @@ const RUN_IDS: [&str; 3] = ["first-run", "second-run", "joint-run"];
 impl Start {
     pub fn inventory(self, more: &str) -> Inventory {
         let hosts = if self == Self::SpareHosts { 5 } else { 3 };
+        inventory_with(hosts, &(Self::variables() + more))
+    }
+
+    pub fn variables() -> String {
         let sha256 = "ab".repeat(32);
-        let variables = format!(
-            "etcd_bin_dir=/usr/bin\netcd_install=archive\netcd_archive=/releases\netcd_archive_sha256={sha256}\nroot_password=secret\n{more}"
-        );
-        inventory_with(hosts, &variables)
+        format!(
+            "etcd_bin_dir=/usr/bin\netcd_install=archive\netcd_archive=/releases\netcd_archive_sha256={sha256}\nroot_password=secret\n"
+        )
     }
 
     /// An inventory that also has the members' scheme.

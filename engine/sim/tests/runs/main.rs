@@ -7,6 +7,7 @@
 
 mod advice;
 mod basics;
+mod blindfold;
 mod blocks;
 mod calls;
 mod campaign;

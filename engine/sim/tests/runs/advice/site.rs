@@ -27,8 +27,10 @@ use runbook_run::{gather_evidence, observe, refusal};
 use runbook_sim::SimWorld;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::blindfold::world::{Blindfold, Blindfolded};
 use crate::commands;
 use crate::composition::{SHIPPED, Start};
+use crate::refusals::cluster_states::inventory_of;
 use crate::refusals::exec::{check_shipped, execute_plan};
 
 const BACKUP: &str = "/home/ops/backup.db";
@@ -49,6 +51,7 @@ pub struct Site {
     /// For the runbook that changes the scheme.
     without_scheme: Inventory,
     start: Start,
+    blindfold: Blindfold,
     plans: Cell<usize>,
     /// The run that has stopped halfway. Simulated hosts keep no history.
     pub stopped: RefCell<Option<RunSummary>>,
@@ -102,9 +105,23 @@ impl Site {
             inventory: start.installed(),
             without_scheme,
             start,
+            blindfold: Blindfold::None,
             plans: Cell::new(0),
             stopped: RefCell::default(),
         }
+    }
+
+    /// From now on, commands see less of a cluster with so many `members`.
+    pub fn wear(&mut self, blindfold: Blindfold, members: usize) {
+        self.blindfold = blindfold;
+        self.inventory = inventory_of(&blindfold.hosts(members), &Start::variables());
+    }
+
+    fn eyes(&self) -> Arc<Blindfolded> {
+        Arc::new(Blindfolded {
+            world: (*self.world).clone(),
+            blindfold: self.blindfold,
+        })
     }
 
     pub fn wait(&self, ms: u64) {
@@ -131,7 +148,8 @@ impl Site {
             run: &run,
             ..commands::Command::new(&RUNBOOKS[runbook], inventory)
         };
-        self.runtime.block_on(request.planned(&self.world))
+        let planned = request.planned_through(&self.world, self.eyes());
+        self.runtime.block_on(planned)
     }
 
     /// The plan of an `exec`, or what refuses it.
@@ -177,7 +195,7 @@ impl Site {
             needs.hosts = (probes.map(|(host, spec)| (host.clone(), member_probe(spec)))).collect();
             needs.query.timeout_ms = MEMBER_TIMEOUT_MS;
             needs.query.hash_at = Some(0);
-            observe(&self.world, &needs, specs, 50).await
+            observe(&self.eyes(), &needs, specs, 50).await
         };
         let installed = look(&declared).await.installed_members(&declared);
         let mut view = look(&installed).await;
@@ -195,7 +213,7 @@ impl Site {
                 ..KnownBackup::default()
             });
         }
-        gather_evidence(&self.world, &mut view, QUESTIONS, true).await;
+        gather_evidence(&self.eyes(), &mut view, QUESTIONS, true).await;
         view
     }
 
@@ -221,7 +239,7 @@ impl Site {
         });
         let mut steps = selection.next_steps(&view, &findings, "");
         if let Some(run) = stopped_run(&view) {
-            steps = with_stopped_run(run, steps);
+            steps = with_stopped_run(run, &findings, steps);
         }
         Status {
             steps,
@@ -265,6 +283,7 @@ impl Trials for Refused<'_> {
             needs_own_screen: !status.selection.choices.is_empty()
                 || status.selection.rival.is_some(),
             doubt: status.selection.doubt,
+            missing_flags: Vec::new(),
             findings: status.findings,
             steps: status.steps,
             repair: REPAIR.on(""),

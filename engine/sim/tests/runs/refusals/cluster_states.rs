@@ -88,9 +88,15 @@ fn inventory(hosts: usize) -> Inventory {
 }
 
 pub fn inventory_with(hosts: usize, variables: &str) -> Inventory {
+    let hosts: Vec<_> = (1..=hosts).map(|n| (host(n), n)).collect();
+    inventory_of(&hosts, variables)
+}
+
+/// Each host has its name, and the last number of its address.
+pub fn inventory_of(hosts: &[(HostName, usize)], variables: &str) -> Inventory {
     let mut text = "[etcd]\n".to_owned();
-    for n in 1..=hosts {
-        text += &format!("etcd{n} ansible_host=10.0.0.{n}\n");
+    for (name, n) in hosts {
+        text += &format!("{name} ansible_host=10.0.0.{n}\n");
     }
     text += "\n[etcd:vars]\netcd_cluster=prod\npki_dir=/nonexistent/pki\n";
     text += variables;
