@@ -111,6 +111,16 @@ remove_created_file() {
 # others.
 wrote() { printf '%s %s\n' "$1" "$2" >>"${S%/*/*}/written" || fail "\`${S%/*/*}/written\` cannot be written"; }
 
+# replace_file NEW FILE: puts a complete file in the place of one that may exist.
+replace_file() {
+  label_like "$2" "$1"
+  must sync -- "$1"
+  keep "$2"
+  must mv -fT -- "$1" "$2"
+  settle_later "${2%/*}/"
+  changed
+}
+
 # copy_file FILE COPY: creates a permanent copy, unless it exists.
 copy_file() {
   [ ! -e "$2" ] || return 0

@@ -40,11 +40,7 @@ begin_edit() {
 finish_edit() {
   remove_on_failure "$new"
   [ "$2" = 0 ] || fail "\`$new\` cannot be written"
-  must sync -- "$new"
-  keep "$1"
-  must mv -fT -- "$new" "$1"
-  settle_later "${1%/*}/"
-  changed
+  replace_file "$new" "$1"
 }
 
 # last_match OPTION PATTERN FILE: sets AT to the number of the last line that matches, or to 0.

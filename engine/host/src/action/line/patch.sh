@@ -19,7 +19,6 @@ patch_file() {
     umask 077
     patched_text "$p_found" >"$new" && [ "$(sha256 "$new")" = "$2" ] || exit
     access "$new" "$3" "$4" "$5"
-    label_like "$1" "$new"
     [ -z "$6" ] || wrote "$2" "$1"
   )
   finish_edit "$1" $?

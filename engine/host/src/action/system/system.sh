@@ -129,10 +129,7 @@ install_archive() {
         esac
         fail "the archive's \`$name\` $why" "$status"
       }
-      keep "$3/$name"
-      must sync -- "$aside"
-      must mv -fT -- "$aside" "$3/$name"
-      changed
+      replace_file "$aside" "$3/$name"
     fi
   done
 }

@@ -105,11 +105,6 @@ copy_over() {
   remove_on_failure "$c_new"
   (umask 077 && set -C && cat -- "$1" >"$c_new") || fail "\`$2\` cannot be written (is the disk full?)"
   access "$c_new" "$c_mode" "$4" "$5"
-  label_like "$2" "$c_new"
-  must sync -- "$c_new"
-  keep "$2"
   wrote "${c_sum%% *}" "$2"
-  must mv -fT -- "$c_new" "$2"
-  settle_later "${2%/*}/"
-  changed
+  replace_file "$c_new" "$2"
 }
