@@ -1,25 +1,58 @@
 //! Finds etcd's programs in container images, from the host.
 
-/// Defines the shell function `image_tool NAME VERSION`. It prints the path of a program in the
-/// layers that containerd or CRI-O have unpacked: that version, else the same minor version, else
-/// nothing. Layers don't say which image they belong to, so it asks each program. Without a version,
-/// it prints the one that was pulled last.
-pub const IMAGE_TOOL: &str = r#"image_tool() {
+const CONTAINERD_LAYERS: &str = "/io.containerd.snapshotter.v1.overlayfs/snapshots/";
+const CRI_O_LAYERS: &str = "/overlay/";
+
+/// The directories in which the container runtimes keep their images, as words of the shell.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ImageRoots {
+    pub containerd: String,
+    pub cri_o: String,
+}
+
+impl ImageRoots {
+    /// The defaults, except for the root that has this program. `quote` makes a word of a path.
+    pub fn around(program: &str, quote: impl Fn(&str) -> String) -> Self {
+        let mut roots = Self {
+            containerd: "/var/lib/containerd".to_owned(),
+            cri_o: "/var/lib/containers/storage".to_owned(),
+        };
+        if let Some((root, _)) = program.rsplit_once(CONTAINERD_LAYERS) {
+            roots.containerd = quote(root);
+        } else if let Some((root, _)) = program.rsplit_once(CRI_O_LAYERS) {
+            roots.cri_o = quote(root);
+        }
+        roots
+    }
+
+    /// Defines the shell function `image_tool NAME VERSION`. It prints the path of a program in the
+    /// layers that containerd or CRI-O have unpacked: that version, else the same minor version, else
+    /// nothing. Layers don't say which image they belong to, so it asks each program. Without a
+    /// version, it prints the one that was pulled last.
+    ///
+    /// Plans contain this text, so a change makes saved plans stale.
+    pub fn image_tool(&self) -> String {
+        let Self { containerd, cri_o } = self;
+        format!(
+            r#"image_tool() {{
   case $1 in etcd) ask=--version ;; *) ask=version ;; esac
-  ls -tc -- /var/lib/containerd/io.containerd.snapshotter.v1.overlayfs/snapshots/*/fs/usr/local/bin/"$1" \
-    /var/lib/containers/storage/overlay/*/diff/usr/local/bin/"$1" 2>/dev/null | {
+  ls -tc -- {containerd}{CONTAINERD_LAYERS}*/fs/usr/local/bin/"$1" \
+    {cri_o}{CRI_O_LAYERS}*/diff/usr/local/bin/"$1" 2>/dev/null | {{
     best=
     while IFS= read -r path; do
-      [ -n "$2" ] || { best=$path; break; }
+      [ -n "$2" ] || {{ best=$path; break; }}
       case $(ETCDCTL_API=3 "$path" "$ask" 2>/dev/null </dev/null | head -n 1) in
         *" $2") best=$path; break ;;
-        *" ${2%.*}."*) best=${best:-$path} ;;
+        *" ${{2%.*}}."*) best=${{best:-$path}} ;;
       esac
     done
     printf '%s' "$best"
-  }
+  }}
+}}
+"#
+        )
+    }
 }
-"#;
 
 #[cfg(test)]
 mod tests {
@@ -44,7 +77,7 @@ mod tests {
             std::fs::write(&path, program).unwrap();
             std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
         }
-        let function = IMAGE_TOOL.replace("/var/lib", root.path().to_str().unwrap());
+        let function = ImageRoots::around(&path_of("3.5.3"), str::to_owned).image_tool();
         let find = |arguments: &str| {
             let mut shell = std::process::Command::new("sh");
             let output = shell

@@ -36,7 +36,7 @@ pub use container::{
     InspectedContainer, Reference, References, Storage, UnitContainer,
 };
 pub use flag_class::{BOOTSTRAP_FLAGS, FlagClass};
-pub use image_tool::IMAGE_TOOL;
+pub use image_tool::ImageRoots;
 pub use next_start::{CONFIG_FILE, NextStart, PodCommand};
 pub use settings::{Setting, Settings, flag_of, variable_of};
 pub use settings_file::{

@@ -26,7 +26,6 @@ mod static_pods;
 mod system;
 mod tools;
 
-use runbook_etcd::IMAGE_TOOL;
 use runbook_model::facts::{HostFacts, ProbeRequest};
 
 pub use self::answers::{ProbeAnswers, ProbedMember};
@@ -132,7 +131,7 @@ pub fn probe(
     libraries.extend([
         MEMBER,
         programs::SCRIPTS,
-        IMAGE_TOOL,
+        tools::IMAGE_TOOL.as_str(),
         ENGINE,
         containers::SCRIPTS,
     ]);

@@ -17,7 +17,7 @@ base() {
   systemd=0
   [ ! -d /run/systemd/system ] || systemd=1
   [ -n "$boot" ] && [ "$boot" = "$1" ] || set -- '' '' '' ''
-  known_coreutils=$3 known_systemd=$4 tool_prints=
+  known_coreutils=$3 known_systemd=$4 tool_prints= containerd_root=
   frame base
   printf '%s\n' "$machine" "$boot" "$name" "${arch:-$(uname -m)}" "${2:-$(nproc)}" "$memory" "$user" "$systemd" "$kernel"
   frame os

@@ -1,7 +1,9 @@
 //! etcd's programs on a host, and what they can do.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
+use runbook_etcd::ImageRoots;
 use runbook_model::facts::{HELPERS, PATH_DIRS, ProbeRequest, Tool};
 
 use super::ProbeAnswers;
@@ -17,6 +19,15 @@ const TOOLS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 /// A host's etcd tools at the last probe, by name: a fingerprint of the file (`INODE SIZE MTIME
 /// PATH`), and what running the tool showed.
 pub type KnownTools = BTreeMap<String, (String, Tool)>;
+
+/// `find_image_roots` sets the variables.
+pub(super) static IMAGE_TOOL: LazyLock<String> = LazyLock::new(|| {
+    let roots = ImageRoots {
+        containerd: "\"$containerd_root\"".to_owned(),
+        cri_o: "\"$cri_o_root\"".to_owned(),
+    };
+    roots.image_tool()
+});
 
 /// The tools of a member in a container are those of its image.
 pub(super) fn calls(

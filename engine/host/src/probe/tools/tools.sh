@@ -16,9 +16,22 @@ find_tool() {
 # A host may have images of several versions, so the tag in the manifest decides.
 find_in_images() {
   tag=$(sed -n -e '/^ *#/d' -e 's/^.*image"\{0,1\}: *[^ @]*etcd[^ @]*:v\{0,1\}\([0-9]*\.[0-9]*\.[0-9]*\).*/\1/p' -- "$manifest" | head -n 1)
+  [ -n "$containerd_root" ] || find_image_roots
   at=$(image_tool "$tool" "$tag")
   is_tool
 }
+
+# Sets the directories in which `image_tool` looks, from the runtimes' configuration files.
+find_image_roots() {
+  # Later tables of containerd's file have keys with the same name.
+  containerd_root=$(sed '/^ *\[/q' /etc/containerd/config.toml 2>/dev/null | toml_path root)
+  containerd_root=${containerd_root:-/var/lib/containerd}
+  cri_o_root=$(toml_path graphroot 2>/dev/null </etc/containers/storage.conf)
+  cri_o_root=${cri_o_root:-/var/lib/containers/storage}
+}
+
+# toml_path KEY: the first absolute path that its input assigns to that key.
+toml_path() { sed -n "s|^[[:blank:]]*$1 *= *[\"']\(/[^\"']*\)[\"'].*|\1|p" | head -n 1; }
 
 is_tool() {
   [ -f "$at" ] && [ -x "$at" ] || return

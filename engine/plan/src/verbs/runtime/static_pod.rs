@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use runbook_etcd::{
-    Format, IMAGE_TOOL, SettingsError, SettingsFile, StaticPod, image_version, image_with_version,
+    Format, ImageRoots, SettingsError, SettingsFile, StaticPod, image_version, image_with_version,
 };
 use runbook_model::action::{Action, ServiceState};
 use runbook_model::facts::PATH_DIRS;
@@ -13,6 +13,7 @@ use runbook_model::host::MemberSpec;
 use runbook_model::installation::Installation;
 use runbook_model::installation::Runtime;
 use runbook_model::plan::Change;
+use runbook_model::shell::quote;
 use runbook_model::version::Version;
 
 use super::LaterTool;
@@ -129,9 +130,10 @@ pub(super) fn later_tool(
 ) -> Option<LaterTool> {
     // The probe finds no etcd in the layers of other container engines and snapshotters.
     let etcd = installation.facts.tool("etcd")?;
+    let function = ImageRoots::around(&etcd.path, quote).image_tool();
     (!PATH_DIRS.contains(&paths::parent(&etcd.path))).then(|| LaterTool::Found {
         script: format!(
-            "{IMAGE_TOOL}TOOL=$(image_tool \"$NAME\" \"$VERSION\")\n\
+            "{function}TOOL=$(image_tool \"$NAME\" \"$VERSION\")\n\
              [ -n \"$TOOL\" ] || {{ echo \"the image of etcd $VERSION has no $NAME\"; exit 1; }}\n"
         ),
         env: vec![
