@@ -271,7 +271,10 @@ fn maintain_monitor_and_certificates() {
         "rm backup.db* && runbook exec backup -i prod.inv -e to=backup.db",
     );
     follow("maintain", &cluster.sandbox, |_| {});
-    follow("monitor", &cluster.sandbox, |_| {});
+    follow("monitor", &cluster.sandbox, |typed| {
+        // These members share one machine.
+        typed.replace("0.0.0.0:2381", "127.0.0.1:0");
+    });
     follow("certificates", &cluster.sandbox, |typed| {
         if typed.has("ca=corp") {
             succeeds(

@@ -14,6 +14,7 @@
 
 mod alert;
 mod escaping;
+mod existing_job;
 mod files;
 mod remediation;
 mod rules;

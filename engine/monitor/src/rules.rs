@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::alert::{ALERTS, Alert, FORMER_NAMES};
 use crate::escaping::{escape_template, promql_string};
+use crate::existing_job;
 use crate::target::Cluster;
 
 /// `etcd.rules.yml`.
@@ -30,7 +31,7 @@ struct AlertRule {
 #[derive(Debug, Serialize)]
 struct AlertLabels {
     severity: &'static str,
-    /// Set if the expression drops this label.
+    /// Set if the expression's result lacks this label.
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster: Option<String>,
     /// Today's name, in the rule for a former one.
@@ -41,7 +42,7 @@ struct AlertLabels {
 #[derive(Debug, Serialize)]
 struct Annotations {
     summary: &'static str,
-    description: &'static str,
+    description: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     runbook: Option<&'static str>,
     runbook_command: String,
@@ -49,10 +50,10 @@ struct Annotations {
     repair_command: Option<String>,
 }
 
-/// One group per cluster.
-pub(crate) fn rules_file(clusters: &[Cluster]) -> RulesFile {
+/// One group per cluster. `existing_job` scrapes the members instead of our own job.
+pub(crate) fn rules_file(clusters: &[Cluster], existing_job: Option<&str>) -> RulesFile {
     let group = |cluster: &Cluster| {
-        let rule = |alert| alert_rule(alert, cluster);
+        let rule = |alert| alert_rule(alert, cluster, existing_job);
         let aliases = FORMER_NAMES.iter().flat_map(|(former, now)| {
             let alerts = ALERTS.iter().filter(move |alert| alert.name == *now);
             alerts.map(move |alert| as_alias(rule(alert), former))
@@ -75,22 +76,28 @@ fn as_alias(mut rule: AlertRule, former: &'static str) -> AlertRule {
     rule
 }
 
-fn alert_rule(alert: &Alert, cluster: &Cluster) -> AlertRule {
+fn alert_rule(alert: &Alert, cluster: &Cluster, existing_job: Option<&str>) -> AlertRule {
+    let job = existing_job.map_or_else(|| cluster.job(), str::to_owned);
+    let lacks_our_labels = existing_job.is_some() && !alert.uses_status_metrics();
+    let description = if lacks_our_labels {
+        existing_job::description(alert.description, &cluster.name)
+    } else {
+        alert.description.to_owned()
+    };
+    let lacks_cluster = lacks_our_labels || alert.expr.starts_with("absent");
+
     AlertRule {
         alert: alert.name,
-        expr: alert.expression(&selector(alert, cluster)),
+        expr: alert.expression(&selector(alert, cluster, &job)),
         r#for: alert.r#for,
         labels: AlertLabels {
             severity: alert.severity.name(),
-            cluster: alert
-                .expr
-                .starts_with("absent")
-                .then(|| escape_template(&cluster.name)),
+            cluster: lacks_cluster.then(|| escape_template(&cluster.name)),
             alias_of: None,
         },
         annotations: Annotations {
             summary: alert.summary,
-            description: alert.description,
+            description,
             runbook: alert.remediation.runbook(),
             runbook_command: alert.remediation.command(cluster),
             repair_command: alert.remediation.repair_command(cluster),
@@ -99,10 +106,10 @@ fn alert_rule(alert: &Alert, cluster: &Cluster) -> AlertRule {
 }
 
 /// Members are selected by job. The metrics of `runbook status` can come from any job.
-fn selector(alert: &Alert, cluster: &Cluster) -> String {
+fn selector(alert: &Alert, cluster: &Cluster, job: &str) -> String {
     if alert.uses_status_metrics() {
         format!("cluster={}", promql_string(&cluster.name))
     } else {
-        format!("job={}", promql_string(&cluster.job()))
+        format!("job={}", promql_string(job))
     }
 }

@@ -50,6 +50,14 @@ pub struct MonitorArgs {
     /// Scrape interval
     #[arg(long, value_name = "DURATION", default_value = "15s")]
     pub interval: String,
+    /// Write only rules and a dashboard, for this existing scrape job (such as kube-etcd)
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_parser = clap::builder::NonEmptyStringValueParser::new(),
+        conflicts_with_all = ["ca", "cert", "key", "interval"]
+    )]
+    pub job: Option<String>,
     /// Show what would be written, without writing it
     #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
@@ -128,11 +136,14 @@ fn monitoring_spec(
             key: args.key.clone(),
         },
         interval_ms: parse_interval(&args.interval)?,
+        job: args.job.clone(),
     };
     // A bad inventory is reported before any host is asked.
     generate(&spec)?;
-    for (_, members) in spec.groups.iter_mut().filter(|_| !args.offline) {
-        use_running_urls(members, &inventory, &args.connection.options(), context);
+    if !args.offline && args.job.is_none() {
+        for (_, members) in &mut spec.groups {
+            use_running_urls(members, &inventory, &args.connection.options(), context);
+        }
     }
     Ok(spec)
 }

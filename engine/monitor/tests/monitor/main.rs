@@ -7,6 +7,7 @@
 )]
 
 mod dashboard;
+mod existing_job;
 mod files;
 mod real_servers;
 mod rules;

@@ -146,6 +146,7 @@ fn prometheus_scrapes_members_over_tls_and_evaluates_every_rule() {
                 key: pki("client.key"),
             },
             interval_ms: 500,
+            job: None,
         };
         let dir = tempfile::tempdir().unwrap();
         write(&spec, dir.path());

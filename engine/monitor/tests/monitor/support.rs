@@ -49,6 +49,7 @@ pub fn monitoring(members: Vec<MemberSpec>) -> MonitoringSpec {
         inventory_flags: " -i prod.inv".to_owned(),
         tls: TlsFiles::default(),
         interval_ms: 15_000,
+        job: None,
     }
 }
 

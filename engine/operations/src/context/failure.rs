@@ -127,7 +127,7 @@ impl From<ReadError> for Failure {
 impl From<MonitorError> for Failure {
     fn from(error: MonitorError) -> Self {
         let code = match error {
-            MonitorError::Yaml(_) => exit::INTERNAL,
+            MonitorError::Json(_) | MonitorError::Yaml(_) => exit::INTERNAL,
             _ => exit::BAD_INPUT,
         };
         Failure::with_message(code, escape(&error.to_string()), error.help().to_owned())
