@@ -520,3 +520,17 @@ fn a_closed_pipe_ends_neither_a_run_nor_an_error() {
     }
     assert_eq!(fixture.text_of("h1.key"), "a");
 }
+
+#[test]
+fn the_listed_hosts_are_within_the_limit() {
+    let fixture = writing("string", "key: a");
+    let saved = fixture.own("plan", &["--limit", "h2", "-o", "own.plan"]);
+    assert_eq!(saved.code, 0, "{}", saved.stderr);
+    for output in [
+        fixture.own("exec", &["--list-hosts", "--limit", "h2"]),
+        (fixture.sandbox).runbook(&["exec", "own.plan", "--list-hosts"]),
+    ] {
+        let targets: serde_json::Value = output.stdout.parse().expect(&output.stderr);
+        assert_eq!(targets, serde_json::json!({ "web": ["h2"] }));
+    }
+}

@@ -3,12 +3,15 @@
 mod fleet;
 mod format;
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use runbook_model::advice::command::{Command, EXEC, PLAN};
+use runbook_model::host::HostName;
 use runbook_operations::cluster::observe::with_all_members;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::command_line::{exec_saved, footer};
-use runbook_operations::inputs::inventories::warn_about_hosts;
+use runbook_operations::inputs::inventories::{self, matching_hosts, warn_about_hosts};
 use runbook_operations::inputs::plan_file;
 use runbook_operations::inputs::request::RunbookRequest;
 use runbook_operations::plan::planning::Inputs;
@@ -70,7 +73,7 @@ pub struct ExecArgs {
     /// Start at this step; all earlier steps must already be done
     #[arg(long, value_name = "STEP", hide_short_help = true)]
     pub start_at_step: Option<String>,
-    /// List the hosts of each target and exit
+    /// List the hosts of each target, within --limit, and exit
     #[arg(long, hide_short_help = true)]
     pub list_hosts: bool,
     /// Same as `runbook check`
@@ -217,7 +220,12 @@ fn run_saved(args: &ExecArgs, file: PlanFile, context: &Context) -> CommandResul
     let run = SavedRun::open(&args.request(context)?, file, PlanOrigin::File, context)?;
     let PlanFile { saved, digest } = &run.file;
     if args.list_hosts {
-        print_json(&serde_json::json!(saved.plan.targets))?;
+        let mut targets = saved.plan.targets.clone();
+        if let Some(limit) = &saved.asked.limit {
+            let inventory = inventories::read(&run.request.inventory, context)?;
+            targets = within(targets, &matching_hosts(&inventory, Some(limit))?);
+        }
+        print_json(&serde_json::json!(targets))?;
         return Ok(exit::OK);
     }
     if !args.dry_run {
@@ -261,6 +269,22 @@ fn list_hosts(request: &RunbookRequest, context: &Context) -> CommandResult {
     let prepared = inputs.prepare()?;
     let hosts = Vec::from_iter(prepared.hosts().cloned());
     warn_about_hosts(&inputs.inventory, &hosts, &request.connection, context);
-    print_json(&serde_json::json!(prepared.targets()))?;
+    let limit = request.inventory.limit.as_deref();
+    let targets = within(
+        prepared.targets(),
+        &matching_hosts(&inputs.inventory, limit)?,
+    );
+    print_json(&serde_json::json!(targets))?;
     Ok(exit::OK)
+}
+
+/// A target keeps the hosts that `--limit` excludes, because guards still look at them.
+fn within(
+    mut targets: BTreeMap<String, Vec<HostName>>,
+    allowed: &[HostName],
+) -> BTreeMap<String, Vec<HostName>> {
+    for hosts in targets.values_mut() {
+        hosts.retain(|host| host.is_here() || allowed.contains(host));
+    }
+    targets
 }
