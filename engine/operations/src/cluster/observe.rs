@@ -22,6 +22,7 @@ use runbook_model::view::{Coverage, Needs, View};
 use runbook_plan::restores_data;
 use runbook_report::text::escape;
 use runbook_run::{gather_member_lists, observe};
+use runbook_world::etcd::CredentialFiles;
 
 use super::RealWorld;
 use super::confirmation::confirmed_hosts;
@@ -93,6 +94,23 @@ pub fn denied_access(
     Ok(Some(
         warning.with_help(help).with_severity(Severity::Warning),
     ))
+}
+
+/// The same for a job in the cluster, which has neither the control node's `pki_dir` nor its variables.
+pub fn denied_access_of_job(
+    request: &ClusterRequest,
+    context: &Context,
+) -> Result<Option<MietteDiagnostic>, Failure> {
+    let mut request = request.clone();
+    let variables = &mut request.inventory.variables;
+    variables.extra.push("pki_dir=/nonexistent".to_owned());
+
+    let mut context = context.without_output();
+    let environment = Arc::make_mut(&mut context.environment);
+    environment.access = CredentialFiles::default();
+    environment.etcd_user = None;
+    environment.etcd_password = None;
+    denied_access(&request, &context)
 }
 
 /// If the inventory is only a list of hosts, one member is enough: the others are found, and included

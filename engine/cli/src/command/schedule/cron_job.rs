@@ -10,7 +10,7 @@ use runbook_model::advice::command::STATUS;
 use runbook_model::host::MemberSpec;
 use runbook_model::pod::PodFacts;
 use runbook_model::secret::MASK;
-use runbook_operations::cluster::observe::{denied_access, observe_cluster};
+use runbook_operations::cluster::observe::{denied_access_of_job, observe_cluster};
 use runbook_operations::cluster::stateful_set::{BackupJob, DEFAULT_JOB_NAME, backup_job};
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::backups;
@@ -69,7 +69,7 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
     let members = members.collect::<Result<Vec<_>, Failure>>()?;
     // With a Secret of its own, the job may log in although the control node can't.
     if job.secret.is_none()
-        && let Some(warning) = access_warning(denied_access(&cluster, context))?
+        && let Some(warning) = access_warning(denied_access_of_job(&cluster, context))?
     {
         context.warn_about([&warning as &dyn Diagnostic]);
     }
