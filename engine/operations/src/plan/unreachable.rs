@@ -7,6 +7,9 @@ use runbook_report::plan::host_list;
 
 use crate::context::{Failure, exit};
 
+/// Ansible's default.
+const FEW_FORKS: usize = 5;
+
 pub(super) fn offline_hint() -> String {
     format!("to see a plan without any host or backup, use {PLAN} with `--offline`")
 }
@@ -40,6 +43,13 @@ pub fn unreachable_failure(view: &View) -> Failure {
     {
         *help += "; if all hosts are gone for good, put new machines into the inventory: `restore.etcdrb` sets them up";
     }
+    if let Some(help) = &mut help
+        && may_be_overloaded(&errors)
+    {
+        *help += &format!(
+            "; if the control node is busy, `-f {FEW_FORKS}` connects to fewer hosts at once"
+        );
+    }
     let text = if view.is_out_of_reach() {
         help = help.map(|help| format!("{help}\n{}", offline_hint()));
         no_host_responds(view)
@@ -52,6 +62,15 @@ pub fn unreachable_failure(view: &View) -> Failure {
         format!("{text}; nothing was changed"),
         help,
     )
+}
+
+/// Logins that share a busy processor all take too long together.
+fn may_be_overloaded(errors: &[&HostError]) -> bool {
+    let is_timeout = |error: &HostError| match error {
+        HostError::Unreachable { detail, .. } => detail.contains("timed out"),
+        other => matches!(other, HostError::Timeout { .. }),
+    };
+    errors.iter().filter(|error| is_timeout(error)).count() > FEW_FORKS
 }
 
 /// Each reason is given once, for the first host that has it.
@@ -70,4 +89,33 @@ fn no_host_responds(view: &View) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use runbook_model::host::HostName;
+
+    use super::*;
+
+    fn help_for(count: usize, detail: &str) -> String {
+        let mut view = View::default();
+        for n in 0..count {
+            let host = HostName::new(format!("h{n}"));
+            let error = HostError::Unreachable {
+                host: host.clone(),
+                detail: detail.to_owned(),
+            };
+            view.hosts.insert(host, Err(error));
+        }
+        let failure = unreachable_failure(&view);
+        failure.reports[0].help().unwrap().to_string()
+    }
+
+    #[test]
+    fn only_many_timeouts_suggest_fewer_forks() {
+        let timeout = "Connection timed out during banner exchange";
+        assert!(help_for(40, timeout).contains("`-f 5`"));
+        assert!(!help_for(3, timeout).contains("`-f 5`"));
+        assert!(!help_for(40, "Connection refused").contains("`-f 5`"));
+    }
 }
