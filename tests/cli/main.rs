@@ -23,6 +23,7 @@ mod environment;
 mod etcd_verbs;
 mod everyday_work;
 mod evidence;
+mod exit_line;
 mod explain_log;
 mod failure_steps;
 mod file_contents;

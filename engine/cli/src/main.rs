@@ -21,6 +21,7 @@ mod topics;
 mod ui;
 mod version;
 
+use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -32,8 +33,8 @@ use runbook_world::{ASKPASS_VARIABLE, relay_question};
 
 use crate::args::ansible::with_home_paths;
 use crate::command::Cli;
-use crate::ui::Terminal;
 use crate::ui::output::{print, print_failure};
+use crate::ui::{Terminal, exit_line};
 
 /// `check` and `simulate` spend much of their time allocating. glibc's allocator is slower, and with
 /// musl's, all threads share one lock.
@@ -62,15 +63,20 @@ fn main() -> ExitCode {
         return ExitCode::from(exit::USAGE);
     }
     let environment = Environment::read(version::TOOL);
-    let cli = match parse(&environment) {
-        Ok(cli) => cli,
-        Err(code) => return ExitCode::from(code),
+    let code = match parse(&environment) {
+        Ok(cli) => run(&cli, environment),
+        Err(code) => code,
     };
-    let context = Context::new(environment, Arc::new(Terminal::start(cli.command.view())));
-    match command::run(&cli.command, &context) {
-        Ok(code) => ExitCode::from(code),
-        Err(failure) => ExitCode::from(print_failure(&failure)),
+    exit_line::finish(code);
+    ExitCode::from(code)
+}
+
+fn run(cli: &Cli, environment: Environment) -> u8 {
+    if cli.command.prints_json_lines() {
+        exit_line::enable();
     }
+    let context = Context::new(environment, Arc::new(Terminal::start(cli.command.view())));
+    command::run(&cli.command, &context).unwrap_or_else(|failure| print_failure(&failure))
 }
 
 /// Parses the command line. If there is nothing to run, prints why and returns the exit code.
@@ -105,7 +111,14 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
             {
                 return print(&text).map_or_else(|failure| failure.code, |()| exit::OK);
             }
-            match help::suggest(&error, &words, environment) {
+            let tip = help::suggest(&error, &words, environment);
+            if error.use_stderr() && asks_for_json_lines(&words) {
+                let text = error.to_string();
+                let message = text.lines().next().unwrap_or_default();
+                exit_line::enable();
+                exit_line::note_error(message.replacen("error: ", "", 1), tip.clone());
+            }
+            match tip {
                 Some(tip) => eprintln!("error: {tip}"),
                 None => drop(error.print()),
             }
@@ -115,6 +128,13 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
                 exit::OK
             }
         })
+}
+
+/// For a command line that can't be parsed.
+fn asks_for_json_lines(words: &[OsString]) -> bool {
+    let line = words.join(OsStr::new("="));
+    let line = line.to_string_lossy();
+    line.contains("=--format=jsonl") || line.contains("=--output=jsonl")
 }
 
 /// ssh has started this process to ask for a password.

@@ -43,7 +43,7 @@ use clap::{Parser, Subcommand};
 use runbook_operations::context::{Context, Failure};
 
 use crate::args::RunArgs;
-use crate::ui::ViewOptions;
+use crate::ui::{ProgressFormat, ViewOptions};
 
 pub use exec::ExecFleetArgs;
 
@@ -185,6 +185,15 @@ impl Command {
             Self::Resume(args) => args.run.view(),
             Self::Rollback(args) => args.run.view(),
             _ => ViewOptions::default(),
+        }
+    }
+
+    pub fn prints_json_lines(&self) -> bool {
+        match self {
+            // The hosts are one JSON document in any format.
+            Self::Exec(args) if args.list_hosts => false,
+            Self::Unlock(args) => args.format == ProgressFormat::Jsonl,
+            _ => self.view().format == ProgressFormat::Jsonl,
         }
     }
 }

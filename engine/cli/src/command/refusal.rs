@@ -7,6 +7,7 @@ use runbook_operations::inputs::request::RunbookRequest;
 use runbook_operations::plan::obstacles::hide_offers;
 
 use super::CommandResult;
+use crate::ui::exit_line;
 use crate::ui::output::{print_failure, stderr_style};
 
 pub struct Refusals<'a> {
@@ -37,6 +38,7 @@ impl Refusals<'_> {
                 "{}",
                 runbook_report::next_steps::text(&steps, stderr_style())
             );
+            exit_line::note_next_steps(steps);
         }
     }
 }

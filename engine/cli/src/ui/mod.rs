@@ -1,5 +1,6 @@
 //! The operator's terminal: all that is printed, and all that is asked.
 
+pub mod exit_line;
 pub mod input;
 pub mod notices;
 mod options;

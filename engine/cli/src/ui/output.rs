@@ -3,11 +3,12 @@
 use std::io::{IsTerminal as _, Write};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use runbook_operations::context::Failure;
 use runbook_operations::context::threads::lock;
+use runbook_operations::context::{Failure, summary_of};
 use runbook_report::diagnostic::render;
 use runbook_report::style::Style;
 
+use super::exit_line;
 use super::ticker::erase_line;
 
 /// Prints to standard output. A closed pipe (`| head`) isn't an error.
@@ -84,6 +85,9 @@ impl Sink {
 pub fn print_failure(failure: &Failure) -> u8 {
     // Further errors usually have the same cause.
     const MAX_REPORTS: usize = 20;
+    let help = failure.reports.first().and_then(|report| report.help());
+    exit_line::note_error(summary_of(failure), help.map(|help| help.to_string()));
+
     for report in failure.reports.iter().take(MAX_REPORTS) {
         eprint!("{}", render(report.as_ref(), stderr_style()));
     }

@@ -14,9 +14,9 @@ use runbook_report::run::{
 use runbook_report::text::{escape, wrap};
 
 use super::input::{NoEcho, read_answer, read_yes};
-use super::output::{Sink, print, stderr_style};
+use super::output::{Sink, stderr_style};
 use super::ticker::LINE_EVERY;
-use super::{ProgressFormat, ViewOptions};
+use super::{ProgressFormat, ViewOptions, exit_line};
 
 /// Maximum number of checks, 5 ms apart, that all steps before a question are shown.
 const MAX_POLLS: usize = 100;
@@ -242,6 +242,11 @@ impl RunUi for ProgressView {
     fn finish(&self) {
         let now_ms = jiff::Timestamp::now().as_millisecond();
         self.with(|state| {
+            exit_line::note_changes(&state.tracker);
+            if matches!(state.renderer, Renderer::Jsonl) {
+                exit_line::note_run(&state.tracker, &state.connection_flags);
+            }
+
             // A tick may still arrive, and must not draw anything.
             if let Renderer::Live(mut live) =
                 std::mem::replace(&mut state.renderer, Renderer::Steps)
@@ -307,10 +312,8 @@ impl ViewState {
                 }
             }
             Renderer::Jsonl => {
-                if let Ok(line) = json_line(at_ms, event) {
-                    // The run goes on even if no one reads its events.
-                    let _ = print(&format!("{line}\n"));
-                }
+                let is_end = matches!(event, Event::RunEnded { .. });
+                exit_line::print_event(json_line(at_ms, event), is_end);
             }
         }
     }

@@ -9,8 +9,8 @@ use runbook_report::fleet::{LiveWaves, progress_line};
 
 use super::input::NoEcho;
 use super::outcomes::print_details;
-use super::output::{print, stderr_is_terminal, stderr_style};
-use super::{ProgressFormat, ViewOptions, ticker};
+use super::output::{stderr_is_terminal, stderr_style};
+use super::{ProgressFormat, ViewOptions, exit_line, ticker};
 
 pub struct RolloutView {
     view: ViewOptions,
@@ -91,8 +91,7 @@ fn print_change(cluster: &Progress, format: ProgressFormat) {
     match format {
         ProgressFormat::Jsonl => {
             let line = serde_json::json!({ "at_ms": now.as_millisecond(), "cluster": cluster });
-            // The rollout goes on even if no one reads its events.
-            let _ = print(&format!("{line}\n"));
+            exit_line::print_event(line, false);
         }
         _ => eprintln!("{}  {}", now.strftime("%H:%M:%SZ"), progress_line(cluster)),
     }

@@ -10,7 +10,7 @@ use super::input::{can_ask, read_hidden, read_yes};
 use super::output::{Sink, stderr_is_terminal, stderr_style};
 use super::progress::ProgressView;
 use super::rollout::RolloutView;
-use super::{ProgressFormat, ViewOptions, notices, ticker};
+use super::{ProgressFormat, ViewOptions, exit_line, notices, ticker};
 
 /// The terminal itself, or a buffer in front of it for one cluster of a fleet.
 pub struct Terminal {
@@ -42,6 +42,9 @@ impl Terminal {
 
 impl Ui for Terminal {
     fn notify(&self, notice: Notice<'_>) {
+        if let Notice::Refused(plan) = notice {
+            exit_line::note_refused_plan(plan);
+        }
         let sink = match notice {
             Notice::Waiting(_) if !self.sink.is_watched() => return,
             Notice::Login(_) => &Sink::Stderr,

@@ -264,7 +264,7 @@ const fn describe_step_end(end: StepEnd) -> &'static str {
 }
 
 /// The result and what a rollback left, in one line.
-pub(crate) fn describe_run_end(end: &RunEnd) -> String {
+pub fn describe_run_end(end: &RunEnd) -> String {
     let changes = not_undone(end).into_iter();
     let changes: String = changes.map(|c| format!("; not undone: {c}")).collect();
     describe_result(end) + &changes

@@ -18,13 +18,12 @@ mod waiting;
 
 pub use availability::Availability;
 pub use details::{Details, Verbosity};
-pub(crate) use event_lines::describe_run_end;
-pub use event_lines::{finished_step, folded_steps, plain_line, waiting_lines};
+pub use event_lines::{describe_run_end, finished_step, folded_steps, plain_line, waiting_lines};
 pub(crate) use failures::failures;
 pub use follow_up::{connection_command, inventory_edit};
 pub(crate) use kept_data::kept_data;
 pub use live_view::{LiveView, describe_transfer};
-pub(crate) use next_commands::next_commands;
+pub use next_commands::next_commands;
 pub use question::step_question;
 pub use sizes::{frees_space, sizes};
 pub(crate) use step_status::{StepStatus, host_results, host_status};
@@ -37,8 +36,8 @@ use runbook_model::event::{Event, Record};
 use crate::impact::Impact;
 
 /// One JSON object per line: journal records, and live events, which have no `seq`.
-pub fn json_line(at_ms: i64, event: &Event) -> Result<String, serde_json::Error> {
-    serde_json::to_string(&serde_json::json!({ "at_ms": at_ms, "event": event }))
+pub fn json_line(at_ms: i64, event: &Event) -> serde_json::Value {
+    serde_json::json!({ "at_ms": at_ms, "event": event })
 }
 
 /// The output of `runbook show`.

@@ -15,12 +15,7 @@ use super::follow_up::removed_members;
 use super::tracker::Tracker;
 
 /// `flags` are the options that the commands need to reach the same hosts.
-pub(crate) fn next_commands(
-    end: &RunEnd,
-    tracker: &Tracker,
-    plan: &Plan,
-    flags: &str,
-) -> NextSteps {
+pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) -> NextSteps {
     let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
     let show = |effect| Suggestion::new(SHOW.on("").operand(&plan.run), effect);
     let resume = |task: Option<&str>| {

@@ -43,7 +43,7 @@ fn run_with_one_line_per_step() {
 #[test]
 fn json_lines_round_trip() {
     for timed in recorded_events("restore") {
-        let line = json_line(timed.at_ms, &timed.event).unwrap();
+        let line = json_line(timed.at_ms, &timed.event).to_string();
         assert!(!line.contains('\n'));
         let parsed: crate::support::TimedEvent = serde_json::from_str(&line).unwrap();
         assert_eq!((parsed.at_ms, parsed.event), (timed.at_ms, timed.event));
