@@ -442,7 +442,7 @@ fn without_ansible_plugins_are_named_and_its_saved_output_is_read() {
 }
 
 /// Returns the directory with Ansible's commands.
-fn install_ansible() -> String {
+pub fn install_ansible() -> String {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/setup/install.sh");
     let installed = Command::new(script).arg("ansible").output().unwrap();
     assert!(installed.status.success(), "{installed:?}");

@@ -7,6 +7,7 @@ mod ansible;
 mod archives;
 mod backups;
 mod bad_input;
+mod callers;
 mod capacity;
 mod cloud_backups;
 mod composition;
