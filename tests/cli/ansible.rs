@@ -530,7 +530,8 @@ fn the_listed_hosts_are_within_the_limit() {
         fixture.own("exec", &["--list-hosts", "--limit", "h2"]),
         (fixture.sandbox).runbook(&["exec", "own.plan", "--list-hosts"]),
     ] {
-        let targets: serde_json::Value = output.stdout.parse().expect(&output.stderr);
+        assert_eq!(output.code, 0, "{}", output.stderr);
+        let targets: serde_json::Value = output.stdout.parse().unwrap();
         assert_eq!(targets, serde_json::json!({ "web": ["h2"] }));
     }
 }

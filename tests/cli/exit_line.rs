@@ -11,7 +11,8 @@ const JSONL: [&str; 2] = ["--format", "jsonl"];
 fn last_line(output: &CommandOutput) -> Value {
     let lines = output.stdout.lines();
     let mut lines: Vec<Value> = lines.map(|line| line.parse().unwrap()).collect();
-    let last = lines.pop().expect(&output.stderr);
+    assert!(!lines.is_empty(), "{}", output.stderr);
+    let last = lines.pop().unwrap();
     assert!(lines.iter().all(|line| line.get("exit").is_none()));
     assert_eq!(last["exit"]["code"], output.code, "{}", output.stderr);
     last
