@@ -111,6 +111,8 @@ pub enum Cause {
     StartedByHand,
     /// Its data would be gone with its container.
     DataNotPersistent,
+    /// It serves, but neither the control node nor another member's host can connect to its client port.
+    ClientPortClosed,
     /// It serves, but a test of its next start has failed.
     NotRestartable,
     /// It serves, but the other members contradict its member list.
@@ -184,6 +186,7 @@ impl Cause {
             Self::UnusedCopy => "unused-copy",
             Self::StartedByHand => "started-by-hand",
             Self::DataNotPersistent => "data-not-persistent",
+            Self::ClientPortClosed => "client-port-closed",
             Self::NotRestartable => "not-restartable",
             Self::WrongMemberList => "wrong-member-list",
             Self::SplitBrain => "split-brain",

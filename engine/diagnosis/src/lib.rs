@@ -136,6 +136,7 @@ pub fn warnings(view: &View, findings: &[Finding]) -> Vec<Finding> {
         .values()
         .flat_map(of_member)
         .chain(performance::elections(view))
+        .chain(peers::closed_to_clients(view))
         .chain(pending_rollout(view))
         .chain(split_brain(view).map(|split| split.finding))
         .chain(kubernetes::expired_certificates(view))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use runbook_model::client_path::{closed_client_ports, task_to_open};
 use runbook_model::endpoint_url::EndpointUrl;
 use runbook_model::etcd_log::json;
 use runbook_model::facts::{Connect, LogLine, Speaker};
@@ -60,6 +61,22 @@ pub(crate) fn cut_off(spec: &MemberSpec, view: &View) -> Option<Finding> {
             .shown_by(evidence)
             .with_task(task),
     )
+}
+
+/// One warning for all members, because one firewall rule usually blocks them all.
+pub(crate) fn closed_to_clients(view: &View) -> Option<Finding> {
+    let closed = closed_client_ports(view);
+    if closed.is_empty() {
+        return None;
+    }
+    let hosts: Vec<_> = closed.iter().map(|port| port.host).collect();
+    let summary = format!(
+        "clients may be blocked: the client port of {} can only be reached through SSH",
+        crate::remedy::names(&hosts)
+    );
+    let evidence = closed.iter().filter_map(|port| port.attempts.first());
+    let finding = Finding::new(Cause::ClientPortClosed, summary).shown_by(evidence.cloned());
+    Some(finding.with_task(task_to_open(&closed)))
 }
 
 /// A refusal is a finding of the side that has no leader; if neither has one, of the certificate's owner.

@@ -110,6 +110,7 @@ impl Cause {
             | Self::UnusedCopy
             | Self::DataNotPersistent
             | Self::WrongMemberList
+            | Self::ClientPortClosed
             | Self::NotRestartable => Need::Nothing,
         }
     }

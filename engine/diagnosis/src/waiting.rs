@@ -99,6 +99,7 @@ const fn is_obstacle(cause: Cause) -> bool {
         | Cause::UnusedCopy
         | Cause::StartedByHand
         | Cause::DataNotPersistent
+        | Cause::ClientPortClosed
         | Cause::NotRestartable
         | Cause::WrongMemberList
         | Cause::SplitBrain

@@ -49,7 +49,7 @@ pub mod view;
 pub use contents::{backup_name, key_restore, keys, leases, snapshot, snapshot_name, stored};
 pub use hosts::{container, facts, host, package, program, room, system_dirs, systemd, tree};
 pub use members::{
-    agreement, auth, cluster, endpoint_url, last_check, member_list, peer_tls, quorum,
+    agreement, auth, client_path, cluster, endpoint_url, last_check, member_list, peer_tls, quorum,
     restored_alone, settling, silence, sizing, skipped_writes, thresholds, vitals, votes,
     witnesses,
 };

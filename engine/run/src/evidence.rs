@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use runbook_model::client_path::client_ports;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::data::CopySearch;
 use runbook_model::data::found_data::may_need_rebuild;
@@ -76,6 +77,7 @@ pub async fn gather_evidence<W: Observe>(
     add_answers(probes, view).await;
     check_peer_certificates(&**world, view, true);
     inspection.finish(&**world, view).await;
+    try_client_ports(world, view).await;
     test_failed_members(world, (questions.failed_members)(view), view).await;
     confirm_complaints(world, view, questions, is_deep).await;
 }
@@ -90,6 +92,29 @@ pub async fn gather_logs<W: Observe>(
     add_answers(start_probes(world, (questions.for_hosts)(view, true)), view).await;
     check_peer_certificates(&**world, view, true);
     confirm_complaints(world, view, questions, true).await;
+}
+
+/// Has the members' hosts connect to the client ports that the control node only reaches through SSH.
+async fn try_client_ports<W: Observe>(world: &Arc<W>, view: &mut View) {
+    let tunneled = view.cluster.serving().filter(|(_, one)| one.is_tunneled);
+    let tunneled: Vec<_> = tunneled.map(|(host, _)| host.clone()).collect();
+    let mut requests = BTreeMap::new();
+    for (host, spec) in &view.specs {
+        let ports = client_ports(spec, &tunneled, &view.specs).map(|(_, endpoint)| endpoint);
+        let request = ProbeRequest {
+            client_ports: ports.collect(),
+            ..ProbeRequest::default()
+        };
+        if view.facts(host).is_some() && !request.client_ports.is_empty() {
+            requests.insert(host.clone(), request);
+        }
+    }
+
+    for (answer, host) in start_probes(world, requests).join_all().await {
+        if let (Ok(answer), Some(Ok(facts))) = (answer, view.hosts.get_mut(&host)) {
+            facts.endpoints.extend(answer.endpoints);
+        }
+    }
 }
 
 /// Reads the logs again, until etcd has repeated its complaints about peers, or they are too old to

@@ -116,7 +116,7 @@ impl Model {
         crate::system::add_facts(host, request, &mut facts);
         host.hardware(request, &mut facts);
         add_routes(request, &mut facts);
-        for end in &request.endpoints {
+        for end in request.all_endpoints() {
             let seen = self.connect(name, end);
             facts.endpoints.insert(end.to_string(), seen);
         }
@@ -252,6 +252,7 @@ impl Model {
             certificate_serial: Some(String::new()),
             certificate_issued: Some(String::new()),
             has_other_ca: false,
+            is_tunneled: false,
             loaded_cas: Vec::new(),
             missing_names: Vec::new(),
             storage_version: self.storage_version(name),

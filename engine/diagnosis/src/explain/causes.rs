@@ -314,6 +314,10 @@ pub const WARNINGS: &[(Cause, &str)] = &[
         "etcd failed within the last 10 minutes, and systemd or the kubelet restarted it. Or someone started a container that a run had stopped.",
     ),
     (
+        Cause::ClientPortClosed,
+        "Neither the control node nor the other members' hosts can connect to the member's client port. `runbook` reaches it through SSH, but your clients may be blocked.",
+    ),
+    (
         Cause::NotRestartable,
         "The member is serving, but may not survive a restart.",
     ),

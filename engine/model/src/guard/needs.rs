@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Guard, ReplacedFile};
+use crate::client_path::client_ports;
 use crate::cluster::MemberQuery;
 use crate::facts::{Endpoint, FileQuery, ProbeRequest, ServiceQuery};
 use crate::host::{HostName, MemberSpec};
@@ -187,6 +188,9 @@ fn peer_routes(members: &[HostName], specs: &BTreeMap<HostName, MemberSpec>) -> 
 fn peer_connections(members: &[HostName], specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
     of_hosts_with(members, specs, |spec| ProbeRequest {
         endpoints: peers(spec, members, specs)
+            .map(|(_, endpoint)| endpoint)
+            .collect(),
+        client_ports: client_ports(spec, members, specs)
             .map(|(_, endpoint)| endpoint)
             .collect(),
         cluster: Some(spec.cluster.clone()),

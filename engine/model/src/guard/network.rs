@@ -7,6 +7,7 @@ use runbook_etcd::variable_of;
 use super::Verdict;
 use super::check::{CheckResult, combine, holds, unknown, violated_help, why_unknown};
 use super::needs::peers;
+use crate::client_path::{ClosedPort, closed_client_ports};
 use crate::facts::{Connect, Endpoint};
 use crate::host::{HostName, MemberSpec};
 use crate::view::View;
@@ -54,12 +55,15 @@ pub(super) fn peers_reachable(members: &[HostName], view: &View) -> Verdict {
             ),
         ),
         Verdict::Violated { observed, .. } => {
-            let traffic: Vec<_> = blocked
+            let mut traffic: Vec<_> = blocked
                 .iter()
                 .map(|((endpoint, to), from)| {
                     format!("TCP to {endpoint} on `{to}` from {}", from.join(", "))
                 })
                 .collect();
+            for ClosedPort { host, endpoint, .. } in closed_client_ports(view) {
+                traffic.push(format!("TCP to {endpoint} on `{host}` from your clients"));
+            }
             violated_help(
                 observed,
                 format!(

@@ -149,6 +149,9 @@ pub struct MemberStatus {
     /// Whether the served certificate is from a CA that runbook didn't create.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_other_ca: bool,
+    /// Whether the control node has only reached the member through its host's SSH connection.
+    #[serde(skip)]
+    pub is_tunneled: bool,
     /// The names in `etcd_cert_names` that the served certificate lacks.
     #[serde(skip)]
     pub missing_names: Vec<String>,

@@ -3,6 +3,7 @@
 
 pub mod agreement;
 pub mod auth;
+pub mod client_path;
 pub mod cluster;
 pub mod endpoint_url;
 pub mod last_check;

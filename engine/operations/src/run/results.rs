@@ -6,13 +6,15 @@ use std::sync::Arc;
 
 use runbook_backups::{BackupKeys, HeldBackup, RunBackup};
 use runbook_model::action::Action;
+use runbook_model::client_path::{closed_client_ports, task_to_open};
 use runbook_model::cluster::MemberQuery;
 use runbook_model::event::RunEnd;
-use runbook_model::guard::MEMBER_TIMEOUT_MS;
-use runbook_model::host::HostName;
+use runbook_model::guard::{Guard, MEMBER_TIMEOUT_MS, needs};
+use runbook_model::host::{HostName, Scheme};
 use runbook_model::plan::Plan;
 use runbook_model::units::bytes;
 use runbook_model::view::{Needs, View};
+use runbook_pki::layout::Layout;
 use runbook_report::run::{connection_command, frees_space, inventory_edit, sizes};
 use runbook_report::text::escape;
 use runbook_run::observe;
@@ -23,8 +25,8 @@ use crate::context::Context;
 /// Hashing a larger database takes too long for a hint.
 const HASH_LIMIT: u64 = 1 << 30;
 
-/// Prints the run's backups, how to connect to a new cluster, and which hosts to remove from the
-/// inventory. `host_lines` says where they are, as far as that is known.
+/// Prints the run's backups, how to connect to a new cluster, where its CA is, and which hosts to
+/// remove from the inventory. `host_lines` says where they are, as far as that is known.
 pub(super) fn show(
     plan: &Plan,
     world: &RealWorld,
@@ -41,10 +43,24 @@ pub(super) fn show(
     let mut lines: Vec<_> = saved.collect();
     lines.dedup();
     lines.extend(connection_command(plan));
+    lines.extend(place_of_ca_key(plan));
     lines.extend(inventory_edit(plan, host_lines));
     for line in lines {
         context.inform(line);
     }
+}
+
+/// A CI job's working directory is deleted with the job, and no host has a copy of this key.
+fn place_of_ca_key(plan: &Plan) -> Option<String> {
+    connection_command(plan)?;
+    let mut members = plan.members.values();
+    let spec = members.find(|spec| [spec.scheme, spec.peer_scheme()].contains(&Scheme::Https))?;
+    let key = Layout::new(&spec.control_pki_dir).ca().key;
+    let key = key.canonicalize().ok()?;
+    Some(format!(
+        "keep: the CA's key is {}; new members and renewals need it, and the hosts have no copy",
+        escape(&key.display().to_string())
+    ))
 }
 
 /// A run that stops before it stores its backup leaves the snapshot on the control node.
@@ -106,5 +122,29 @@ pub(super) fn show_sizes(plan: &Plan, before: &View, world: &Arc<RealWorld>, con
         .block_on(async { Ok(observe(world, &needs, &plan.members, plan.members.len()).await) });
     if let Ok(after) = after {
         context.inform(sizes(&before.cluster, &after.cluster).trim_end());
+    }
+}
+
+/// Repeats the plan's warning about client ports, if it is still true.
+pub(super) fn show_closed_ports(
+    plan: &Plan,
+    before: &View,
+    world: &Arc<RealWorld>,
+    context: &Context,
+) {
+    if closed_client_ports(before).is_empty() {
+        return;
+    }
+    let members = plan.members.keys().cloned().collect();
+    let needs = Needs {
+        members: plan.members.clone(),
+        ..needs(&Guard::PeersReachable { members }, &plan.members)
+    };
+    let after = context
+        .block_on(async { Ok(observe(world, &needs, &plan.members, plan.members.len()).await) });
+    let closed = after.iter().flat_map(closed_client_ports);
+    let closed: Vec<_> = closed.collect();
+    if !closed.is_empty() {
+        context.inform(escape(&format!("to do: {}", task_to_open(&closed))));
     }
 }

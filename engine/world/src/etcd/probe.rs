@@ -126,6 +126,7 @@ async fn ask_status(connection: &MemberConnection) -> Result<MemberStatus, CallE
     status.latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
     status.certificate_not_after = connection.certificate().map(|c| c.not_after);
     status.certificate_serial = connection.certificate().map(|c| c.serial.clone());
+    status.is_tunneled = matches!(connection.route(), Route::Forwarded | Route::Piped);
     status.loaded_cas.clone_from(&connection.loaded_cas);
     status.has_other_ca = connection.certificate().is_some_and(|c| c.has_other_ca);
     Ok(status)

@@ -37,14 +37,24 @@ pub(super) fn port_calls(calls: &mut String, request: &ProbeRequest) {
 
 pub(super) fn endpoint_calls(calls: &mut String, request: &ProbeRequest) -> Result<(), NulByte> {
     calls.push_str(&compile_endpoints("connects", &request.endpoints)?);
+    let client_ports = request.all_endpoints().enumerate();
+    let client_ports = client_ports.skip(request.endpoints.len());
+    calls.push_str(&compile_indexed("connects", client_ports)?);
     calls.push_str(&compile_endpoints("routes", &request.routes)?);
     Ok(())
 }
 
 /// Skips invalid addresses. Each endpoint is identified by its index in the request.
 pub(crate) fn compile_endpoints(function: &str, endpoints: &[Endpoint]) -> Result<String, NulByte> {
+    compile_indexed(function, endpoints.iter().enumerate())
+}
+
+fn compile_indexed<'a>(
+    function: &str,
+    endpoints: impl Iterator<Item = (usize, &'a Endpoint)>,
+) -> Result<String, NulByte> {
     let mut all = Vec::new();
-    for (at, end) in endpoints.iter().enumerate() {
+    for (at, end) in endpoints {
         if let Ok(address) = check_name("address", &end.address) {
             all.extend([at.to_string(), address.to_owned(), end.port.to_string()]);
         }
@@ -83,7 +93,8 @@ impl ProbeAnswers<'_> {
     }
 
     fn read_connect(&mut self, frame: &Frame) {
-        let Some(end) = frame.subject(&self.request.endpoints) else {
+        let asked: Vec<_> = self.request.all_endpoints().collect();
+        let Some(end) = frame.subject(&asked) else {
             return;
         };
         let [_, status] = frame.arguments();
@@ -100,7 +111,7 @@ impl ProbeAnswers<'_> {
     }
 
     pub(super) fn add_untried_endpoints(&mut self, why: &str) {
-        for end in &self.request.endpoints {
+        for end in self.request.all_endpoints() {
             let not_tried = || Connect::NotTried {
                 why: why.to_owned(),
             };

@@ -88,6 +88,10 @@ pub struct ProbeRequest {
     /// Endpoints to try to connect to from there.
     #[serde(default)]
     pub endpoints: Vec<Endpoint>,
+    /// Like `endpoints`, but tried after them. A host counts its ICMP errors together, so a firewall
+    /// that rejects one of these could make a closed port among `endpoints` look blocked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub client_ports: Vec<Endpoint>,
     /// Endpoints to resolve, and to measure the way to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Endpoint>,
@@ -138,6 +142,10 @@ impl ProbeRequest {
         (request != *self).then_some(request)
     }
 
+    pub fn all_endpoints(&self) -> impl Iterator<Item = &Endpoint> {
+        self.endpoints.iter().chain(&self.client_ports)
+    }
+
     /// Adds what `other` asks for.
     pub fn merge(&mut self, other: &ProbeRequest) {
         fn add<T: Clone + PartialEq>(mine: &mut Vec<T>, theirs: &[T]) {
@@ -173,6 +181,7 @@ impl ProbeRequest {
         add(&mut self.secret_files, &other.secret_files);
         add(&mut self.programs, &other.programs);
         add(&mut self.endpoints, &other.endpoints);
+        add(&mut self.client_ports, &other.client_ports);
         add(&mut self.trees, &other.trees);
         add(&mut self.routes, &other.routes);
         if self.api_server.is_none() {
