@@ -40,6 +40,13 @@ pub struct NextStart {
 }
 
 impl NextStart {
+    /// Such a script is named `etcd`, but has the settings itself.
+    pub fn is_init_script(&self) -> bool {
+        self.program
+            .as_ref()
+            .is_some_and(|path| path.contains("/init.d/"))
+    }
+
     /// Parses a unit's `properties`, as printed by
     /// `systemctl show -p User -p Environment -p EnvironmentFiles -p ExecStart`. To change settings,
     /// `-p FragmentPath -p DropInPaths` is needed, too.

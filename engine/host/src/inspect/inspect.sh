@@ -158,6 +158,8 @@ test_unit() {
   unshare --mount sh -c 'mount -n -t tmpfs tmpfs /tmp && exec "$@"' verify "$@" >/dev/null 2>&1 && return 0
   said=$("$@" 2>&1) && return 0
   why=$(printf '%s\n' "$said" | grep -F -- "$UNIT" | grep -vi 'ignoring' | head -n 1)
+  # It doesn't see a unit that a generator makes, as for a script in /etc/init.d.
+  for generated in /run/systemd/generator*/"$UNIT"; do [ ! -e "$generated" ] || why=; done
   { [ -n "$why" ] && [ "$WHO" = 0 ]; } || untestable "\`systemd-analyze verify $UNIT\` fails"
   fails "systemd wouldn't start it: $why"
 }

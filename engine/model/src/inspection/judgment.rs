@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use runbook_etcd::Settings;
 use runbook_etcd::redaction::is_public;
+use runbook_etcd::{NextStart, Settings};
 
 use super::host_tests::DialedPeer;
 use super::{Answer, Inspection, POD_NOT_STARTED, Subject, TestAnswers};
@@ -201,7 +201,14 @@ fn settings_answer(installation: &Installation<'_>) -> Answer {
     }
     let next = installation.inspected_settings();
     // Only a unit shows all that the process will get.
-    changes_answer(running, &next, installation.runtime == Runtime::Unit)
+    let is_hidden = installation
+        .next_start()
+        .is_some_and(NextStart::is_init_script);
+    changes_answer(
+        running,
+        &next,
+        installation.runtime == Runtime::Unit && !is_hidden,
+    )
 }
 
 fn changes_answer(running: &Settings, next: &Settings, is_next_complete: bool) -> Answer {

@@ -32,6 +32,23 @@ pub(crate) fn differences(
     installation: &Installation<'_>,
     installs: bool,
 ) -> Vec<SettingDifference> {
+    let next = installation.next_start();
+    let is_written_again = installs && installation.process.is_none();
+    differences_with(installation, if is_written_again { None } else { next })
+}
+
+/// For discovery. A unit without any setting, as for a script, says nothing about the etcd that runs.
+pub(super) fn proven_differences(installation: &Installation<'_>) -> Vec<SettingDifference> {
+    let next = installation.next_start();
+    let is_informative =
+        |next: &&NextStart| !next.settings.is_empty() || installation.process.is_none();
+    differences_with(installation, next.filter(is_informative))
+}
+
+fn differences_with(
+    installation: &Installation<'_>,
+    next: Option<&NextStart>,
+) -> Vec<SettingDifference> {
     let Installation {
         spec,
         facts,
@@ -69,8 +86,6 @@ pub(crate) fn differences(
         }
     }
     let is_pod = matches!(runtime, Runtime::StaticPod(_));
-    let next = installation.next_start();
-    let next = next.filter(|_| !installs || running.is_some());
     let next = next.map(|next| next_start_differences(spec, next));
     let process = running.map(|process| process_differences(spec, process));
     // Files say where a setting is. But a unit that isn't running may be an unused one.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 
 use super::container::{keep_script_values, use_container};
-use super::differences::{differences, is_file_name};
+use super::differences::{is_file_name, proven_differences};
 use super::urls::{former_addresses, use_peer_urls};
 use super::{Installation, Runtime};
 use crate::cluster::Member;
@@ -248,7 +248,7 @@ pub fn has_member_settings(settings: &Settings) -> bool {
 
 pub(super) fn use_variables(found: &mut MemberSpec, installation: &Installation<'_>) {
     let next = |found: &MemberSpec| {
-        let mut differences = differences(&installation.with_spec(found), false).into_iter();
+        let mut differences = proven_differences(&installation.with_spec(found)).into_iter();
         differences.find_map(|d| {
             let variable = d.variable?;
             let is_default = found.origins.get(variable).is_none();
