@@ -21,7 +21,7 @@ pub(super) fn create_parent(context: &VerbContext<'_>, spec: &MemberSpec) -> Opt
 }
 
 /// Refuses a start at which etcd couldn't create its WAL, before the run removes or adds a member.
-/// Another tool's unit or a drop-in may prepare the directory itself, so those only get a warning.
+/// Another tool's unit or a drop-in may grant a missing permission itself, so that is only a warning.
 pub(in crate::verbs) fn check_start(
     context: &VerbContext<'_>,
     spec: &MemberSpec,
@@ -32,7 +32,12 @@ pub(in crate::verbs) fn check_start(
     let why = format!("etcd can't create its WAL on `{}`: {why}", spec.host);
     let unit = context.facts.services.get(&spec.unit);
     let has_drop_ins = unit.is_some_and(|unit| unit.sources.len() > 1);
-    if context.writes_own_files(spec) && !has_drop_ins {
+    let mut dirs = spec
+        .wal_dir
+        .iter()
+        .filter_map(|dir| context.facts.data_dirs.get(dir));
+    let is_mount_point = dirs.any(|dir| dir.mount_point);
+    if is_mount_point || (context.writes_own_files(spec) && !has_drop_ins) {
         refuse(why, help)
     } else {
         Ok(Some(format!("{why}; {help}")))
