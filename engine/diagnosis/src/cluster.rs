@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use runbook_model::advice::command::KEYS;
 use runbook_model::agreement::Agreement;
+use runbook_model::cluster::Member;
 use runbook_model::data::copies::newest_data;
 use runbook_model::data::loss::{gaps, working_copies};
 use runbook_model::data::{DataCopy, Gap, Kept, Source, Stake};
@@ -13,6 +14,7 @@ use runbook_model::guard::{
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::member_list::moved_hosts;
 use runbook_model::restored_alone::is_scattered;
+use runbook_model::sight::is_set_up;
 use runbook_model::units::bytes;
 use runbook_model::view::{Coverage, View};
 
@@ -285,6 +287,12 @@ fn unstable_leader(view: &View) -> Option<Finding> {
 /// A member that runs, at another address than the inventory's.
 fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
     let listed = listed_member(&spec.host, view).filter(|_| spec.former_addresses.is_empty())?;
+    // Without the member's settings, the URL to compare with is only runbook's default.
+    let is_unseen = is_set_up(view, &spec.host).blindness().is_some();
+    if is_unseen && view.facts(&spec.host).is_some() {
+        return None;
+    }
+
     let is_declared = spec.is_declared("etcd_peer_address")
         || spec.is_declared("etcd_address") && spec.settings_files.is_empty();
     // Then the URL comes from its own settings, and the member's own findings name it.
@@ -309,6 +317,15 @@ fn other_peer_url(spec: &MemberSpec, view: &View) -> Option<Finding> {
     })
 }
 
+/// Without a host's settings, only its address ties it to a member.
+fn may_be_on_unseen_host(member: &Member, view: &View) -> bool {
+    view.specs.values().any(|spec| {
+        view.facts(&spec.host).is_some()
+            && view.is_on_host(member, spec)
+            && is_set_up(view, &spec.host).blindness().is_some()
+    })
+}
+
 fn strangers(view: &View) -> impl Iterator<Item = Finding> {
     let listed = view.member_list().unwrap_or_default().iter();
     // With `--limit`, a member may be on a host that was left out.
@@ -318,7 +335,7 @@ fn strangers(view: &View) -> impl Iterator<Item = Finding> {
                 && view.other_cluster.is_none()
                 && moved_hosts(view).is_none()
         })
-        .filter(|member| host_of(member, view).is_none())
+        .filter(|member| host_of(member, view).is_none() && !may_be_on_unseen_host(member, view))
         .map(|member| {
             let summary = format!(
                 "member {} is on none of the known hosts",

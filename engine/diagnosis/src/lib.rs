@@ -299,7 +299,7 @@ pub fn evidence_requests(view: &View, is_deep: bool) -> BTreeMap<HostName, Probe
 }
 
 /// Members that answer, or that run with a certificate which no one accepts.
-pub(crate) fn running_members(view: &View) -> usize {
+pub(crate) fn running_members(member: &HostName, view: &View) -> usize {
     let runs = |(host, probe): &(&HostName, &MemberProbe)| {
         probe.has_no_leader()
             || matches!(probe, MemberProbe::Serving(_))
@@ -313,10 +313,12 @@ pub(crate) fn running_members(view: &View) -> usize {
             .status(host)
             .is_none_or(|status| view.votes.has_vote(status))
     };
-    view.cluster
-        .members
-        .iter()
-        .filter(runs)
-        .filter(may_vote)
-        .count()
+    // Members of different clusters don't vote for each other.
+    let own_id = view.cluster.status(member).map(|status| status.cluster_id);
+    let is_foreign = |host| {
+        let id = view.cluster.status(host).map(|status| status.cluster_id);
+        id.zip(own_id).is_some_and(|(id, own)| id != own)
+    };
+    let members = view.cluster.members.iter().filter(runs).filter(may_vote);
+    members.filter(|(host, _)| !is_foreign(host)).count()
 }

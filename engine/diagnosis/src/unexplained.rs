@@ -9,6 +9,7 @@ use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::etcd_log::NEVER_SERVED;
 use runbook_model::facts::Speaker;
 use runbook_model::host::HostName;
+use runbook_model::sight::is_set_up;
 use runbook_model::view::View;
 
 use crate::pod::is_starting;
@@ -30,7 +31,7 @@ impl<'a> Situation<'a> {
         let states = [MemberState::Waits, MemberState::Fails, MemberState::Unclear];
         let mut hosts = states.map(|state| self.in_state(state)).concat();
         hosts.retain(|host| {
-            self.view.facts(host).is_some()
+            is_set_up(self.view, host).blindness().is_none()
                 && !is_starting(host, self.view)
                 && !is_only_unqueried(host, self.view)
                 && !self.is_blocked(host)

@@ -100,9 +100,12 @@ fn unseen_host<'a>(host: &HostName, view: &'a View) -> Option<(&'static str, Bli
         Blindness::NotPermitted(_)
         | Blindness::NoSystemd
         | Blindness::OtherUnit(_)
+        | Blindness::UnitOfPeers(_)
         | Blindness::UnknownSettings(_)
         | Blindness::Failed(_) => (!view.is_led(host)).then_some(("the member's data", why)),
         // A repair reads these if it needs them.
         Blindness::PodDisk | Blindness::NotRead => None,
+        // Its data was read, and the finding says the rest.
+        Blindness::UnknownStarter => None,
     }
 }

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 use crate::cluster::MemberProbe;
 use crate::facts::{HostError, OtherUnit};
-use crate::host::HostName;
+use crate::host::{HostName, Install};
 use crate::installation::{BECOME_HELP, Installation, Runtime};
 use crate::member_list::voters_elsewhere;
 use crate::pod::DISK_UNREAD;
@@ -46,6 +46,10 @@ pub enum Blindness<'a> {
     NoSystemd,
     /// The member's unit doesn't exist, but this one may start etcd.
     OtherUnit(&'a OtherUnit),
+    /// Like `OtherUnit`, and other members run in a unit of that name.
+    UnitOfPeers(&'a OtherUnit),
+    /// The host has a member's data, but no unit that could have written it.
+    UnknownStarter,
     /// This unit starts etcd through a program that hides its settings.
     UnknownSettings(&'a str),
     PodDisk,
@@ -69,6 +73,13 @@ impl Blindness<'_> {
             Self::OtherUnit(OtherUnit { name, .. }) => format!(
                 "if {name}.service is the member's unit, start it, and read `journalctl -u {name}` if it fails; otherwise set `etcd_unit` to the unit that the member should have"
             ),
+            Self::UnitOfPeers(OtherUnit { name, .. }) => format!(
+                "pass `-e etcd_unit={name}`, or set that in the inventory, so that runbook looks at this unit"
+            ),
+            Self::UnknownStarter => {
+                "start etcd in your usual way, such as with a supervisor, a script or a container engine, and read its log if it fails; if it has a unit, set `etcd_unit` to its name"
+                    .to_owned()
+            }
             Self::UnknownSettings(unit) => format!(
                 "start {unit}.service, and read `journalctl -u {unit}` if it fails; to let runbook read the data, set `etcd_data_dir`"
             ),
@@ -83,7 +94,9 @@ impl fmt::Display for Blindness<'_> {
             Self::NoLogin(error) => error.fmt(f),
             Self::NotPermitted(user) => write!(f, "`{user}` can't read the data directory"),
             Self::NoSystemd => f.write_str("the host has no systemd to ask how etcd starts"),
-            Self::OtherUnit(OtherUnit { name, state }) => {
+            Self::UnknownStarter => f.write_str("runbook can't tell what starts it"),
+            Self::OtherUnit(OtherUnit { name, state })
+            | Self::UnitOfPeers(OtherUnit { name, state }) => {
                 write!(f, "etcd may be set up as {name}.service, which is {state}")
             }
             Self::UnknownSettings(unit) => write!(f, "{unit}.service doesn't show etcd's settings"),
@@ -129,10 +142,37 @@ pub fn is_set_up<'a>(view: &'a View, host: &HostName) -> Sight<'a> {
     if found.spec.is_declared("etcd_unit") || view.specs.keys().any(has_same_unit) {
         return Sight::No;
     }
-    match found.facts.log.other_units.first() {
-        Some(unit) => Sight::Unseen(Blindness::OtherUnit(unit)),
-        None => Sight::No,
+    let units = &found.facts.log.other_units;
+    let is_of_peer = |unit: &&OtherUnit| view.specs.values().any(|spec| spec.unit == unit.name);
+    if let Some(unit) = units.iter().find(is_of_peer) {
+        return Sight::Unseen(Blindness::UnitOfPeers(unit));
     }
+    if let Some(unit) = units.first() {
+        return Sight::Unseen(Blindness::OtherUnit(unit));
+    }
+    if may_be_started_otherwise(&found, view) {
+        return Sight::Unseen(Blindness::UnknownStarter);
+    }
+    Sight::No
+}
+
+/// Whether something that isn't a unit may have run the member whose data is on this host.
+///
+/// If the inventory says how to install etcd, the host may also have been reinstalled around its data.
+/// That explanation only fails if another member runs, and so shows that members have no such unit.
+fn may_be_started_otherwise(found: &Installation<'_>, view: &View) -> bool {
+    let has_member = view
+        .data_dir(&found.spec.host)
+        .is_some_and(|dir| dir.has_member || dir.is_unreadable);
+    let runs_on_host = |other: &HostName| {
+        let installation = view.installation_on_host(other);
+        installation.is_some_and(|other| other.process.is_some() && other.tool().is_none())
+    };
+    let config = found.facts.files.get(&found.spec.config);
+    let has_known_origin = found.trace().is_some() || config.is_some_and(|file| file.ours);
+    has_member
+        && !has_known_origin
+        && (found.spec.install == Install::Present || view.specs.keys().any(runs_on_host))
 }
 
 /// Whether the member's data directory has a member's data.

@@ -152,6 +152,9 @@ impl<P: PlannedRemedy> Selection<P> {
                 steps.add_task(format!("fix what keeps {runbook} from running: {reason}"));
             }
         }
+        if !steps.has_way() && self.choices.is_empty() && view.lacks_voters() {
+            steps.add_task("no run can be chosen without the member list: if the cluster has other members, add one of them to `-i`");
+        }
         steps
     }
 

@@ -66,16 +66,24 @@ impl Member<'_> {
         let why =
             (is_set_up(self.view, host).blindness()).or_else(|| self.has_data().blindness())?;
         let is_about_setup = match why {
-            Blindness::NoSystemd | Blindness::OtherUnit(_) | Blindness::UnknownSettings(_) => true,
+            Blindness::NoSystemd
+            | Blindness::OtherUnit(_)
+            | Blindness::UnitOfPeers(_)
+            | Blindness::UnknownStarter
+            | Blindness::UnknownSettings(_) => true,
             Blindness::NoLogin(_)
             | Blindness::NotPermitted(_)
             | Blindness::PodDisk
             | Blindness::Failed(_)
             | Blindness::NotRead => false,
         };
-        // Corrupt data is worth naming, whatever starts etcd. So is a host that never was a member.
-        let is_outsider =
-            self.view.cluster.membership().is_some() && listed_member(host, self.view).is_none();
+        // Corrupt data is worth naming, whatever starts etcd. So is a host that isn't a member, unless
+        // adding it would put a second unit beside the one that it has.
+        let is_unlisted = self.view.cluster.membership().is_some_and(|members| {
+            let is_here = |member| self.view.is_on_host(member, self.spec);
+            listed_member(host, self.view).is_none() && !members.iter().any(is_here)
+        });
+        let is_outsider = is_unlisted && !matches!(why, Blindness::UnitOfPeers(_));
         if !is_about_setup || !probe.is_down() || is_outsider || self.damage().is_some() {
             return None;
         }

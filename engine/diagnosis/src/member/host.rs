@@ -19,8 +19,10 @@ impl Member<'_> {
         let mount = self.view.missing_mount(&self.spec.host)?;
         let summary = format!("the volume for its data isn't mounted on {mount}");
         let task = format!(
-            "stop etcd, run `mount {mount}`, and start etcd again; if the volume is gone for good, \
-             remove it from /etc/fstab, or remove its mount unit"
+            "stop etcd, run `mount {mount}`, and start etcd again; if any member serves, do that on \
+             one host at a time, and look again after each, because the volume may lack its newer \
+             writes; if the volume is gone for good, remove it from /etc/fstab, or remove its mount \
+             unit"
         );
         Some(Finding::new(Cause::NotMounted, summary).with_task(task))
     }

@@ -35,7 +35,7 @@ impl Member<'_> {
             );
             return Finding::new(Cause::AddressChanged, summary);
         }
-        if crate::running_members(view) >= quorum(view.quorum().voters) {
+        if crate::running_members(host, view) >= quorum(view.quorum().voters) {
             return Finding::new(Cause::NoLeader, "it has no leader, although enough members run")
                 .shown_by(self.other_peer_url())
                 .with_task("if this lasts, check that the members can reach each other's peer ports, and accept each other's certificates");

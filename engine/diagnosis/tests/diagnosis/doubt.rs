@@ -114,3 +114,17 @@ fn a_run_is_futile_if_it_waits_for_a_member_without_data() {
     let why = |n| why_run_is_futile(&BTreeSet::from([host(n)]), &findings);
     assert!(why(3).is_some() && why(2).is_none());
 }
+
+#[test]
+fn data_without_a_unit_is_no_reason_to_set_a_host_up() {
+    let mut view = three(|view| stop(view, 3));
+    for n in 1..=3 {
+        facts(&mut view, n).services.get_mut("etcd").unwrap().exists = false;
+    }
+    let findings = diagnose(&view);
+    assert!(
+        findings[0].summary.contains("can't tell what starts it"),
+        "{findings:?}"
+    );
+    assert_eq!(candidates(&view), [""; 0]);
+}

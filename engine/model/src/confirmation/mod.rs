@@ -59,13 +59,19 @@ impl fmt::Display for OtherCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let outsider = &self.outsider;
         let addresses = self.addresses.join(", ");
-        let has_files = format!("{outsider} has files of the cluster on {addresses}");
+        let has_files = format!("the files on {outsider} name {addresses}");
         match &self.denial {
             Denial::NotListedBy(host) => {
-                write!(f, "{has_files}, but {host} doesn't list it as a member")
+                write!(
+                    f,
+                    "{has_files}, but the etcd on {host} doesn't list {outsider} as a member"
+                )
             }
             Denial::OtherAddress(address) => {
-                write!(f, "{has_files}, but it isn't the machine at {address}")
+                write!(
+                    f,
+                    "{has_files}, but {outsider} isn't the machine at {address}"
+                )
             }
             Denial::UnreadOn(host) => write!(
                 f,

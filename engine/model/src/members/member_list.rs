@@ -106,7 +106,7 @@ impl View {
         })
     }
 
-    pub(crate) fn is_on_host(&self, member: &Member, spec: &MemberSpec) -> bool {
+    pub fn is_on_host(&self, member: &Member, spec: &MemberSpec) -> bool {
         let own = self
             .facts(&spec.host)
             .into_iter()

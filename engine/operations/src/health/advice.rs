@@ -11,11 +11,13 @@ use runbook_model::final_changes::objection_to_plan;
 use runbook_model::installation::missing::hosts_without_etcd;
 use runbook_model::last_check::Initiator;
 use runbook_model::member_list::moved_hosts;
+use runbook_model::sight::{Sight, has_data, is_set_up};
 use runbook_model::step_role::WITHOUT_HOOKS;
+use runbook_model::view::View;
 use runbook_report::status::{Advice, AdvisedRun, Choice, FoundCopy, KeyOutcome, sort_by_loss};
 use runbook_report::text::escape;
 
-use super::examination::{Examination, activity_on_pods};
+use super::examination::{DATA_COPY, Examination, activity_on_pods};
 use super::{distribution, next_step};
 use crate::context::{Context, Failure, exit};
 
@@ -148,10 +150,11 @@ fn plan_remedies(
         .collect();
     sort_by_loss(&mut choices);
     let found = copy_list(view).into_iter().map(|copy| {
-        let command = copy
+        let usable = copy
             .argument
-            .as_ref()
-            .map(|argument| examination.repair_with(argument, context).to_string());
+            .iter()
+            .find(|argument| is_usable(argument, view));
+        let command = usable.map(|argument| examination.repair_with(argument, context).to_string());
         FoundCopy::new(copy, command, view.now)
     });
     let mut advice = Advice {
@@ -199,6 +202,13 @@ pub(crate) fn plan_choice(
     ))
 }
 
+/// Only a run that starts etcd on a known installation can use a data directory.
+fn is_usable(argument: &str, view: &View) -> bool {
+    let is_known =
+        |host| is_set_up(view, host) == Sight::Yes && has_data(view, host).blindness().is_none();
+    !argument.starts_with(DATA_COPY) || !view.lacks_voters() || view.specs.keys().any(is_known)
+}
+
 /// What to do if the examination may have missed members. A run would then split the cluster.
 fn blind_spot(examination: &Examination) -> Option<String> {
     let view = &examination.view;
@@ -214,8 +224,9 @@ fn blind_spot(examination: &Examination) -> Option<String> {
     (view.lacks_voters() && hosts_without_etcd(view).len() == view.specs.len()).then(|| {
         let restore = EXEC.with("restore.etcdrb");
         format!(
-            "no etcd was found here: pass another member's address with `-i`, because a host that \
-             is set up alone starts a second cluster. Only if all hosts were reinstalled or reset, \
+            "no etcd was found here. If something other than `etcd.service` starts it, start it \
+             that way, or set `etcd_unit` and `etcd_data_dir`. Otherwise, pass another member's \
+             address with `-i`, because a host that is set up alone starts a second cluster. Only if all hosts were reinstalled or reset, \
              {restore} sets up blank hosts, and with kubeadm, run `kubeadm init` first"
         )
     })

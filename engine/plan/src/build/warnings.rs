@@ -145,7 +145,11 @@ fn member_warnings(prepared: &PreparedRequest<'_>, view: &View) -> Vec<String> {
     };
     let mut out = Vec::new();
     for member in listed {
-        let known = prepared.members().iter().find(|m| m.name == member.name);
+        // The name of a member that is down may be unknown on its host.
+        let mut specs = prepared.members().iter();
+        let by_name = specs.clone().find(|spec| spec.name == member.name);
+        let has_url = |spec: &&MemberSpec| member.peer_urls.contains(&spec.peer_url());
+        let known = by_name.or_else(|| specs.find(|spec| has_url(spec) && !member.name.is_empty()));
         match known {
             None if member.name.is_empty() => out.push(format!(
                 "the cluster has a member at {} that never started",

@@ -127,7 +127,7 @@ evidence() {
 # Frames: `etcd-units UNIT`, with the output of `systemctl show`.
 etcd_units() {
   frame etcd-units "$1"
-  systemctl show -p Id -p LoadState -p ActiveState -p Type -- '*etcd*.service'
+  systemctl show --all -p Id -p LoadState -p ActiveState -p Type -- '*etcd*.service'
 }
 
 # kubelet_complaints: what the kubelet says about the member's pod, about the container runtime, and as

@@ -123,7 +123,7 @@ fn by_entry(entry: &Member, spec: &MemberSpec) -> Claim {
 impl fmt::Display for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Nothing => "it names none of this cluster's members",
+            Self::Nothing => "nothing shows that it is this cluster's",
             Self::OnlyDefaults => {
                 "it has etcd's default name and URLs, so it may be another etcd's"
             }
