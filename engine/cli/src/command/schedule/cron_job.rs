@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use miette::{Diagnostic, MietteDiagnostic, Severity};
+use miette::MietteDiagnostic;
 use runbook_backups::is_url;
 use runbook_inventory::BackupSettings;
 use runbook_model::advice::command::STATUS;
@@ -15,12 +15,13 @@ use runbook_operations::cluster::stateful_set::{BackupJob, DEFAULT_JOB_NAME, bac
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::backups;
 use runbook_operations::inputs::request::ClusterRequest;
+use runbook_report::text::escape;
 use serde_json::{Value, json};
 
 use super::{ScheduleArgs, cron_time};
 use crate::args::stateful_set::object_name;
 use crate::command::{Command, CommandResult};
-use crate::ui::output::print;
+use crate::ui::output::{print, stderr_style};
 
 const CLAIM_DIR: &str = "/backups";
 const NOBODY: u32 = 65_534;
@@ -71,7 +72,7 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
     if job.secret.is_none()
         && let Some(warning) = access_warning(denied_access_of_job(&cluster, context))?
     {
-        context.warn_about([&warning as &dyn Diagnostic]);
+        eprintln!("{} {warning}", stderr_style().warn("warning:"));
     }
     let namespace = members.first().map(|(_, pod)| &pod.namespace);
     let inventory = inventory(&backups.cluster().name, &members, &settings, &store);
@@ -98,24 +99,20 @@ pub fn run(args: &ScheduleArgs, command: &Command, context: &Context) -> Command
 /// The CronJob doesn't depend on the check of its credentials, so a check that fails is only a warning.
 fn access_warning(
     denial: Result<Option<MietteDiagnostic>, Failure>,
-) -> Result<Option<MietteDiagnostic>, Failure> {
+) -> Result<Option<String>, Failure> {
     match denial {
         Ok(None) => Ok(None),
-        Ok(Some(mut denial)) => {
-            denial.message = format!("this CronJob's backups may fail: {}", denial.message);
-            Ok(Some(denial))
-        }
+        Ok(Some(MietteDiagnostic { message, help, .. })) => Ok(Some(format!(
+            "this CronJob's backups may fail: {message}; {}",
+            help.unwrap_or_default()
+        ))),
         Err(failure) if failure.code == exit::INTERRUPTED => Err(failure),
         Err(failure) => {
             let reasons: Vec<_> = failure.reports.iter().map(ToString::to_string).collect();
-            let warning = MietteDiagnostic::new(format!(
-                "couldn't check whether etcd accepts this CronJob's credentials: {}",
-                reasons.join("; ")
-            ));
-            let help = "check that its first Job succeeds";
-            Ok(Some(
-                warning.with_help(help).with_severity(Severity::Warning),
-            ))
+            Ok(Some(format!(
+                "couldn't check whether etcd accepts this CronJob's credentials: {}; check that its first Job succeeds",
+                escape(&reasons.join("; "))
+            )))
         }
     }
 }
@@ -333,11 +330,9 @@ mod tests {
     fn a_check_that_fails_is_a_warning_unless_it_was_interrupted() {
         let failed = Failure::input("kubectl got no response", None);
         let warning = access_warning(Err(failed)).ok().flatten().unwrap();
-        assert_eq!(warning.severity, Some(Severity::Warning));
-        assert_eq!(
-            warning.message,
+        assert!(warning.starts_with(
             "couldn't check whether etcd accepts this CronJob's credentials: kubectl got no response"
-        );
+        ));
         let interrupted = Failure::with_message(exit::INTERRUPTED, "interrupted", None);
         assert!(access_warning(Err(interrupted)).is_err());
     }
