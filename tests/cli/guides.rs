@@ -11,8 +11,9 @@ use crate::local_cluster::LocalCluster;
 use crate::support::{PATH, Sandbox};
 use crate::versions::fill;
 
-/// The guides that are followed on real hosts, and by which program.
-const IN_THE_LAB: [(&str, &str); 5] = [
+/// The guides that another test follows, mostly on real hosts, and the file of that test.
+const FOLLOWED_ELSEWHERE: [(&str, &str); 6] = [
+    ("automation", "tests/cli/callers.rs"),
     ("containers", "tests/lab/scenarios/engines"),
     ("distributions", "tests/lab/scenarios/distributions"),
     ("getting-started", "tests/lab/scenarios/tutorial"),
@@ -144,7 +145,7 @@ fn every_guide_with_commands_is_followed() {
             .trim_start_matches("docs/guides/")
             .trim_end_matches(".md");
         let blocks = command_blocks(&page);
-        let is_followed = match IN_THE_LAB.iter().find(|(guide, _)| *guide == name) {
+        let is_followed = match FOLLOWED_ELSEWHERE.iter().find(|(guide, _)| *guide == name) {
             Some((_, program)) => read(program).contains(&path),
             None => here.contains(&format!("follow(\"{name}\"")),
         };
