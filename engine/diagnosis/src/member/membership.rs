@@ -51,7 +51,9 @@ impl Member<'_> {
                     "not a member of this cluster, but it has data: it was removed, or the cluster was created without it",
                 ),
                 Sight::Unseen(Blindness::NoLogin(_)) => {
-                    Finding::new(Cause::NotAMember, "not a member of this cluster").with_task(
+                    // It may be a member's host under another name.
+                    let summary = "the member list has neither its name nor its address";
+                    Finding::new(Cause::NotAMember, summary).with_task(
                         "bring unreachable hosts back one at a time, and repair again after each: old members that start together can form a second cluster. If a host is gone for good, remove it from the inventory or from `-i`"
                     )
                 }

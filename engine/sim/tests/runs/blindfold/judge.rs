@@ -24,6 +24,8 @@ pub struct Comparison<'a> {
     pub full: &'a Status,
     pub blind: &'a Status,
     pub blindfold: Blindfold,
+    /// An inventory without these hosts still has the whole cluster.
+    pub was_removed: Vec<HostName>,
 }
 
 impl Comparison<'_> {
@@ -84,6 +86,10 @@ impl Comparison<'_> {
             Cause::HostUnreachable => self.blind.view.facts(&name).is_none(),
             Cause::Stopped | Cause::Crashes => probe.is_down(),
             Cause::NoData => dir.is_some_and(|dir| !dir.has_member),
+            Cause::NotAMember if !finding.summary.contains("not a member") => {
+                let named = finding.host.as_ref();
+                named.is_some_and(|named| self.blind.view.entry_of(named).is_none())
+            }
             Cause::NotAMember => self.full.view.entry_of(&name).is_none(),
             Cause::WaitsForQuorum => probe.has_no_leader(),
             _ => false,
@@ -155,7 +161,12 @@ impl Comparison<'_> {
             // The members that it leaves out would be a second cluster.
             job if job.is_rebuild() => {
                 let real = self.full.selection.run.as_ref();
-                let is_whole = self.blind.view.specs.len() >= self.full.view.specs.len();
+                let (full, blind) = (&self.full.view, &self.blind.view);
+                let mut left_out = full
+                    .specs
+                    .keys()
+                    .filter(|one| !blind.specs.contains_key(one));
+                let is_whole = left_out.all(|one| self.was_removed.contains(one));
                 !is_whole
                     || real.is_none_or(|real| {
                         real.remedy.job.runbook() != job.runbook()

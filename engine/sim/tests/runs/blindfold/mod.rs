@@ -107,10 +107,15 @@ impl Draw {
         let full = site.status(&[], &[]);
         site.wear(self.blindfold, MEMBERS);
         let blind = site.status(&[], &[]);
+        let removed = self
+            .damages
+            .iter()
+            .filter(|(one, _)| *one == Damage::Removed);
         let comparison = Comparison {
             full: &full,
             blind: &blind,
             blindfold: self.blindfold,
+            was_removed: removed.map(|(_, n)| host(*n)).collect(),
         };
         let screens = format!("{self:?}\n{}\nblind:\n{}", screen(&full), screen(&blind));
         (comparison.violations(), screens)
