@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use runbook_diagnosis::Finding;
 use runbook_model::event::Event;
-use runbook_model::plan::{PlanItem, PlanStep};
+use runbook_model::plan::PlanStep;
 use runbook_operations::context::{RunStart, RunUi};
 use runbook_report::impact::Impact;
 use runbook_report::run::{
@@ -17,9 +17,6 @@ use super::input::{NoEcho, read_answer, read_yes};
 use super::output::{Sink, stderr_style};
 use super::ticker::LINE_EVERY;
 use super::{ProgressFormat, ViewOptions, exit_line};
-
-/// Maximum number of checks, 5 ms apart, that all steps before a question are shown.
-const MAX_POLLS: usize = 100;
 
 enum Renderer {
     Live(LiveView),
@@ -117,19 +114,8 @@ impl ProgressView {
         });
     }
 
-    /// Asks while nothing is drawn. Events arrive on another thread, so this waits until all earlier
-    /// steps are shown.
-    fn ask_at<T>(
-        &self,
-        here: impl Fn(&PlanItem) -> bool,
-        question: impl FnOnce(&Tracker) -> T,
-    ) -> T {
-        for _ in 0..MAX_POLLS {
-            if self.with(|state| state.tracker.has_reached(&here)) {
-                break;
-            }
-            std::thread::sleep(std::time::Duration::from_millis(5));
-        }
+    /// Asks while nothing is drawn.
+    fn prompt<T>(&self, question: impl FnOnce(&Tracker) -> T) -> T {
         // No lock is held while waiting for the answer: Ctrl-C must work.
         let tracker = self.with(|state| {
             state.asking = true;
@@ -191,7 +177,6 @@ impl RunUi for ProgressView {
     }
 
     fn confirm(&self, prompt: &str, cluster: &str) -> bool {
-        let here = |item: &PlanItem| matches!(item, PlanItem::Confirm { prompt: p } if p == prompt);
         let question = format!(
             "\n{}\nType {cluster} to continue, anything else to stop: ",
             wrap(&escape(prompt), 80, "")
@@ -208,22 +193,20 @@ impl RunUi for ProgressView {
                 .map(|plan| Impact::of_plan(plan).text(stderr_style()));
             read_answer(&format!("\n{}{question}", String::from_iter(lines)))
         };
-        self.ask_at(here, ask)
-            .is_some_and(|answer| answer == cluster)
+        self.prompt(ask).is_some_and(|answer| answer == cluster)
     }
 
     fn ask(&self, question: &str) -> bool {
         let question = format!("\n{}", wrap(&escape(question), 80, ""));
-        self.ask_at(|_| true, |_| read_yes(&question))
+        self.prompt(|_| read_yes(&question))
     }
 
     fn allow_step(&self, step: &PlanStep) -> bool {
         if self.with(|state| state.allows_all_steps) {
             return true;
         }
-        let here = |item: &PlanItem| matches!(item, PlanItem::Step(s) if s.number == step.number);
         let choices = "(N)o, stop here (`resume` continues); (y)es; (c)ontinue without asking";
-        let answer = self.ask_at(here, |tracker| {
+        let answer = self.prompt(|tracker| {
             read_answer(&format!(
                 "\n{}\n{choices}: ",
                 step_question(tracker, step.number)

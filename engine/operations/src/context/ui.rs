@@ -108,7 +108,8 @@ pub struct RunStart<'a> {
     pub is_cleanup: bool,
 }
 
-/// Follows one run. Its questions may block, and come from another thread than its events.
+/// Follows one run. Its questions may block, and come from another thread than its events, but only
+/// after the earlier events have been shown.
 pub trait RunUi: Send + Sync {
     fn event(&self, at_ms: i64, event: &Event);
 

@@ -3,6 +3,7 @@
 mod ca_key;
 mod checkout;
 mod drift;
+mod event_queue;
 mod files;
 pub mod history;
 pub(crate) mod host_runs;

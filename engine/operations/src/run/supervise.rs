@@ -12,6 +12,7 @@ use runbook_model::saved_plan::RunConnections;
 use runbook_run::{AskStep, Confirm, Journal, RunError, RunOptions, stop_channel};
 use tokio::sync::mpsc::unbounded_channel;
 
+use super::event_queue::{Backlog, EventQueue};
 use super::waiting::WaitWatch;
 use crate::cluster::RealWorld;
 use crate::context::{Context, Failure, RunStart, RunUi, exit};
@@ -74,23 +75,31 @@ impl Supervision<'_> {
         let watch = WaitWatch::new(Arc::clone(&self.world), self.forks, self.start.earlier);
         let ui = context.ui.follow_run(self.start);
         let (events, received) = unbounded_channel();
+        let (queue, backlog) = EventQueue::new(received);
         let reader = tokio::spawn(pass_on(
-            received,
+            queue,
             watch,
             Arc::clone(&ui),
             Arc::clone(&context.cluster.has_locked),
         ));
-        let (confirming, stepping) = (Arc::clone(&ui), Arc::clone(&ui));
-        let ask_step: AskStep = Arc::new(move |step| stepping.allow_step(step));
-        let continuing = Arc::clone(&ui);
-        let ask_to_continue: Confirm = Arc::new(move |question| continuing.ask(question));
+
+        let confirming = Prompter {
+            ui: Arc::clone(&ui),
+            backlog,
+        };
+        let stepping = confirming.clone();
+        let continuing = confirming.clone();
+        let ask_step: AskStep = Arc::new(move |step| stepping.after_events().allow_step(step));
+        let ask_to_continue: Confirm =
+            Arc::new(move |question| continuing.after_events().ask(question));
         let may_ask = self.questions.before_irreversible && context.ui.can_confirm();
         let mut options = RunOptions {
             operator: context.environment.operator.clone(),
             initiator: Initiator::Operator,
             forks: self.forks,
             confirm: Arc::new(move |prompt| {
-                !self.questions.before_irreversible || confirming.confirm(prompt, &self.cluster)
+                !self.questions.before_irreversible
+                    || confirming.after_events().confirm(prompt, &self.cluster)
             }),
             ask_to_continue: may_ask.then_some(ask_to_continue),
             events,
@@ -140,8 +149,21 @@ impl Supervision<'_> {
     }
 }
 
+#[derive(Clone)]
+struct Prompter {
+    ui: Arc<dyn RunUi>,
+    backlog: Backlog,
+}
+
+impl Prompter {
+    fn after_events(&self) -> &dyn RunUi {
+        self.backlog.wait_until_shown();
+        self.ui.as_ref()
+    }
+}
+
 async fn pass_on(
-    mut events: tokio::sync::mpsc::UnboundedReceiver<(i64, Event)>,
+    mut events: EventQueue,
     mut watch: WaitWatch,
     ui: Arc<dyn RunUi>,
     has_locked: Arc<AtomicBool>,
@@ -150,7 +172,7 @@ async fn pass_on(
         tokio::select! {
             // An event may show that the findings are out of date.
             biased;
-            received = events.recv() => {
+            received = events.next() => {
                 let Some((at_ms, event)) = received else { return watch };
                 has_locked.fetch_or(matches!(event, Event::Locked { .. }), Ordering::Relaxed);
                 watch.apply(&event);

@@ -330,21 +330,6 @@ impl Tracker {
             .is_some_and(|step| step.work.iter().flat_map(|w| &w.actions).all(reads))
     }
 
-    /// Whether every step before the first matching item has ended.
-    pub fn has_reached(&self, matches: impl Fn(&PlanItem) -> bool) -> bool {
-        let items = self.plan.iter().flat_map(|plan| &plan.items);
-        self.plan.is_some()
-            && items
-                .take_while(|item| !matches(item))
-                .all(|item| match item {
-                    PlanItem::Step(step) => self
-                        .steps
-                        .get(&step.number)
-                        .is_some_and(|s| s.end.is_some()),
-                    _ => true,
-                })
-    }
-
     /// Includes the steps for a failure from the first of them on.
     pub fn step_count(&self, current: usize) -> usize {
         match &self.plan {
