@@ -211,7 +211,7 @@ pub(super) fn foreign_files(files: &[ReplacedFile], view: &View) -> Verdict {
         }
         let mut lines: Vec<String> = lost.iter().take(SHOWN).cloned().collect();
         match lost.len() {
-            0 => lines.push("(not shown)".to_owned()),
+            0 => lines.push("(none, or not compared)".to_owned()),
             count if count > SHOWN => lines.push(format!("and {} more", count - SHOWN)),
             _ => {}
         }

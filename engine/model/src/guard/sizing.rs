@@ -33,20 +33,18 @@ pub(super) fn fsync_within(members: &[HostName], limit_ms: u64, view: &View) -> 
             what: "fsync",
             required: format!("p99 {}", ms(limit_us)),
             found,
+            note: None,
             fit,
         };
         vec![match &facts.fsync {
             None => row("not measured".to_owned(), Fit::Unknown),
-            Some(fsync) => row(
-                format!(
-                    "p99 {}, longest {}, of {} on {}",
-                    ms(fsync.p99_us),
-                    ms(fsync.max_us),
-                    fsync.count,
-                    fsync.dir
-                ),
-                Fit::of(fsync.p99_us <= limit_us),
-            ),
+            Some(fsync) => SizingRow {
+                note: Some(format!("{} writes on {}", fsync.count, fsync.dir)),
+                ..row(
+                    format!("p99 {}, longest {}", ms(fsync.p99_us), ms(fsync.max_us)),
+                    Fit::of(fsync.p99_us <= limit_us),
+                )
+            },
         }]
     });
     let is_measured = members
@@ -78,6 +76,7 @@ fn rows_of_each(
             what: "host",
             required: "answers".to_owned(),
             found: why_unknown(host, view),
+            note: None,
             fit: Fit::Unknown,
         }],
     };
@@ -97,7 +96,7 @@ fn verdict(rows: &[SizingRow], all: &str) -> Verdict {
         .collect()
     };
     let (short, unknowns) = (with_fit(Fit::Short), with_fit(Fit::Unknown));
-    let cells: Vec<[String; 5]> = rows.iter().map(cells).collect();
+    let cells: Vec<[String; 5]> = rows.iter().flat_map(cells).collect();
     let table = table(["host", "", "required", "found", "verdict"], &cells);
     if !short.is_empty() {
         violated(format!("{}\n{table}", list(&short)))
@@ -108,19 +107,25 @@ fn verdict(rows: &[SizingRow], all: &str) -> Verdict {
     }
 }
 
-fn cells(row: &SizingRow) -> [String; 5] {
+fn cells(row: &SizingRow) -> Vec<[String; 5]> {
     let verdict = match row.fit {
         Fit::Enough => "ok",
         Fit::Short => "TOO SMALL",
         Fit::Unknown => "UNKNOWN",
     };
-    [
+    let mut lines = vec![[
         row.host.clone(),
         row.what.to_owned(),
         row.required.clone(),
         row.found.clone(),
         verdict.to_owned(),
-    ]
+    ]];
+    lines.extend(
+        row.note
+            .iter()
+            .map(|note| ["", "", "", note, ""].map(str::to_owned)),
+    );
+    lines
 }
 
 /// Microseconds as milliseconds with two decimals.

@@ -148,6 +148,8 @@ pub struct SizingRow {
     pub required: String,
     /// Found, or why it is unknown.
     pub found: String,
+    /// More about `found`, which gets a line of its own to keep the table narrow.
+    pub note: Option<String>,
     pub fit: Fit,
 }
 
@@ -159,6 +161,7 @@ pub fn rows(spec: &MemberSpec, facts: &HostFacts, size: SizeClass) -> Vec<Sizing
         what,
         required,
         found,
+        note: None,
         fit,
     };
     // The host reports 0 for an unknown value.

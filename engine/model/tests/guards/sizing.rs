@@ -195,7 +195,7 @@ fn fsync_within() {
         &guard,
         &measured(0.0101),
         "violated",
-        "`etcd2`: fsync p99 10.10 ms, longest 10.10 ms, of 505 on /var/lib, p99 10.00 ms required",
+        "`etcd2`: fsync p99 10.10 ms, longest 10.10 ms, p99 10.00 ms required",
     );
     expect(
         &guard,
