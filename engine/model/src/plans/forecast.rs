@@ -58,6 +58,10 @@ pub struct Forecast {
     /// plan, so it isn't stored.
     #[serde(skip)]
     pub has_no_cluster: bool,
+    /// The versions of etcd that the hosts have, if the inventory says that it is installed already.
+    /// Like `has_no_cluster`, it isn't stored.
+    #[serde(skip)]
+    pub present_versions: BTreeSet<String>,
     /// It depends on the day, and a stored plan doesn't.
     #[serde(skip)]
     pub certificates: Option<NewCertificates>,
@@ -108,6 +112,7 @@ impl Forecast {
         let nothing_stored = Self {
             is_certain_to_stop: self.is_certain_to_stop,
             has_no_cluster: self.has_no_cluster,
+            present_versions: self.present_versions.clone(),
             certificates: self.certificates.clone(),
             assumptions: self.assumptions.clone(),
             main_assumption: self.main_assumption.clone(),

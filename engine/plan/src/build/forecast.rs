@@ -1,6 +1,9 @@
 //! Adds to a plan what its summary needs, and refuses a loss of quorum that the run would refuse
 //! halfway.
 
+use std::collections::BTreeSet;
+
+use crate::member::installed_version;
 use crate::request::Request;
 use crate::targets::join_names;
 
@@ -8,6 +11,7 @@ use runbook_model::action::Action;
 use runbook_model::data::{Kept, Stake};
 use runbook_model::forecast::RestoredBackup;
 use runbook_model::guard::{Guard, PlannedVerdict, Verdict, evaluate, stranded_api_servers};
+use runbook_model::host::Install;
 use runbook_model::installation::Runtime;
 use runbook_model::leases::LeaseRemoval;
 use runbook_model::plan::{HostWork, Plan, PlanItem, PlanStep, PlannedGuard, Strategy};
@@ -47,6 +51,7 @@ pub(super) fn add(plan: &mut Plan, view: &View, request: &Request<'_>) {
         plan.warnings.push(format!("quorum is counted by the member list, because the members' votes couldn't be checked: {why}"));
     }
     plan.forecast.has_no_cluster = has_no_cluster(plan, view);
+    plan.forecast.present_versions = present_versions(plan, view);
     plan.forecast.backup = restored_backup(plan, view, request.now);
     plan.forecast.certificates = crate::verbs::new_certificates(plan, view, request);
     announce_stranded_api_servers(plan, view);
@@ -77,6 +82,14 @@ fn has_no_cluster(plan: &Plan, view: &View) -> bool {
     !members.is_empty()
         && !starts_member
         && evaluate(&Guard::ClusterAbsent { members }, view).holds()
+}
+
+fn present_versions(plan: &Plan, view: &View) -> BTreeSet<String> {
+    let members = plan.members.values();
+    members
+        .filter(|spec| spec.install == Install::Present)
+        .filter_map(|spec| installed_version(spec, view.facts(&spec.host)?))
+        .collect()
 }
 
 fn announce_stranded_api_servers(plan: &mut Plan, view: &View) {

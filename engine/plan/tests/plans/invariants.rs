@@ -155,8 +155,10 @@ fn same_input_gives_same_bytes() {
     let json = || {
         let mut plan = plan_shipped("deploy", &inventory, "r1", &[], view::bare).unwrap();
         let text = serde_json::to_string_pretty(&plan).unwrap();
-        // It depends on the day, so it isn't stored.
+        // These aren't stored.
         plan.forecast.certificates = None;
+        let versions = std::mem::take(&mut plan.forecast.present_versions);
+        assert_eq!(versions, ["3.5.16".to_owned()].into());
         assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
         text
     };

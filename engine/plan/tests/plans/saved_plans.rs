@@ -88,8 +88,9 @@ impl Planner {
 }
 
 fn saved_plan((facts, mut plan): (Facts, Plan)) -> SavedPlan {
-    // It isn't stored.
+    // These aren't stored.
     plan.forecast.certificates = None;
+    plan.forecast.present_versions.clear();
     SavedPlan {
         made_s: 1,
         expires_s: 2,

@@ -13,8 +13,8 @@ use runbook_model::view::View;
 
 use super::summary::summarize;
 use super::{
-    Detail, SIMULATED, Shown, describe_idle, describe_quorum, fold_repeats, health_before,
-    host_list, is_temporary, passed_guards, programs_run, shown_numbers,
+    Detail, SIMULATED, Shown, creates_cluster, describe_idle, describe_quorum, fold_repeats,
+    health_before, host_list, is_temporary, passed_guards, programs_run, shown_numbers,
 };
 use crate::impact::Impact;
 use crate::review::{ActionRow, Tone, step_row};
@@ -150,6 +150,13 @@ fn header(plan: &Plan, style: Style, detail: Detail) -> String {
     if !names.is_empty() {
         let cluster = format!("{} ({})", escape(&plan.cluster), host_list(&names));
         out += &fact("cluster", &format!("{cluster}: {}", health_before(plan)));
+    }
+    // No step installs it, so nothing else would say which version the new cluster runs.
+    let versions = &plan.forecast.present_versions;
+    if creates_cluster(plan) && !versions.is_empty() {
+        let versions: Vec<_> = versions.iter().map(|version| escape(version)).collect();
+        let from = style.dim("(already on the hosts)");
+        out += &fact("etcd", &format!("{}  {from}", versions.join(", ")));
     }
     if let Some(text) = size_change(plan) {
         out += &fact("members", &text);

@@ -138,6 +138,15 @@ pub(crate) const NO_CLUSTER: &str = "no cluster yet";
 /// The same for other runs on blank hosts. A cluster may exist elsewhere, or may have been lost.
 pub(crate) const NO_MEMBER: &str = "no member on these hosts";
 
+/// What stands for the quorum while the hosts have no member.
+pub(crate) fn absence(plan: &Plan) -> &'static str {
+    if creates_cluster(plan) {
+        NO_CLUSTER
+    } else {
+        NO_MEMBER
+    }
+}
+
 /// The cluster's health when the plan was made. Members that don't exist yet don't count as down.
 pub(crate) fn health_before(plan: &Plan) -> String {
     if creates_cluster(plan) {

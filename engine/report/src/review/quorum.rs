@@ -7,7 +7,7 @@ use runbook_model::quorum::Quorum;
 use serde::Serialize;
 
 use super::Tone;
-use crate::plan::{NO_CLUSTER, describe_quorum, starts_without_cluster};
+use crate::plan::{absence, describe_quorum, starts_without_cluster};
 
 /// With more voters, a fraction replaces the dots.
 const MAX_DOTS: usize = 9;
@@ -98,7 +98,7 @@ pub(super) fn quorum_rows(plan: &Plan) -> Vec<QuorumRow> {
                     after: quorum_dots(step.quorum_after, is_absent),
                     outage,
                     words: if is_absent && step.quorum_after.healthy == 0 {
-                        NO_CLUSTER.to_owned()
+                        absence(plan).to_owned()
                     } else {
                         describe_change(before, during, step.quorum_after)
                     },

@@ -5,7 +5,7 @@ use runbook_model::plan::{Plan, PlanItem, PlanStep, Strategy};
 use runbook_model::quorum::Quorum;
 
 use super::{Bar, Column, FULL_WIDTH, Lane, Marker, Timeline, percent};
-use crate::plan::{NO_CLUSTER, starts_without_cluster};
+use crate::plan::{absence, starts_without_cluster};
 use crate::review::Tone;
 use crate::review::entries::change_tone;
 use crate::review::quorum::{has_members, lowest_quorums};
@@ -34,7 +34,7 @@ pub(in crate::review) fn plan_timeline(plan: &Plan) -> Timeline {
                 }
                 let worst = lowest[&step.number];
                 if is_absent {
-                    let text = NO_CLUSTER.to_owned();
+                    let text = absence(plan).to_owned();
                     timeline
                         .quorum
                         .push(Bar::new(at, at + width, Tone::Plain, text));

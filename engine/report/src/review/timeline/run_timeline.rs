@@ -11,7 +11,7 @@ use runbook_model::units::duration;
 
 use super::plan_timeline::{add_bar, lanes};
 use super::{Bar, Column, FULL_WIDTH, Marker, Timeline, percent};
-use crate::plan::{NO_CLUSTER, starts_without_cluster};
+use crate::plan::{absence, starts_without_cluster};
 use crate::review::Tone;
 use crate::run::{Availability, Tracker};
 
@@ -46,6 +46,7 @@ pub(in crate::review) fn run_timeline(
         work: BTreeMap::new(),
         quorum: None,
         is_formed: !starts_without_cluster(plan),
+        absence: absence(plan),
     };
     let mut availability = Availability::default();
     for record in records {
@@ -199,6 +200,8 @@ struct TimelineBuilder<'a> {
     quorum: Option<(Quorum, i64)>,
     /// The cluster exists: it did before the run, or has had quorum since.
     is_formed: bool,
+    /// The text of the quorum's lane until then.
+    absence: &'static str,
 }
 
 struct StartedStep {
@@ -315,7 +318,7 @@ impl TimelineBuilder<'_> {
             self.timeline.quorum.push(if self.is_formed {
                 Bar::of_quorum(from, to, quorum)
             } else {
-                Bar::new(from, to, Tone::Plain, NO_CLUSTER.to_owned())
+                Bar::new(from, to, Tone::Plain, self.absence.to_owned())
             });
         }
     }
