@@ -303,6 +303,27 @@ fn a_parameter_may_name_the_hosts_that_leave() {
 }
 
 #[test]
+fn a_refusal_says_once_why_a_host_is_unreachable() {
+    let sandbox = Sandbox::new();
+    let inventory =
+        "[web]\nnear ansible_connection=local\nfar ansible_host=127.0.0.1 ansible_port=1\n";
+    sandbox.write("web.inv", inventory.as_bytes());
+    let text = r#"runbook greet {
+      about "Needs every host."
+      edition 1
+      target hosts = group(web)
+      require reachable(hosts)
+      step "Greet" on hosts { shell "true" }
+    }"#;
+    sandbox.write("greet.etcdrb", text.as_bytes());
+
+    let output = sandbox.runbook(&["exec", "greet.etcdrb", "-i", "web.inv"]);
+    output.assert_stderr(4, &["REFUSES", "`far` is unreachable"]);
+    let screen = output.stdout + &output.stderr;
+    assert_eq!(screen.matches("port 1:").count(), 1, "{screen}");
+}
+
+#[test]
 fn no_reachable_host_is_one_error() {
     let sandbox = sandbox();
     let request = ["scale-down.etcdrb", "-i", "prod.inv", "-e", "member=etcd2"];

@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use crate::dead_hosts::ATTESTED_DEAD;
 use crate::rebuild::DISCARD;
+use crate::{Cause, Finding};
 
 /// A run that may help. Whether its guards allow it isn't known yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -92,6 +93,11 @@ impl Doubt {
                 "add the host of {members} to the inventory (recommended), and then try again; only if it is gone for good, use one of the commands above"
             ),
         }
+    }
+
+    /// Whether [`Self::task`] includes the task of this finding.
+    pub fn covers(&self, finding: &Finding) -> bool {
+        matches!(self, Self::MayComeBack(_)) && finding.cause == Cause::HostUnreachable
     }
 
     /// When the run is right after all.

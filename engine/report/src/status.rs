@@ -32,8 +32,9 @@ use crate::plan::host_list;
 use crate::style::Style;
 use crate::text::{escape, wrap};
 
-/// A table of members, followed by the quorum, the findings and other notes.
-pub fn table(view: &View, findings: &[Finding], style: Style) -> String {
+/// A table of members, followed by the quorum, the findings and other notes. The caller prints
+/// the `advice` afterward.
+pub fn table(view: &View, findings: &[Finding], advice: &Advice, style: Style) -> String {
     let newest_index = newest_applied_index(view);
     let rows: Vec<Vec<String>> = view
         .cluster
@@ -59,7 +60,7 @@ pub fn table(view: &View, findings: &[Finding], style: Style) -> String {
             .then_some("the cluster is empty: it has no keys\n"),
     );
     out.extend(pods::states(view).iter().map(|line| line.text(style)));
-    out += &findings_text(findings, style);
+    out += &findings_text(findings, advice, style);
     out += &warnings_text(view, &warnings(view, findings), style);
     let notes = [
         certificates::explanations(view),

@@ -246,7 +246,7 @@ fn situation(
     let warnings = warnings_text(view, &repair.warnings(examination), style);
     if args.is_verbose() {
         return quorum_text(view, style)
-            + &findings_text(findings, style)
+            + &findings_text(findings, advice, style)
             + &warnings
             + &advice.explanation(style);
     }
@@ -331,7 +331,7 @@ fn finish(
         && advice.procedure.is_none();
     args.say(
         &[
-            findings_text(findings, style),
+            findings_text(findings, &advice, style),
             warnings_text(view, &repair.warnings(examination), style),
             result_text(view, trial, is_untouched, style),
             last_word,

@@ -141,7 +141,8 @@ pub(super) fn show(
             context,
         ))?,
         StatusFormat::Table => {
-            print(&table(view, findings, stdout_style()))?;
+            let advice = advise(examination, context);
+            print(&table(view, findings, &advice, stdout_style()))?;
             // A lock is one of the findings.
             match stopped_run(view) {
                 Some(run) if findings.is_empty() => {
@@ -162,7 +163,6 @@ pub(super) fn show(
                 ))?;
             }
             print(&leftover_warning(&leftovers::find(examination, context)?))?;
-            let advice = advise(examination, context);
             print(&advice.text(stdout_style()))?;
         }
         StatusFormat::Prometheus => print(&samples(examination, context).text())?,

@@ -12,6 +12,8 @@ use runbook_model::view::View;
 pub struct Obstacle {
     /// What refuses, and why, in one line.
     pub reason: String,
+    /// The guard as the runbook writes it. None for an error.
+    pub guard: Option<String>,
     /// Whether a fault of the cluster may be behind it, so that a diagnosis is worth its time.
     pub may_be_fault: bool,
     /// Whether its message says what a person can do.
@@ -38,6 +40,7 @@ impl Obstacle {
         let mut guards = planned.implied().into_iter().map(|(guard, _)| guard);
         Self {
             reason: format!("{}: {}", planned.text, verdict.headline()),
+            guard: Some(planned.text.clone()),
             may_be_fault: is_about_health(&planned.guard) || guards.any(is_about_health),
             has_help: verdict.help().is_some() || planned.otherwise_for(verdict).is_some(),
             offers: jobs.map(Offer::Job).chain(overrides).collect(),

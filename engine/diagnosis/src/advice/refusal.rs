@@ -67,7 +67,7 @@ pub fn after_refusal(obstacles: &[Obstacle], trials: &mut impl Trials) -> NextSt
 /// The operator asked for something else, so losses are left to the screen and question of `repair`.
 fn for_faults(diagnosis: Diagnosis) -> NextSteps {
     let Diagnosis {
-        findings,
+        mut findings,
         mut steps,
         needs_own_screen,
         doubt,
@@ -82,7 +82,7 @@ fn for_faults(diagnosis: Diagnosis) -> NextSteps {
         .next
         .as_ref()
         .map_or(needs_own_screen, Suggestion::has_override);
-    match doubt {
+    match &doubt {
         Some(doubt) => steps.alternatives = vec![Suggestion::new(repair, doubt.condition())],
         None if needs_decision => {
             // The other tasks are about the decision.
@@ -95,6 +95,10 @@ fn for_faults(diagnosis: Diagnosis) -> NextSteps {
             };
         }
         None => {}
+    }
+    // The doubt's task names these hosts, and the refusal has said why they are unreachable.
+    if let Some(doubt) = doubt.filter(|doubt| steps.tasks.contains(&doubt.task())) {
+        findings.retain(|found| !doubt.covers(found));
     }
     NextSteps {
         causes: causes(&findings),
@@ -147,10 +151,15 @@ struct Concessions {
 }
 
 impl Concessions {
-    /// Returns whether any of the obstacles' offers is new.
-    fn take_from(&mut self, obstacles: &[Obstacle]) -> bool {
+    /// Returns whether any of the obstacles' offers is new. The refusal has already printed the
+    /// reasons of those in `shown`.
+    fn take_from(&mut self, obstacles: &[Obstacle], shown: &[Obstacle]) -> bool {
         let before = self.effects.len();
         for obstacle in obstacles {
+            let subject = match &obstacle.guard {
+                Some(guard) if shown.contains(obstacle) => guard,
+                Some(_) | None => &obstacle.reason,
+            };
             for offer in &obstacle.offers {
                 let (all, word, effect) = match offer {
                     Offer::Job(_) => continue,
@@ -166,7 +175,7 @@ impl Concessions {
                     Offer::Override(name) => (
                         &mut self.overrides,
                         name.clone(),
-                        format!("continues despite {}", obstacle.reason),
+                        format!("continues despite {subject}"),
                     ),
                 };
                 if !all.contains(&word) {
@@ -193,7 +202,7 @@ fn add_concessions(obstacles: &[Obstacle], trials: &mut impl Trials, steps: &mut
     let mut concessions = Concessions::default();
     let mut remaining = obstacles.to_vec();
     for _ in 0..MOST_PLANS {
-        if !concessions.take_from(&remaining) {
+        if !concessions.take_from(&remaining, obstacles) {
             break;
         }
         match trials.plan_again(&concessions.variables, &concessions.overrides) {
@@ -257,10 +266,30 @@ mod tests {
     fn obstacle(reason: &str, offers: Vec<Offer>) -> Obstacle {
         Obstacle {
             reason: reason.to_owned(),
+            guard: reason.split_once(": ").map(|(guard, _)| guard.to_owned()),
             may_be_fault: false,
             has_help: false,
             offers,
         }
+    }
+
+    #[test]
+    fn an_override_only_gives_a_reason_that_is_new() {
+        let sick = obstacle(
+            "healthy(m): e1 is down",
+            vec![Offer::Override("sick".to_owned())],
+        );
+        let full = obstacle(
+            "room(m): 2 MB free",
+            vec![Offer::Override("full".to_owned())],
+        );
+        let mut concessions = Concessions::default();
+        concessions.take_from(&[sick.clone(), full], &[sick]);
+        let effects = [
+            "continues despite healthy(m)",
+            "continues despite room(m): 2 MB free",
+        ];
+        assert_eq!(concessions.effects, effects);
     }
 
     #[test]

@@ -136,9 +136,10 @@ impl<P: PlannedRemedy> Selection<P> {
         }
 
         let has_run = steps.next.is_some();
+        let is_covered = |found| self.doubt.as_ref().is_some_and(|doubt| doubt.covers(found));
         let open = findings
             .iter()
-            .filter(|found| !self.covers(found) && (!has_run || found.is_obstacle()));
+            .filter(|found| !is_covered(*found) && (!has_run || found.is_obstacle()));
         for task in open.filter_map(|found| found.task.as_ref()) {
             steps.add_task(task);
         }
@@ -156,11 +157,6 @@ impl<P: PlannedRemedy> Selection<P> {
             steps.add_task("no run can be chosen without the member list: if the cluster has other members, add one of them to `-i`");
         }
         steps
-    }
-
-    /// Whether the doubt's task includes that of the finding.
-    fn covers(&self, finding: &Finding) -> bool {
-        matches!(self.doubt, Some(Doubt::MayComeBack(_))) && finding.cause == Cause::HostUnreachable
     }
 
     /// The choice that loses no write and no member, unless a found copy may be better.

@@ -221,10 +221,11 @@ impl Operator {
         let examination = examine(&self.cluster(), Depth::Quick, &context).unwrap();
         check_way_forward(examination.view.clone());
         check_kind_without_processes(&examination.view);
+        let advice = advise(&examination, &context);
         let mut report = format!(
             "== status\n{}{}",
-            table(&examination.view, &examination.findings, UNWRAPPED),
-            advise(&examination, &context).text(UNWRAPPED)
+            table(&examination.view, &examination.findings, &advice, UNWRAPPED),
+            advice.text(UNWRAPPED)
         );
         for runbook in RUNBOOKS {
             let name = runbook.name.trim_end_matches(".etcdrb");

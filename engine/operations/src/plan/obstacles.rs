@@ -16,6 +16,7 @@ const WITHOUT: &str = "without";
 pub(super) fn from_error(error: &PlanError, has_view: bool) -> Obstacle {
     Obstacle {
         reason: error.to_string(),
+        guard: None,
         may_be_fault: has_view && error.kind().may_be_fault(),
         has_help: error.help().is_some(),
         offers: error.offer().cloned().into_iter().collect(),

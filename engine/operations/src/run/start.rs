@@ -244,7 +244,7 @@ pub fn dry_run_result(
 }
 
 fn refusal_failure(planned: &PlannedRun, code: u8) -> Failure {
-    if code == exit::UNREACHABLE {
+    if code == exit::UNREACHABLE && planned.view.hosts.values().any(Result::is_err) {
         return unreachable_failure(&planned.view);
     }
     let refusing = summarize(&planned.plan).refusing.join(", ");

@@ -3,7 +3,7 @@
 use runbook_model::action::{Action, Resource};
 use runbook_model::change::ClusterChange;
 use runbook_model::guard::Guard;
-use runbook_model::guard::Verdict;
+use runbook_model::guard::{PlannedVerdict, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::plan::{
     Change, OnFailure, Plan, PlanItem, PlanStep, PlannedAction, PlannedGuard, Strategy,
@@ -552,10 +552,19 @@ pub fn refused(plan: &Plan, style: Style) -> String {
 
     for planned in refusing {
         // Whether an override gets the run through is only known once that has been planned.
-        let planned = PlannedGuard {
+        let mut planned = PlannedGuard {
             override_name: None,
             ..planned.clone()
         };
+        // The command's error gives the reason for each host, and the fix.
+        let is_violated = matches!(*planned.verdict, Verdict::Violated { .. });
+        if is_about_hosts(&planned) && is_violated && !planned.negated {
+            let observed = "see the error below".to_owned();
+            planned.verdict = PlannedVerdict::observed(Verdict::Violated {
+                observed,
+                help: None,
+            });
+        }
         out += &guard(&planned, style, "  ");
     }
     if !others.is_empty() {

@@ -2,7 +2,7 @@
 
 use runbook_diagnosis::Finding;
 
-use crate::status::findings_text;
+use crate::status::{Advice, findings_text};
 use crate::style::Style;
 
 const INDENT: &str = "     ";
@@ -13,7 +13,7 @@ pub fn still_waiting(findings: &[Finding], style: Style) -> String {
         ..style
     };
     let heading = style.warn("still waiting; the run continues if you fix this in time:");
-    let body = findings_text(findings, indented);
+    let body = findings_text(findings, &Advice::default(), indented);
     [heading.as_str()]
         .into_iter()
         .chain(body.lines())

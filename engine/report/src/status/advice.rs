@@ -122,16 +122,17 @@ fn next_command<S: Serializer>(steps: &NextSteps, serializer: S) -> Result<S::Ok
         .serialize(serializer)
 }
 
-/// Each finding with its evidence. A task that several share is shown after the last of them.
-pub fn findings_text(findings: &[Finding], style: Style) -> String {
-    listed(findings, style, &|summary| {
+/// Each finding with its evidence. A task that several share is shown after the last of them,
+/// unless the `advice` at the end of the screen has it.
+pub fn findings_text(findings: &[Finding], advice: &Advice, style: Style) -> String {
+    listed(findings, advice, style, &|summary| {
         style.bad(paragraph("", summary, style))
     })
 }
 
 /// What deserves a look besides the findings, and what couldn't be checked.
 pub fn warnings_text(view: &View, warnings: &[Finding], style: Style) -> String {
-    let mut out = listed(warnings, style, &|summary| {
+    let mut out = listed(warnings, &Advice::default(), style, &|summary| {
         style.warn(paragraph("warning: ", summary, style))
     });
     out.extend(
@@ -142,7 +143,12 @@ pub fn warnings_text(view: &View, warnings: &[Finding], style: Style) -> String 
     out
 }
 
-fn listed(findings: &[Finding], style: Style, heading: &dyn Fn(&str) -> String) -> String {
+fn listed(
+    findings: &[Finding],
+    advice: &Advice,
+    style: Style,
+    heading: &dyn Fn(&str) -> String,
+) -> String {
     let mut out = String::new();
     for (at, finding) in findings.iter().enumerate() {
         let host = finding.host.as_ref().map(|host| format!("{host}: "));
@@ -154,10 +160,9 @@ fn listed(findings: &[Finding], style: Style, heading: &dyn Fn(&str) -> String) 
         let is_last = findings[at + 1..]
             .iter()
             .all(|later| later.task != finding.task);
-        // The commands for a lock are at the end of the screen.
         if let Some(task) = &finding.task
             && is_last
-            && finding.cause != Cause::Locked
+            && !advice.has_task_of(finding)
         {
             out += &(paragraph("  to do: ", task, style) + "\n");
         }
@@ -197,6 +202,16 @@ fn procedure_lines(procedure: &Procedure, style: Style) -> Vec<String> {
 }
 
 impl Advice {
+    /// Whether the last lines say what to do about this finding.
+    fn has_task_of(&self, finding: &Finding) -> bool {
+        let tasks = &self.steps.tasks;
+        let is_listed = finding.task.as_ref().is_some_and(|own| tasks.contains(own));
+        let is_covered = (self.doubt.as_ref())
+            .is_some_and(|doubt| doubt.covers(finding) && tasks.contains(&doubt.task()));
+        // For a lock, they have commands instead.
+        is_listed || is_covered || finding.cause == Cause::Locked
+    }
+
     /// Whether a person has to pick from commands that aren't part of its last lines.
     pub const fn lists_commands(&self) -> bool {
         !self.choices.is_empty()

@@ -8,10 +8,12 @@ use super::advice::Choice;
 use super::key_outcome::KeyOutcome;
 use super::question::Answer;
 use crate::style::Style;
-use crate::text::escape;
+use crate::text::{escape, wrap};
 
 /// Of the readable copies, and again of the others. The JSON has all.
 const MOST_ROWS: usize = 9;
+
+const NOTE_INDENT: &str = "       ";
 
 #[derive(Clone, Debug, Serialize)]
 pub struct FoundCopy {
@@ -109,13 +111,38 @@ pub(super) fn table(all: &[FoundCopy], style: Style) -> Vec<String> {
         "{} these copies are on the hosts",
         style.bold("found:")
     )];
-    lines.extend(
-        runbook_text::table::lines(&rows)
-            .iter()
-            .map(|line| format!("  {line}")),
-    );
+    lines.extend(table_lines(&rows, style));
     let hidden = all.len() - shown.len();
     lines.extend((hidden > 0).then(|| format!("  and {hidden} more; `--format json` lists all")));
+    lines
+}
+
+/// If the table is too wide, each note moves from the last column to a line below its row.
+fn table_lines(rows: &[[String; 6]], style: Style) -> Vec<String> {
+    let indented = |line: &String| format!("  {line}");
+    let whole: Vec<_> = runbook_text::table::lines(rows)
+        .iter()
+        .map(indented)
+        .collect();
+    if whole
+        .iter()
+        .all(|line| console::measure_text_width(line) <= style.width)
+    {
+        return whole;
+    }
+
+    let narrow: Vec<_> = rows.iter().map(|[cells @ .., _]| cells).collect();
+    let mut lines = Vec::new();
+    for (line, [.., note]) in runbook_text::table::lines(&narrow).iter().zip(rows) {
+        lines.push(indented(line));
+        if !note.is_empty() {
+            lines.push(wrap(
+                &format!("{NOTE_INDENT}{note}"),
+                style.width,
+                NOTE_INDENT,
+            ));
+        }
+    }
     lines
 }
 

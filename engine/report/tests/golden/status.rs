@@ -1,8 +1,10 @@
 use std::collections::BTreeMap;
 
 use insta::assert_snapshot;
-use runbook_diagnosis::diagnose;
+use runbook_diagnosis::{Doubt, diagnose};
+use runbook_model::advice::NextSteps;
 use runbook_model::cluster::{Alarm, ClusterView, Member, MemberProbe, MemberStatus, SilentCause};
+use runbook_model::data::ListedCopy;
 use runbook_model::host::HostName;
 use runbook_model::view::View;
 use runbook_report::status;
@@ -18,7 +20,7 @@ const IDS: [u64; 3] = [
 ];
 
 fn table(view: &View, style: Style) -> String {
-    status::table(view, &diagnose(view), style)
+    status::table(view, &diagnose(view), &status::Advice::default(), style)
 }
 
 fn to_json(view: &View) -> serde_json::Value {
@@ -270,4 +272,55 @@ fn downgrade_in_progress_and_reported_quota() {
         s.quota = Some(8 << 30);
     });
     assert_snapshot!(render(&view));
+}
+
+#[test]
+fn a_task_is_printed_once() {
+    let mut view = view(|_, _| {});
+    set_silent(&mut view, "etcd2", SilentCause::HostUnreachable, "no route");
+    let findings = diagnose(&view);
+    let task = findings[0].task.clone().unwrap();
+    let doubt = Doubt::MayComeBack("etcd2".to_owned());
+
+    for (steps, doubt) in [
+        (NextSteps::default(), None),
+        (NextSteps::task(task), None),
+        (NextSteps::task(doubt.task()), Some(doubt)),
+    ] {
+        let advice = status::Advice {
+            steps,
+            doubt,
+            ..status::Advice::default()
+        };
+        let screen = status::table(&view, &findings, &advice, TERMINAL) + &advice.text(TERMINAL);
+        assert_eq!(screen.matches("to do:").count(), 1, "{screen}");
+    }
+}
+
+#[test]
+fn found_copies() {
+    let copy = |path: &str, contains: Vec<usize>, caveat: Option<&str>| {
+        let is_read = caveat.is_none();
+        let listed = ListedCopy {
+            path: path.to_owned(),
+            written_s: Some(NOW - 3 * 3600),
+            revision: is_read.then_some(98_112),
+            keys: is_read.then_some(4_210),
+            contains,
+            caveat: caveat.map(str::to_owned),
+            argument: None,
+        };
+        status::FoundCopy::new(listed, is_read.then(String::new), NOW)
+    };
+    let encrypted =
+        "it is a PGP message, which runbook can't decrypt: decrypt it, and pass the result";
+    let advice = status::Advice {
+        found: vec![
+            copy("etcd2:/backup/etcd.db.1227", vec![1], None),
+            copy("etcd2:/var/lib/etcd.bak", Vec::new(), None),
+            copy("etcd2:/backup/etcd.gpg", Vec::new(), Some(encrypted)),
+        ],
+        ..status::Advice::default()
+    };
+    assert_snapshot!(advice.copies(TERMINAL));
 }

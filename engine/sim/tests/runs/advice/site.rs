@@ -156,6 +156,7 @@ impl Site {
     pub fn plan(&self, command: &Command) -> Result<Plan, Vec<Obstacle>> {
         let obstacle = |error: &PlanError| Obstacle {
             reason: error.to_string(),
+            guard: None,
             may_be_fault: error.kind().may_be_fault(),
             has_help: error.help().is_some(),
             offers: error.offer().cloned().into_iter().collect(),

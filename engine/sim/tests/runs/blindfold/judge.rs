@@ -5,7 +5,7 @@ use runbook_model::advice::Job;
 use runbook_model::cluster::MemberProbe;
 use runbook_model::host::HostName;
 use runbook_model::installation::missing::hosts_without_etcd;
-use runbook_report::status::{state_text, table};
+use runbook_report::status::{Advice, state_text, table};
 use runbook_report::style::Style;
 
 use super::world::{ALIAS, Blindfold};
@@ -15,7 +15,7 @@ use crate::refusals::cluster_states::host;
 /// What `status` and `repair` print about the state.
 pub fn screen(status: &Status) -> String {
     let Status { view, findings, .. } = status;
-    table(view, findings, Style::PLAIN)
+    table(view, findings, &Advice::default(), Style::PLAIN)
         + &state_text(view, findings, false, Style::PLAIN)
         + &runbook_report::next_steps::text(&status.steps, Style::PLAIN)
 }
