@@ -51,7 +51,7 @@ fn generate(name: &str, sandbox: &Sandbox) -> String {
     match name {
         "commands" => commands(sandbox),
         "runbooks" => runbooks(sandbox),
-        "catalogue" => runbook_dsl::catalogue_markdown(),
+        "catalogue" | "shipped-words" | "diagnostics" => catalogue(name),
         "findings" => table(
             &["cause", "meaning", "remedy while quorum holds"],
             FINDINGS.iter().map(|(cause, meaning, remedy)| {
@@ -124,6 +124,19 @@ fn wrap_markdown(text: &str) -> String {
         _ => wrap(line, 100, "") + "\n",
     };
     text.lines().map(line).collect()
+}
+
+/// The catalogue's sections for one of its three pages.
+fn catalogue(page: &str) -> String {
+    let page_of = |heading: &str| match heading {
+        "Diagnostics" => "diagnostics",
+        _ if heading.ends_with("for shipped runbooks") => "shipped-words",
+        _ => "catalogue",
+    };
+    let whole = format!("\n{}", runbook_dsl::catalogue_markdown());
+    let sections = whole.split("\n## ").skip(1);
+    let own = sections.filter(|section| page_of(section.lines().next().unwrap()) == page);
+    own.map(|section| ["\n## ", section].concat()).collect()
 }
 
 fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
