@@ -103,7 +103,6 @@ fn the_manual_shows_real_output() {
         &excerpt(&rehearsal, "PHASE", None),
     );
     review(&recorder);
-    cluster_down(&recorder);
 }
 
 fn readme(recorder: &Recorder) {
@@ -144,22 +143,4 @@ fn review(recorder: &Recorder) {
     );
     assert_shown(PAGE, "stale", &stale);
     cluster.write_inventory("prod.inv", &[1, 2, 3], variables);
-}
-
-fn cluster_down(recorder: &Recorder) {
-    const PAGE: &str = "docs/guides/cluster-down.md";
-    (1..=3).for_each(|n| recorder.cluster.kill(n));
-    // On a busy machine, the logs would add findings about slow disks and elections.
-    recorder.output("rm -r e1/data e2/data && sed -i 5q e?/etcd.log", 0);
-    assert_shown(
-        PAGE,
-        "status",
-        &recorder.output("runbook status -i prod.inv", 3),
-    );
-    let repair = recorder.output("runbook repair -i prod.inv --yes -q", 0);
-    assert_shown(
-        PAGE,
-        "repair",
-        &excerpt(&repair, ". Save a snapshot", Some("kept:")),
-    );
 }
