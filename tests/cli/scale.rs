@@ -351,3 +351,17 @@ fn a_replacement_can_still_start_at_the_removal() {
     assert_eq!([start_at("Remove it"), start_at("2")], [0, 0]);
     assert_eq!(start_at("Join"), 3);
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_restore_names_the_member_that_a_short_inventory_leaves_behind() {
+    let cluster = LocalCluster::new(3, 3);
+    cluster.write_inventory("short.inv", &[1, 2], "");
+    let backup = cluster.succeeds(&["exec", "backup", "-i", "short.inv", "-e", "to=b.db"]);
+    assert!(!backup.stderr.contains("even number"), "{}", backup.stderr);
+
+    let restore = "exec restore -i short.inv -e snapshot=b.db --yes --override restore-over-live --reason test";
+    let output = cluster.succeeds(&restore.split(' ').collect::<Vec<_>>());
+    output.assert_stderr(0, &["(3 -> 2 members)", "to do: stop etcd on `etcd3`"]);
+    assert!(cluster.pid(3).is_some(), "etcd3 no longer runs");
+}

@@ -16,7 +16,9 @@ use runbook_model::plan::Plan;
 use runbook_model::units::bytes;
 use runbook_model::view::{Needs, View};
 use runbook_pki::layout::Layout;
-use runbook_report::run::{connection_command, frees_space, inventory_edit, sizes};
+use runbook_report::run::{
+    connection_command, frees_space, inventory_edit, members_left_behind, sizes,
+};
 use runbook_report::text::escape;
 use runbook_run::observe;
 
@@ -140,6 +142,13 @@ pub(super) fn show_sizes(plan: &Plan, before: &View, world: &Arc<RealWorld>, con
         .block_on(async { Ok(observe(world, &needs, &plan.members, plan.members.len()).await) });
     if let Ok(after) = after {
         context.inform(sizes(&before.cluster, &after.cluster).trim_end());
+    }
+}
+
+/// The plan's warning about them has long scrolled away.
+pub(super) fn show_members_left_behind(plan: &Plan, before: &View, context: &Context) {
+    if let Some(task) = members_left_behind(plan, before) {
+        context.ui.notify(Notice::Task(&task));
     }
 }
 

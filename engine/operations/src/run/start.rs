@@ -216,6 +216,7 @@ pub(super) fn execute_plan(
         let world = &access.cluster.world;
         results::show_sizes(&plan, &view, world, context);
         results::show(&plan, world, &access.host_lines, context);
+        results::show_members_left_behind(&plan, &view, context);
         results::show_closed_ports(&plan, &view, world, context);
     }
     Ok(end)

@@ -103,13 +103,23 @@ const fn may_serve_larger_change(resource: Resource<'_>) -> bool {
     }
 }
 
+fn voters_afterwards(plan: &Plan) -> usize {
+    let last = plan.steps().last();
+    last.map_or(0, |step| step.quorum_after.voters)
+}
+
 fn cluster_afterwards(plan: &Plan, naming: Naming) -> String {
-    let voters = plan
-        .steps()
-        .last()
-        .map_or(0, |step| step.quorum_after.voters);
-    let members = counted(voters as u64, "member");
+    let members = counted(voters_afterwards(plan) as u64, "member");
     format!("{} ({members})", naming.cluster(plan))
+}
+
+fn cluster_with_change_of_size(plan: &Plan, naming: Naming) -> String {
+    let before = plan.quorum_before.voters;
+    let after = voters_afterwards(plan);
+    if before == after || before == 0 {
+        return cluster_afterwards(plan, naming);
+    }
+    format!("{} ({before} -> {after} members)", naming.cluster(plan))
 }
 
 fn restore(work: &Work<'_>, naming: Naming) -> Option<String> {
@@ -122,7 +132,8 @@ fn restore(work: &Work<'_>, naming: Naming) -> Option<String> {
             }
         )
     })?;
-    let (plan, cluster) = (work.plan, cluster_afterwards(work.plan, naming));
+    let plan = work.plan;
+    let cluster = cluster_with_change_of_size(plan, naming);
     Some(
         match (
             Stake::of(plan).map(|stake| stake.kept),
@@ -189,14 +200,7 @@ fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
         }
     }
     let (plan, new, old) = (work.plan, and_list(&added), and_list(&removed));
-    let (name, voters) = (
-        naming.cluster(plan),
-        plan.steps().last()?.quorum_after.voters,
-    );
-    let cluster = match plan.quorum_before.voters {
-        before if before == voters || before == 0 => cluster_afterwards(plan, naming),
-        before => format!("{name} ({before} -> {voters} members)"),
-    };
+    let cluster = cluster_with_change_of_size(plan, naming);
     let starts = plan.steps().any(|step| step.quorum_after.healthy > 0);
     Some(match (added.is_empty(), removed.is_empty()) {
         _ if creates_cluster(plan) && starts => format!("creates {cluster}"),

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use runbook_model::action::{DataDirChange, Resource};
+use runbook_model::guard::{host_of, member_text};
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::plan::Plan;
 use runbook_model::shell::quote;
+use runbook_model::view::View;
 
 use crate::plan::creates_cluster;
 use crate::text::escape;
@@ -43,6 +46,40 @@ pub(super) fn removed_members(plan: &Plan) -> impl Iterator<Item = &MemberSpec> 
         own.last()
             .is_some_and(|last| last.removed_member().is_some())
     })
+}
+
+/// The task after a run that has rebuilt the cluster without members that the inventory lacks.
+/// `before` is the view that the plan was made from.
+pub fn members_left_behind(plan: &Plan, before: &View) -> Option<String> {
+    let mut resources = plan
+        .actions()
+        .flat_map(|planned| planned.action.resources());
+    let is_rebuilt = resources.any(|resource| {
+        matches!(
+            resource,
+            Resource::DataDir {
+                change: DataDirChange::Restored(_),
+                ..
+            }
+        )
+    });
+    let listed = before.member_list().into_iter().flatten();
+    let left: Vec<_> = listed
+        .filter(|member| !member.has_default_peer_url() && host_of(member, before).is_none())
+        .map(|member| member_text(member, None))
+        .collect();
+    if !is_rebuilt || left.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "stop etcd on {} if it still runs there: the inventory lacks {}, so the run left the old data in place, and clients that connect there get that data or time out",
+        escape(&left.join(", ")),
+        if left.len() == 1 {
+            "this member"
+        } else {
+            "these members"
+        }
+    ))
 }
 
 /// Names the hosts whose members have left for good. `host_lines` has their places in the inventory.

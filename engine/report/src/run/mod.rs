@@ -21,7 +21,7 @@ pub use availability::Availability;
 pub use details::{Details, Verbosity};
 pub use event_lines::{describe_run_end, finished_step, folded_steps, plain_line, waiting_lines};
 pub(crate) use failures::failures;
-pub use follow_up::{connection_command, inventory_edit};
+pub use follow_up::{connection_command, inventory_edit, members_left_behind};
 pub(crate) use kept_data::kept_data;
 pub use live_view::{LiveView, describe_transfer};
 pub use next_commands::next_commands;
