@@ -28,6 +28,8 @@ pub struct Gap {
     comparison: Comparison,
     /// False if the operator only has to know of it.
     pub needs_consent: bool,
+    /// An earlier restore has given the copy up, so a plan doesn't count it as its own loss.
+    is_superseded: bool,
 }
 
 impl Gap {
@@ -48,6 +50,7 @@ impl Gap {
                 given_up.dated_position()
             ),
             needs_consent: kept.needs_consent(given_up, &comparison),
+            is_superseded: kept.supersedes(given_up),
             comparison,
         })
     }
@@ -64,6 +67,7 @@ impl Gap {
             ),
             comparison: Comparison::Contains,
             needs_consent: true,
+            is_superseded: false,
         })
     }
 
@@ -74,6 +78,7 @@ impl Gap {
             positions: format!("`{host}` may have newer data"),
             comparison: Comparison::Unknown(why),
             needs_consent: true,
+            is_superseded: false,
         }
     }
 
@@ -95,7 +100,12 @@ impl Gap {
 
     /// For a plan that gives the copy up.
     pub fn consequence(&self) -> String {
-        self.text("is", "are")
+        let text = self.text("is", "are");
+        if self.is_superseded {
+            format!("{text}; an earlier restore has already given that data up")
+        } else {
+            text
+        }
     }
 
     fn text(&self, is: &str, are: &str) -> String {

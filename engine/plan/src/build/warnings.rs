@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::GuardName;
-use runbook_model::action::Action;
-use runbook_model::advice::command::REPAIR;
+use runbook_model::action::{Action, ServiceState};
+use runbook_model::advice::command::{REPAIR, STATUS};
+use runbook_model::cluster::{MemberProbe, SilentCause};
 use runbook_model::guard::listed_member;
 use runbook_model::host::{HostName, MemberSpec, ServiceManager};
 use runbook_model::installation::missing::{hosts_without_etcd, setup_task};
@@ -45,13 +46,12 @@ pub(super) fn collect(
         }
         // The inventory has both the hosts that leave and those that take their place.
         (_, Some(then)) if changes_hosts(view, afterwards) => size_warning(then, "members"),
-        _ => size_warning(
-            view.specs
-                .keys()
-                .filter(|host| !view.is_permanent_learner(host))
-                .count(),
-            "members",
-        ),
+        // The inventory may lack members.
+        (now, _) => {
+            let hosts = view.specs.keys();
+            let voters = hosts.filter(|host| !view.is_permanent_learner(host));
+            size_warning(voters.count().max(now.unwrap_or(0)), "members")
+        }
     });
     out.extend(voting_learners(afterwards));
     let mut conditions = prepared.request.checked.done_when().iter();
@@ -253,6 +253,62 @@ pub(super) fn services_without_root(view: &View, items: &[PlanItem]) -> Option<S
     (!hosts.is_empty()).then(|| {
         format!(
             "the run will probably fail halfway, because only root may start and stop services on {}; {BECOME_HELP}",
+            targets::join_names(&hosts)
+        )
+    })
+}
+
+/// Starting a service that already runs changes nothing, but the step still waits until it is
+/// ready. Without quorum, a member may only be waiting for the others.
+pub(super) fn futile_starts(view: &View, items: &[PlanItem]) -> Option<String> {
+    if !view.quorum().holds() {
+        return None;
+    }
+    let is_stuck = |host: &HostName| {
+        matches!(
+            view.cluster.members.get(host),
+            Some(MemberProbe::Silent {
+                cause: SilentCause::Down
+                    | SilentCause::Refused
+                    | SilentCause::Timeout
+                    | SilentCause::NoLeader,
+                ..
+            })
+        )
+    };
+
+    let mut hosts = Vec::new();
+    for (host, spec) in view.specs.iter().filter(|(host, _)| is_stuck(host)) {
+        let steps = items.iter().filter_map(|item| match item {
+            PlanItem::Step(step) => Some(step),
+            _ => None,
+        });
+        let work = steps
+            .flat_map(|step| &step.work)
+            .filter(|work| &work.host == host);
+        let actions: Vec<_> = work.flat_map(|work| &work.actions).collect();
+        let of_unit: Vec<_> = actions
+            .iter()
+            .filter(|planned| matches!(&planned.action, Action::Service { unit, .. } if *unit == spec.unit))
+            .collect();
+        let only_finds_it_running = !of_unit.is_empty()
+            && of_unit.iter().all(|planned| {
+                !planned.may_change()
+                    && matches!(
+                        planned.action,
+                        Action::Service {
+                            state: ServiceState::Running,
+                            ..
+                        }
+                    )
+            });
+        if only_finds_it_running && actions.iter().any(|planned| planned.may_change()) {
+            hosts.push(host.clone());
+        }
+    }
+    (!hosts.is_empty()).then(|| {
+        format!(
+            "etcd doesn't serve on {}, and no step restarts it, so the run will probably wait for it and fail; {STATUS} shows the cause",
             targets::join_names(&hosts)
         )
     })
