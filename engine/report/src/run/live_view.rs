@@ -8,6 +8,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use runbook_model::event::{Event, StepEnd};
 use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
+use runbook_model::reasons::StopReason;
 use runbook_model::units::{bytes, duration};
 
 use super::event_lines::{finished_step, folded_steps};
@@ -98,6 +99,10 @@ impl LiveView {
                     self.print(&self.style.bad(format!("     {problem}: {text}")));
                 }
             }
+            // The operator has just read the prompt, which is all that this reason has.
+            Event::RollbackStarted {
+                reason: StopReason::Declined { .. },
+            } => self.print(&self.style.warn("rolling back")),
             Event::RollbackStarted { reason } => {
                 self.print(
                     &self

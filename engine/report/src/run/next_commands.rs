@@ -9,6 +9,7 @@ use runbook_model::backup_name::PendingBackup;
 use runbook_model::event::{RunEnd, StepEnd};
 use runbook_model::history::instead_of_resume;
 use runbook_model::host::ATTESTED_DEAD;
+use runbook_model::installation::BECOME_HELP;
 use runbook_model::plan::Plan;
 use runbook_model::reasons::StopReason;
 
@@ -35,6 +36,13 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         }
         steps
     };
+    // The plan's warning has scrolled away by now.
+    let lacks_root = plan.warnings.iter().any(|text| text.ends_with(BECOME_HELP));
+    let hint = if lacks_root {
+        format!(". The plan warned that it needs to {BECOME_HELP}")
+    } else {
+        String::new()
+    };
     let without_hosts = || without_dead_hosts(tracker, plan, flags);
     match end {
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
@@ -46,7 +54,7 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         RunEnd::Done { .. } => rejoin_pods(plan, flags),
         RunEnd::Failed { .. } => match &tracker.why_not_resume {
             Some(why) => instead_of_resume(command(UNLOCK), why),
-            None => resume(Some("fix the cause of the failure above")),
+            None => resume(Some(&format!("fix the cause of the failure above{hint}"))),
         },
         RunEnd::Unreachable { .. } => {
             let mut steps = resume(Some("make the host reachable again"));
@@ -77,8 +85,10 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
             let other_file = saved_snapshot(tracker, plan)
                 .map(|file| format!("with another file than `{file}`: that backup stays"));
             let how = other_file.as_deref().unwrap_or("again");
-            NextSteps::task(format!("fix the cause, then run the same command {how}"))
-                .or(show("shows the full details first"))
+            NextSteps::task(format!(
+                "fix the cause, then run the same command {how}{hint}"
+            ))
+            .or(show("shows the full details first"))
         }
         RunEnd::Locked { .. } => NextSteps::task(format!(
             "wait for that run to finish; {STATUS} shows how far it is. If it has stopped or its process has died, {} continues it, and {} gives it up",

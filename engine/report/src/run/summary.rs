@@ -30,14 +30,25 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
         return String::new();
     };
     let mut out = String::new();
+    let mut result = describe_result(end);
     if !matches!(end, RunEnd::Done { .. }) {
         for failure in failures(tracker) {
+            // The failure is shown with its reason, so the headline needn't repeat that.
+            if matches!(end, RunEnd::RolledBack { .. } | RunEnd::Failed { .. })
+                && !failure.reason().is_empty()
+                && result.ends_with(&escape(failure.reason()))
+                && let Some((outcome, _)) = result.split_once(": ")
+            {
+                result = outcome.to_owned();
+            }
             out += &describe_failure(tracker, plan, &failure, style);
         }
         if let Some(guard) = &tracker.failed_guard {
             out += &describe_failed_guard(tracker, plan, guard, style);
         }
-        if !tracker.is_brief {
+        // After a "no" and a rollback, no step is left half done.
+        let is_called_off = end.is_declined() && matches!(end, RunEnd::RolledBack { .. });
+        if !tracker.is_brief && !is_called_off {
             out += &step_table(tracker, plan, style);
         }
     }
@@ -50,7 +61,7 @@ pub fn summary(tracker: &Tracker, now_ms: i64, style: Style, flags: &str) -> Str
     }
     let took = u64::try_from(now_ms.saturating_sub(tracker.started_ms)).unwrap_or(0);
     let took = format!("  ({})", duration(took));
-    let headline = format!("{} {}", escape(&plan.runbook), describe_result(end));
+    let headline = format!("{} {result}", escape(&plan.runbook));
     let headline = match end {
         RunEnd::Done { .. } => style.good(headline),
         _ if end.is_declined() => style.warn(headline),

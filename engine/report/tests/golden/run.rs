@@ -2,6 +2,7 @@ use insta::assert_snapshot;
 use runbook_model::action::{Action, Outcome};
 use runbook_model::event::{Event, RunEnd, StepEnd};
 use runbook_model::guard::Verdict;
+use runbook_model::installation::BECOME_HELP;
 use runbook_model::plan::PlanItem;
 use runbook_model::reasons::StopReason;
 use runbook_report::run::{Tracker, finished_step, json_line, plain_line, summary};
@@ -296,4 +297,25 @@ fn unreachable_host() {
         events,
         RunEnd::Unreachable { reason }
     ));
+}
+
+#[test]
+fn a_failure_ends_with_the_warning_about_root() {
+    let mut events = recorded_events("restore");
+    let Event::RunStarted { plan, .. } = &mut events[0].event else {
+        panic!("the run starts with something else");
+    };
+    plan.warnings
+        .push(format!("only root may stop services; {BECOME_HELP}"));
+    let end = RunEnd::RolledBack {
+        reason: StopReason::Failure("Permission denied".to_owned()),
+        except: Vec::new(),
+    };
+    let mut tracker = Tracker::default();
+    tracker.apply(0, &events[0].event);
+    tracker.apply(0, &Event::RunEnded { end });
+
+    let screen = summary(&tracker, 0, TERMINAL, "");
+    let (_, task) = screen.rsplit_once("to do:").unwrap();
+    assert!(task.contains("--become"), "{screen}");
 }
