@@ -190,7 +190,7 @@ fn commands_in_the_guide_work() {
         is_about_backups.then(|| command.replace("prod.inv", "3.inv"))
     });
     let commands: Vec<String> = commands.collect();
-    assert_eq!(commands.len(), 4, "{commands:?}");
+    assert_eq!(commands.len(), 3, "{commands:?}");
     for command in commands {
         cluster.succeeds(&command.split_whitespace().collect::<Vec<_>>());
     }

@@ -87,7 +87,7 @@ impl Doubt {
                 "bring {hosts} back if you can (recommended), and then try again; otherwise, use one of the commands above"
             ),
             Self::MayHaveLeft(hosts) => {
-                format!("if you have removed {hosts} on purpose, remove it from the inventory, too")
+                format!("if you have removed {hosts} on purpose, do so in the inventory, too")
             }
             Self::NotInInventory(members) => format!(
                 "add the host of {members} to the inventory (recommended), and then try again; only if it is gone for good, use one of the commands above"

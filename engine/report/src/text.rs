@@ -112,6 +112,16 @@ pub fn wrap(text: &str, width: usize, indentation: &str) -> String {
     split_commands(&out)
 }
 
+/// Wraps each line that is too long. The rest of an indented line is indented further.
+pub fn wrap_lines(text: &str, width: usize) -> String {
+    let wrapped = text.split('\n').map(|line| {
+        let margin = line.len() - line.trim_start_matches(' ').len();
+        let hanging = if margin == 0 { 0 } else { margin + 2 };
+        wrap(line, width, &" ".repeat(hanging))
+    });
+    wrapped.collect::<Vec<_>>().join("\n")
+}
+
 /// Replaces a name wherever it isn't part of a longer word.
 pub(crate) fn replace_word(text: &str, name: &str, new: &str) -> String {
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
@@ -132,7 +142,15 @@ pub(crate) fn replace_word(text: &str, name: &str, new: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{escape, escape_lines, one_line, wrap};
+    use super::{escape, escape_lines, one_line, wrap, wrap_lines};
+
+    #[test]
+    fn wraps_each_line_below_its_own_margin() {
+        assert_eq!(
+            wrap_lines("one two three\n\n  four five six\n", 11),
+            "one two\nthree\n\n  four five\n    six\n"
+        );
+    }
 
     #[test]
     fn wraps_at_spaces_by_columns() {

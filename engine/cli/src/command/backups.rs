@@ -224,7 +224,7 @@ fn list(args: &ListArgs, context: &Context) -> CommandResult {
         eprintln!("there is no backup in `{}`", store.display());
     } else {
         print(&table(&listing.backups))?;
-        let proof = last_proof(&store, &proven);
+        let proof = last_proof(&store, &proven, &args.cluster.request().flags(context));
         print(&wrap(&proof, stdout_style().width, "  "))?;
     }
     if let Some(latest) = listing.backups.first()
@@ -304,11 +304,11 @@ fn revisions(manifest: &Manifest) -> String {
     }
 }
 
-fn last_proof(store: &Path, proven: &ProvenRestores) -> String {
+fn last_proof(store: &Path, proven: &ProvenRestores, flags: &str) -> String {
     let Some((id, proof)) = last_in_store(proven, store) else {
         return format!(
-            "none of these was rehearsed from this control node: {rehearse}\n",
-            rehearse = REHEARSE.with("restore.etcdrb")
+            "none of these was rehearsed from this control node: `{}`\n",
+            REHEARSE.on(flags).operand("restore.etcdrb")
         );
     };
     let ago = age(Timestamp::now().as_second() - proof.at);

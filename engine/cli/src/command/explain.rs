@@ -4,6 +4,7 @@ mod encoding;
 mod log;
 mod piped;
 
+use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -14,12 +15,12 @@ use runbook_dsl::jobs::Job;
 use runbook_model::shell::quote;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::library::jobs_named;
-use runbook_report::text::escape;
+use runbook_report::text::{escape, wrap_lines};
 use runbook_text::suggest;
 
 use super::CommandResult;
 use crate::topics;
-use crate::ui::output::print;
+use crate::ui::output::{print, stdout_style};
 
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
@@ -65,6 +66,9 @@ pub fn run(args: &ExplainArgs, context: &Context) -> CommandResult {
     }
     if text.is_empty() {
         return Err(unknown(&word));
+    }
+    if std::io::stdout().is_terminal() {
+        text = wrap_lines(&text, stdout_style().width);
     }
     print(&text)?;
     Ok(exit::OK)

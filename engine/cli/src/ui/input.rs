@@ -4,8 +4,11 @@ use std::io;
 use std::io::IsTerminal as _;
 
 use runbook_operations::context::Failure;
+use runbook_report::text::wrap_lines;
 use rustix::process::getpgrp;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
+
+use super::output::stderr_style;
 
 /// Whether someone can see a question and answer it.
 pub fn can_ask() -> bool {
@@ -33,7 +36,8 @@ pub fn read_answer(prompt: &str) -> Option<String> {
 
 /// Asks a question whose answer is no by default.
 pub fn read_yes(question: &str) -> bool {
-    let answer = read_answer(&format!("{question} (y/N) ")).unwrap_or_default();
+    let prompt = wrap_lines(&format!("{question} (y/N)"), stderr_style().width);
+    let answer = read_answer(&format!("{prompt} ")).unwrap_or_default();
     matches!(answer.to_lowercase().as_str(), "y" | "yes")
 }
 

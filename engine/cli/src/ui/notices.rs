@@ -9,6 +9,7 @@ use runbook_report::plan::{human, preamble, refused};
 use runbook_report::style::Style;
 use runbook_report::text::{escape, escape_lines, wrap};
 
+use super::output::stderr_is_terminal;
 use super::remaining_work::describe_takeover;
 use super::{ProgressFormat, ViewOptions};
 
@@ -18,7 +19,15 @@ pub fn describe(notice: Notice<'_>, view: ViewOptions, style: Style) -> String {
         Notice::Remark(text) => wrap(text, style.width, "  ") + "\n",
         Notice::Task(task) => wrap(&format!("to do: {task}"), style.width, "  ") + "\n",
         Notice::Login(text) => escape_lines(text),
-        Notice::Warning(text) => format!("{} {}\n", style.warn("warning:"), escape(text)),
+        Notice::Warning(text) => {
+            let line = format!("{} {}", style.warn("warning:"), escape(text));
+            // In a log, each warning stays on one line, where a search finds it.
+            if stderr_is_terminal() {
+                wrap(&line, style.width, "  ") + "\n"
+            } else {
+                line + "\n"
+            }
+        }
         Notice::Diagnostic(diagnostic) => render(diagnostic, style),
         Notice::Unfinished(run) => describe_unfinished(run, style),
         Notice::Refused(plan) => refused(plan, style),

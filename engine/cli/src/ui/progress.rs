@@ -197,7 +197,7 @@ impl RunUi for ProgressView {
     }
 
     fn ask(&self, question: &str) -> bool {
-        let question = format!("\n{}", wrap(&escape(question), 80, ""));
+        let question = format!("\n{}", escape(question));
         self.prompt(|_| read_yes(&question))
     }
 

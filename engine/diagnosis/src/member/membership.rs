@@ -52,7 +52,7 @@ impl Member<'_> {
                 ),
                 Sight::Unseen(Blindness::NoLogin(_)) => {
                     // It may be a member's host under another name.
-                    let summary = "the member list has neither its name nor its address";
+                    let summary = "its host can't be examined, and the member list has neither its name nor its address";
                     Finding::new(Cause::NotAMember, summary).with_task(
                         "bring unreachable hosts back one at a time, and repair again after each: old members that start together can form a second cluster. If a host is gone for good, remove it from the inventory or from `-i`"
                     )

@@ -61,7 +61,8 @@ impl Loader for FileLoader {
                     .iter()
                     .flat_map(|dir| [dir.join("templates"), dir.clone()]);
                 let looked_in = adjacent
-                    .map(|d| d.display().to_string())
+                    .map(|dir| Path::new(".").join(dir).components().collect::<PathBuf>())
+                    .map(|dir| dir.display().to_string())
                     .chain(["the shipped runbooks".to_owned()])
                     .collect();
                 Err(LoaderError::NotFound { looked_in })

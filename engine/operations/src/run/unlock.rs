@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use super::host_runs::InventoryHosts;
 use super::reconnect::reconnect;
 use super::takeover::{StoredRun, announce_wait, takeover_failure};
-use crate::context::{Context, Failure, exit};
+use crate::context::{Context, Failure, Notice, exit};
 use crate::inputs::request::RunRequest;
 use crate::inputs::stored_runs::plan_of;
 
@@ -152,16 +152,14 @@ fn report(answers: &Answers, summary: &RunSummary, request: &RunRequest, context
         }
     }
     if has_left_files {
-        context.inform(
-            "These files may contain the cluster's data, unencrypted. Delete them once the cluster is healthy and has all of its data."
-        );
+        context.ui.notify(Notice::Remark("These files may contain the cluster's data, unencrypted. Delete them once the cluster is healthy and has all of its data."));
     }
     if summary.is_half_done {
-        context.inform(format!(
+        context.ui.notify(Notice::Remark(&format!(
             "The run stopped {}, and its changes stay. `{}` shows what is wrong now.",
             escape(&summary.position),
             STATUS.on(request.hosts.flags())
-        ));
+        )));
     }
 }
 
