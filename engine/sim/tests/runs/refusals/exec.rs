@@ -131,9 +131,11 @@ pub fn exec_shipped(
             Some(_) => {
                 let obstacles = Obstacle::from_plan(&plan, &view).into_iter();
                 let offers = obstacles.flat_map(|obstacle| obstacle.offers);
-                offers.fold(refused(&plan, Style::PLAIN), |text, offer| {
-                    format!("{text}{offer}\n")
-                })
+                let mut screen = refused(&plan, Style::PLAIN);
+                // The command's error follows, with the reason for each host that it can't use.
+                let errors = view.hosts.values().filter_map(|facts| facts.as_ref().err());
+                screen.extend(errors.map(|error| format!("{error}\n{}\n", error.help())));
+                offers.fold(screen, |text, offer| format!("{text}{offer}\n"))
             }
             None => human(&plan, Style::PLAIN, Detail::BRIEF),
         };
