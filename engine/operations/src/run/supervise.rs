@@ -83,32 +83,28 @@ impl Supervision<'_> {
             Arc::clone(&context.cluster.has_locked),
         ));
 
-        let confirming = Prompter {
+        let prompter = Prompter {
             ui: Arc::clone(&ui),
             backlog,
         };
-        let stepping = confirming.clone();
-        let continuing = confirming.clone();
-        let ask_step: AskStep = Arc::new(move |step| stepping.after_events().allow_step(step));
-        let ask_to_continue: Confirm =
-            Arc::new(move |question| continuing.after_events().ask(question));
         let may_ask = self.questions.before_irreversible && context.ui.can_confirm();
         let mut options = RunOptions {
             operator: context.environment.operator.clone(),
             initiator: Initiator::Operator,
             forks: self.forks,
-            confirm: Arc::new(move |prompt| {
-                !self.questions.before_irreversible
-                    || confirming.after_events().confirm(prompt, &self.cluster)
-            }),
-            ask_to_continue: may_ask.then_some(ask_to_continue),
+            confirm: if self.questions.before_irreversible {
+                prompter.clone().confirm(self.cluster)
+            } else {
+                Arc::new(|_| true)
+            },
+            ask_to_continue: may_ask.then(|| prompter.clone().ask_to_continue()),
             events,
             stop: signal,
             local_lock: Some(runs_dir(context)),
             repeat_unknown: false,
             plan_digest: None,
             connections: None,
-            ask_step: self.questions.before_each_step.then_some(ask_step),
+            ask_step: self.questions.before_each_step.then(|| prompter.ask_step()),
             overrides: self.overrides,
         };
         let (world, journal) = (self.world, Box::new(self.journal));
@@ -156,6 +152,18 @@ struct Prompter {
 }
 
 impl Prompter {
+    fn confirm(self, cluster: String) -> Confirm {
+        Arc::new(move |prompt| self.after_events().confirm(prompt, &cluster))
+    }
+
+    fn ask_to_continue(self) -> Confirm {
+        Arc::new(move |question| self.after_events().ask(question))
+    }
+
+    fn ask_step(self) -> AskStep {
+        Arc::new(move |step| self.after_events().allow_step(step))
+    }
+
     fn after_events(&self) -> &dyn RunUi {
         self.backlog.wait_until_shown();
         self.ui.as_ref()

@@ -36,13 +36,7 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         }
         steps
     };
-    // The plan's warning has scrolled away by now.
-    let lacks_root = plan.warnings.iter().any(|text| text.ends_with(BECOME_HELP));
-    let hint = if lacks_root {
-        format!(". The plan warned that it needs to {BECOME_HELP}")
-    } else {
-        String::new()
-    };
+    let hint = hint_about_root(plan);
     let without_hosts = || without_dead_hosts(tracker, plan, flags);
     match end {
         RunEnd::Failed { .. } if end.is_declined() => resume(None),
@@ -98,16 +92,28 @@ pub fn next_commands(end: &RunEnd, tracker: &Tracker, plan: &Plan, flags: &str) 
         RunEnd::LockLost { .. } => NextSteps::task(format!(
             "{STATUS} shows who has the cluster now, and whether this run can continue"
         )),
-        RunEnd::Stuck { .. } => {
-            let again = Suggestion::new(command(ROLLBACK), "tries the undo again");
-            let by_hand = "after you've undone it by hand; the cluster stays locked until then";
-            let mut steps = NextSteps::run(again).or(Suggestion::new(command(UNLOCK), by_hand));
-            steps.add_task(format!(
-                "fix what keeps the undo from working; `{}` lists what was done and what was not",
-                show("")
-            ));
-            steps
-        }
+        RunEnd::Stuck { .. } => after_failed_undo(plan, flags),
+    }
+}
+
+fn after_failed_undo(plan: &Plan, flags: &str) -> NextSteps {
+    let command = |subcommand: Subcommand| subcommand.on(flags).operand(&plan.run);
+    let again = Suggestion::new(command(ROLLBACK), "tries the undo again");
+    let by_hand = "after you've undone it by hand; the cluster stays locked until then";
+    let mut steps = NextSteps::run(again).or(Suggestion::new(command(UNLOCK), by_hand));
+    steps.add_task(format!(
+        "fix what keeps the undo from working; `{}` lists what was done and what was not",
+        SHOW.on("").operand(&plan.run)
+    ));
+    steps
+}
+
+/// The end of a task, if the plan has warned about root. That warning has scrolled away by now.
+fn hint_about_root(plan: &Plan) -> String {
+    if plan.warnings.iter().any(|text| text.ends_with(BECOME_HELP)) {
+        format!(". The plan warned that it needs to {BECOME_HELP}")
+    } else {
+        String::new()
     }
 }
 
