@@ -20,6 +20,8 @@ import sys
 import time
 
 PATIENCE = 2
+# A member that has just started holds a write until it has a leader.
+HELD = 0.5
 PAUSE = float(os.environ.get("PAUSE", "0.02"))
 
 
@@ -79,12 +81,13 @@ def encoded(text):
 def main():
     cluster = Cluster(*sys.argv[1:4], sys.argv[4:])
     acknowledged, failed, number, longest, last = {}, 0, 0, 0.0, None
-    # Each is a start, an end, and the number of failed writes in a row.
+    # Each is a start, an end, and the number of writes in a row that failed or were held.
     stalls = [[time.time(), 0, 0]]
     while not select.select([sys.stdin], [], [], PAUSE)[0]:
         key, value = f"/writer/{number:06}", f"value {number} {time.time()}"
         # Even without an answer, it may be written later. So each attempt has its own key.
         number += 1
+        sent = time.monotonic()
         put = cluster.call("/v3/kv/put", {"key": encoded(key), "value": encoded(value)})
         stalls[-1][1] = time.time()
         if put is None:
@@ -92,8 +95,10 @@ def main():
             stalls[-1][2] += 1
             cluster.next()
             continue
-        stalls.append([time.time(), 0, 0])
         now = time.monotonic()
+        if now - sent > HELD:
+            stalls[-1][2] += 1
+        stalls.append([time.time(), 0, 0])
         if last is not None:
             longest = max(longest, now - last)
         last, acknowledged[key] = now, value
