@@ -72,6 +72,11 @@ impl PodFacts {
     pub fn exits(&self) -> u64 {
         self.restarts + u64::from(self.started_s.is_none() && self.last_exit.is_some())
     }
+
+    /// Whether its container has been started. One that exits at once may never be seen running.
+    pub fn has_run(&self) -> bool {
+        self.started_s.is_some() || self.exits() > 0
+    }
 }
 
 #[cfg(test)]
@@ -79,6 +84,21 @@ mod tests {
     use super::PodStart::{Failed, InProgress, NotAttempted};
     use super::*;
     use crate::pod::ContainerExit;
+
+    #[test]
+    fn a_container_that_was_never_seen_running_may_have_run() {
+        let waiting = PodFacts::default();
+        let crashing = PodFacts {
+            restarts: 1,
+            ..PodFacts::default()
+        };
+        let running = PodFacts {
+            started_s: Some(0),
+            ..PodFacts::default()
+        };
+        assert!(!waiting.has_run());
+        assert!(crashing.has_run() && running.has_run());
+    }
 
     #[test]
     fn a_replacement_takes_seconds() {

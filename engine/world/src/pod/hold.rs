@@ -100,6 +100,13 @@ impl Pod {
         started.map(drop).map_err(|error| self.error(error))
     }
 
+    /// Waits until the container runs, or has already exited.
+    pub async fn await_first_attempt(&self, deadline: Instant) -> Result<(), HostError> {
+        let tried = self.wait(deadline, "start", |_, facts| facts.has_run());
+        let tried = Box::pin(tried).await;
+        tried.map(drop).map_err(|error| self.error(error))
+    }
+
     pub async fn is_held(&self) -> Result<bool, HostError> {
         match self.read(Duration::ZERO).await {
             Ok(pod) => Ok(has_finalizer(&pod)),

@@ -132,7 +132,13 @@ impl OrderExecutor<'_> {
             pod.renew_notes(spec, None).await?;
         }
         if *wait_s > 0 {
-            pod.await_start(deadline).await?;
+            // A join counts the exits itself. A pod without data even has to exit, until the join
+            // has added its member.
+            if join.is_some() {
+                pod.await_first_attempt(deadline).await?;
+            } else {
+                pod.await_start(deadline).await?;
+            }
         }
         match join {
             Some(join) => self.join_after_start(pod, join.method, at, deadline).await,
