@@ -308,7 +308,7 @@ pub(super) fn futile_starts(view: &View, items: &[PlanItem]) -> Option<String> {
     }
     (!hosts.is_empty()).then(|| {
         format!(
-            "etcd doesn't serve on {}, and no step restarts it, so the run will probably wait for it and fail; {STATUS} shows the cause",
+            "etcd doesn't respond on {}, and no step restarts it, so the run will probably wait for it and fail; {STATUS} shows the cause",
             targets::join_names(&hosts)
         )
     })

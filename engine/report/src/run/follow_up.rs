@@ -48,7 +48,7 @@ pub(super) fn removed_members(plan: &Plan) -> impl Iterator<Item = &MemberSpec> 
     })
 }
 
-/// The task after a run that has rebuilt the cluster without members that the inventory lacks.
+/// The task after a run that has rebuilt a working cluster without members that the inventory lacks.
 /// `before` is the view that the plan was made from.
 pub fn members_left_behind(plan: &Plan, before: &View) -> Option<String> {
     let mut resources = plan
@@ -63,12 +63,25 @@ pub fn members_left_behind(plan: &Plan, before: &View) -> Option<String> {
             }
         )
     });
-    let listed = before.member_list().into_iter().flatten();
+    // The run has then taken the old cluster's quorum. A clone or a former member also lists other
+    // members, but those may be a working cluster, which must not be stopped.
+    if !is_rebuilt || !before.quorum().holds() {
+        return None;
+    }
+
+    let listed = before.cluster.membership()?.iter();
     let left: Vec<_> = listed
-        .filter(|member| !member.has_default_peer_url() && host_of(member, before).is_none())
+        .filter(|member| host_of(member, before).is_none())
+        // A host may have its member under another name.
+        .filter(|member| {
+            !before
+                .specs
+                .values()
+                .any(|spec| before.is_on_host(member, spec))
+        })
         .map(|member| member_text(member, None))
         .collect();
-    if !is_rebuilt || left.is_empty() {
+    if left.is_empty() {
         return None;
     }
     Some(format!(

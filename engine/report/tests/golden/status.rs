@@ -324,3 +324,21 @@ fn found_copies() {
     };
     assert_snapshot!(advice.copies(TERMINAL));
 }
+
+#[test]
+fn only_members_without_a_quorum_are_left_behind() {
+    let restore = plan("restore");
+    let task_with = |hosts: &[&str]| {
+        let mut view = view(|_, _| {});
+        let is_listed = |name: &HostName| hosts.contains(&name.as_str());
+        view.specs.retain(|name, _| is_listed(name));
+        view.cluster.members.retain(|name, _| is_listed(name));
+        runbook_report::run::members_left_behind(&restore, &view)
+    };
+
+    let task = task_with(&["etcd1", "etcd3"]).unwrap();
+    assert!(task.starts_with("stop etcd on `etcd2`"), "{task}");
+    // The other two may be a working cluster.
+    assert_eq!(task_with(&["etcd1"]), None);
+    assert_eq!(task_with(&["etcd1", "etcd2", "etcd3"]), None);
+}
