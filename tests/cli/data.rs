@@ -77,7 +77,7 @@ fn written_during_question() -> (LocalCluster, Terminal, String) {
     terminal.wait_for(" to continue");
     start(&cluster, 1);
     put(&cluster, "new", 3);
-    let name = format!("scale-{}", cluster.ports[0].0);
+    let name = cluster.name();
     (cluster, terminal, name)
 }
 
@@ -120,7 +120,7 @@ fn overrides_for_a_cluster_that_was_down_do_not_discard_its_new_writes() {
     (2..=3).for_each(|n| start(&cluster, n));
     start(&cluster, 1);
     put(&cluster, "new", 3);
-    terminal.type_line(&format!("scale-{}", cluster.ports[0].0));
+    terminal.type_line(&cluster.name());
     let (code, screen) = terminal.wait();
     assert_eq!((code, count(&cluster, "new")), (5, 3), "{screen}");
 }

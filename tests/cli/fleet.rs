@@ -32,14 +32,15 @@ impl LocalFleet {
         Self::prepare(names, &format!("etcd_bin_dir=/nowhere\n{variables}"))
     }
 
-    /// Names end with a port, because locks are stored outside of the sandbox.
+    /// The clusters' names start with `names`, and get a random ending.
     pub fn with_size(names: &[&str], size: usize, variables: &str) -> Self {
         let members = LocalCluster::without_inventories(names.len() * size);
         let root = members.sandbox.path().display().to_string();
         fs::create_dir(members.sandbox.path().join("inventory")).unwrap();
         let mut all = Vec::new();
         for (at, (name, ports)) in names.iter().zip(members.ports.chunks(size)).enumerate() {
-            let (name, mut text) = (format!("{name}-{}", ports[0].0), "[etcd]\n".to_owned());
+            let name = members.name_with(name);
+            let mut text = "[etcd]\n".to_owned();
             // All clusters use the same names for their hosts, as many real inventories do.
             for (number, (client, peer)) in (1..).zip(ports) {
                 let dir = format!("{root}/e{}", at * size + number);

@@ -56,7 +56,6 @@ impl LocalCluster {
             }
             text.push('\n');
         }
-        // The lock on this machine is per cluster, so each test's cluster has its own name.
         let _ = write!(text, "\n[etcd:vars]\netcd_cluster={}\n", self.name());
         text += &pinned_etcd::inventory_line(variables);
         text += variables;
@@ -65,7 +64,14 @@ impl LocalCluster {
     }
 
     pub fn name(&self) -> String {
-        format!("scale-{}", self.ports[0].0)
+        self.name_with("scale")
+    }
+
+    /// A cluster name that ends with random letters of the sandbox's name. Root's locks are stored
+    /// outside of the sandbox, and outlive a test that is killed, so no name may be used again.
+    pub fn name_with(&self, prefix: &str) -> String {
+        let dir = self.sandbox.path().to_str().unwrap();
+        format!("{prefix}-{}", dir[dir.len() - 5..].to_lowercase())
     }
 
     #[track_caller]
