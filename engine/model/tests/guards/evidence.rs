@@ -1,7 +1,7 @@
 //! What counts as proof that one copy contains another, and what a restore has given up.
 
 use runbook_model::data::reading::unproven_pairs;
-use runbook_model::data::{CopyId, GivenUp, Kept, KeyEvidence, Stake, StoredUsers, compare};
+use runbook_model::data::{CopyId, Gap, GivenUp, Kept, KeyEvidence, Stake, StoredUsers, compare};
 use runbook_model::keys::KeyName;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::stored::{LoggedWrite, StoredData, StoredDatabase, StoredLog};
@@ -188,6 +188,18 @@ fn a_restore_gives_up_only_the_disks_that_it_named() {
         put_old_disk(&mut view, 3, keys);
         let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
         assert_eq!(cluster.supersedes(&old), expected, "{case}");
+    }
+}
+
+#[test]
+fn a_loss_says_if_a_restore_has_already_given_the_data_up() {
+    for (keys, is_given_up) in [("abc", true), ("abcd", false)] {
+        let (mut view, hosts) = (restored(3), all(3));
+        put_old_disk(&mut view, 3, keys);
+        let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
+        let text = Gap::between(&cluster, &old).unwrap().consequence();
+        let note = "; an earlier restore has already given that data up";
+        assert_eq!(text.ends_with(note), is_given_up, "{text}");
     }
 }
 
