@@ -271,7 +271,10 @@ fn maintain_monitor_and_certificates() {
         &cluster.sandbox,
         "rm backup.db* && runbook exec backup -i prod.inv -e to=backup.db",
     );
-    follow("maintain", &cluster.sandbox, |_| {});
+    follow("maintain", &cluster.sandbox, |typed| {
+        // A test must not install a timer on the machine that runs it.
+        typed.replace("schedule ", "schedule -C ");
+    });
     follow("monitor", &cluster.sandbox, |typed| {
         // These members share one machine.
         typed.replace("0.0.0.0:2381", "127.0.0.1:0");
@@ -430,6 +433,9 @@ fn review_upgrade_and_downgrade() {
             typed.codes = &[20];
         } else if typed.has("change.plan -C") {
             save("change.plan");
+        } else if typed.has("etcd2 is down") {
+            // A rolling restart is refused while a member is down.
+            typed.codes = &[3];
         }
     });
     follow("upgrade", sandbox, |_| {});
