@@ -194,7 +194,8 @@ fn a_restore_gives_up_only_the_disks_that_it_named() {
 #[test]
 fn a_loss_says_if_a_restore_has_already_given_the_data_up() {
     for (keys, is_given_up) in [("abc", true), ("abcd", false)] {
-        let (mut view, hosts) = (restored(3), all(3));
+        let mut view = restored(3);
+        let hosts = all(3);
         put_old_disk(&mut view, 3, keys);
         let [cluster, old] = [0, 2].map(|at| view.held_data(&hosts[at]).unwrap());
         let text = Gap::between(&cluster, &old).unwrap().consequence();
