@@ -29,8 +29,7 @@ const LISTS: [&str; 7] = [
 /// Explains any word of the language, a diagnostic code, or a word of Ansible.
 /// `verbs`, `guards`, `functions`, `types` and `codes` list them. None if the word is unknown.
 pub fn explain(word: &str) -> Option<String> {
-    // The first release had `authority` in the codes that have `ca` now.
-    let word = &*word.trim().trim_matches('`').replace("authority_", "ca_");
+    let word = word.trim().trim_matches('`');
     let mut out: Vec<String> = Vec::new();
     out.extend(OverrideEntry::named(word).map(explain_override));
     out.extend(Verb::parse(word).map(Verb::entry).map(explain_verb));

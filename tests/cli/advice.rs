@@ -111,8 +111,7 @@ fn every_mentioned_runbook_and_parameter_exists() {
             if let Some(name) = word.strip_suffix(".etcdrb").filter(|name| !name.is_empty()) {
                 named += 1;
                 runbook = shipped.get(word);
-                let is_former_name = file.ends_with("library.rs") && name == "rotate-authority";
-                if runbook.is_none() && !is_example(name) && !is_former_name {
+                if runbook.is_none() && !is_example(name) {
                     wrong.push(format!("{file}: `{word}` is not shipped"));
                 }
             }

@@ -165,9 +165,6 @@ pub struct VerbEntry {
     pub example: &'static str,
 }
 
-/// Names from earlier releases. They keep working.
-const FORMER_NAMES: [(&str, Verb); 1] = [("rotate-authority", Verb::RotateCa)];
-
 impl Verb {
     pub fn entry(self) -> &'static VerbEntry {
         // INVARIANT: a test checks that every verb has an entry.
@@ -183,10 +180,9 @@ impl Verb {
         self.entry().name
     }
 
-    /// The verb that has or had this name.
+    /// The verb of this name.
     pub fn parse(name: &str) -> Option<Self> {
-        let mut names = VERBS.iter().map(|e| (e.name, e.verb)).chain(FORMER_NAMES);
-        names.find_map(|(known, verb)| (known == name).then_some(verb))
+        VERBS.iter().find(|e| e.name == name).map(|e| e.verb)
     }
 }
 

@@ -65,9 +65,6 @@ pub fn jobs_named(word: &str) -> Vec<Job> {
 /// Steps of a repair that only pods need.
 const FOR_PODS: &[EmbeddedFile] = embed!["pods/read-claims.etcdrb", "pods/read-failed.etcdrb"];
 
-/// Names from earlier releases, and today's. They keep working.
-const FORMER_NAMES: &[(&str, &str)] = &[("rotate-authority.etcdrb", "rotate-ca.etcdrb")];
-
 /// Files that runbooks import, by path.
 pub const LIBRARY: &[EmbeddedFile] = embed![
     "lib/members.etcdrb",
@@ -155,8 +152,6 @@ pub fn find(name: &str, search: &[PathBuf]) -> Result<SourceFile, LookupError> {
 }
 
 fn embedded(file: &str) -> Option<SourceFile> {
-    let renamed = FORMER_NAMES.iter().find(|(former, _)| *former == file);
-    let file = renamed.map_or(file, |(_, now)| now);
     let mut all = RUNBOOKS.iter().chain(FOR_PODS).chain(LIBRARY);
     let shipped = all.find(|s| s.name == file)?;
     Some(SourceFile {
