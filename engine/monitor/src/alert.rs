@@ -58,10 +58,6 @@ impl Alert {
     }
 }
 
-/// Names from earlier releases, and today's. An alert also fires under its former name, for the
-/// routes and silences that have it.
-pub const FORMER_NAMES: &[(&str, &str)] = &[("EtcdAuthorityExpires", "EtcdCaExpires")];
-
 /// Every alert, grouped by subject.
 pub const ALERTS: &[Alert] = &[
     // members and quorum

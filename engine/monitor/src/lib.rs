@@ -22,7 +22,7 @@ mod scrape;
 mod status_metrics;
 mod target;
 
-pub use alert::{ALERTS, Alert, AlertSeverity, BACKUP_AGE_LIMIT_S, FORMER_NAMES};
+pub use alert::{ALERTS, Alert, AlertSeverity, BACKUP_AGE_LIMIT_S};
 pub use files::{
     DASHBOARD, MonitorError, MonitoringFile, MonitoringSpec, Note, PROMETHEUS, RULES, generate,
     generate_all, is_generated,

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::alert::{ALERTS, Alert, FORMER_NAMES};
+use crate::alert::{ALERTS, Alert};
 use crate::escaping::{escape_template, promql_string};
 use crate::existing_job;
 use crate::target::Cluster;
@@ -34,9 +34,6 @@ struct AlertLabels {
     /// Set if the expression's result lacks this label.
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster: Option<String>,
-    /// Today's name, in the rule for a former one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    alias_of: Option<&'static str>,
 }
 
 #[derive(Debug, Serialize)]
@@ -54,26 +51,14 @@ struct Annotations {
 pub(crate) fn rules_file(clusters: &[Cluster], existing_job: Option<&str>) -> RulesFile {
     let group = |cluster: &Cluster| {
         let rule = |alert| alert_rule(alert, cluster, existing_job);
-        let aliases = FORMER_NAMES.iter().flat_map(|(former, now)| {
-            let alerts = ALERTS.iter().filter(move |alert| alert.name == *now);
-            alerts.map(move |alert| as_alias(rule(alert), former))
-        });
         RuleGroup {
             name: cluster.job(),
-            rules: ALERTS.iter().map(rule).chain(aliases).collect(),
+            rules: ALERTS.iter().map(rule).collect(),
         }
     };
     RulesFile {
         groups: clusters.iter().map(group).collect(),
     }
-}
-
-/// Without a severity that pages, so that a route by severity matches only one of the two.
-fn as_alias(mut rule: AlertRule, former: &'static str) -> AlertRule {
-    rule.labels.severity = "none";
-    rule.labels.alias_of = Some(rule.alert);
-    rule.alert = former;
-    rule
 }
 
 fn alert_rule(alert: &Alert, cluster: &Cluster, existing_job: Option<&str>) -> AlertRule {
@@ -93,7 +78,6 @@ fn alert_rule(alert: &Alert, cluster: &Cluster, existing_job: Option<&str>) -> A
         labels: AlertLabels {
             severity: alert.severity.name(),
             cluster: lacks_cluster.then(|| escape_template(&cluster.name)),
-            alias_of: None,
         },
         annotations: Annotations {
             summary: alert.summary,

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use runbook_model::host::Scheme;
-use runbook_monitor::{ALERTS, FORMER_NAMES, MonitoringSpec, PROMETHEUS, TlsFiles};
+use runbook_monitor::{ALERTS, MonitoringSpec, PROMETHEUS, TlsFiles};
 use serde_json::Value;
 
 use crate::dashboard::queries;
@@ -176,8 +176,7 @@ fn prometheus_scrapes_members_over_tls_and_evaluates_every_rule() {
         let evaluated = |v: &Value| {
             let rules = v["data"]["groups"][0]["rules"].as_array();
             rules.is_some_and(|all| {
-                all.len() == ALERTS.len() + FORMER_NAMES.len()
-                    && all.iter().all(|r| r["health"] != "unknown")
+                all.len() == ALERTS.len() && all.iter().all(|r| r["health"] != "unknown")
             })
         };
         let rules = wait(&address, port, "/api/v1/rules", evaluated);

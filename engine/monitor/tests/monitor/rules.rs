@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 
-use runbook_monitor::{ALERTS, Alert, FORMER_NAMES, Metric, RULES, RUNBOOKS, Remediation};
+use runbook_monitor::{ALERTS, Alert, Metric, RULES, RUNBOOKS, Remediation};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -244,8 +244,6 @@ fn no_alert_advises_to_recover_or_replace() {
 fn rules_name_runbook_and_command() {
     let rules = parse(&text(&monitoring(three_members()), RULES));
     let rules = rules["groups"][0]["rules"].as_array().unwrap();
-    let (rules, aliases) = rules.split_at(ALERTS.len());
-    assert_eq!(aliases.len(), FORMER_NAMES.len());
     let mut named = HashSet::new();
     for rule in rules {
         let annotations = &rule["annotations"];
@@ -276,22 +274,6 @@ fn rules_name_runbook_and_command() {
     }
     let listed: HashSet<_> = RUNBOOKS.iter().map(|r| r.name().to_owned()).collect();
     assert_eq!(named, listed);
-}
-
-#[test]
-fn former_names_fire_too_without_a_severity_that_pages() {
-    let rules = parse(&text(&monitoring(three_members()), RULES));
-    let rules = rules["groups"][0]["rules"].as_array().unwrap();
-    let rule = |name: &str| rules.iter().find(|rule| rule["alert"] == name).unwrap();
-    let (former, now) = (rule("EtcdAuthorityExpires"), rule("EtcdCaExpires"));
-    for field in ["expr", "for", "annotations"] {
-        assert_eq!(former[field], now[field]);
-    }
-    assert_eq!(now["labels"], json!({ "severity": "warning" }));
-    assert_eq!(
-        former["labels"],
-        json!({ "severity": "none", "alias_of": "EtcdCaExpires" })
-    );
 }
 
 #[test]
