@@ -59,7 +59,7 @@ fn estimates_from_a_snapshot() {
     let sandbox = Sandbox::new();
     sandbox.write_snapshot("a.db");
     let before = sandbox.tree();
-    let output = sandbox.runbook(&["capacity", "--snapshot", "a.db", "--output", "json"]);
+    let output = sandbox.runbook(&["capacity", "--snapshot", "a.db", "--format", "json"]);
     assert_eq!(output.code, 0, "{}", output.stderr);
     let json: Value = serde_json::from_str(&output.stdout).unwrap();
     let inspected = sandbox.runbook(&["snapshot", "inspect", "a.db", "--format", "json"]);

@@ -105,7 +105,7 @@ fn no_content_is_stored_even_with_diff() {
         .text_of("own.etcdrb")
         .replace("upload \"{dir}/source/{n}\"", "template \"page.j2\"");
     fixture.sandbox.write("own.etcdrb", replacing.as_bytes());
-    let run = fixture.own("exec", &["--yes", "--output", "jsonl"]);
+    let run = fixture.own("exec", &["--yes", "--format", "jsonl"]);
     assert_eq!(run.code, 0, "{}", run.stderr);
     assert!(!run.stdout.contains(MARKER));
     assert_eq!(fixture.text_of("host/uploaded0"), "nothing to hide\n");

@@ -1,4 +1,4 @@
-//! An option has one name in every command, and its older names keep working.
+//! An option has one name in every command.
 
 use crate::documents::{COMMANDS, help, options};
 use crate::support::{Fixture, Sandbox};
@@ -8,9 +8,11 @@ fn an_option_has_the_same_name_everywhere() {
     let sandbox = Sandbox::new();
     for command in COMMANDS {
         let text = help(&sandbox, command);
-        let listed = options(&text);
-        let has_format = listed.contains("--format");
-        assert!(has_format || !text.contains("--output"), "{command:?}");
+        // `snapshot salvage --output` is a file, not a format.
+        assert!(
+            !options(&text).contains("--output") || command.contains(&"salvage"),
+            "{command:?}"
+        );
         if text.contains(", --dry-run") || text.contains("      --dry-run") {
             assert!(text.contains("-C, --dry-run"), "{command:?}");
             assert!(text.contains("--check"), "{command:?}");
@@ -21,23 +23,9 @@ fn an_option_has_the_same_name_everywhere() {
 }
 
 #[test]
-fn older_names_are_accepted() {
-    let sandbox = Sandbox::new();
-    for line in [
-        "exec backup --output jsonl",
-        "exec backup -C --format json --output plain",
-        "rehearse restore --output json",
-        "simulate restore --output json",
-        "resume last --output plain",
-        "rollback last --output quiet",
-        "unlock last --output plain",
-        "backups prune -n",
-        "status -w json",
-    ] {
-        let words: Vec<_> = line.split(' ').chain(["--help"]).collect();
-        let output = sandbox.runbook(&words);
-        assert_eq!(output.code, 0, "{line}: {}", output.stderr);
-    }
+fn status_accepts_etcdctls_name_for_the_format() {
+    let output = Sandbox::new().runbook(&["status", "-w", "json", "--help"]);
+    assert_eq!(output.code, 0, "{}", output.stderr);
 }
 
 #[test]
@@ -47,7 +35,6 @@ fn format_of_exec_chooses_the_progress_of_a_run() {
     for (words, message) in [
         (&["--format", "jsonl", "-C"][..], "a dry run has no events"),
         (&["--format", "jsonl", "-q"], "given twice"),
-        (&["--format", "plain", "--output", "jsonl"], "given twice"),
     ] {
         fixture.own("exec", words).assert_stderr(64, &[message]);
     }

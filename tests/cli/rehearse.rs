@@ -67,7 +67,7 @@ fn prints_times_last_and_removes_everything() {
     let before = fixture.files();
     let output = fixture
         .sandbox
-        .runbook(&[&RESTORE[..], &["--output", "json"]].concat());
+        .runbook(&[&RESTORE[..], &["--format", "json"]].concat());
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     let times: Value = serde_json::from_str(&output.stdout).unwrap();
     assert_eq!(times["done"], true);
@@ -90,7 +90,7 @@ fn prints_times_last_and_removes_everything() {
     // Other formats print a table.
     let table = fixture
         .sandbox
-        .runbook(&[&RESTORE[..], &["--output", "quiet"]].concat());
+        .runbook(&[&RESTORE[..], &["--format", "quiet"]].concat());
     assert_eq!(table.code, 0, "{}{}", table.stdout, table.stderr);
     for words in [
         "PHASE",

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::local_cluster::LocalCluster;
 
 const RESUME: [&str; 7] = [
-    "resume", "last", "-i", "1.inv", "--yes", "--output", "plain",
+    "resume", "last", "-i", "1.inv", "--yes", "--format", "plain",
 ];
 const CHANGED: &str = "files have changed since the trial restore";
 

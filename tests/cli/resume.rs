@@ -63,7 +63,7 @@ fn resumes_from_any_directory_without_an_inventory() {
     let environment = [("RUNBOOK_INVENTORY", other.to_str().unwrap())];
     let output = fixture
         .sandbox
-        .runbook_with(&environment, &["resume", "last", "--output", "plain"]);
+        .runbook_with(&environment, &["resume", "last", "--format", "plain"]);
     assert_eq!(output.code, 0, "{}{}", output.stdout, output.stderr);
     assert!(fixture.has_file("h1.second") && fixture.has_file("h2.second"));
 
@@ -176,7 +176,7 @@ fn asks_for_the_password_again_and_never_stores_it() {
     let path = install_fake_sudo(&fixture.sandbox);
     let environment = [("PATH", path.as_str())];
     let words = ["exec", "own.etcdrb", "-i", "web.inv", "-e", "dir=."];
-    let more = ["-b", "-K", "--output", "plain"];
+    let more = ["-b", "-K", "--format", "plain"];
     let mut terminal = fixture
         .sandbox
         .on_terminal(&environment, &[&words[..], &more].concat());

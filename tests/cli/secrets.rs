@@ -119,7 +119,7 @@ fn hosts_can_have_their_own_secrets_in_the_inventory() {
 fn only_the_last_change_can_be_rolled_back() {
     let fixture = fixture();
     let runs = ["key=first", OLD, NEW].map(|key| {
-        let output = fixture.own("exec", &["-e", key, "--output", "plain"]);
+        let output = fixture.own("exec", &["-e", key, "--format", "plain"]);
         output.assert_stderr(0, &[]);
         let text = output.stdout + &output.stderr;
         let id = text

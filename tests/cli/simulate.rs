@@ -242,7 +242,7 @@ fn sandbox_with_ca() -> Sandbox {
 }
 
 fn simulate(sandbox: &Sandbox, runbook: &str, more: &[&str]) -> CommandOutput {
-    let words = ["simulate", runbook, "-i", "three.inv", "--output", "json"];
+    let words = ["simulate", runbook, "-i", "three.inv", "--format", "json"];
     sandbox.runbook(&[&words, more].concat())
 }
 
@@ -575,7 +575,7 @@ fn same_seed_gives_the_same_findings() {
             "own.etcdrb",
             "-i",
             "three.inv",
-            "--output",
+            "--format",
             "json",
         ];
         let words = [&words[..], &["--faults", "150", "--seed", "3"]].concat();
@@ -585,7 +585,7 @@ fn same_seed_gives_the_same_findings() {
     let finding = report(&first)["findings"][0].clone();
     let words = finding["again"].as_str().unwrap().to_owned();
     let words: Vec<_> = words.split(' ').skip(1).collect();
-    let again = sandbox.runbook(&[&words[..], &["--output", "json"]].concat());
+    let again = sandbox.runbook(&[&words[..], &["--format", "json"]].concat());
     assert_eq!(again.code, 10, "{}{}", again.stdout, again.stderr);
     assert_eq!(report(&again)["findings"][0], finding);
     let replayed = sandbox.runbook(&words);

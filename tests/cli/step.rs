@@ -79,11 +79,11 @@ fn answering_no_stops_and_resume_continues() {
 fn answering_continue_asks_no_more() {
     for format in ["human", "plain", "quiet", "jsonl"] {
         let fixture = fixture();
-        let mut terminal = exec_with_steps(&fixture, &["--output", format]);
+        let mut terminal = exec_with_steps(&fixture, &["--format", format]);
         terminal.wait_for(QUESTION);
         terminal.type_line("n");
         assert_eq!(terminal.wait().0, 130);
-        let words = ["resume", "last", "--step", "--output", format];
+        let words = ["resume", "last", "--step", "--format", format];
         let mut terminal = fixture.sandbox.on_terminal(&[], &words);
         terminal.wait_for("step 1 of 3");
         terminal.wait_for(QUESTION);

@@ -82,7 +82,7 @@ fn each_level_shows_more() {
 fn verbosity_does_not_change_standard_output() {
     let kinds = |more: &[&str]| {
         let fixture = fixture(HOSTS);
-        let words = [&EXEC[..], &["--output", "jsonl"], more].concat();
+        let words = [&EXEC[..], &["--format", "jsonl"], more].concat();
         let output = fixture.sandbox.runbook(&words);
         assert_eq!(output.code, 0, "{}", output.stderr);
         let kind = |line: &str| {

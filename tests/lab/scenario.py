@@ -301,13 +301,13 @@ def with_archives(lab, *versions):
 
 def deployed(lab):
     """Deploys a cluster, which also creates the certificates for etcdctl."""
-    r = lab.runbook("exec", "deploy.etcdrb", "--yes", "--output", "plain")
+    r = lab.runbook("exec", "deploy.etcdrb", "--yes", "--format", "plain")
     fact(f"deploy of {len(lab.members)} members exits 0 ({r.took:.1f} s)", r.returncode == 0, r.all)
 
 
 def killed(lab, words, title, inventory=None):
     """Kills runbook after the first host of a step has changed. Returns the run ID."""
-    process = subprocess.Popen([*lab.in_network, RUNBOOK, *words, "-i", str(inventory or lab.inventory), "--yes", "--output", "plain"],
+    process = subprocess.Popen([*lab.in_network, RUNBOOK, *words, "-i", str(inventory or lab.inventory), "--yes", "--format", "plain"],
                                env=lab.env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     seen, there = [], False
     for line in process.stdout:

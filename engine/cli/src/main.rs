@@ -157,7 +157,7 @@ fn asks_for_json_lines(words: &[OsString]) -> bool {
     // Joined like this, `--format jsonl` and `--format=jsonl` look the same.
     let line = words.join(OsStr::new("="));
     let line = line.to_string_lossy();
-    line.contains("=--format=jsonl") || line.contains("=--output=jsonl")
+    line.contains("=--format=jsonl")
 }
 
 /// ssh has started this process to ask for a password.

@@ -103,7 +103,7 @@ class Containers(Lab):
 
     def does(self, *words, code=0, says=()):
         """Checks a command's exit code, and that it says these things."""
-        more = ("--yes", "--output", "plain") if words[0] in ("exec", "rehearse", "resume", "rollback") else ()
+        more = ("--yes", "--format", "plain") if words[0] in ("exec", "rehearse", "resume", "rollback") else ()
         r = self.runbook(*words, *more, *(("--yes", "-i", str(self.inventory)) if words[0] == "repair" else ()))
         r.text = " ".join(r.all.replace("│", " ").split())
         is_right = r.returncode == code and all(text in r.text for text in says)

@@ -43,7 +43,7 @@ def restore_after_loss(lab, name, stop, start, adopted=False):
     if adopted:
         r = lab.runbook("exec", "restore.etcdrb", "--dry-run")
         fact(f"{name}: the restore would also work without `adopt`'s inventory", r.returncode == 0, r.all)
-    r = lab.runbook("exec", "restore.etcdrb", "--yes", "--output", "plain", *more)
+    r = lab.runbook("exec", "restore.etcdrb", "--yes", "--format", "plain", *more)
     fact(f"{name}: the restore succeeds", r.returncode == 0, r.all)
     for rule in BLOCKED:
         lab.inside("ip", "rule", "del", *rule, check=True)

@@ -67,7 +67,7 @@ class Changing:
         self.env["WRITER_HTTP"] = "1" * any(url.startswith("http:") for url in urls)
         ends = dict.fromkeys(url.partition("//")[2] for url in urls)
         with Writer(self, (), name, ends=ends) if self.old_urls else contextlib.nullcontext():
-            r = self.runbook("exec", f"{name}.etcdrb", "--yes", "--output", "plain", *words)
+            r = self.runbook("exec", f"{name}.etcdrb", "--yes", "--format", "plain", *words)
         return r.returncode, unwrapped(r.all)
 
     def run(self, name, *words):

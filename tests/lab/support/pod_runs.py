@@ -10,7 +10,7 @@ from ending import survives_freezes
 from scenario import fact
 from whole_kubernetes import TOOLS_IMAGE
 
-BACKUP, RESTORE = "exec backup.etcdrb -i INV --yes", "exec restore.etcdrb -i INV --yes --output plain"
+BACKUP, RESTORE = "exec backup.etcdrb -i INV --yes", "exec restore.etcdrb -i INV --yes --format plain"
 OVER_LIVE = "--override restore-over-live --reason test"
 REFUSED = 3
 

@@ -59,7 +59,7 @@ def refused(lab, about, reason, skipped=()):
     for runbook, words in runbooks(lab, about.replace(" ", "-")).items():
         if runbook in skipped:
             continue
-        r = lab.runbook("exec", f"{runbook}.etcdrb", "--yes", "--output", "plain", *words, inventory=lab.inventory_for(runbook))
+        r = lab.runbook("exec", f"{runbook}.etcdrb", "--yes", "--format", "plain", *words, inventory=lab.inventory_for(runbook))
         if runbook in HARMLESS:
             is_done = r.returncode == 0 and (runbook != "backup" or has_saved(words))
             fact(f"{about}, {runbook}: done", is_done, r.all)
@@ -73,7 +73,7 @@ def refused_while_broken(lab, about, cause, fix, reason):
     """Breaks etcd2 with a command, and checks that a rolling restart is refused for that reason before it changes any host."""
     lab.lab("exec", "etcd2", cause)
     before = look(lab)
-    r = lab.runbook("exec", "rolling-restart.etcdrb", "--yes", "--output", "plain")
+    r = lab.runbook("exec", "rolling-restart.etcdrb", "--yes", "--format", "plain")
     fact(f"{about}: refused: {reason}", r.returncode in (*REFUSED, UNREACHABLE) and reason in unwrapped(r.all), r.all)
     untouched(lab, about, before)
     lab.lab("exec", "etcd2", fix)

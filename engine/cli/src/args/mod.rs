@@ -340,7 +340,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
     /// Output format
-    #[arg(long, visible_alias = "output", value_enum, default_value_t = ProgressFormat::Human)]
+    #[arg(long, value_enum, default_value_t = ProgressFormat::Human)]
     pub format: ProgressFormat,
     /// Same as `--format quiet`
     #[arg(short, long, conflicts_with = "format")]

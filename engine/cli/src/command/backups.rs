@@ -155,7 +155,7 @@ pub struct PruneArgs {
     #[command(flatten)]
     pub fleet: FleetArgs,
     /// Show what would be removed, without removing it
-    #[arg(short = 'C', long, visible_short_alias = 'n', visible_alias = "check")]
+    #[arg(short = 'C', long, visible_alias = "check")]
     pub dry_run: bool,
     /// Remove all backups of this timeline instead; repeatable
     #[arg(long = "timeline", value_name = "ID", conflicts_with_all = ["fleet", "fleet_groups"])]

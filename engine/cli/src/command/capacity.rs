@@ -49,7 +49,7 @@ pub struct CapacityArgs {
     #[arg(long, value_name = "N")]
     pub nodes: Option<u64>,
     /// Output format
-    #[arg(long, alias = "output", value_enum, default_value_t = Format::Table)]
+    #[arg(long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
 }
 

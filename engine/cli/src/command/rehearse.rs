@@ -46,7 +46,7 @@ pub struct RehearseArgs {
     #[arg(long, conflicts_with_all = ["runbook", "extra", "overrides", "dry_run"])]
     pub clean: bool,
     /// Output format
-    #[arg(long, visible_alias = "output", value_enum, default_value_t = RehearseFormat::Human)]
+    #[arg(long, value_enum, default_value_t = RehearseFormat::Human)]
     pub format: RehearseFormat,
     /// Same as `--format quiet`
     #[arg(short, long, conflicts_with = "format")]

@@ -14,7 +14,7 @@ pub const TERMINAL: Style = Style {
     width: 80,
 };
 
-/// A line of `--output jsonl`.
+/// A line of `--format jsonl`.
 #[derive(Deserialize)]
 pub struct TimedEvent {
     pub at_ms: i64,

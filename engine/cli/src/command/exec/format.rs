@@ -31,12 +31,12 @@ impl ExecArgs {
         if self.quiet {
             return ProgressFormat::Quiet;
         }
-        self.output.unwrap_or(match self.format {
+        match self.format {
             ExecFormat::Quiet => ProgressFormat::Quiet,
             ExecFormat::Plain => ProgressFormat::Plain,
             ExecFormat::Jsonl => ProgressFormat::Jsonl,
             _ => ProgressFormat::Human,
-        })
+        }
     }
 
     pub(super) const fn plan_format(&self) -> PlanFormat {
@@ -50,7 +50,6 @@ impl ExecArgs {
 
     /// Refuses a format that the command wouldn't print, so that no script reads another one.
     pub(super) fn check_format(&self) -> Result<(), Failure> {
-        let has_two = self.quiet || self.output.is_some();
         let (message, help) = match self.format {
             ExecFormat::Markdown | ExecFormat::Json | ExecFormat::Html if !self.dry_run => (
                 "markdown, json and html are formats of a plan, so they need --dry-run",
@@ -63,9 +62,9 @@ impl ExecArgs {
                 "jsonl is the format of a run's events, and a dry run has no events",
                 "`--format json` prints the plan",
             ),
-            ExecFormat::Quiet | ExecFormat::Plain | ExecFormat::Jsonl if has_two => (
+            ExecFormat::Quiet | ExecFormat::Plain | ExecFormat::Jsonl if self.quiet => (
                 "the output format is given twice",
-                "use only one of --format, --output and -q",
+                "use either --format or -q",
             ),
             _ => return Ok(()),
         };

@@ -29,10 +29,10 @@ use super::refusal::Refusals;
 use super::{CommandResult, check};
 use crate::args::stateful_set::StatefulSetArgs;
 use crate::args::{Format, RunbookArgs};
+use crate::ui::PlanFormat;
 use crate::ui::input::check_can_ask_steps;
 use crate::ui::output::print_json;
 use crate::ui::plans::print_plan;
-use crate::ui::{PlanFormat, ProgressFormat};
 
 pub use fleet::ExecFleetArgs;
 pub use format::ExecFormat;
@@ -83,17 +83,8 @@ pub struct ExecArgs {
     /// Digest of the saved plan, as it was approved
     #[arg(long, value_name = "SHA256")]
     pub digest: Option<String>,
-    /// Older name of --format for human, quiet, plain and jsonl
-    #[arg(
-        long,
-        value_enum,
-        value_name = "FORMAT",
-        hide_possible_values = true,
-        hide_short_help = true
-    )]
-    pub output: Option<ProgressFormat>,
     /// Same as `--format quiet`
-    #[arg(short, long, conflicts_with = "output")]
+    #[arg(short, long)]
     pub quiet: bool,
 }
 

@@ -49,7 +49,7 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "ID", value_parser = schedule_id, conflicts_with_all = ["faults", "seed"])]
     pub schedule: Option<u64>,
     /// Output format
-    #[arg(long, visible_alias = "output", value_enum, default_value_t = SimulateFormat::Human)]
+    #[arg(long, value_enum, default_value_t = SimulateFormat::Human)]
     pub format: SimulateFormat,
 }
 
