@@ -7,7 +7,7 @@ use runbook_operations::context::{Failure, exit};
 use runbook_operations::inputs::request::ClusterRequest;
 use runbook_report::text::escape;
 
-use super::ini_text::{Detail, NAME, is_safe};
+use super::ini_text::is_safe;
 
 const CONTAINER: &str = "etcd_container";
 const DATA_DIR: &str = "etcd_data_dir";
@@ -94,17 +94,8 @@ fn listed(clusters: &[Vec<String>]) -> String {
 }
 
 /// Drops the found variables that aren't written for a member in a container.
-pub(super) fn omit_variables(member: &mut MemberSpec, detail: Detail) {
-    if member.container.is_none() {
-        return;
-    }
-    if detail == Detail::Basic {
-        let basic = [NAME, CONTAINER, "etcd_scheme"];
-        member
-            .found
-            .retain(|variable| basic.contains(&variable.as_str()));
-    }
-    if !is_safe(&member.data_dir) {
+pub(super) fn omit_variables(member: &mut MemberSpec) {
+    if member.container.is_some() && !is_safe(&member.data_dir) {
         // An inventory can't have this path, but the container shows it.
         member.found.remove(DATA_DIR);
     }

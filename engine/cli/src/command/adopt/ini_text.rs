@@ -22,22 +22,11 @@ const ADDRESSES: [&str; 3] = [
     "etcd_peer_address",
 ];
 
-/// How much an inventory says.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Detail {
-    Full,
-    /// The addresses of a single member are set for its whole group, as in versions 0.3 to 0.6.
-    SharedAddresses,
-    /// Without containers' data directories and units, and without options for ssh. Version 0.2 writes
-    /// this, and its inventories still describe their clusters.
-    Basic,
-}
-
 /// The members, with the found variables that are written.
-fn adopted(view: &View, detail: Detail) -> BTreeMap<HostName, MemberSpec> {
+fn adopted(view: &View) -> BTreeMap<HostName, MemberSpec> {
     let adopt = |spec: &MemberSpec| {
         let mut adopted = view.adopted_member(spec);
-        containers::omit_variables(&mut adopted, detail);
+        containers::omit_variables(&mut adopted);
         adopted
     };
     let specs = view.specs.iter();
@@ -51,15 +40,12 @@ pub fn whole_inventory(
     view: &View,
     request: &ClusterRequest,
     address: Option<&HostName>,
-    detail: Detail,
 ) -> String {
-    let mut members = adopted(view, detail);
-    if detail != Detail::Basic {
-        members
-            .values_mut()
-            .for_each(containers::add_container_variable);
-    }
-    let Variables { shared, mut own } = found_variables(&members, detail);
+    let mut members = adopted(view);
+    members
+        .values_mut()
+        .for_each(containers::add_container_variable);
+    let Variables { shared, mut own } = found_variables(&members);
     let mut hosts = String::new();
     for (host, spec) in &members {
         // A host reports its own name. Anything but a plain one could set variables here.
@@ -69,21 +55,21 @@ pub fn whole_inventory(
         };
         let mut variables = own.remove(host).unwrap_or_default();
         // Once its container has stopped, etcd's default name would be assumed.
-        if detail != Detail::Basic && containers::has_script(host, view) && name == spec.name {
+        if containers::has_script(host, view) && name == spec.name {
             variables += &format!(" {NAME}={name}");
         }
         let address = quoted(address.unwrap_or(host).as_str());
         hosts += &own_sources(spec, &shared);
         hosts += &format!("{name} ansible_host={address}{variables}\n");
     }
-    let (group, login) = (&request.group, login(&request.connection, detail));
+    let (group, login) = (&request.group, login(&request.connection));
     format!("[{group}]\n{hosts}\n[{group}:vars]\n{login}{shared}")
 }
 
 /// What an existing inventory lacks to describe these members; empty if it lacks nothing.
-pub fn missing_parts(view: &View, request: &ClusterRequest, detail: Detail) -> String {
-    let (members, group) = (adopted(view, detail), &request.group);
-    let Variables { shared, mut own } = found_variables(&members, detail);
+pub fn missing_parts(view: &View, request: &ClusterRequest) -> String {
+    let (members, group) = (adopted(view), &request.group);
+    let Variables { shared, mut own } = found_variables(&members);
     for (host, spec) in &members {
         if spec.found.contains(NAME) && is_plain(&spec.name) {
             let _ = write!(own.entry(host).or_default(), " {NAME}={}", spec.name);
@@ -101,7 +87,7 @@ pub fn missing_parts(view: &View, request: &ClusterRequest, detail: Detail) -> S
     if !hosts.is_empty() {
         text += &format!("[{group}]\n{hosts}");
     }
-    let shared = login(&request.connection, detail) + &shared;
+    let shared = login(&request.connection) + &shared;
     if !shared.is_empty() {
         let gap = if text.is_empty() { "" } else { "\n" };
         text += &format!("{gap}[{group}:vars]\n{shared}");
@@ -132,7 +118,7 @@ struct Variables<'a> {
     own: BTreeMap<&'a HostName, String>,
 }
 
-fn found_variables(members: &BTreeMap<HostName, MemberSpec>, detail: Detail) -> Variables<'_> {
+fn found_variables(members: &BTreeMap<HostName, MemberSpec>) -> Variables<'_> {
     // What a pod shows may change with its next start.
     let found = members
         .values()
@@ -147,8 +133,7 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>, detail: Detail) -> 
             .map(|spec| spec.found_value(variable))
             .collect();
         let everywhere = members.values().all(|spec| spec.found.contains(variable));
-        let is_of_one_host =
-            detail == Detail::Full && members.len() == 1 && ADDRESSES.contains(&variable.as_str());
+        let is_of_one_host = members.len() == 1 && ADDRESSES.contains(&variable.as_str());
         if everywhere
             && values.len() == 1
             && !is_of_one_host
@@ -181,7 +166,7 @@ fn found_variables(members: &BTreeMap<HostName, MemberSpec>, detail: Detail) -> 
 }
 
 /// The variables for the connection flags.
-fn login(connection: &ConnectionOptions, detail: Detail) -> String {
+fn login(connection: &ConnectionOptions) -> String {
     let key = connection.private_key.as_deref().map(absolute_key);
     let variables = [
         ("ansible_user", connection.user.clone()),
@@ -190,8 +175,6 @@ fn login(connection: &ConnectionOptions, detail: Detail) -> String {
             "ansible_become",
             connection.r#become.then(|| "true".to_owned()),
         ),
-    ];
-    let more = [
         ("ansible_become_user", connection.become_user.clone()),
         ("ansible_connection", connection.transport.clone()),
         (
@@ -202,7 +185,6 @@ fn login(connection: &ConnectionOptions, detail: Detail) -> String {
     ];
     let set = variables
         .into_iter()
-        .chain(more.into_iter().filter(|_| detail != Detail::Basic))
         .filter_map(|(name, value)| Some((name, value?)));
     set.map(|(name, value)| format!("{name}={}\n", quoted(&value)))
         .collect()
@@ -244,7 +226,7 @@ mod tests {
             ..View::default()
         };
         let request = ClusterRequest::offline(Default::default(), "etcd");
-        let text = whole_inventory(&view, &request, None, Detail::Full);
+        let text = whole_inventory(&view, &request, None);
         assert_eq!(
             text,
             "[etcd]\n10.0.0.11 ansible_host=10.0.0.11\n\n[etcd:vars]\n"
@@ -260,7 +242,7 @@ mod tests {
         };
         let members = BTreeMap::from([(HostName::new("one"), spec)]);
 
-        let Variables { shared, own } = found_variables(&members, Detail::Full);
+        let Variables { shared, own } = found_variables(&members);
         assert_eq!(shared, "");
         assert_eq!(own[&HostName::new("one")], " etcd_address=localhost");
     }

@@ -28,7 +28,6 @@ use runbook_report::text::escape;
 use runbook_text::file::replace;
 
 use self::containers::Containers;
-use self::ini_text::Detail;
 use super::status::StatusFormat;
 use super::{CommandResult, status};
 use crate::args::stateful_set::{Pods, StatefulSetArgs};
@@ -115,12 +114,11 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
         ));
     }
     let address = containers.as_ref().map(|containers| &containers.host);
-    let text_with = |detail| match &pods {
+    let text = match &pods {
         Some(pods) => pod_inventory::inventory(pods, &view, &args.group),
-        None if own.is_empty() => ini_text::whole_inventory(&view, &known, address, detail),
-        None => ini_text::missing_parts(&view, &known, detail),
+        None if own.is_empty() => ini_text::whole_inventory(&view, &known, address),
+        None => ini_text::missing_parts(&view, &known),
     };
-    let text = text_with(Detail::Full);
     let Some(out) = &args.out else {
         print(&text)?;
         return Ok(exit::OK);
@@ -133,9 +131,7 @@ pub fn run(args: &AdoptArgs, context: &Context) -> CommandResult {
         );
     } else {
         if let Some(existing) = read_existing(out)? {
-            let older = [Detail::SharedAddresses, Detail::Basic].map(text_with);
-            let same = older.iter().find(|older| **older == existing);
-            return compare(&existing, same.unwrap_or(&text), out);
+            return compare(&existing, &text, out);
         }
         write(out, &text)?;
         inventory.push(out.display().to_string());
