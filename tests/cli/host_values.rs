@@ -217,13 +217,10 @@ fn host_variables_choose_hosts_in_every_form_of_a_condition() {
 
 #[test]
 fn a_condition_never_silently_uses_another_hosts_variable() {
-    for (condition, code) in [
-        (r#"role == "replica""#, 10),
-        (r#"chosen(role == "replica")"#, 0),
-    ] {
+    for condition in [r#"role == "replica""#, r#"chosen(role == "replica")"#] {
         with_roles(&marking(condition), "")
             .own("exec", &[])
-            .assert_stderr(code, &["`role` isn't set for h1"]);
+            .assert_stderr(10, &["`role` isn't set for h1"]);
     }
 }
 

@@ -7,9 +7,7 @@ use runbook_model::guard::Verdict;
 use runbook_model::host::HostName;
 
 use super::PlanBuilder;
-use crate::conditions::{
-    SET_FOR_EACH_HOST, refuse_unset_variable, unset_variable, uses_host, verdict_on_host,
-};
+use crate::conditions::{refuse_unset_variable, uses_host, verdict_on_host};
 use crate::error::{PlanErrorKind, PlanResult, SpannedError};
 use crate::eval::EvalScope;
 use crate::guards::lone_built_in;
@@ -36,7 +34,7 @@ impl PlanBuilder<'_> {
             if !self.chooses_hosts(guard) {
                 continue;
             }
-            self.check_variables_are_set(guard, hosts)?;
+            refuse_unset_variable(&self.scope(self.observed), &guard.condition, hosts)?;
             let mut left_out = Vec::new();
             for host in &*hosts {
                 if self.holds_on(step, guard, host)? == Some(false) {
@@ -142,19 +140,5 @@ impl PlanBuilder<'_> {
             None => PlanErrorKind::Expression { why },
         };
         Err(SpannedError::from(error).at(guard.span))
-    }
-
-    fn check_variables_are_set(&mut self, guard: &GuardUse, hosts: &[HostName]) -> PlanResult<()> {
-        let scope = self.scope(self.observed);
-        // Runbooks for the first releases can only have `chosen`, and must keep working.
-        if guard.as_built_in().is_none() {
-            return refuse_unset_variable(&scope, &guard.condition, hosts);
-        }
-        if let Some((_, why)) = unset_variable(&scope, &guard.condition, hosts) {
-            self.warn(format!(
-                "{why}, so `when` uses the value of the other hosts: {SET_FOR_EACH_HOST}"
-            ));
-        }
-        Ok(())
     }
 }

@@ -25,8 +25,7 @@ use crate::{aggregates, key_values, member_state, tree};
 /// How deeply terms can nest, so that a plan with them can be read back as JSON.
 const MAX_DEPTH: usize = 30;
 
-pub(crate) const SET_FOR_EACH_HOST: &str =
-    "set the variable for each host, or give the parameter a default";
+const SET_FOR_EACH_HOST: &str = "set the variable for each host, or give the parameter a default";
 
 /// Builds the term of one condition.
 #[derive(Clone, Copy, Default)]
