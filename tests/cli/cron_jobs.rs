@@ -25,3 +25,20 @@ fn a_job_that_would_not_do_what_was_asked_is_refused() {
         sandbox.runbook(&words).assert_stderr(code, &[text]);
     }
 }
+
+#[test]
+fn a_closed_vault_that_may_ask_for_kubernetes_keys_is_refused() {
+    let sandbox = Sandbox::new();
+    sandbox.write("prod.inv", b"[etcd]\none ansible_connection=local\n");
+    sandbox.write(
+        "group_vars/etcd",
+        include_bytes!("../fixtures/vaults/other.yml"),
+    );
+    let line = "schedule --cron @daily --image x --claim backups exec backup.etcdrb -i prod.inv \
+        -ebackup_recipients= -ebackup_signing_key= -ebackup_secrets=false -ebackup_store=backups";
+    let words: Vec<_> = line.split(' ').collect();
+
+    sandbox
+        .runbook(&words)
+        .assert_stderr(10, &["might protect its backups less", "group_vars/etcd"]);
+}

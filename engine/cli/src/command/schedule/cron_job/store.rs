@@ -176,6 +176,7 @@ fn check_vaults(settings: &BackupSettings) -> Result<(), Failure> {
         &unknown.recipients,
         &unknown.signing_key,
         &unknown.secrets,
+        &unknown.kubernetes_keys,
         &unknown.store,
     ];
     if let Some(vault) = hidden.into_iter().flatten().next() {
@@ -183,12 +184,6 @@ fn check_vaults(settings: &BackupSettings) -> Result<(), Failure> {
             format!("the CronJob might protect its backups less than the inventory asks: {vault}"),
             "pass the vault's password, such as with --vault-password-file".to_owned(),
         ));
-    }
-    // Inventories that set all of the above beside a closed vault must keep working.
-    if let Some(vault) = &unknown.kubernetes_keys {
-        warn(&escape(&format!(
-            "`backup_kubernetes_keys` may be set where it can't be read: {vault}"
-        )));
     }
     Ok(())
 }
