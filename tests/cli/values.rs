@@ -122,7 +122,7 @@ fn a_guard_of_ones_own_can_have_a_new_functions_name() {
           param in: bool = false
           param max: bool = true
           target here = group(etcd)
-          step "Work" on here when not count(here) and in or max { shell "work" changes nothing }
+          step "Work" on here when not count(here) and (in or max) { shell "work" changes nothing }
         }
         test "t" {
           given cluster of 3

@@ -429,11 +429,6 @@ impl Function {
         self.entry().name
     }
 
-    /// Whether a runbook for an earlier release may have a guard of this name.
-    pub(crate) const fn is_newer_than_own_guards(self) -> bool {
-        matches!(self, Self::Count | Self::Max | Self::Min | Self::Lost)
-    }
-
     /// The function of this name.
     pub fn parse(name: &str) -> Option<Self> {
         FUNCTIONS

@@ -93,19 +93,14 @@ impl Checker<'_> {
         None
     }
 
-    /// Checks the condition of a `when` or a `done when`.
+    /// Checks the condition of a `when` or a `done when`. Returns one guard for each side of an
+    /// `and`, so that a plan can say which of them doesn't hold.
     pub(super) fn check_guards(&mut self, written: &Node<Expr>) -> Vec<GuardUse> {
-        self.check_grouping(written);
-        self.check_each_side(written)
-    }
-
-    /// One guard for each side of an `and`, so that a plan can say which of them doesn't hold.
-    fn check_each_side(&mut self, written: &Node<Expr>) -> Vec<GuardUse> {
         let Expr::Binary(Op::And, left, right) = &written.value else {
             return self.check_guard(written).into_iter().collect();
         };
-        let mut guards = self.check_each_side(left);
-        guards.extend(self.check_each_side(right));
+        let mut guards = self.check_guards(left);
+        guards.extend(self.check_guards(right));
         guards
     }
 

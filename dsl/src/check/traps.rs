@@ -12,7 +12,6 @@ use crate::codes::Code;
 use crate::condition::{HOST, MEMBERS};
 use crate::diagnostic::Diagnostic;
 use crate::expr::{Expr, Op};
-use crate::parse::is_guard_call;
 use crate::span::Node;
 
 impl CheckedRunbook {
@@ -167,49 +166,6 @@ impl Checker<'_> {
                 .help("to read it again at each check, write the let's value in the condition itself; if you mean the value from the plan, write `chosen(...)` around the comparison"),
         );
     }
-
-    /// After `when`, `GUARD(...) and a or b` means `GUARD(...) and (a or b)`. Without the guard's
-    /// arguments, it means `(GUARD and a) or b`.
-    pub(super) fn check_grouping(&mut self, written: &Node<Expr>) {
-        let (meaning, group) = match &written.value {
-            Expr::Binary(Op::And, left, right)
-                if is_guard_call(&left.value) && is_bare(right, Op::Or) =>
-            {
-                // An `and` at the start of a line makes the list clear.
-                let between = self.sources[left.span.source]
-                    .text
-                    .get(left.span.end..right.span.start);
-                if between.is_some_and(|text| text.contains('\n')) {
-                    return;
-                }
-                ("the `or` is evaluated first here", right)
-            }
-            Expr::Binary(Op::Or, left, _)
-                if is_bare(left, Op::And) && self.begins_with_guard(left) =>
-            {
-                ("the `and` is evaluated first here", left)
-            }
-            _ => return,
-        };
-        let grouped = format!("({})", self.source_text(group.span));
-        let message = "`and` and `or` group differently after a guard with and without arguments";
-        self.report_once(
-            Diagnostic::new(Code::MisleadingCondition, message, group.span)
-                .label(meaning)
-                .help(format!(
-                    "add parentheses; to keep the meaning, write `{grouped}`"
-                ))
-                .replace_with(Some(&grouped)),
-        );
-    }
-
-    fn begins_with_guard(&self, condition: &Node<Expr>) -> bool {
-        match &condition.value {
-            Expr::Binary(Op::And, first, _) | Expr::Not(first) => self.begins_with_guard(first),
-            Expr::Name(name) => self.scope.peek(name).is_none() && self.is_guard(name),
-            other => is_guard_call(other),
-        }
-    }
 }
 
 /// Whether this names one host: a loop's value or a parameter.
@@ -223,11 +179,6 @@ fn names_one_host(runbook: &CheckedRunbook, hosts: &Node<Expr>) -> bool {
         .iter()
         .all(|target| target.name.value != *name)
         && !runbook.parameters.iter().any(is_list)
-}
-
-/// Whether this has the operator, and no parentheses around it.
-fn is_bare(node: &Node<Expr>, op: Op) -> bool {
-    matches!(&node.value, Expr::Binary(own, left, _) if *own == op && left.span.start == node.span.start)
 }
 
 /// The lets whose values come from something that can change while the run goes on.

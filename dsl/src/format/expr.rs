@@ -2,9 +2,8 @@
 
 use super::printer::Printer;
 use crate::ast::TypeRef;
-use crate::catalogue::GuardName;
 use crate::expr::{Expr, Op};
-use crate::parse::{is_guard_call, precedence};
+use crate::parse::{is_operation_in_parentheses, precedence};
 use crate::span::{Node, Span};
 
 /// Binds tighter than any operator.
@@ -31,10 +30,8 @@ impl<'a> Printer<'a> {
             Expr::Binary(op, left, right) => {
                 let own = precedence(*op);
                 // Operators are left-associative, so the right side must bind tighter.
-                // After `when`, the `and` in `GUARD and a or b` would bind less tightly than the `or`.
-                let is_unclear = *op == Op::Or && self.is_guard_and_more(&left.value);
-                let left = self.bound(left, if is_unclear { PRIMARY } else { own });
-                let right = self.bound(right, own + 1);
+                let left = self.operand(*op, left, own);
+                let right = self.operand(*op, right, own + 1);
                 (format!("{left} {} {right}", op.as_str()), own)
             }
             Expr::Not(inner) => (format!("not {}", self.bound(inner, NOT)), NOT),
@@ -67,6 +64,16 @@ impl<'a> Printer<'a> {
         }
     }
 
+    /// Keeps the author's parentheses in `(a and b) or c`, which `when` requires.
+    fn operand(&self, op: Op, operand: &Node<Expr>, least: u8) -> String {
+        let is_and_in_or = op == Op::Or && matches!(operand.value, Expr::Binary(Op::And, ..));
+        if is_and_in_or && is_operation_in_parentheses(operand) {
+            self.bound(operand, PRIMARY)
+        } else {
+            self.bound(operand, least)
+        }
+    }
+
     pub(super) fn arguments(&self, arguments: &[Node<Expr>]) -> String {
         let list: Vec<String> = arguments.iter().map(|a| self.expr(a)).collect();
         format!("({})", list.join(", "))
@@ -88,23 +95,6 @@ impl<'a> Printer<'a> {
                 precedence(Op::Or)
             },
         )
-    }
-
-    /// Whether this is `GUARD and ...`.
-    fn is_guard_and_more(&self, expr: &Expr) -> bool {
-        matches!(expr, Expr::Binary(Op::And, left, _)
-            if self.is_guard(&left.value) || self.is_guard_and_more(&left.value))
-    }
-
-    /// Whether this is a guard, with or without arguments.
-    fn is_guard(&self, expr: &Expr) -> bool {
-        match expr {
-            Expr::Name(name) => {
-                GuardName::parse(name).is_some() || self.own_guards.contains(&name.as_str())
-            }
-            Expr::Not(inner) => self.is_guard(&inner.value),
-            other => is_guard_call(other),
-        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Lines, indentation, blank lines and comments.
 
 use super::comments::Comments;
-use crate::ast::{Block, Comment, ParsedFile, TopLevelItem};
+use crate::ast::{Block, Comment, ParsedFile};
 use crate::span::{Node, Span};
 
 /// Maximum line length, if the line can be broken.
@@ -11,8 +11,6 @@ const INDENT: usize = 2;
 pub(super) struct Printer<'a> {
     pub(super) text: &'a str,
     pub(super) comments: Comments<'a>,
-    /// The names of the guards that the file defines.
-    pub(super) own_guards: Vec<&'a str>,
     pub(super) out: String,
     pub(super) depth: usize,
     /// Source offset up to which everything is written.
@@ -35,13 +33,8 @@ pub(super) trait FormatLine: Sized {
 
 impl<'a> Printer<'a> {
     pub fn new(text: &'a str, file: &'a ParsedFile) -> Self {
-        let own_guards = file.lines.iter().filter_map(|line| match &line.value {
-            TopLevelItem::Guard(guard) => Some(guard.name.value.as_str()),
-            _ => None,
-        });
         Self {
             text,
-            own_guards: own_guards.collect(),
             comments: Comments::new(&file.comments),
             out: String::new(),
             depth: 0,

@@ -1,12 +1,9 @@
 //! Builds expressions from the grammar's pairs.
 
-use std::ops::Range;
-
 use pest::iterators::Pair;
 
 use super::builder::AstBuilder;
 use super::{Rule, text};
-use crate::catalogue::Function;
 use crate::codes::Code;
 use crate::diagnostic::Diagnostic;
 use crate::expr::{Expr, Op};
@@ -23,57 +20,22 @@ impl AstBuilder {
         build_tree(operands, &operators, span)
     }
 
-    /// The condition of `when` or `done when`. Edition 1 reads it as a list of guards and comparisons:
-    /// an `and` after a guard or at the start of a line ends one of them, even if an `or` follows.
+    /// The condition of `when` or `done when`. A step whose condition is misread runs although its
+    /// guard fails, so the author has to say how `and` and `or` group.
     pub(super) fn when_condition(&mut self, pair: Pair<'_, Rule>) -> Node<Expr> {
-        let span = self.span(&pair);
-        let terms = pair.clone().into_inner();
-        let terms: Vec<_> = terms.filter(|part| part.as_rule() == Rule::term).collect();
-        let starts_line = |at: usize| {
-            let between = terms[at].as_span().end()..terms[at + 1].as_span().start();
-            let before_and = terms[at].get_input()[between].trim_start_matches([' ', '\t', '\r']);
-            !before_and.starts_with("and")
-        };
-        let (operands, operators) = self.row(pair);
-
-        // `count(hosts)` may be a runbook's own guard, but `count(hosts) == 1` has the function.
-        let is_guard = |at: usize| {
-            let mut beside = operators.iter().take(at + 1).skip(at.saturating_sub(1));
-            let is_value = beside.any(|op| precedence(*op) > precedence(Op::And));
-            let operand = &operands[at].value;
-            is_guard_call(operand) && !(is_value && called_function(operand).is_some())
-        };
-
-        let mut entries = Vec::new();
-        let mut start = 0;
-        for (at, op) in operators.iter().enumerate() {
-            let follows_guard = at == start && is_guard(at);
-            if *op == Op::And && (follows_guard || starts_line(at)) {
-                entries.push(start..at);
-                start = at + 1;
-            }
+        let condition = self.expr(pair);
+        if let Some(mixed) = find_mixed_and_or(&condition) {
+            self.report(
+                Diagnostic::new(
+                    Code::MixedAndOr,
+                    "`and` and `or` are mixed without parentheses",
+                    mixed.span,
+                )
+                .label("can be read in two ways")
+                .help("add parentheses, as in `a and (b or c)` or `(a and b) or c`"),
+            );
         }
-        entries.push(start..operators.len());
-
-        // An `or` between guards, `on` and `where` can't be in such a list.
-        let is_entry = |entry: &Range<usize>| {
-            let operators = &operators[entry.clone()];
-            let has_guard = (entry.start..=entry.end).any(is_guard);
-            let selects_hosts = operators.iter().any(|op| matches!(op, Op::On | Op::Where));
-            let joins_guards = has_guard && operators.contains(&Op::Or);
-            !(selects_hosts || joins_guards)
-        };
-        if !operators.contains(&Op::Or) || !entries.iter().all(is_entry) {
-            return build_tree(operands, &operators, span);
-        }
-        let trees = entries.iter().map(|entry| {
-            build_tree(
-                operands[entry.start..=entry.end].to_vec(),
-                &operators[entry.clone()],
-                span,
-            )
-        });
-        build_tree(trees.collect(), &vec![Op::And; entries.len() - 1], span)
+        condition
     }
 
     /// The operands of an expression, and the operators between them.
@@ -261,20 +223,20 @@ impl AstBuilder {
     }
 }
 
-/// Whether this calls a guard, perhaps after `not`.
-pub(crate) fn is_guard_call(expr: &Expr) -> bool {
-    match expr {
-        Expr::Call(..) => called_function(expr).is_none_or(Function::is_newer_than_own_guards),
-        Expr::Not(inner) => is_guard_call(&inner.value),
-        _ => false,
+/// The first `or` that has an `and` beside it without parentheses.
+fn find_mixed_and_or(expr: &Node<Expr>) -> Option<&Node<Expr>> {
+    let is_bare_and = |side: &Node<Expr>| {
+        matches!(side.value, Expr::Binary(Op::And, ..)) && !is_operation_in_parentheses(side)
+    };
+    match &expr.value {
+        Expr::Binary(Op::Or, left, right) if is_bare_and(left) || is_bare_and(right) => Some(expr),
+        other => other.children().into_iter().find_map(find_mixed_and_or),
     }
 }
 
-fn called_function(expr: &Expr) -> Option<Function> {
-    match expr {
-        Expr::Call(name, _) => Function::parse(&name.value),
-        _ => None,
-    }
+/// The tree has no node for parentheses, but an expression's span includes them.
+pub(crate) fn is_operation_in_parentheses(expr: &Node<Expr>) -> bool {
+    matches!(&expr.value, Expr::Binary(_, left, _) if expr.span.start < left.span.start)
 }
 
 fn operator(text: &str) -> Op {

@@ -13,7 +13,7 @@ mod top_level;
 
 pub use builder::parse;
 pub(crate) use builder::{MAX_BYTES, parse_source};
-pub(crate) use expr::{is_guard_call, join, precedence};
+pub(crate) use expr::{is_operation_in_parentheses, join, precedence};
 pub(crate) use scanner::is_hidden;
 pub use step_cache::StepCache;
 pub(crate) use syntax_errors::ITEM_WORDS;

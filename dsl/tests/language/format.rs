@@ -104,23 +104,16 @@ runbook example {
 }
 
 #[test]
-fn shows_how_when_groups_guards_and_comparisons() {
-    for (written, meant) in [
-        ("no-alarm(m) and a or b", "no-alarm(m) and (a or b)"),
-        (
-            "not no-alarm(m) and a and b or c",
-            "not no-alarm(m) and (a and b or c)",
-        ),
-        ("a or b\n  and c", "(a or b) and c"),
-        ("a and b or c", "a and b or c"),
-        ("(no-alarm(m) and a) or b", "(no-alarm(m) and a) or b"),
-        (
-            "no-alarm(m) and a or writable(m)",
-            "(no-alarm(m) and a) or writable(m)",
-        ),
+fn keeps_the_parentheses_that_when_requires() {
+    for condition in [
+        "no-alarm(m) and (a or b)",
+        "(a and b) or c",
+        "a or (b and c) or d",
+        "not ((a and b) or c) and d",
+        "chosen((a and b) or c)",
+        "a and b on new or m",
     ] {
-        let out = formatted(&format!("runbook r {{\n  done when {written}\n}}\n"));
-        assert!(out.contains(&format!("done when {meant}\n")), "{out}");
-        assert_eq!(formatted(&out), out);
+        let out = formatted(&format!("runbook r {{\n  done when  {condition}\n}}\n"));
+        assert!(out.contains(&format!("done when {condition}\n")), "{out}");
     }
 }
