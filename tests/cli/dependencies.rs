@@ -23,7 +23,7 @@ const ALLOWED: [(&str, &[&str]); 22] = [
     ("host", &["etcd", "model", "pki", "text"]),
     ("inventory", &["model", "text"]),
     ("keys", &["kubernetes", "snapshot"]),
-    ("lsp", &["dsl", "model"]),
+    ("lsp", &["dsl", "model", "text"]),
     (
         "operations",
         &[

@@ -135,13 +135,17 @@ fn a_log_may_be_compressed_or_in_utf16() {
         encoder.write_all(bytes).unwrap();
         encoder.finish().unwrap()
     };
-    let little: Vec<_> = format!("\u{feff}{log}")
-        .encode_utf16()
-        .flat_map(u16::to_le_bytes)
-        .collect();
-    let big = log.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    let marked = format!("\u{feff}{log}");
+    let little: Vec<_> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let expected = piped(&["explain", "-"], log.as_bytes());
-    for input in [gzip(log.as_bytes()), gzip(&little), little, big] {
+    for input in [
+        gzip(log.as_bytes()),
+        gzip(&little),
+        little,
+        big,
+        marked.into_bytes(),
+    ] {
         assert_eq!(piped(&["explain"], &input), expected);
         assert_eq!(piped(&["explain", "-"], &input), expected);
     }

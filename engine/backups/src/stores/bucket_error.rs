@@ -4,6 +4,7 @@ use std::error::Error as StdError;
 use std::path::Path;
 
 use object_store::Error;
+use quick_xml::escape::unescape;
 
 use crate::error::BackupError;
 use crate::provider::Provider;
@@ -94,25 +95,13 @@ fn answer(error: &Error) -> (Option<String>, String) {
         if let Some(code) = element("Code") {
             let message = element("Message");
             let message = message.unwrap_or_else(|| "the server refused it".to_owned());
-            return (Some(code), unescape(message.trim_end_matches('.')));
+            let message = message.trim_end_matches('.');
+            let message = unescape(message).unwrap_or(message.into());
+            return (Some(code), message.into_owned());
         }
         match cause.source() {
             Some(source) => cause = source,
             None => return (None, text),
         }
     }
-}
-
-fn unescape(xml: &str) -> String {
-    let entities = [
-        ("&#34;", "\""),
-        ("&quot;", "\""),
-        ("&#39;", "'"),
-        ("&apos;", "'"),
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&amp;", "&"),
-    ];
-    let replace = |text: String, (entity, character): (&str, &str)| text.replace(entity, character);
-    entities.into_iter().fold(xml.to_owned(), replace)
 }

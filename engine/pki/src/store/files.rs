@@ -27,18 +27,14 @@ pub(super) fn read(path: &Path) -> Result<Option<String>, PkiError> {
         Err(e) => return Err(failed(e)),
     };
     let mut text = String::new();
-    let is_text = match file.take(LIMIT).read_to_string(&mut text) {
-        Ok(_) => !text.starts_with("-\0-\0"),
-        Err(error) if error.kind() == ErrorKind::InvalidData => false,
-        Err(error) => return Err(failed(error)),
-    };
-    if !is_text {
-        return Err(failed(std::io::Error::new(
+    match file.take(LIMIT).read_to_string(&mut text) {
+        Ok(_) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::InvalidData => Err(failed(std::io::Error::new(
             ErrorKind::InvalidData,
             "it is binary or UTF-16",
-        )));
+        ))),
+        Err(error) => Err(failed(error)),
     }
-    Ok(Some(text))
 }
 
 /// Replaces a file atomically. Missing directories are created with mode 0700.

@@ -127,18 +127,6 @@ fn ends_with_crash(log: &str) -> bool {
     false
 }
 
-/// Bitnami's scripts color their output.
-fn without_colors(line: &str) -> String {
-    let mut parts = line.split("\x1b[");
-    let start = parts.next().unwrap_or_default();
-    let rest = parts.map(|part| {
-        part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';')
-            .strip_prefix('m')
-            .unwrap_or(part)
-    });
-    [start].into_iter().chain(rest).collect()
-}
-
 fn parse(text: &str, now: Timestamp, pid: u32, filter: &LogFilter) -> LogFacts {
     let mut log = LogFacts::default();
     for line in text.lines().filter(|line| is_public(line)) {
@@ -153,7 +141,8 @@ fn parse(text: &str, now: Timestamp, pid: u32, filter: &LogFilter) -> LogFacts {
         } else if WITH_LEADER.iter().any(|text| said.contains(text)) {
             log.leaderless.clear();
         }
-        let text = escape_line(filter.redact(&without_colors(said)).as_bytes());
+        // Bitnami's scripts color their output.
+        let text = escape_line(filter.redact(&console::strip_ansi_codes(said)).as_bytes());
         if log_patterns().any(|pattern| said.contains(pattern)) {
             log.notable.push(text.clone());
         }
@@ -193,6 +182,13 @@ mod tests {
         let kept = last_errors(log, &filter).unwrap();
         let held = parse(&kept, Timestamp::UNIX_EPOCH, 0, &filter);
         assert_eq!(held.notable, ["panic: tocommit(9) is out of range"]);
+    }
+
+    #[test]
+    fn leaves_out_colors() {
+        let text = "2026-01-01T00:00:00Z \x1b[38;5;6metcd \x1b[0m==> Starting";
+        let log = parse(text, Timestamp::UNIX_EPOCH, 0, &LogFilter::default());
+        assert_eq!(log.tail, ["etcd ==> Starting"]);
     }
 
     #[test]

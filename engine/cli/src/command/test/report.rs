@@ -166,9 +166,5 @@ fn xml_lines(text: &str) -> String {
 }
 
 fn escape_xml(text: &str) -> String {
-    escape_lines(text)
-        .replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
-        .replace('"', "&quot;")
+    quick_xml::escape::escape(escape_lines(text)).into_owned()
 }
