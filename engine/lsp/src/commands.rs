@@ -6,6 +6,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use lsp_server::{Message, Notification, Request};
+use runbook_text::limited;
 use serde_json::{Value, json};
 
 use crate::document::Document;
@@ -74,9 +75,10 @@ impl Job {
         let sources = &workspace.analysis(document).sources;
         for open in workspace.documents.values() {
             let path = open.path();
-            let is_saved = |saved: String| saved.lines().eq(open.text.as_str().lines());
+            let edited = open.text.as_str().trim_start_matches('\u{feff}');
+            let is_saved = |saved: String| saved.lines().eq(edited.lines());
             if sources.iter().any(|source| source.name == path)
-                && !std::fs::read_to_string(&path).is_ok_and(is_saved)
+                && !limited::read_text(path.as_ref(), limited::SMALL_FILE).is_ok_and(is_saved)
             {
                 return Err(format!("save {path} first"));
             }

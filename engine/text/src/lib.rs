@@ -4,7 +4,7 @@
 //! - [`literal`] parses the literals of the runbook language.
 //! - [`invisible`] recognizes characters that a reader can't see.
 //! - [`mod@file`] replaces files atomically.
-//! - [`limited`] reads files up to a limit.
+//! - [`limited`] reads files up to a limit, and decodes text.
 //! - [`activity`] says how far long work is.
 //! - [`shell`] reads and quotes the text of programs.
 //! - [`suggest`] finds the name that was probably meant.

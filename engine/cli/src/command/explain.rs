@@ -16,6 +16,7 @@ use runbook_model::shell::quote;
 use runbook_operations::context::{Context, Failure, exit};
 use runbook_operations::inputs::library::jobs_named;
 use runbook_report::text::{escape, wrap_lines};
+use runbook_text::limited;
 use runbook_text::suggest;
 
 use super::CommandResult;
@@ -87,7 +88,7 @@ fn own_guards(name: &str, runbook_path: &[PathBuf]) -> String {
         .retain(|path| path.extension().is_some_and(|ending| ending == "etcdrb") && path.is_file());
     files.sort();
     let explanations = files.iter().filter_map(|path| {
-        let text = std::fs::read_to_string(path).ok()?;
+        let text = limited::read_text(path, limited::SMALL_FILE).ok()?;
         let file = path.strip_prefix(".").unwrap_or(path).to_string_lossy();
         explain_own_guard(name, &escape(&file), &text)
     });

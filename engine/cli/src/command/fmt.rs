@@ -57,8 +57,8 @@ pub fn run(args: &FmtArgs) -> CommandResult {
 
 fn read(file: &Path) -> Result<String, Failure> {
     if file == Path::new("-") {
-        let text =
-            limited::read_from(std::io::stdin(), limited::SMALL_FILE).and_then(limited::to_text);
+        let text = limited::read_from(std::io::stdin(), limited::SMALL_FILE)
+            .and_then(|bytes| Ok(limited::decode(&bytes)?));
         return text
             .map_err(|error| Failure::input(format!("cannot read standard input: {error}"), None));
     }

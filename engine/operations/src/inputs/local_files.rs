@@ -219,7 +219,7 @@ impl Files for LocalFiles {
     }
 
     fn text(&self, path: &str) -> Option<String> {
-        limited::read_text(Path::new(path), limited::SMALL_FILE).ok()
+        String::from_utf8(limited::read(Path::new(path), limited::SMALL_FILE).ok()?).ok()
     }
 
     fn public_text(&self, path: &str, limit: u64) -> Option<String> {

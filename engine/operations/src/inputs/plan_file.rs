@@ -33,11 +33,11 @@ pub fn looks_like_plan(path: &Path) -> bool {
     is_plan_file(&start_of(path))
 }
 
-/// Empty if the file can't be read.
+/// The start of a file, as UTF-8. Empty if the file can't be read.
 fn start_of(path: &Path) -> Vec<u8> {
     let mut start = Vec::new();
-    let _ = std::fs::File::open(path).and_then(|file| file.take(64).read_to_end(&mut start));
-    start
+    let _ = std::fs::File::open(path).and_then(|file| file.take(256).read_to_end(&mut start));
+    limited::decode_lossy(&start).into_owned().into_bytes()
 }
 
 fn read_text(path: &Path) -> Result<String, Failure> {

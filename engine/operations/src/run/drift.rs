@@ -20,7 +20,7 @@ use runbook_run::world::Observe as _;
 use runbook_text::limited;
 
 use crate::context::{Context, Failure, Notice, exit};
-use crate::inputs::library::{EMBEDDED, find, template};
+use crate::inputs::library::{EMBEDDED, embedded_text};
 use crate::inputs::request::RunbookRequest;
 use crate::plan::attempts::{Purpose, plan_until_ready};
 use crate::plan::forecast::add_figures;
@@ -74,7 +74,11 @@ impl DriftCheck<'_> {
     /// changes that they lead to are compared.
     fn compared(&self, sources: &[Source]) -> Vec<Source> {
         let may_differ = |s: &Source| self.is_of_other_version() && s.name.starts_with(EMBEDDED);
-        sources.iter().filter(|s| !may_differ(s)).cloned().collect()
+        sources
+            .iter()
+            .filter(|s| !may_differ(s))
+            .map(without_byte_order_mark)
+            .collect()
     }
 
     /// Refuses if a runbook or template has changed. Texts are compared without parsing: an edited
@@ -304,14 +308,19 @@ fn removes_member_first(plan: &Plan) -> bool {
     plan.sources.iter().any(|source| source.name == replace) && until_join.any(Action::is_on_host)
 }
 
+/// Plans up to 0.7 store a file's byte order mark as part of its text and its digest.
+pub(super) fn without_byte_order_mark(source: &Source) -> Source {
+    match source.text.strip_prefix('\u{feff}') {
+        Some(text) => source_file(&source.name, text),
+        None => source.clone(),
+    }
+}
+
 /// The current version of a source; none if it's gone.
 fn current(name: &str) -> Option<Source> {
     let text = match name.strip_prefix(EMBEDDED) {
         None => limited::read_text(name.as_ref(), limited::SMALL_FILE).ok()?,
-        Some(shipped) => match template(shipped, None) {
-            Some(found) => found.text,
-            None => find(name, &[]).ok()?.text,
-        },
+        Some(shipped) => embedded_text(shipped)?.to_owned(),
     };
     Some(source_file(name, &text))
 }

@@ -1,6 +1,7 @@
 //! Release archives on this machine. `etcd_archive` names a file, a directory or a glob pattern.
 
 use runbook_etcd::version::Version;
+use runbook_text::limited;
 
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::request::{FileDigest, Files};
@@ -121,7 +122,14 @@ pub(crate) fn verified_digest(
     let list = format!("{dir}/{CHECKSUMS}");
     let (expected, place) = match from_inventory {
         Some(sha256) => (Some(sha256.to_owned()), "the inventory".to_owned()),
-        None => (listed(&files.text(&list), name), quoted(&list)),
+        None => match files.text(&list) {
+            Some(text) => (listed(&text, name), quoted(&list)),
+            None if files.exists(&list) => {
+                let why = format!("{} can't be read as UTF-8 text", quoted(&list));
+                return Err(error(why).into());
+            }
+            None => (None, quoted(&list)),
+        },
     };
     match expected {
         Some(expected) if expected == digest.sha256 => Ok(digest),
@@ -139,9 +147,11 @@ pub(crate) fn verified_digest(
 }
 
 /// A file's checksum in the output of `sha256sum`.
-fn listed(list: &Option<String>, name: &str) -> Option<String> {
-    let lines = list.iter().flat_map(|text| text.lines());
-    let mut entries = lines.filter_map(|line| line.split_once(char::is_whitespace));
+fn listed(list: &str, name: &str) -> Option<String> {
+    let list = limited::decode_lossy(list.as_bytes());
+    let mut entries = list
+        .lines()
+        .filter_map(|line| line.split_once(char::is_whitespace));
     let is_own = |file: &str| file.trim_start_matches([' ', '*']) == name;
     let (sha256, _) = entries.find(|(_, file)| is_own(file.trim_end()))?;
     Some(sha256.to_ascii_lowercase())

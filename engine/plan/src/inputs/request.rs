@@ -60,7 +60,7 @@ pub trait Files {
         Ok(())
     }
 
-    /// The text of a file; none if it can't be read.
+    /// The text of a file, byte for byte as a host gets it; none if it can't be read, or isn't UTF-8.
     fn text(&self, path: &str) -> Option<String>;
 
     /// The text of a file that all users may read, if it has at most `limit` bytes.

@@ -7,6 +7,7 @@ use runbook_model::cluster::SilentCause;
 use runbook_model::host::{MemberSpec, Scheme};
 use runbook_pki::layout::Layout;
 use runbook_pki::{CertificateFault, SigningKey, Trust, certificates, inspect_der};
+use runbook_text::limited;
 use rustls::pki_types::CertificateDer;
 use secrecy::{ExposeSecret as _, SecretString};
 
@@ -246,7 +247,7 @@ pub(crate) fn inventory_user(spec: &MemberSpec) -> Result<Option<EtcdUser>, Cred
         path: PathBuf::from(file),
         source,
     };
-    let text = std::fs::read_to_string(file).map_err(unreadable)?;
+    let text = limited::read_text(Path::new(file), limited::SMALL_FILE).map_err(unreadable)?;
     let password = text.lines().next().unwrap_or_default();
     if password.is_empty() {
         return Err(unreadable(std::io::Error::other("its first line is empty")));

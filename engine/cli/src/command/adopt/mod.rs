@@ -15,6 +15,7 @@ use runbook_model::cluster::MemberProbe;
 use runbook_model::facts::HostError;
 use runbook_model::pod::KubectlFault;
 use runbook_operations::cluster::observe::denied_access;
+use runbook_text::limited;
 
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::view::View;
@@ -165,10 +166,9 @@ const CLUSTER: &str = "etcd_cluster=";
 
 /// An inventory without the cluster's name, which the hosts don't decide.
 fn read_existing(path: &Path) -> Result<Option<String>, Failure> {
-    match std::fs::read(path) {
-        Ok(bytes) => Ok(Some(
-            String::from_utf8_lossy(&bytes)
-                .split_inclusive('\n')
+    match limited::read_text(path, limited::INVENTORY) {
+        Ok(text) => Ok(Some(
+            text.split_inclusive('\n')
                 .filter(|line| !line.starts_with(CLUSTER))
                 .collect(),
         )),

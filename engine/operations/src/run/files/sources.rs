@@ -3,11 +3,13 @@
 use runbook_model::plan::{Plan, Source};
 use runbook_plan::source_file;
 use runbook_report::text::escape;
+use runbook_text::limited;
 
 use super::RunFiles;
 use crate::context::{Failure, exit};
 use crate::inputs::library;
 use crate::inputs::library::EMBEDDED;
+use crate::run::drift::without_byte_order_mark;
 
 impl RunFiles<'_> {
     /// The operator must have the runbook that the hosts' plan claims to come from.
@@ -28,12 +30,13 @@ impl RunFiles<'_> {
             None => {
                 let files = self.files_named_like(&source.name).into_iter();
                 let texts: Vec<_> = files
-                    .filter_map(|f| std::fs::read_to_string(f).ok())
+                    .filter_map(|f| limited::read_text(&f, limited::SMALL_FILE).ok())
                     .collect();
                 let help = "run this in a checkout of the commit that the run was started from";
                 (texts, help.to_owned())
             }
         };
+        let source = without_byte_order_mark(source);
         let is_same = |text: &String| source_file(&source.name, text).sha256 == source.sha256;
         let message = match texts.as_slice() {
             texts if texts.iter().any(is_same) => return Ok(()),
