@@ -6,6 +6,7 @@ use std::path::Path;
 use age::armor::ArmoredReader;
 use age::stream::StreamWriter;
 use age::{DecryptError, Decryptor, Encryptor, Identity, IdentityFile, Recipient, ssh, x25519};
+use runbook_text::limited;
 
 use crate::error::BackupError;
 use crate::keys::BackupKeys;
@@ -92,19 +93,30 @@ pub(crate) fn check_identity(file: &Path, keys: &BackupKeys) -> Result<(), Backu
 
 /// Reads a file that `age-keygen` or `ssh-keygen` wrote, or that `age -p` has encrypted.
 fn identities(file: &Path, keys: &BackupKeys) -> Result<Identities, BackupError> {
-    let mut content = runbook_text::limited::read(file, runbook_text::limited::SMALL_FILE)
-        .map_err(|error| BackupError::file("read", file, error))?;
+    let unreadable = |error| BackupError::file("read", file, error);
+    let decode = |bytes: &[u8]| match limited::decode(bytes) {
+        Ok(text) => Ok(text.into_bytes()),
+        Err(error) => Err(unreadable(error.into())),
+    };
     let no_key = |why| BackupError::NoPrivateKey {
         path: file.to_owned(),
         why,
     };
+
+    let mut content = limited::read(file, limited::SMALL_FILE).map_err(unreadable)?;
+    // Without `--armor`, `age -p` writes a binary file.
+    if !content.starts_with(BINARY) {
+        content = decode(&content)?;
+    }
     if is_encrypted(&content) {
-        content = keys.unlocked.age_files.unlock(file, keys, |passphrase| {
+        let plain = keys.unlocked.age_files.unlock(file, keys, |passphrase| {
             let mut key = age::scrypt::Identity::new(passphrase);
             key.set_max_work_factor(MAX_WORK_FACTOR);
             age::decrypt(&key, &content).ok()
         })?;
+        content = decode(&plain)?;
     }
+
     if content.starts_with(b"-----BEGIN ") {
         let key = ssh::Identity::from_buffer(BufReader::new(&content[..]), None);
         let key = match key {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use age::secrecy::SecretString;
+use runbook_text::limited;
 
 use crate::error::BackupError;
 use crate::keys::BackupKeys;
@@ -44,11 +45,11 @@ impl<K: Clone> KeysByFile<K> {
         if let Some(key) = unlocked.get(file) {
             return Ok(key.clone());
         }
-        let attempt = |passphrase| {
-            decrypt(passphrase).ok_or_else(|| BackupError::WrongPassphrase(file.to_owned()))
-        };
+        let wrong = || BackupError::WrongPassphrase(file.to_owned());
         let with_file = match &keys.passphrase_file {
-            Some(path) => first_line(path).and_then(attempt),
+            Some(path) => passphrases(path).and_then(|passphrases| {
+                passphrases.into_iter().find_map(&decrypt).ok_or_else(wrong)
+            }),
             None => Err(BackupError::NoPassphrase(file.to_owned())),
         };
         let key = with_file.or_else(|error| {
@@ -57,15 +58,25 @@ impl<K: Clone> KeysByFile<K> {
                 .ask_passphrase
                 .as_ref()
                 .and_then(|operator| operator.ask(&prompt));
-            attempt(answer.ok_or(error)?.expose().into())
+            decrypt(answer.ok_or(error)?.expose().into()).ok_or_else(wrong)
         })?;
         unlocked.insert(file.to_owned(), key.clone());
         Ok(key)
     }
 }
 
-fn first_line(path: &Path) -> Result<SecretString, BackupError> {
-    let text = runbook_text::limited::read_text(path, runbook_text::limited::SMALL_FILE);
-    let text = text.map_err(|error| BackupError::file("read", path, error))?;
-    Ok(text.lines().next().unwrap_or_default().into())
+/// The file's first line. If it has a byte order mark, then also the line with that mark: a key that
+/// was made with `ssh-keygen -N "$(cat FILE)"` needs it, and may be the only one for stored backups.
+fn passphrases(path: &Path) -> Result<Vec<SecretString>, BackupError> {
+    let unreadable = |error| BackupError::file("read", path, error);
+    let bytes = limited::read(path, limited::SMALL_FILE).map_err(unreadable)?;
+    let text = limited::decode(&bytes).map_err(|error| unreadable(error.into()))?;
+
+    let undecoded = str::from_utf8(&bytes).ok().filter(|raw| *raw != text);
+    let first_line = |text: &str| text.lines().next().unwrap_or_default().into();
+    Ok([&*text]
+        .into_iter()
+        .chain(undecoded)
+        .map(first_line)
+        .collect())
 }

@@ -37,10 +37,10 @@ impl Signers {
         let Some(path) = &keys.signers else {
             return Ok(None);
         };
-        let text = limited::read(path, limited::SMALL_FILE);
+        let text = limited::read_text(path, limited::SMALL_FILE);
         let text = text.map_err(|error| BackupError::file("read", path, error))?;
         let mut signers = Vec::new();
-        for (index, line) in String::from_utf8_lossy(&text).lines().enumerate() {
+        for (index, line) in text.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
@@ -212,7 +212,7 @@ pub(crate) fn signing_key(
             None => Ok(None),
         };
     };
-    let text = limited::read(path, limited::SMALL_FILE)
+    let text = limited::read_text(path, limited::SMALL_FILE)
         .map_err(|error| BackupError::file("read", path, error))?;
     let no_key = |why| BackupError::NoPrivateKey {
         path: path.clone(),

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use object_store::aws::AmazonS3ConfigKey as Setting;
+use runbook_text::limited;
 
 use crate::aws_login::ProgramLogin;
 use crate::error::BackupError;
@@ -45,7 +46,7 @@ impl AwsProfile {
             let Some(path) = variable(file).map(local_path).or_else(home) else {
                 continue;
             };
-            match std::fs::read_to_string(&path) {
+            match limited::read_text(&path, limited::SMALL_FILE) {
                 Ok(text) => profile
                     .add(&text, &name)
                     .map_err(|line| BackupError::InvalidProfile { path, line })?,
@@ -112,7 +113,7 @@ impl AwsProfile {
         let mut is_in_profile = false;
         // The indentation of a key without a value, such as `s3 =`. Deeper lines belong to that key.
         let mut block = None;
-        for (index, whole) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        for (index, whole) in text.lines().enumerate() {
             let (line, indent) = (whole.trim(), whole.len() - whole.trim_start().len());
             if line.is_empty()
                 || line.starts_with(['#', ';'])

@@ -13,6 +13,7 @@ use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::{
     Certificate, ClientConfigKey, ClientOptions, CredentialProvider, ObjectStore, RetryConfig,
 };
+use runbook_text::limited;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::aws_profile::AwsProfile;
@@ -167,7 +168,10 @@ fn s3_options(profile: &AwsProfile) -> Result<ClientOptions, BackupError> {
     let mut options = client_options("AWS_");
     if let Some(file) = profile.ca_bundle() {
         let read = || {
-            let certificates = Certificate::from_pem_bundle(&std::fs::read(&file)?);
+            // The comments between certificates may have any encoding.
+            let bundle = limited::read(&file, limited::SMALL_FILE)?;
+            let certificates =
+                Certificate::from_pem_bundle(limited::decode_lossy(&bundle).as_bytes());
             let certificates = certificates.map_err(io::Error::other)?;
             match certificates.is_empty() {
                 true => Err(io::Error::other("it has no certificate")),
