@@ -45,8 +45,8 @@ pub enum ProblemKind {
     },
     #[error("cannot be read: {reason}")]
     Unreadable { reason: String },
-    #[error("the text is not UTF-8")]
-    NotUtf8,
+    #[error("{0}")]
+    NotUtf8(runbook_text::limited::NotUtf8),
     #[error("`{path}` contains no inventory files")]
     EmptyDirectory { path: String },
     #[error("{what} are not supported")]
@@ -232,7 +232,7 @@ impl ProblemKind {
         match self {
             Self::NotFound { .. } => "not_found",
             Self::Unreadable { .. } => "unreadable",
-            Self::NotUtf8 => "not_text",
+            Self::NotUtf8(_) => "not_text",
             Self::EmptyDirectory { .. } => "empty_directory",
             Self::Unsupported { .. } => "unsupported",
             Self::Script { .. } => "script",
@@ -344,7 +344,7 @@ impl ProblemKind {
             }
             Self::NoInventory => "check that it's the right file",
             Self::LongLine => "move large values to `host_vars`",
-            Self::NotUtf8 => "save the file as UTF-8",
+            Self::NotUtf8(_) => "save the file as UTF-8",
             Self::EmptyDirectory { .. } => {
                 "hidden files and files ending in ~ .bak .cfg .md .orig .retry .rpm .rst .swp .txt are skipped"
             }

@@ -84,25 +84,44 @@ impl InventoryFiles for StdFiles {
 }
 
 impl StdFiles {
-    /// The password in a file, or the one that it prints if it's a program. A program may ask for
-    /// something on the terminal.
+    /// The password for a login or for sudo, from a file or a program.
     ///
     /// # Errors
-    /// There is no password.
-    pub fn read_password(&self, path: &Path, arguments: &[&str]) -> Result<Vec<u8>, FileError> {
-        let mut bytes = self.read(path)?;
-        if self.is_executable(path) && is_program(&bytes) {
-            let mut command = Command::new(self.absolute(path));
-            let output = self.finish(command.args(arguments).stdout(Stdio::piped()).spawn()?)?;
-            if output.status != Some(0) {
-                return Err(FileError("the program failed".to_owned()));
-            }
-            bytes = output.stdout;
+    /// There is no password, or it isn't text.
+    pub fn read_login_password(&self, path: &Path) -> Result<String, FileError> {
+        let text = limited::decode(&self.read_or_run(path, &[])?);
+        let text = text.map_err(|error| FileError(error.to_string()))?;
+        match text.trim_ascii() {
+            "" => Err(empty_password()),
+            password => Ok(password.to_owned()),
         }
-        match bytes.trim_ascii() {
-            [] => Err(FileError("the password is empty".to_owned())),
+    }
+
+    /// A vault's password isn't decoded, because Ansible derives the key from these very bytes.
+    pub(crate) fn read_vault_password(
+        &self,
+        path: &Path,
+        arguments: &[&str],
+    ) -> Result<Vec<u8>, FileError> {
+        match self.read_or_run(path, arguments)?.trim_ascii() {
+            [] => Err(empty_password()),
             password => Ok(password.to_vec()),
         }
+    }
+
+    /// The content of a file, or what it prints if it's a program. A program may ask for something
+    /// on the terminal.
+    fn read_or_run(&self, path: &Path, arguments: &[&str]) -> Result<Vec<u8>, FileError> {
+        let bytes = self.read(path)?;
+        if !self.is_executable(path) || !is_program(&bytes) {
+            return Ok(bytes);
+        }
+        let mut command = Command::new(self.absolute(path));
+        let output = self.finish(command.args(arguments).stdout(Stdio::piped()).spawn()?)?;
+        if output.status != Some(0) {
+            return Err(FileError("the program failed".to_owned()));
+        }
+        Ok(output.stdout)
     }
 
     /// Collects a program's output until it exits, up to the time limit.
@@ -168,6 +187,10 @@ impl StdFiles {
             self.script_limit.as_secs_f32()
         ))
     }
+}
+
+fn empty_password() -> FileError {
+    FileError("the password is empty".to_owned())
 }
 
 fn piped(command: &mut Command) -> &mut Command {

@@ -39,7 +39,12 @@ impl VaultError {
     pub const fn help(&self) -> &'static str {
         match self {
             Self::Damaged(_) => "check it with `ansible-vault view`",
-            _ => "pass its password with `--vault-password-file FILE`, or -J to enter it",
+            Self::WrongPassword(_) => {
+                "pass the right password; as in Ansible, a password file is used byte for byte, so save it as UTF-8 without a byte order mark"
+            }
+            Self::NoPassword | Self::Unreadable(_) => {
+                "pass its password with `--vault-password-file FILE`, or -J to enter it"
+            }
         }
     }
 }
@@ -111,7 +116,7 @@ impl VaultId {
         } else {
             &[]
         };
-        let password = StdFiles::default().read_password(path, arguments);
+        let password = StdFiles::default().read_vault_password(path, arguments);
         password
             .map(SecretSlice::from)
             .map_err(|error| format!("{}: {error}", self.describe()))

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 
 use super::builder::InventoryBuilder;
 use super::script;
+use runbook_text::limited::decode_lossy;
+
 use crate::context::Context;
 use crate::files::InventoryFiles;
 use crate::problem::{Location, Problem};
@@ -50,7 +52,7 @@ pub fn read(
     builder: &mut InventoryBuilder,
 ) -> Option<Result<(), Problem>> {
     let contents = || sources.iter().filter_map(|path| files.read(path).ok());
-    let has = |word| contents().any(|bytes| String::from_utf8_lossy(&bytes).contains(word));
+    let has = |word| contents().any(|bytes| decode_lossy(&bytes).contains(word));
     let mut arguments = vec!["--list".to_owned(), "--export".to_owned()];
     arguments.extend(
         sources

@@ -7,6 +7,8 @@ use super::builder::InventoryBuilder;
 use super::text::read_text;
 use super::walk::Walk;
 use super::{groups, ini_inventory, plugins, script, vars_files, yaml_inventory};
+use runbook_text::limited::decode_lossy;
+
 use crate::context::{Context, join};
 use crate::files::{InventoryFiles, PathKind, is_program};
 use crate::inventory::{Inventory, MEMBER_GROUP};
@@ -213,7 +215,7 @@ fn is_stray(source: &Source, files: &dyn InventoryFiles, context: &Context) -> b
                 .any(|w| word.starts_with(w))
     };
     if is_program(&bytes) && files.is_executable(&source.path)
-        || String::from_utf8_lossy(&bytes).lines().any(is_typical)
+        || decode_lossy(&bytes).lines().any(is_typical)
     {
         return false;
     }

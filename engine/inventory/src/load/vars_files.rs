@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use super::builder::InventoryBuilder;
-use super::text::{decode, read_bytes};
+use super::text::{open, read_decoded};
 use super::yaml_inventory::{value_span, wrong_type};
 use crate::files::{FileError, InventoryFiles, PathKind};
 use crate::problem::{InputText, Location, Problem};
@@ -24,7 +24,7 @@ pub struct VarsFile {
     path: PathBuf,
     layer: Layer,
     /// A vault is only opened once a variable of one of its hosts is needed.
-    vault: Vec<u8>,
+    vault: String,
     vars: OnceLock<Result<Vars, Problem>>,
 }
 
@@ -42,7 +42,7 @@ impl VarsFile {
         Arc::new(Self {
             path: path.to_owned(),
             layer: layer.clone(),
-            vault: Vec::new(),
+            vault: String::new(),
             vars: Err(problem).into(),
         })
     }
@@ -53,12 +53,12 @@ impl VarsFile {
         files: &dyn InventoryFiles,
         warnings: &mut Vec<Problem>,
     ) -> Self {
-        let (vault, vars) = match read_bytes(&path, files) {
-            Ok(bytes) if is_vault(&bytes) => (bytes, OnceLock::new()),
-            bytes => {
-                let input = bytes.and_then(|bytes| decode(&path, bytes, &Vaults::default()));
+        let (vault, vars) = match read_decoded(&path, files) {
+            Ok(text) if is_vault(text.as_bytes()) => (text, OnceLock::new()),
+            text => {
+                let input = text.and_then(|text| open(&path, text, &Vaults::default()));
                 let vars = input.and_then(|input| parse_vars(&input, layer, warnings));
-                (Vec::new(), vars.into())
+                (String::new(), vars.into())
             }
         };
         let layer = layer.clone();
@@ -71,11 +71,11 @@ impl VarsFile {
     }
 
     pub fn vars(&self, vaults: &Vaults) -> Result<&Vars, &Problem> {
-        let open = || {
-            let input = decode(&self.path, self.vault.clone(), vaults)?;
+        let read = || {
+            let input = open(&self.path, self.vault.clone(), vaults)?;
             parse_vars(&input, &self.layer, &mut Vec::new())
         };
-        self.vars.get_or_init(open).as_ref()
+        self.vars.get_or_init(read).as_ref()
     }
 }
 

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use regex::Regex;
 
 use super::text::is_key_file;
+use runbook_text::limited::decode_lossy;
+
 use crate::config::AnsibleConfig;
 use crate::files::{InventoryFiles, PathKind};
 use crate::problem::{Location, Problem};
@@ -107,7 +109,9 @@ fn is_own_data(path: &Path, kind: PathKind, files: &dyn InventoryFiles) -> bool 
     let is_backup_file = |name: &String| name.starts_with("snapshot.db");
     let is_backup_name = |name: &str| name.starts_with("pruned-") || name.contains("Z-r");
     match kind {
-        PathKind::File => files.read(path).is_ok_and(|bytes| is_key_file(&bytes)),
+        PathKind::File => files
+            .read(path)
+            .is_ok_and(|bytes| is_key_file(&decode_lossy(&bytes))),
         PathKind::Dir => {
             path.file_name()
                 .and_then(|name| name.to_str())

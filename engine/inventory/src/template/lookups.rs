@@ -137,6 +137,12 @@ impl Template<'_> {
             text =
                 evaluation.decrypt(&text, format!("the file `{}`", printable(name)), self.place)?;
         }
+        // Ansible keeps the mark. A password that is set from this value would then differ from the
+        // one that `etcd_password_file` reads from the same file.
+        if text.starts_with('\u{feff}') {
+            let what = "a lookup of a file with a byte order mark (save it as plain UTF-8)";
+            return Err(Fault::Unsupported(what.to_owned()));
+        }
         let text = if options.or("rstrip", true).int()? != 0 {
             text.trim_end()
         } else {

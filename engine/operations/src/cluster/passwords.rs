@@ -112,10 +112,8 @@ struct PasswordFiles(Mutex<BTreeMap<PathBuf, Result<SecretText, String>>>);
 
 /// The file may be a pipe, or a program that asks for something.
 fn read_once(file: &Path, context: &Context) -> Result<SecretText, String> {
-    let read = || match StdFiles::default().read_password(file, &[]) {
-        Ok(bytes) => Ok(SecretText::new(
-            String::from_utf8_lossy(&bytes).into_owned(),
-        )),
+    let read = || match StdFiles::default().read_login_password(file) {
+        Ok(password) => Ok(SecretText::new(password)),
         Err(error) => Err(format!(
             "there is no password in `{}`: {error}",
             file.display()
