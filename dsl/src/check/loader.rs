@@ -8,8 +8,8 @@ pub trait Loader {
     fn template(&self, name: &str) -> Result<SourceText, LoaderError>;
 
     /// The template that a library or another runbook brings along, if it has one of this name.
-    fn template_beside(&self, _name: &str, _file: &str) -> Option<SourceText> {
-        None
+    fn template_beside(&self, _name: &str, _file: &str) -> Result<Option<SourceText>, LoaderError> {
+        Ok(None)
     }
 
     /// Loads a file such as `lib/members.etcdrb`, imported by the file `from`. Looks below that

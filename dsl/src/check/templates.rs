@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checker::Checker;
+use super::loader::LoaderError;
 use super::scope::{Symbol, SymbolKind};
 use super::shell::Variable;
 use super::template_calls::unknown_calls;
@@ -47,14 +48,24 @@ impl Checker<'_> {
         let source = match self.load_template(name) {
             Ok(source) => source,
             Err(error) => {
+                let (label, help) = match error {
+                    LoaderError::NotFound { .. } => (
+                        "no such template",
+                        "put templates in `templates/` next to the runbook",
+                    ),
+                    LoaderError::Unreadable { .. } => (
+                        "can't be read",
+                        "a template must be a readable file of UTF-8 text",
+                    ),
+                };
                 self.report(
                     Diagnostic::new(
                         Code::TemplateMissing,
                         format!("template `{name}`: {error}"),
                         usage.span,
                     )
-                    .label("no such template")
-                    .help("put templates in `templates/` next to the runbook"),
+                    .label(label)
+                    .help(help),
                 );
                 return Vec::new();
             }
@@ -140,18 +151,21 @@ impl Checker<'_> {
     }
 
     /// The template next to the current file. The runbook's own templates replace a library's.
-    pub(super) fn brought_template(&self, name: &str) -> Option<crate::checked::SourceText> {
+    pub(super) fn brought_template(
+        &self,
+        name: &str,
+    ) -> Result<Option<crate::checked::SourceText>, LoaderError> {
         let beside = |file: usize| self.loader.template_beside(name, &self.sources[file].name);
         let is_library = self.program.runbook(self.current_file).is_none();
-        if self.current_file == 0 || is_library && beside(0).is_some() {
-            return None;
+        if self.current_file == 0 || (is_library && beside(0)?.is_some()) {
+            return Ok(None);
         }
         beside(self.current_file)
     }
 
-    fn load_template(&mut self, name: &str) -> Result<usize, super::loader::LoaderError> {
+    fn load_template(&mut self, name: &str) -> Result<usize, LoaderError> {
         let found = self
-            .brought_template(name)
+            .brought_template(name)?
             .map_or_else(|| self.loader.template(name), Ok)?;
         if let Some(index) = self.sources.iter().position(|s| *s == found) {
             return Ok(index);

@@ -52,7 +52,7 @@ impl Checker<'_> {
         // Two libraries may have templates of the same name.
         if let Some(template) = arguments.get_mut("template")
             && let Some(found) =
-                crate::parse::plain(template).and_then(|name| self.brought_template(&name))
+                crate::parse::plain(template).and_then(|name| self.brought_template(&name).ok()?)
         {
             template.value = Expr::Text(vec![TextPart::Literal(found.name)]);
         }

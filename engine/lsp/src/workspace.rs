@@ -131,7 +131,7 @@ impl Loader for EditorLoader<'_> {
         self.saved.template(name)
     }
 
-    fn template_beside(&self, name: &str, file: &str) -> Option<SourceText> {
+    fn template_beside(&self, name: &str, file: &str) -> Result<Option<SourceText>, LoaderError> {
         self.saved.template_beside(name, file)
     }
 

@@ -229,23 +229,23 @@ fn stays_inside(path: &str) -> bool {
 }
 
 /// Finds a template: next to the runbook (in `templates/` or the same directory), or embedded.
-pub fn template(name: &str, dir: Option<&Path>) -> Option<SourceFile> {
+///
+/// # Errors
+/// It exists but can't be read.
+pub fn template(name: &str, dir: Option<&Path>) -> Result<Option<SourceFile>, LookupError> {
     if !stays_inside(name) {
-        return None;
+        return Ok(None);
     }
-    dir.into_iter()
-        .flat_map(|dir| [dir.join("templates").join(name), dir.join(name)])
-        .find_map(|path| read(&path).ok())
-        .or_else(|| {
-            TEMPLATES
-                .iter()
-                .find(|s| s.name == name)
-                .map(|s| SourceFile {
-                    name: format!("{EMBEDDED}{}", s.name),
-                    text: s.text.to_owned(),
-                    dir: None,
-                })
+    let templates = dir.map(|dir| dir.join("templates"));
+    let own = first_in(templates.as_deref().into_iter().chain(dir), name)?;
+    Ok(own.or_else(|| {
+        let shipped = TEMPLATES.iter().find(|s| s.name == name)?;
+        Some(SourceFile {
+            name: format!("{EMBEDDED}{name}"),
+            text: shipped.text.to_owned(),
+            dir: None,
         })
+    }))
 }
 
 #[cfg(test)]
@@ -299,14 +299,9 @@ mod tests {
 
     #[test]
     fn refuses_templates_outside_the_directory() {
-        assert!(template("etcd.conf.j2", None).is_some());
-        assert!(
-            template(
-                "../playbooks/templates/etcd.conf.j2",
-                Some(std::path::Path::new("/"))
-            )
-            .is_none()
-        );
-        assert!(template("/etc/passwd", Some(std::path::Path::new("/"))).is_none());
+        let exists = |name| template(name, Some("/".as_ref())).unwrap().is_some();
+        assert!(exists("etcd.conf.j2"));
+        assert!(!exists("../playbooks/templates/etcd.conf.j2"));
+        assert!(!exists("/etc/passwd"));
     }
 }

@@ -50,7 +50,7 @@ impl FileLoader {
 
 impl Loader for FileLoader {
     fn template(&self, name: &str) -> Result<SourceText, LoaderError> {
-        match template(name, self.dir.as_deref()) {
+        match template(name, self.dir.as_deref()).map_err(|error| unreadable(name, error))? {
             Some(found) => Ok(SourceText {
                 name: found.name,
                 text: found.text,
@@ -70,12 +70,13 @@ impl Loader for FileLoader {
         }
     }
 
-    fn template_beside(&self, name: &str, file: &str) -> Option<SourceText> {
-        let found = template(
-            name,
-            Path::new(file).parent().filter(|_| !is_embedded(file)),
-        )?;
-        (!is_embedded(&found.name)).then(|| source_text(&found))
+    fn template_beside(&self, name: &str, file: &str) -> Result<Option<SourceText>, LoaderError> {
+        let dir = Path::new(file).parent().filter(|_| !is_embedded(file));
+        let found = template(name, dir).map_err(|error| unreadable(name, error))?;
+        Ok(found
+            .as_ref()
+            .filter(|found| !is_embedded(&found.name))
+            .map(source_text))
     }
 
     fn import(&self, path: &str, from: &str) -> Result<SourceText, LoaderError> {
@@ -94,16 +95,17 @@ impl Loader for FileLoader {
                     .collect();
                 Err(LoaderError::NotFound { looked_in })
             }
-            Err(LookupError::Unreadable { path, source }) => Err(LoaderError::Unreadable {
-                path,
-                reason: source.to_string(),
-            }),
-            Err(other) => Err(LoaderError::Unreadable {
-                path: path.to_owned(),
-                reason: other.to_string(),
-            }),
+            Err(error) => Err(unreadable(path, error)),
         }
     }
+}
+
+fn unreadable(name: &str, error: LookupError) -> LoaderError {
+    let (path, reason) = match error {
+        LookupError::Unreadable { path, source } => (path, source.to_string()),
+        LookupError::NotFound { .. } => (name.to_owned(), error.to_string()),
+    };
+    LoaderError::Unreadable { path, reason }
 }
 
 fn is_embedded(name: &str) -> bool {
