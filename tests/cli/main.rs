@@ -21,6 +21,7 @@ mod disasters;
 mod documents;
 mod dry_run;
 mod editors;
+mod encodings;
 #[path = "../support/environment.rs"]
 mod environment;
 mod etcd_verbs;

@@ -202,6 +202,78 @@ fn unlocks_keys_with_a_passphrase() {
     assert!(matches!(error, BackupError::NotARecipient(_)), "{error}");
 }
 
+/// Saves a file again with a byte order mark: in UTF-8, and in UTF-16.
+pub const WINDOWS: [fn(&Path); 2] = [
+    |file| fs::write(file, marked(file)).unwrap(),
+    |file| {
+        let bytes: Vec<_> = marked(file)
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect();
+        fs::write(file, bytes).unwrap();
+    },
+];
+
+fn marked(file: &Path) -> String {
+    format!(
+        "\u{feff}{}",
+        fs::read_to_string(file).unwrap().replace('\n', "\r\n")
+    )
+}
+
+#[runbook_test::needs(tools)]
+#[test]
+fn opens_keys_and_passphrases_that_windows_saved() {
+    for save_again in WINDOWS {
+        let mut keys = Keys::new();
+        keys.add_ssh("ed25519", "sésame");
+        let backups = keys.store(&keys.public);
+        add(&backups, "2026-12-17T10:00:00Z", 7).unwrap();
+        let backup = backups.choose(&Wanted::Latest, now()).unwrap().backup;
+        let passphrase = keys.dir.path().join("passphrase");
+        fs::write(&passphrase, "sésame\n").unwrap();
+        save_again(&passphrase);
+        keys.files.iter().for_each(|file| save_again(file));
+
+        // `age -p` keeps the bytes of the file that it encrypts, and writes no text.
+        let mut lock = age::scrypt::Recipient::new("sésame".into());
+        lock.set_work_factor(2);
+        let locked = keys.dir.path().join("locked.age");
+        let content = age::encrypt(&lock, &fs::read(&keys.files[0]).unwrap());
+        fs::write(&locked, content.unwrap()).unwrap();
+
+        for identity in keys.files.iter().chain([&locked]) {
+            assert_eq!(read_locked(&backup.path, identity, &passphrase), CONTENT);
+        }
+    }
+}
+
+#[runbook_test::needs(tools)]
+#[test]
+fn opens_a_key_whose_passphrase_includes_the_byte_order_mark() {
+    let mut keys = Keys::new();
+    keys.add_ssh("ed25519", "\u{feff}sesame");
+    let backups = keys.store(&keys.public);
+    add(&backups, "2026-12-17T10:00:00Z", 7).unwrap();
+    let backup = backups.choose(&Wanted::Latest, now()).unwrap().backup;
+    let passphrase = keys.dir.path().join("passphrase");
+    fs::write(&passphrase, "\u{feff}sesame\n").unwrap();
+
+    assert_eq!(
+        read_locked(&backup.path, &keys.files[3], &passphrase),
+        CONTENT
+    );
+}
+
+fn read_locked(path: &Path, identity: &Path, passphrase: &Path) -> Vec<u8> {
+    let keys = BackupKeys {
+        identity: Some(identity.to_owned()),
+        passphrase_file: Some(passphrase.to_owned()),
+        ..BackupKeys::default()
+    };
+    fs::read(PlainSnapshot::open(path, &keys).unwrap().path()).unwrap()
+}
+
 #[runbook_test::needs(tools)]
 #[test]
 fn keeps_a_plain_and_an_encrypted_backup_of_the_same_second() {

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use runbook_backups::{BackupError, BackupKeys, Backups, Manifest, PlainSnapshot, Wanted};
 use tempfile::TempDir;
 
-use crate::encryption::run;
+use crate::encryption::{WINDOWS, run};
 use crate::{add_content, add_from, backups_with, now};
 
 /// The hosts of the backups that [`add_content`] saves.
@@ -81,6 +81,20 @@ fn why_unusable(backups: &Backups) -> String {
     let listing = backups.list().unwrap();
     assert!(listing.backups.is_empty());
     listing.unusable[0].why.clone()
+}
+
+#[test]
+fn signs_and_verifies_with_files_that_windows_saved() {
+    for save_again in WINDOWS {
+        let signing = Signing::new("ed25519");
+        save_again(&signing.path("key"));
+        save_again(&signing.path("signers"));
+
+        let backups = signing.store("store");
+        add_content(&backups, "2026-12-17T10:00:00Z", 7, b"content").unwrap();
+        let chosen = backups.choose(&Wanted::Latest, now()).unwrap().backup;
+        assert_eq!(chosen.signer.as_deref(), Some("ops@lab"));
+    }
 }
 
 #[test]

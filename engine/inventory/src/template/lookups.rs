@@ -114,15 +114,16 @@ impl Template<'_> {
     fn file(&self, name: &str, options: &mut Arguments) -> Outcome {
         let evaluation = &self.scope.evaluation;
         self.budget().spend(OPENING)?;
-        let wrong = |why: &dyn std::fmt::Display| {
+        let unreadable = |why: &dyn std::fmt::Display| {
             let is_public = evaluation.state().secrecy == Secrecy::Public;
             let name = if is_public {
                 format!("`{}`", printable(name))
             } else {
                 "a file".to_owned()
             };
-            Fault::Invalid(format!("{name} can't be read: {why}"))
+            format!("{name} can't be read: {why}")
         };
+        let wrong = |why: &dyn std::fmt::Display| Fault::Invalid(unreadable(why));
         let dir = evaluation.inventory.context.playbook_dir.as_ref();
         let dir = dir.ok_or_else(|| wrong(&"there are no files here"))?;
         let (files, path) = (StdFiles::default(), self.expand_home(name));
@@ -140,8 +141,8 @@ impl Template<'_> {
         // Ansible keeps the mark. A password that is set from this value would then differ from the
         // one that `etcd_password_file` reads from the same file.
         if text.starts_with('\u{feff}') {
-            let what = "a lookup of a file with a byte order mark (save it as plain UTF-8)";
-            return Err(Fault::Unsupported(what.to_owned()));
+            let why = "it starts with a byte order mark, so save it as UTF-8 without one";
+            return Err(Fault::Unsupported(unreadable(&why)));
         }
         let text = if options.or("rstrip", true).int()? != 0 {
             text.trim_end()

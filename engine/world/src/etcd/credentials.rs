@@ -314,3 +314,27 @@ fn read(path: &Path) -> Result<String, CredentialsError> {
         source,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use secrecy::ExposeSecret as _;
+
+    use super::{MemberSpec, inventory_user};
+
+    #[test]
+    fn a_byte_order_mark_is_not_part_of_the_password() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let spec = MemberSpec {
+            password_file: Some(file.path().display().to_string()),
+            ..MemberSpec::default()
+        };
+        for bytes in [
+            &b"\xef\xbb\xbfp\xc3\xa9\r\n"[..],
+            b"\xff\xfep\0\xe9\0\r\0\n\0",
+        ] {
+            std::fs::write(&file, bytes).unwrap();
+            let user = inventory_user(&spec).unwrap().unwrap();
+            assert_eq!(user.password.expose_secret(), "pé");
+        }
+    }
+}
