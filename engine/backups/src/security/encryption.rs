@@ -91,13 +91,17 @@ pub(crate) fn check_identity(file: &Path, keys: &BackupKeys) -> Result<(), Backu
     }
 }
 
+/// Decodes a key file, and drops the blanks that a key gets when it's pasted from a password manager.
+pub(crate) fn key_text(bytes: &[u8]) -> io::Result<String> {
+    let text = limited::decode(bytes)?;
+    let lines = text.trim().lines();
+    Ok(lines.flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
 /// Reads a file that `age-keygen` or `ssh-keygen` wrote, or that `age -p` has encrypted.
 fn identities(file: &Path, keys: &BackupKeys) -> Result<Identities, BackupError> {
     let unreadable = |error| BackupError::file("read", file, error);
-    let decode = |bytes: &[u8]| match limited::decode(bytes) {
-        Ok(text) => Ok(text.into_bytes()),
-        Err(error) => Err(unreadable(error.into())),
-    };
+    let decode = |bytes: &[u8]| key_text(bytes).map(String::into_bytes).map_err(unreadable);
     let no_key = |why| BackupError::NoPrivateKey {
         path: file.to_owned(),
         why,

@@ -10,6 +10,7 @@ use jiff::tz::TimeZone;
 use runbook_text::limited;
 use ssh_key::{HashAlg, LineEnding, PrivateKey, PublicKey, SshSig};
 
+use crate::encryption::key_text;
 use crate::error::BackupError;
 use crate::keys::BackupKeys;
 
@@ -212,7 +213,8 @@ pub(crate) fn signing_key(
             None => Ok(None),
         };
     };
-    let text = limited::read_text(path, limited::SMALL_FILE)
+    let text = limited::read(path, limited::SMALL_FILE)
+        .and_then(|bytes| key_text(&bytes))
         .map_err(|error| BackupError::file("read", path, error))?;
     let no_key = |why| BackupError::NoPrivateKey {
         path: path.clone(),

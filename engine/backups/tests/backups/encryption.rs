@@ -248,6 +248,26 @@ fn opens_keys_and_passphrases_that_windows_saved() {
     }
 }
 
+/// Adds the blanks that copying and pasting leaves.
+pub fn paste(file: &Path) {
+    let text = fs::read_to_string(file).unwrap().replace('\n', " \n  ");
+    fs::write(file, format!("\n{text}\n\n")).unwrap();
+}
+
+#[runbook_test::needs(tools)]
+#[test]
+fn opens_keys_that_were_pasted() {
+    let keys = Keys::new();
+    let backups = keys.store(&keys.public);
+    add(&backups, "2026-12-17T10:00:00Z", 7).unwrap();
+    let backup = backups.choose(&Wanted::Latest, now()).unwrap().backup;
+
+    for file in &keys.files {
+        paste(file);
+        assert_eq!(read(&backup.path, Some(file)).unwrap(), CONTENT);
+    }
+}
+
 #[runbook_test::needs(tools)]
 #[test]
 fn opens_a_key_whose_passphrase_includes_the_byte_order_mark() {

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use runbook_backups::{BackupError, BackupKeys, Backups, Manifest, PlainSnapshot, Wanted};
 use tempfile::TempDir;
 
-use crate::encryption::{WINDOWS, run};
+use crate::encryption::{WINDOWS, paste, run};
 use crate::{add_content, add_from, backups_with, now};
 
 /// The hosts of the backups that [`add_content`] saves.
@@ -84,8 +84,8 @@ fn why_unusable(backups: &Backups) -> String {
 }
 
 #[test]
-fn signs_and_verifies_with_files_that_windows_saved() {
-    for save_again in WINDOWS {
+fn signs_and_verifies_with_files_that_were_pasted_or_saved_on_windows() {
+    for save_again in WINDOWS.into_iter().chain([paste as fn(&Path)]) {
         let signing = Signing::new("ed25519");
         save_again(&signing.path("key"));
         save_again(&signing.path("signers"));
