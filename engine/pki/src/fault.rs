@@ -9,10 +9,10 @@ use jiff::Timestamp;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateFault {
     /// No `CERTIFICATE` block.
-    #[error("contains no PEM certificate")]
+    #[error("contains no PEM certificate, or has a byte order mark before it")]
     NoCertificate,
     /// No private key block.
-    #[error("contains no PEM private key")]
+    #[error("contains no PEM private key, or has a byte order mark before it")]
     NoKey,
     /// A key with a passphrase.
     #[error("contains a private key with a passphrase, which etcd can't read")]

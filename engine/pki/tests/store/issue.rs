@@ -170,7 +170,7 @@ fn repairs_what_an_interrupted_run_left() {
     assert_eq!(
         texts,
         [
-            "reissue `client.crt`: the current one contains no PEM private key",
+            "reissue `client.crt`: the current one contains no PEM private key, or has a byte order mark before it",
             "reissue `e1/peer.crt`: the current one does not match the private key next to it",
             "create `e2/server.crt`",
         ]

@@ -236,7 +236,10 @@ fn refuses_certificates_of_another_ca() {
     fs::write(own.dir.path().join("ca.crt"), leaf).expect("write");
     assert_eq!(own.refusal(NOW), "`ca.crt` is not a CA");
     fs::write(own.dir.path().join("ca.crt"), "hello").expect("write");
-    assert_eq!(own.refusal(NOW), "`ca.crt` contains no PEM certificate");
+    assert_eq!(
+        own.refusal(NOW),
+        "`ca.crt` contains no PEM certificate, or has a byte order mark before it"
+    );
 }
 
 /// In the formats of OpenSSL, cfssl and kubeadm.

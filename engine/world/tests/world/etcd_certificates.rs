@@ -396,9 +396,9 @@ async fn debug_output_contains_no_key() {
     let error = Credentials::load(&spec, &CredentialFiles::default()).unwrap_err();
     assert!(!format!("{error} {error:?}").contains(body));
     assert!(
-        error
-            .to_string()
-            .ends_with("client.key` contains no PEM private key")
+        error.to_string().ends_with(
+            "client.key` contains no PEM private key, or has a byte order mark before it"
+        )
     );
 }
 
