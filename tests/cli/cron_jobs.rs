@@ -34,8 +34,11 @@ fn a_closed_vault_that_may_ask_for_kubernetes_keys_is_refused() {
         "group_vars/etcd",
         include_bytes!("../fixtures/vaults/other.yml"),
     );
-    let line = "schedule --cron @daily --image x --claim backups exec backup.etcdrb -i prod.inv \
-        -ebackup_recipients= -ebackup_signing_key= -ebackup_secrets=false -ebackup_store=backups";
+    // A host's variables take precedence, so the vault can't change any other protection.
+    let others =
+        "backup_recipients: ''\nbackup_signing_key: ''\nbackup_secrets: false\nbackup_store: b\n";
+    sandbox.write("host_vars/one", others.as_bytes());
+    let line = "schedule --cron @daily --image x --claim backups exec backup.etcdrb -i prod.inv";
     let words: Vec<_> = line.split(' ').collect();
 
     sandbox

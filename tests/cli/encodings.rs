@@ -41,7 +41,7 @@ const FILES: [(&str, &str); 7] = [
     ("group_vars/web.yml", "b: é\n"),
     ("host_vars/h1.yml", "c: í\n"),
     ("extra.json", r#"{"d": "ó"}"#),
-    ("lib.etcdrb", "guard always() = true\n"),
+    ("lib.etcdrb", "edition 1\nguard always() = true\n"),
     ("templates/etcd.conf.j2", "ú {{ a }}{{ b }}{{ c }}{{ d }}\n"),
 ];
 const PLAN: [&str; 6] = ["plan", "own.etcdrb", "-e", "@extra.json", "-o", "a.plan"];
@@ -127,7 +127,7 @@ fn an_upload_keeps_its_bytes() {
 fn the_password_for_sudo_is_decoded() {
     let fixture = Fixture::with_lines("encodings", r#"step "Make" on web { directory "{dir}/a" }"#);
     let path = install_fake_sudo(&fixture.sandbox);
-    let line = "exec own.etcdrb -i web.inv -b --become-password-file sudo.txt";
+    let line = "exec own.etcdrb -i web.inv -vvv -b --become-password-file sudo.txt";
     let words: Vec<_> = line.split(' ').collect();
     for encode in ENCODINGS {
         fixture.sandbox.write("sudo.txt", &encode("canary-5d1\r\n"));
