@@ -100,6 +100,11 @@ pub(crate) fn with_inventory(
             Ok(found) if found.is_empty() => {
                 // An invalid default was already reported.
                 if parameter.default.is_none() && !parameters.common.contains_key(name) {
+                    // The value may be in a file of variables that can't be read.
+                    if let Err(errors) = request.inventory.check_files(hosts) {
+                        problems.extend(hosts::to_problems(errors));
+                        break;
+                    }
                     let vault = hosts.iter().find_map(|h| request.inventory.closed_vault(h));
                     problems.push(missing_parameter(parameter, vault).at(parameter.name.span));
                 }
