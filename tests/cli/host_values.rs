@@ -197,7 +197,7 @@ fn host_variables_choose_hosts_in_every_form_of_a_condition() {
         ("", r#"chosen(role == "replica")"#),
         ("", r#"not (role == "primary") and reachable(web)"#),
         ("", r#"reachable(web) and (role == "replica" or false)"#),
-        ("", r#"role == "replica" or true and false"#),
+        ("", r#"role == "replica" or (true and false)"#),
         (r#"let is_replica = role != "primary""#, "is_replica"),
     ] {
         let fixture = with_roles(&format!("{before}\n{}", marking(condition)), "role=primary");
