@@ -277,6 +277,11 @@ fn schedules_take_no_secrets() {
     let output = Sandbox::new().runbook(&[schedule, exec].concat());
     output.assert_stderr(64, &["`password` is a secret", "-e @FILE"]);
     assert!(!(output.stdout + &output.stderr).contains("canary"));
+
+    let exec = ["exec", "backup", "-e", "to=https://ann:canary@host"];
+    let output = Sandbox::new().runbook(&[schedule, exec].concat());
+    output.assert_stderr(64, &["`to` is a secret"]);
+    assert!(!(output.stdout + &output.stderr).contains("canary"));
 }
 
 #[test]

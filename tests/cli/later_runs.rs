@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::composition::logs;
 use crate::fleet::LocalFleet;
-use crate::support::Fixture;
+use crate::support::{CommandOutput, Fixture};
 
 /// The first runbook fetches a word, and the second one writes it to the log after `second_lines`.
 fn two_runbooks(first_lines: &str, second_lines: &str) -> Fixture {
@@ -238,4 +238,173 @@ fn a_fleet_prints_the_next_command_of_each_cluster() {
         assert!(screen.lines().any(is_next), "{screen}");
         assert!(fs::metadata(fleet.sandbox().path().join(file)).is_err());
     }
+}
+
+const WORD: &str = "canary-7f3";
+
+/// Only the first runbook has the secret `key`. The inventory makes `dsn` from it.
+fn with_secret_in_template(second_lines: &str) -> Fixture {
+    let first_lines = r#"param key: secret
+        step "Use" on first(web) { shell "echo $k > {dir}/key" leaves etcd with k = key }"#;
+    let fixture = two_runbooks(first_lines, second_lines);
+    let inventory = fixture.text_of("web.inv") + "dsn=\"db:{{ key }}\"\n";
+    fixture.sandbox.write("web.inv", inventory.as_bytes());
+    fixture
+}
+
+/// Checks the screen, and every file that runbook has written.
+fn assert_hidden(fixture: &Fixture, output: &CommandOutput) {
+    let screen = format!("{}{}", output.stdout, output.stderr);
+    assert!(!screen.contains(WORD), "{screen}");
+    for (path, bytes) in fixture.sandbox.tree() {
+        let is_own = path.ends_with("key") || path.ends_with("secrets.yml");
+        let has_word = String::from_utf8_lossy(&bytes).contains(WORD);
+        assert!(is_own || !has_word, "{path} has the secret");
+    }
+}
+
+#[test]
+fn a_secret_that_the_inventory_uses_stays_one_in_the_later_run() {
+    let prints = r#"step "Print" on first(web) { shell "cat {dir}/key" changes nothing }"#;
+    for given in [format!("key={WORD}"), "@secrets.yml".to_owned()] {
+        let fixture = with_secret_in_template(prints);
+        let file = format!("key: {WORD}\n");
+        fixture.sandbox.write("secrets.yml", file.as_bytes());
+
+        let run = fixture.own("exec", &["--yes", "-v", "-e", &given]);
+
+        run.assert_stderr(0, &[]);
+        assert_eq!(fixture.text_of("log"), BOTH);
+        assert_hidden(&fixture, &run);
+    }
+}
+
+#[test]
+fn a_later_run_shows_nothing_that_is_made_from_a_secret() {
+    let shows = r#"param dsn: string
+        step "Show" on first(web) { shell "echo {dsn}" changes nothing }"#;
+    let fixture = with_secret_in_template(shows);
+
+    let given = format!("key={WORD}");
+    let run = fixture.own("exec", &["--yes", "--format", "jsonl", "-e", &given]);
+
+    run.assert_stderr(10, &["`dsn`", "plans and journals would show it"]);
+    assert!(run.stdout.contains("-e 'key=********'"), "{}", run.stdout);
+    assert_hidden(&fixture, &run);
+}
+
+#[test]
+fn a_later_run_with_an_inherited_secret_is_resumed() {
+    let fixture = with_secret_in_template(GATE);
+    let given = format!("key={WORD}");
+    let run = fixture.own("exec", &["--yes", "-e", &given]);
+    run.assert_stderr(2, &[]);
+    assert_hidden(&fixture, &run);
+    fixture.sandbox.write("go", b"");
+
+    let resume = ["resume", "last", "--yes"];
+    fixture
+        .sandbox
+        .runbook(&resume)
+        .assert_stderr(64, &["-e key"]);
+    let resumed = fixture
+        .sandbox
+        .runbook(&[&resume[..], &["-e", &given]].concat());
+
+    resumed.assert_stderr(0, &[]);
+    assert_eq!(fixture.text_of("log"), BOTH);
+    assert_hidden(&fixture, &resumed);
+}
+
+#[test]
+fn the_command_after_a_saved_plan_masks_the_secret_that_the_inventory_uses() {
+    let fixture = with_secret_in_template("");
+    let given = format!("key={WORD}");
+    let plan = fixture.own("plan", &["-o", "saved.plan", "-e", &given]);
+    plan.assert_stderr(0, &[]);
+
+    let run = fixture
+        .sandbox
+        .runbook(&["exec", "saved.plan", "--yes", "-e", &given]);
+
+    run.assert_stderr(0, &[]);
+    assert_hidden(&fixture, &run);
+    let screen = run.stdout + &run.stderr;
+    assert!(screen.contains("-e 'key=********'"), "{screen}");
+    follow(&fixture, &screen.replace("********", WORD));
+    assert_eq!(fixture.text_of("log"), BOTH);
+}
+
+#[test]
+fn the_secret_of_a_skipped_runbook_is_dropped() {
+    let skipped = r#"param extra: bool = false
+        then run "third.etcdrb" when extra"#;
+    let fixture = two_runbooks(skipped, "");
+    let third = r#"runbook third {
+        about "A test."
+        edition 1
+        param key: secret
+        step "Use" on here { shell "test -n \"$k\"" changes nothing with k = key }
+    }"#;
+    fixture.sandbox.write("third.etcdrb", third.as_bytes());
+
+    let run = fixture.own("exec", &["--yes", "-e", &format!("key={WORD}")]);
+
+    run.assert_stderr(0, &[]);
+    assert_hidden(&fixture, &run);
+}
+
+#[test]
+fn the_password_in_a_url_is_neither_printed_nor_stored() {
+    let given = format!("key=https://ann:{WORD}@proxy.example");
+    for format in ["plain", "jsonl"] {
+        let fixture = two_runbooks("", "require succeeds(web, \"test -e {dir}/go\")");
+        let inventory = fixture.text_of("web.inv") + "proxy=\"{{ key }}\"\n";
+        fixture.sandbox.write("web.inv", inventory.as_bytes());
+
+        let run = fixture.own("exec", &["--yes", "--format", format, "-e", &given]);
+
+        run.assert_stderr(3, &[]);
+        assert_hidden(&fixture, &run);
+        let screen = run.stdout + &run.stderr;
+        assert!(screen.contains("key=********"), "{screen}");
+    }
+}
+
+#[test]
+fn a_url_with_a_password_needs_a_secret_parameter() {
+    let lines = r#"param hook: url = "http://localhost"
+        step "Call" on first(web) { shell "echo {hook}" changes nothing }"#;
+    let url = format!("https://ann:{WORD}@chat.example");
+    let fixture = two_runbooks("", lines);
+
+    let run = fixture.own(
+        "exec",
+        &["--yes", "--format", "jsonl", "-e", &format!("hook={url}")],
+    );
+
+    run.assert_stderr(10, &["`hook` has a URL with a password"]);
+    assert!(!fixture.has_file("log"));
+    assert_hidden(&fixture, &run);
+
+    let inventory = fixture.text_of("web.inv") + &format!("hook={url}\n");
+    fixture.sandbox.write("web.inv", inventory.as_bytes());
+    let words = ["exec", "second.etcdrb", "-i", "web.inv", "-e", "word=a"];
+    let run = fixture.sandbox.runbook(&words);
+    run.assert_stderr(10, &["`hook` has a URL with a password"]);
+    assert!(!run.stderr.contains(WORD), "{}", run.stderr);
+}
+
+#[test]
+fn an_output_with_a_password_in_a_url_is_a_secret() {
+    let lines = r#"step "Read" on first(web) { shell "cat {dir}/key" leaves etcd gives url }
+        step "Use" on first(web) { shell "echo {url} | cmp - {dir}/key" changes nothing }"#;
+    let fixture = two_runbooks(lines, "");
+    let url = format!("https://ann:{WORD}@db.example\n");
+    fixture.sandbox.write("key", url.as_bytes());
+
+    let run = fixture.own("exec", &["--yes", "-v"]);
+
+    run.assert_stderr(0, &[]);
+    assert_hidden(&fixture, &run);
 }

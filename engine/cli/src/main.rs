@@ -141,7 +141,7 @@ fn parse(environment: &Environment) -> Result<Cli, u8> {
                 exit_line::note_error(message.replacen("error: ", "", 1), tip.clone());
             }
             match tip {
-                Some(tip) => eprintln!("error: {tip}"),
+                Some(tip) => eprintln!("error: {}", runbook_text::url::mask_passwords(&tip)),
                 None => drop(error.print()),
             }
             if error.use_stderr() {

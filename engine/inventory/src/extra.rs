@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use runbook_model::secret::SecretText;
 use serde_json::Value;
 
 use crate::config::unquote;
@@ -14,10 +15,11 @@ use crate::load::{parse_vars, read_text};
 use crate::member::{FOREIGN_VARIABLES, VARIABLES, near_miss};
 use crate::problem::{Errors, InputText, Location, Problem};
 use crate::problem_kind::ProblemKind;
-use crate::secret_flow::SecretFlow;
+use crate::secret_flow::{SecretFlow, walk};
 use crate::text::{nearest, printable};
 use crate::value::{
-    Layer, Origin, Secrecy, UNSAFE_KEY, VAULT_KEY, Var, Vars, is_secret_name, marked,
+    Layer, Origin, Secrecy, UNSAFE_KEY, VAULT_KEY, Var, Vars, has_url_password, is_secret_name,
+    marked,
 };
 
 /// Ansible's variables that make no difference to runbook.
@@ -68,6 +70,26 @@ pub fn inline_pairs(text: &str) -> Vec<(String, Value)> {
 }
 
 impl Inventory {
+    /// Names the `secret` parameters of the other runbooks in a sequence of runs. They are plain
+    /// variables to this runbook, but stay secrets. Call it before [`Self::add_extra_vars`].
+    pub fn inherit_secrets(&mut self, names: impl IntoIterator<Item = String>) {
+        self.inherited_secrets.extend(names);
+    }
+
+    /// The texts that `-e` gives to the inherited secrets, for masking what programs print.
+    pub fn inherited_secret_texts(&self) -> Vec<SecretText> {
+        let mut texts = Vec::new();
+        for name in &self.inherited_secrets {
+            let Some(var) = self.extra.get(name) else {
+                continue;
+            };
+            walk(name, var.written(), &mut |_, part| {
+                texts.extend(part.as_str().map(|text| SecretText::new(text.to_owned())));
+            });
+        }
+        texts
+    }
+
     /// Applies the values of `-e`; later ones win. `parameters` is None if no runbook is involved.
     ///
     /// # Errors
@@ -91,8 +113,8 @@ impl Inventory {
             .into_iter()
             .flatten()
             .filter(|(_, is_secret)| **is_secret);
-        self.secret_flow =
-            Arc::new(SecretFlow::new(secrets.map(|(name, _)| name.clone()).collect()).into());
+        let secrets = secrets.map(|(name, _)| name).chain(&self.inherited_secrets);
+        self.secret_flow = Arc::new(SecretFlow::new(secrets.cloned().collect()).into());
         if !vars.is_empty() {
             self.trace_secrets(self.hosts());
         }
@@ -260,6 +282,11 @@ impl ExtraReader<'_> {
             }
             if !is_secret && self.inventory.secrecy_by_use(name, &var.value) == Secrecy::Password {
                 return problem(ProblemKind::PasswordShown {
+                    name: name.to_owned(),
+                });
+            }
+            if !is_secret && has_url_password(&var.value) {
+                return problem(ProblemKind::UrlPasswordShown {
                     name: name.to_owned(),
                 });
             }

@@ -38,6 +38,8 @@ pub struct Inventory {
     variable_names: Option<Arc<HashSet<String>>>,
     /// From `-e`.
     pub(crate) extra: Arc<Vars>,
+    /// See [`Inventory::inherit_secrets`].
+    pub(crate) inherited_secrets: Vec<String>,
     pub(crate) facts: Arc<BTreeMap<HostName, Facts>>,
     /// Single values by their encrypted text: deriving a key is slow on purpose.
     decrypted: Arc<Mutex<HashMap<String, Result<SecretText, VaultError>>>>,
@@ -101,6 +103,7 @@ impl Inventory {
             context,
             variable_names: None,
             extra: Arc::default(),
+            inherited_secrets: Vec::new(),
             facts: Arc::default(),
             decrypted: Arc::default(),
             secret_flow: Arc::default(),

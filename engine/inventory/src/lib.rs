@@ -57,5 +57,5 @@ pub use problem_kind::{ProblemKind, RangeError};
 pub use render::{Secrets, VarLine, graph, list_json, vars};
 pub use std_files::StdFiles;
 pub use syntax::yaml::{YamlError, parse_yaml, parse_yaml_as_written};
-pub use value::{Layer, Origin, Secrecy, Var, is_secret_name, mark_unsafe};
+pub use value::{Layer, Origin, Secrecy, Var, has_url_password, is_secret_name, mark_unsafe};
 pub use vault::{VaultError, VaultId, Vaults};

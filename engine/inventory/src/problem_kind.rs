@@ -71,6 +71,8 @@ pub enum ProblemKind {
         "`{name}` has a value that is used as a password, but plans and journals would show it"
     )]
     PasswordShown { name: String },
+    #[error("`{name}` has a URL with a password, but plans and journals would show it")]
+    UrlPasswordShown { name: String },
     // -e
     #[error("`{text}` has no value")]
     ExtraWithoutValue { text: String },
@@ -270,9 +272,10 @@ impl ProblemKind {
             Self::NeedsAnsible => "needs_ansible",
             Self::Config { .. } => "ansible_cfg",
             Self::Vault { .. } | Self::InVault => "vault",
-            Self::SecretShown { .. } | Self::PasswordShown { .. } | Self::Revealed { .. } => {
-                "secret_shown"
-            }
+            Self::SecretShown { .. }
+            | Self::PasswordShown { .. }
+            | Self::UrlPasswordShown { .. }
+            | Self::Revealed { .. } => "secret_shown",
             Self::ExtraWithoutValue { .. } | Self::UnknownExtra { .. } => "extra_vars",
             Self::Undefined { .. } => "undefined",
             Self::NeedsFacts { .. } => "facts",
@@ -420,6 +423,9 @@ impl ProblemKind {
             Self::InVault => "`ansible-vault edit` opens the file",
             Self::PasswordShown { .. } => {
                 "only parameters of the type `secret` are hidden; use that type, or another value"
+            }
+            Self::UrlPasswordShown { .. } => {
+                "only parameters of the type `secret` are hidden; use that type, or remove the password from the URL"
             }
             Self::SecretShown { .. } => {
                 "only parameters of the type `secret` are hidden; keep other values outside of vaults, or pass them with `-e NAME=VALUE`"

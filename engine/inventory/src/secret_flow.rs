@@ -214,4 +214,5 @@ pub fn looks_secret(name: &str, value: &Json) -> bool {
     !matches!(value, Json::Null | Json::Bool(_)) && is_secret_name(last_key(name))
         || marked(value, VAULT_KEY).is_some()
         || value.as_str().is_some_and(is_private_key)
+        || value.as_str().is_some_and(runbook_text::url::has_password)
 }

@@ -1,8 +1,10 @@
 //! Text for messages: untrusted input made safe to show, and suggestions for typos.
 
-/// Shortens the text and replaces control characters, so that it fits into a one-line message.
+/// Shortens the text and replaces control characters, so that it fits into a one-line message. The
+/// passwords of URLs are masked.
 pub fn printable(text: &str) -> String {
     const MAX_CHARS: usize = 80;
+    let text = runbook_text::url::mask_passwords(text);
     let mut out: String = text
         .chars()
         .take(MAX_CHARS)

@@ -153,6 +153,9 @@ impl Var {
     pub fn refusal_to_show(&self, name: &str) -> Option<ProblemKind> {
         let name = name.to_owned();
         match self.secrecy {
+            Secrecy::Public | Secrecy::Likely if has_url_password(&self.value) => {
+                Some(ProblemKind::UrlPasswordShown { name })
+            }
             Secrecy::Public | Secrecy::Likely => None,
             Secrecy::Password => Some(ProblemKind::PasswordShown { name }),
             Secrecy::Vault => Some(ProblemKind::SecretShown { name }),
@@ -265,6 +268,16 @@ pub fn is_secret_name(name: &str) -> bool {
             .any(|end| name.ends_with(end))
         || name == "pass";
     is_secret && !is_about_secret.iter().any(|end| name.ends_with(end))
+}
+
+/// Whether any text in the value has a URL with a password.
+pub fn has_url_password(value: &Value) -> bool {
+    match value {
+        Value::String(text) => runbook_text::url::has_password(text),
+        Value::Array(items) => items.iter().any(has_url_password),
+        Value::Object(fields) => fields.values().any(has_url_password),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
 }
 
 pub fn is_private_key(text: &str) -> bool {

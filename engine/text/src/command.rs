@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::shell::quote;
+use crate::url::mask_passwords;
 
 /// What an operator replaces with the reason for an override.
 const REASON_PLACEHOLDER: &str = "TEXT";
@@ -68,7 +69,8 @@ impl fmt::Display for Subcommand {
     }
 }
 
-/// A command that can be pasted into a shell. Only `options` is quoted already.
+/// A command that can be pasted into a shell. Only `options` is quoted already. The passwords of URLs
+/// are masked when it is displayed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Command {
     pub subcommand: Subcommand,
@@ -126,11 +128,12 @@ impl Command {
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let quote = |word: &str| quote(&mask_passwords(word)).to_string();
         write!(f, "runbook {}", self.subcommand.0)?;
         for operand in &self.operands {
             write!(f, " {}", quote(operand))?;
         }
-        f.write_str(&self.options)?;
+        f.write_str(&mask_passwords(&self.options))?;
         for value in &self.variables {
             write!(f, " -e {}", quote(value))?;
         }
@@ -164,6 +167,17 @@ mod tests {
         assert_eq!(
             command.to_string(),
             "runbook exec 'my own.etcdrb' -i prod.inv -e 'to=$(reboot)' --override discard-data --reason TEXT --yes"
+        );
+    }
+
+    #[test]
+    fn the_password_of_a_url_is_masked() {
+        let command = STATUS
+            .on(" -e 'a=http://ann:one@host'")
+            .variables(["b=http://ann:two@host".to_owned()]);
+        assert_eq!(
+            command.to_string(),
+            "runbook status -e 'a=http://ann:********@host' -e 'b=http://ann:********@host'"
         );
     }
 

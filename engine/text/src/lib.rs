@@ -10,6 +10,7 @@
 //! - [`suggest`] finds the name that was probably meant.
 //! - [`table`] aligns columns.
 //! - [`template`] limits the size of Jinja expressions.
+//! - [`url`] finds and masks the passwords in URLs.
 
 pub mod activity;
 pub mod command;
@@ -21,3 +22,4 @@ pub mod shell;
 pub mod suggest;
 pub mod table;
 pub mod template;
+pub mod url;

@@ -86,7 +86,9 @@ fn write_ids_in_hex(value: &mut Json) {
 /// JSON escapes some characters, after which a secret couldn't be found.
 fn mask(value: &mut Json, secrets: &KnownSecrets) {
     match value {
-        Json::String(text) => *text = secrets.mask(std::mem::take(text)),
+        Json::String(text) => {
+            *text = runbook_text::url::mask_passwords(&secrets.mask(std::mem::take(text)))
+        }
         Json::Array(items) => items.iter_mut().for_each(|item| mask(item, secrets)),
         Json::Object(fields) => {
             for (name, mut field) in std::mem::take(fields) {

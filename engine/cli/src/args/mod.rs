@@ -88,6 +88,7 @@ impl VariableArgs {
             ask_vault_pass: self.ask_vault_pass,
             directory: None,
             has_parameters: false,
+            inherited_secrets: Default::default(),
             stateful_set: None,
         }
     }

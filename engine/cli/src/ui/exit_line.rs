@@ -10,6 +10,7 @@ use runbook_model::guard::Verdict;
 use runbook_model::plan::Plan;
 use runbook_operations::context::threads::lock;
 use runbook_report::run::{Tracker, next_commands};
+use runbook_text::url::mask_passwords;
 use serde_json::{Value as Json, json};
 
 use super::output::print;
@@ -148,6 +149,8 @@ pub fn finish(code: u8) {
     };
     // A program would run `next` without reading it, and an override needs a person's decision.
     let next = exit.steps.next.iter().find(|next| !next.has_override());
+    let tasks = exit.steps.tasks.iter();
+    let to_do: Vec<_> = tasks.map(|task| mask_passwords(task)).collect();
     let mut line = exit.held.unwrap_or_else(|| {
         let now_ms = jiff::Timestamp::now().as_millisecond();
         json!({ "at_ms": now_ms, "event": { "event": "exited" } })
@@ -157,8 +160,8 @@ pub fn finish(code: u8) {
         "changed": exit.has_changed,
         "run": exit.run,
         "refused_by": exit.refused_by,
-        "error": exit.error,
-        "to_do": exit.steps.tasks,
+        "error": exit.error.as_deref().map(mask_passwords),
+        "to_do": to_do,
         "next": next.map(ToString::to_string),
     });
     if !exit.later_runs.is_empty() {

@@ -89,7 +89,9 @@ pub fn print_failure(failure: &Failure) -> u8 {
     exit_line::note_error(summary_of(failure), help.map(|help| help.to_string()));
 
     for report in failure.reports.iter().take(MAX_REPORTS) {
-        eprint!("{}", render(report.as_ref(), stderr_style()));
+        // A report may quote a line of the inventory.
+        let text = render(report.as_ref(), stderr_style());
+        eprint!("{}", runbook_text::url::mask_passwords(&text));
     }
     if let more @ 1.. = failure.reports.len().saturating_sub(MAX_REPORTS) {
         eprintln!("errors that aren't shown: {more}");

@@ -110,6 +110,11 @@ pub enum ValueSource {
 }
 
 impl ValueSource {
+    /// A value of `-e`.
+    pub fn command_line() -> Self {
+        Self::Place("command line".to_owned())
+    }
+
     fn from_stored(text: String) -> Self {
         let mut fixed = [Self::Default, Self::HostFact, Self::Output].into_iter();
         let found = fixed.find(|source| source.as_str() == text);

@@ -9,6 +9,7 @@ use runbook_monitor::MonitorError;
 use runbook_report::text::{escape, escape_lines};
 use runbook_run::JournalError;
 use runbook_snapshot::{CensusError, ReadError};
+use runbook_text::url::mask_passwords;
 
 use super::exit;
 
@@ -31,14 +32,14 @@ impl Failure {
         }
     }
 
-    /// A message and a help text.
+    /// A message and a help text. Either may quote a URL that the operator gave, so its password is masked.
     pub fn with_message(
         code: u8,
         message: impl std::fmt::Display,
         help: impl Into<Option<String>>,
     ) -> Self {
-        let mut diagnostic = MietteDiagnostic::new(message.to_string());
-        diagnostic.help = help.into();
+        let mut diagnostic = MietteDiagnostic::new(mask_passwords(&message.to_string()));
+        diagnostic.help = help.into().as_deref().map(mask_passwords);
         Self {
             code,
             reports: vec![Report::from(diagnostic)],

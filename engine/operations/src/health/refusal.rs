@@ -32,7 +32,7 @@ pub fn next_steps(
     let mut cluster = request.cluster();
     cluster.inventory.limit = None;
     let restores = runbook_plan::restores_data(&runbook);
-    let parameters = runbook.parameters().iter();
+    let parameters = runbook.settable_parameters().into_iter();
     let (kept, dropped): (Vec<_>, Vec<_>) = parameters
         .map(|parameter| parameter.name.value.as_str())
         .partition(|name| restores && KEPT_BY_REPAIR.contains(name));

@@ -27,6 +27,7 @@ pub fn read_settings(
     let key = VariableOptions {
         extra: Vec::new(),
         has_parameters: false,
+        inherited_secrets: Default::default(),
         ..options.clone()
     };
     let known = context.shared::<KnownSettings>();

@@ -9,6 +9,7 @@ use runbook_model::plan::Plan;
 use runbook_model::saved_plan::PlanRequest;
 use runbook_model::secret::MASK;
 use runbook_report::review::Footer;
+use runbook_text::url::mask_passwords;
 use serde_json::Value as Json;
 
 use super::library::EMBEDDED;
@@ -73,6 +74,7 @@ pub(crate) fn with_request(
                 .map(|value| format!(" {flag} {}", quoted(value))),
         );
     }
+    let is_secret = |name: &str| is_secret(name) || variables.inherited_secrets.contains(name);
     let values = variables
         .printed_extra()
         .map(|given| without_secrets(given, is_secret, context));
@@ -87,15 +89,12 @@ pub(crate) fn with_request(
 }
 
 /// The `-e` options as given, without secrets.
-fn extra_flags(
-    variables: &VariableOptions,
-    is_secret: impl Fn(&str) -> bool,
-    context: &Context,
-) -> String {
+fn extra_flags(variables: &VariableOptions, context: &Context) -> String {
+    let is_secret = |name: &str| variables.inherited_secrets.contains(name);
     let flag = |given: &String| {
         format!(
             " -e {}",
-            quoted(&without_secrets(given, &is_secret, context))
+            quoted(&without_secrets(given, is_secret, context))
         )
     };
     variables.printed_extra().map(flag).collect()
@@ -109,6 +108,7 @@ fn without_secrets(given: &str, is_secret: impl Fn(&str) -> bool, context: &Cont
             || secret_variables::is_masked(name, context)
             || name.starts_with("ansible_") && is_secret_name(name)
     };
+    let given = &mask_passwords(given);
     let pairs = inline_pairs(given);
     let Some((first, _)) = pairs.iter().find(|(name, _)| is_secret(name)) else {
         return given.to_owned();
@@ -206,7 +206,7 @@ pub fn unstored_flags(variables: &VariableOptions, connection: &ConnectionOption
         flags.extend(
             values
                 .iter()
-                .map(|value| format!(" {flag} {}", quoted(value))),
+                .map(|value| format!(" {flag} {}", quoted(&mask_passwords(value)))),
         );
     }
     flags.extend(connection.ask_pass.then_some(" -k"));
@@ -315,6 +315,6 @@ impl ClusterRequest {
     /// The flags that make another command work on the same cluster.
     pub fn flags(&self, context: &Context) -> String {
         let flags = cluster_flags(&self.inventory, &self.connection, &self.group);
-        flags + &extra_flags(&self.inventory.variables, |_| false, context)
+        flags + &extra_flags(&self.inventory.variables, context)
     }
 }

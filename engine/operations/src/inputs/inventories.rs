@@ -58,10 +58,14 @@ pub fn read_with(
     context: &Context,
 ) -> Result<(Inventory, Arguments), Failure> {
     let mut inventory = load_once(request, context)?;
+    inventory.inherit_secrets(request.variables.inherited_secrets.iter().cloned());
     let arguments =
         inventory.add_extra_vars(&request.variables.extra, parameters, &StdFiles::default());
     let arguments = arguments.map_err(failure)?;
     secret_variables::remember(&inventory, &arguments, context);
+    if let Some(parameters) = parameters {
+        secret_variables::remember_parameters(parameters, context);
+    }
     Ok((inventory, arguments))
 }
 

@@ -1,6 +1,6 @@
 //! What an operation is asked to work on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use runbook_inventory::inline_pairs;
@@ -50,6 +50,8 @@ pub struct VariableOptions {
     pub directory: Option<PathBuf>,
     /// Whether `extra` may set the parameters of a run that isn't known yet.
     pub has_parameters: bool,
+    /// The `secret` parameters of the other runbooks in a sequence of runs.
+    pub inherited_secrets: BTreeSet<String>,
     pub stateful_set: Option<StatefulSetFlags>,
 }
 

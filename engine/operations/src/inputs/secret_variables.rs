@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use runbook_inventory::{Arguments, Inventory};
+use runbook_inventory::{Arguments, Inventory, Parameters};
 use runbook_model::shell::quote;
 
 use crate::context::Context;
@@ -13,6 +13,20 @@ use crate::context::threads::lock;
 /// Each name, and the value of `-e` that passes it again.
 #[derive(Default)]
 struct SecretVariables(Mutex<BTreeMap<String, String>>);
+
+/// The `secret` parameters of all runbooks that the command has read, with those of their later runs.
+#[derive(Default)]
+struct SecretParameters(Mutex<BTreeSet<String>>);
+
+pub(super) fn remember_parameters(parameters: &Parameters, context: &Context) {
+    let secrets = parameters.iter().filter(|(_, is_secret)| **is_secret);
+    lock(&context.shared::<SecretParameters>().0).extend(secrets.map(|(name, _)| name.clone()));
+}
+
+/// Unlike a plan, this also has the secrets of `then run` lines that are skipped.
+pub(crate) fn parameters(context: &Context) -> BTreeSet<String> {
+    lock(&context.shared::<SecretParameters>().0).clone()
+}
 
 pub fn remember(inventory: &Inventory, arguments: &Arguments, context: &Context) {
     for name in &arguments.secret_variables {

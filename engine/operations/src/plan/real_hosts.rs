@@ -245,6 +245,7 @@ impl<'a> RealHosts<'a> {
         };
         let cluster = Cluster::open(target, self.options, self.context)?;
         cluster.world.hide(prepared.secrets());
+        cluster.world.hide(inventory.inherited_secret_texts());
         let (needs, keys) = (prepared.needs(), cluster.world.backup_keys());
         let of_keys = needs
             .keys

@@ -76,6 +76,20 @@ fn not_stored(
         .collect()
 }
 
+/// Moves the variables that a run didn't store to the secret ones, and returns their names. Only the
+/// journal of a later run still knows which secrets it has inherited.
+pub(crate) fn keep_secret(login: &Login, extra: &mut Arguments) -> Vec<String> {
+    let names = login.not_stored.iter();
+    let mut moved = Vec::new();
+    for name in names.filter_map(|option| option.strip_prefix("-e ")) {
+        if extra.variables.remove(name).is_some() {
+            moved.push(name.to_owned());
+        }
+    }
+    extra.secret_variables.extend_from_slice(&moved);
+    moved
+}
+
 /// Fails unless the options that weren't stored are given again.
 pub fn check_given_again(
     login: &Login,

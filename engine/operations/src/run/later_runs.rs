@@ -1,6 +1,6 @@
 //! Turns the `then run` lines of a finished run into requests, and into commands for the operator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use runbook_inventory::{inline_pairs, mark_unsafe};
@@ -12,6 +12,7 @@ use runbook_model::guard::Verdict;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::later_run::{LaterRun, value_text};
 use runbook_model::plan::{EMBEDDED, Plan};
+use runbook_model::reasons::ValueSource;
 use runbook_model::view::Needs;
 use runbook_report::text::escape;
 use runbook_run::world::World;
@@ -22,11 +23,11 @@ use super::reconnect::Reconnection;
 use crate::cluster::RealWorld;
 use crate::context::threads::lock;
 use crate::context::{Context, Failure, exit};
-use crate::inputs::command_line::with_request;
-use crate::inputs::inventories;
+use crate::inputs::command_line::{is_secret, with_request};
 use crate::inputs::request::{ClusterRequest, InventoryRequest, RunbookRequest};
 use crate::inputs::runbooks::shipped_name;
 use crate::inputs::stored_runs::{runs_dir, unreadable};
+use crate::inputs::{inventories, secret_variables};
 use crate::plan::real_hosts::PlannedRun;
 
 /// The plan's later runs, with the outputs that its journal has.
@@ -131,9 +132,15 @@ fn request_with(
     let is_dropped = |name: &&String| {
         arguments.contains_key(*name) || !(inventory.uses(name) || later.secrets.contains(name))
     };
-    let dropped = parameters.chain(of_later_runs).filter(is_dropped);
+    let mut secrets = secrets_so_far(first, plan, context);
+    let names = parameters.chain(of_later_runs).chain(&secrets);
+    let dropped = names.filter(is_dropped);
     let variables = &mut request.inventory.variables;
     variables.remove(&dropped.map(String::as_str).collect::<Vec<_>>());
+
+    // A secret that stays for the inventory's sake, or in a file, must not become a plain variable.
+    secrets.retain(|name| !arguments.contains_key(name));
+    variables.inherited_secrets = secrets;
 
     let values = arguments
         .iter()
@@ -141,6 +148,17 @@ fn request_with(
     variables.extra.extend(values);
     variables.has_parameters = false;
     Ok(request)
+}
+
+/// The names of the `secret` parameters of this run, and of those before and after it.
+fn secrets_so_far(first: &RunbookRequest, plan: &Plan, context: &Context) -> BTreeSet<String> {
+    let own = plan.parameters.iter().map(|parameter| &parameter.name);
+    let own = own.filter(|name| is_secret(name, plan));
+    let of_later_runs = plan.then.iter().flat_map(|later| &later.secrets);
+    let inherited = &first.inventory.variables.inherited_secrets;
+    let mut all = secret_variables::parameters(context);
+    all.extend(own.chain(of_later_runs).chain(inherited).cloned());
+    all
 }
 
 /// The text after `-e`. An output is data, so only simple values are written as `NAME=VALUE`.
@@ -249,7 +267,15 @@ impl Origin {
             ..
         } = self;
         let mut request = request_with(&arguments, request, plan, later, context)?;
-        add_missing_secrets(&mut request, later);
+        let inventory = inventories::read(&self.request.cluster().inventory, context)?;
+        let given = plan
+            .parameters
+            .iter()
+            .filter(|one| one.from == ValueSource::command_line());
+        let for_inventory = given
+            .map(|parameter| &parameter.name)
+            .filter(|name| is_secret(name, plan) && inventory.uses(name));
+        add_missing_secrets(&mut request, later.secrets.iter().chain(for_inventory));
 
         let is_secret = |name: &str| later.secrets.iter().any(|secret| secret == name);
         lock(&context.shared::<CommandsLeft>().0).push(Suggestion {
@@ -261,9 +287,12 @@ impl Origin {
 }
 
 /// A journal keeps no secret, so `resume` may not have those that the later run was given.
-fn add_missing_secrets(request: &mut RunbookRequest, later: &LaterRun) {
+fn add_missing_secrets<'a>(
+    request: &mut RunbookRequest,
+    secrets: impl Iterator<Item = &'a String>,
+) {
     let extra = &mut request.inventory.variables.extra;
-    for secret in &later.secrets {
+    for secret in secrets {
         let may_set = |text: &String| {
             text.starts_with('@') || inline_pairs(text).iter().any(|(name, _)| name == secret)
         };

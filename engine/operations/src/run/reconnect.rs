@@ -20,7 +20,9 @@ use crate::inputs::command_line::{is_secret, quoted};
 use crate::inputs::request::{
     ConnectionOptions, InventoryRequest, MEMBER_GROUP, RunHosts, VariableOptions,
 };
+use crate::inputs::secret_variables;
 use crate::inputs::{backups, inventories};
+use crate::plan::saved_login::keep_secret;
 use crate::plan::saved_login::{apply_saved_login, apply_saved_variables, check_given_again};
 
 /// How this machine reaches the hosts of a run.
@@ -74,8 +76,14 @@ pub fn reconnect(
         .parameters
         .iter()
         .map(|p| (p.name.clone(), is_secret(&p.name, plan)));
-    let (mut inventory_now, extra) =
+    let (mut inventory_now, mut extra) =
         inventories::read_with(&inventory, Some(&parameters.collect()), context)?;
+    if let Some(recorded) = recorded {
+        let inherited = keep_secret(&recorded.login, &mut extra);
+        inventory_now.inherit_secrets(inherited.clone());
+        inventory.variables.inherited_secrets.extend(inherited);
+        secret_variables::remember(&inventory_now, &extra, context);
+    }
     inventories::warn_in_lines(inventory_now.warnings(), context);
     if let Some(recorded) = recorded.filter(|_| !is_adopted && request.inventory.is_empty()) {
         check_given_again(&recorded.login, &connection, &inventory.variables, &extra)?;
@@ -112,6 +120,7 @@ pub fn reconnect(
     };
     let Cluster { members, world, .. } = Cluster::open(target, &connection, context)?;
     world.hide(secrets_at_hand(plan, &extra.parameters, &inventory_now));
+    world.hide(inventory_now.inherited_secret_texts());
     Ok(Reconnection {
         world,
         inventory: inventory_now,

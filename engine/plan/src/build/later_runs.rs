@@ -6,6 +6,7 @@ use runbook_dsl::catalogue::Type;
 use runbook_dsl::checked::{BlockKind, GuardUse, Item, ThenRun};
 use runbook_dsl::expr::Expr;
 use runbook_dsl::span::Node;
+use runbook_inventory::has_url_password;
 use runbook_model::guard::{PlannedVerdict, Verdict};
 use runbook_model::later_run::{LaterRun, LaterValue};
 use runbook_model::plan::PlannedGuard;
@@ -123,12 +124,12 @@ impl PlanBuilder<'_> {
                 help,
             );
         }
-        if value.text().is_some_and(|text| is_secret(&scope, &text)) {
+        let written = as_written(&value);
+        if has_url_password(&written) || value.text().is_some_and(|text| is_secret(&scope, &text)) {
             let why = "this value contains a secret, and would be written into the plan";
             return refuse(why, "give the later runbook a parameter of type `secret`");
         }
-        let value = as_written(&value);
-        Ok(LaterValue::Known { value })
+        Ok(LaterValue::Known { value: written })
     }
 }
 

@@ -62,7 +62,7 @@ pub(crate) fn without_inventory(
                 .into())
             }
             Some(raw) => parse(request, parameter, raw, None, "-e on the command line")
-                .map(|v| Some((v, ValueSource::Place("command line".to_owned())))),
+                .map(|v| Some((v, ValueSource::command_line()))),
             None if parameter.computed.is_some() => Ok(None),
             None => default_value(request, parameter).map(|v| v.map(|v| (v, origin))),
         };

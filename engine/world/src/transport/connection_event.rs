@@ -84,7 +84,7 @@ impl ConnectionEvent {
 }
 
 /// Masks the values of [`SECRET_OPTIONS`] in ssh's arguments, in all notations: `-oX=v`, `-o X=v`,
-/// `-o "X v"`.
+/// `-o "X v"`. Also masks the passwords of URLs.
 pub(super) fn mask_secrets(words: impl IntoIterator<Item = String>) -> Vec<String> {
     let mask = |word: String| {
         let lowercase = word.to_ascii_lowercase();
@@ -95,7 +95,7 @@ pub(super) fn mask_secrets(words: impl IntoIterator<Item = String>) -> Vec<Strin
         });
         match ends.next() {
             Some(end) => format!("{}={MASK}", &word[..end]),
-            None => word,
+            None => runbook_text::url::mask_passwords(&word),
         }
     };
     words.into_iter().map(mask).collect()

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser as _};
 use runbook_dsl::catalogue::Type;
-use runbook_inventory::{AnsibleConfig, inline_pairs, is_secret_name};
+use runbook_inventory::{AnsibleConfig, has_url_password, inline_pairs, is_secret_name};
 use runbook_operations::context::{Context, Failure, exit, this_machine};
 use runbook_operations::inputs::inventories::{parameters_of, read_with};
 use runbook_operations::inputs::request::InventoryRequest;
@@ -231,7 +231,9 @@ fn check_secrets(command: &[String], context: &Context) -> Result<(), Failure> {
         ));
     }
     let is_secret = |name: &&String| {
-        let mut all = runbook.iter().flat_map(|runbook| runbook.parameters());
+        let mut all = runbook
+            .iter()
+            .flat_map(|runbook| runbook.settable_parameters());
         let parameter = all.find(|p| p.name.value == **name);
         // `resume` only takes secrets.
         parameter.map_or_else(
@@ -243,8 +245,11 @@ fn check_secrets(command: &[String], context: &Context) -> Result<(), Failure> {
             |p| *p.ty.item() == Type::Secret,
         )
     };
-    match given.iter().map(|(name, _)| name).find(is_secret) {
-        Some(name) => Err(Failure::usage(
+    match given
+        .iter()
+        .find(|(name, value)| is_secret(&name) || has_url_password(value))
+    {
+        Some((name, _)) => Err(Failure::usage(
             format!("`{name}` is a secret, and every user could read it in the unit"),
             "put it in a file that only you can read, and pass `-e @FILE`",
         )),

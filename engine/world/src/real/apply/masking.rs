@@ -1,5 +1,6 @@
 //! Keeps every secret that this process knows out of what programs print. A program may print one
-//! that it wasn't given, for instance from a file that an earlier step wrote.
+//! that it wasn't given, for instance from a file that an earlier step wrote. The password in a URL is
+//! recognized by its form.
 
 use std::sync::PoisonError;
 
@@ -8,6 +9,7 @@ use runbook_model::action::Outcome;
 use runbook_model::program_values::ProgramReport;
 use runbook_model::secret::{KnownSecrets, SecretText};
 use runbook_run::world::Progress;
+use runbook_text::url;
 use secrecy::ExposeSecret as _;
 
 use crate::real::world::RealWorld;
@@ -28,7 +30,8 @@ impl RealWorld {
     /// A value is never masked, because programs use it. If it contains a secret, it is one itself.
     pub(crate) fn mask_report(&self, mut report: ProgramReport) -> ProgramReport {
         if let Some(value) = &report.value {
-            report.is_secret |= self.mask().0.are_in(value.expose());
+            let text = value.expose();
+            report.is_secret |= self.mask().0.are_in(text) || url::has_password(text);
             if report.is_secret {
                 self.hide(vec![value.clone()]);
             }
@@ -75,7 +78,7 @@ impl RealWorld {
 
 impl Mask {
     fn apply(&self, text: &mut String) {
-        *text = self.0.mask(std::mem::take(text));
+        *text = url::mask_passwords(&self.0.mask(std::mem::take(text)));
     }
 
     pub(crate) fn progress(&self, mut progress: Progress) -> Progress {
