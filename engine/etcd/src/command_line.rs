@@ -57,7 +57,7 @@ pub(crate) fn starts_etcd(program: &str) -> bool {
 }
 
 /// Programs that start another one with its arguments as they are.
-const WRAPPERS: [&str; 8] = [
+pub(crate) const WRAPPERS: [&str; 8] = [
     "exec", "env", "nice", "ionice", "chrt", "taskset", "numactl", "nohup",
 ];
 

@@ -32,6 +32,17 @@ impl ImageRoots {
     ///
     /// Plans contain this text, so a change makes saved plans stale.
     pub fn image_tool(&self) -> String {
+        self.function("")
+    }
+
+    /// The same function for commands that only read. Any image on the host may have a script with
+    /// the program's name, so it skips what the shell function `is_binary` rejects.
+    pub fn image_tool_without_scripts(&self) -> String {
+        self.function("      is_binary \"$path\" || continue\n")
+    }
+
+    /// `filter` has the first lines of the loop over the paths.
+    fn function(&self, filter: &str) -> String {
         let Self { containerd, cri_o } = self;
         format!(
             r#"image_tool() {{
@@ -40,7 +51,7 @@ impl ImageRoots {
     {cri_o}{CRI_O_LAYERS}*/diff/usr/local/bin/"$1" 2>/dev/null | {{
     best=
     while IFS= read -r path; do
-      [ -n "$2" ] || {{ best=$path; break; }}
+{filter}      [ -n "$2" ] || {{ best=$path; break; }}
       case $(ETCDCTL_API=3 "$path" "$ask" 2>/dev/null </dev/null | head -n 1) in
         *" $2") best=$path; break ;;
         *" ${{2%.*}}."*) best=${{best:-$path}} ;;
@@ -92,5 +103,13 @@ mod tests {
         assert_eq!(find("etcdutl 3.7.4"), "");
         assert_eq!(find("etcdctl 3.5.36"), "");
         assert_ne!(find("etcdutl ''"), "");
+
+        let function =
+            ImageRoots::around(&path_of("3.5.3"), str::to_owned).image_tool_without_scripts();
+        let script = format!("is_binary() {{ false; }}\n{function}image_tool etcdutl 3.5.3");
+        let output = std::process::Command::new("sh")
+            .args(["-c", &script])
+            .output();
+        assert_eq!(output.unwrap().stdout, b"");
     }
 }

@@ -11,6 +11,7 @@
 //! - [`NextStart`] is how a systemd unit or a static pod will start etcd next time. It knows which
 //!   file to change.
 //! - [`ContainerDefinition`] is the same for a container of Docker or Podman, which is never changed.
+//! - [`Wrapper`] finds the binary that a script calls, without running the script.
 //! - [`redaction`] decides what may be shown or stored of hosts' files, environments and logs.
 //! - [`client_certificates`] finds client certificates on a member's host.
 //! - [`environment_file`] reads and quotes the files from which systemd and `sh` load variables.
@@ -29,6 +30,7 @@ mod settings;
 mod settings_file;
 pub mod spelling;
 pub mod version;
+mod wrapper;
 
 pub use client_certificates::{CertificateFiles, client_certificates};
 pub use container::{
@@ -38,8 +40,9 @@ pub use container::{
 pub use flag_class::{BOOTSTRAP_FLAGS, FlagClass};
 pub use image_tool::ImageRoots;
 pub use next_start::{CONFIG_FILE, NextStart, PodCommand};
-pub use settings::{Setting, Settings, flag_of, variable_of};
+pub use settings::{Setting, Settings, absolute_path, flag_of, variable_of};
 pub use settings_file::{
     Format, PodContainer, SettingsError, SettingsFile, StaticPod, check_value, image_version,
     image_with_version, pod_containers, value_text,
 };
+pub use wrapper::Wrapper;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Format, SettingsFile, command_line, flags};
+use crate::{CONFIG_FILE, Format, SettingsFile, command_line, flags};
 
 const VARIABLE_PREFIX: &str = "ETCD_";
 
@@ -119,7 +119,10 @@ impl Settings {
         let mut settings = Self::default();
         let words: Vec<_> = words.into_iter().collect();
         for flag in command_line::flags(&words) {
-            settings.set(flag.name, flag.value, source);
+            // With an empty path, etcd reads no configuration file.
+            if flag.name != CONFIG_FILE || !flag.value.is_empty() {
+                settings.set(flag.name, flag.value, source);
+            }
         }
         settings
     }
@@ -148,6 +151,15 @@ impl Settings {
             format!("{}/{dir}", working_dir.trim_end_matches('/'))
         }
     }
+}
+
+/// The path of a file that a process opens in its working directory.
+pub fn absolute_path(path: &str, working_dir: &str) -> String {
+    if path.starts_with('/') {
+        return path.to_owned();
+    }
+    let directory = working_dir.trim_end_matches('/');
+    format!("{directory}/{}", path.trim_start_matches("./"))
 }
 
 /// `ETCD_DATA_DIR` is `data-dir`; `None` for variables that aren't etcd's.

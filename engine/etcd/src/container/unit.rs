@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use super::{ContainerDefinition, References};
 use crate::command_line::{assignment, program_name, script_position};
 use crate::environment_file::variables;
-use crate::next_start::{UNKNOWN, next_command};
+use crate::next_start::{UNKNOWN, code_of, next_command};
 
 /// A unit may call `sh -c`, which calls a script.
 const DEEPEST_SCRIPT: usize = 2;
@@ -57,15 +57,6 @@ impl UnitContainer {
         // Quadlet writes a space within quotes as an escape.
         reader.find(&command.replace("\\x20", " ").replace("$$", "$"), 0)
     }
-}
-
-/// Without lines of comments, and with continued lines joined by `separator`.
-fn code_of(text: &str, separator: &str) -> String {
-    let lines = text.split_inclusive('\n');
-    let code: String = lines
-        .filter(|line| !line.trim_start().starts_with(['#', ';']))
-        .collect();
-    code.replace("\\\n", separator)
 }
 
 fn with_specifiers(text: &str, unit: &str, hostname: &str) -> String {

@@ -9,9 +9,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use self::pod_command::PodCommand;
-pub(crate) use self::shell_script::{EtcdCall, UNKNOWN, next_command};
-use crate::command_line::{assignment, script_position};
+use self::shell_script::IMPLICIT;
+pub(crate) use self::shell_script::{EtcdCall, UNKNOWN, code_of, next_command};
+use crate::command_line::{assignment, flags, script_position};
 use crate::environment_file::variables;
+use crate::settings::absolute_path;
 use crate::{Setting, Settings, SettingsError, SettingsFile, StaticPod, variable_of};
 
 /// The flag that makes etcd ignore all others, and the environment.
@@ -49,15 +51,43 @@ impl NextStart {
 
     /// Parses a unit's `properties`, as printed by
     /// `systemctl show -p User -p Environment -p EnvironmentFiles -p ExecStart`. To change settings,
-    /// `-p FragmentPath -p DropInPaths` is needed, too.
+    /// `-p FragmentPath -p DropInPaths` is needed, too, and to find a configuration file,
+    /// `-p WorkingDirectory -p RootDirectory`.
     ///
-    /// `files` has the text of the files that they name, by path. Returns `None` if the unit doesn't
-    /// start etcd.
+    /// `files` has the text of the files that they name, by path, and that of the
+    /// [configuration file](Self::config_file_of_unit). Returns `None` if the unit doesn't start etcd.
     ///
     /// # Errors
     /// Why etcd can't start that way: a file is missing or isn't valid, or a setting is both a flag
     /// and a variable.
     pub fn from_unit(
+        unit: &str,
+        properties: &str,
+        files: &BTreeMap<String, String>,
+    ) -> Result<Option<Self>, SettingsError> {
+        let Some(mut next) = Self::without_config_file(unit, properties, files)? else {
+            return Ok(None);
+        };
+        if let Some(path) = next.settings.get(CONFIG_FILE).map(str::to_owned) {
+            check_exists(&path, &format!("{unit}.service"), files)?;
+            next.read_config_file(&path, Some(path.clone()), files)?;
+        }
+        Ok(Some(next))
+    }
+
+    /// The absolute path of the configuration file that the unit's etcd reads, if it reads one. An
+    /// environment file may name it, so this needs the same arguments as [`from_unit`](Self::from_unit).
+    pub fn config_file_of_unit(
+        unit: &str,
+        properties: &str,
+        files: &BTreeMap<String, String>,
+    ) -> Option<String> {
+        let next = Self::without_config_file(unit, properties, files).ok()??;
+        next.settings.get(CONFIG_FILE).map(str::to_owned)
+    }
+
+    /// The flags and variables that etcd gets.
+    fn without_config_file(
         unit: &str,
         properties: &str,
         files: &BTreeMap<String, String>,
@@ -131,11 +161,29 @@ impl NextStart {
             program: call.program,
         };
         next.find_lines(&unit, files);
-        if let Some(path) = next.settings.get(CONFIG_FILE).map(str::to_owned) {
-            check_exists(&path, &unit, files)?;
-            next.read_config_file(&path, Some(path.clone()), files)?;
-        }
+        next.locate_config_file(&unit, place, |key| values(key).next().unwrap_or_default())?;
         Ok(Some(next))
+    }
+
+    /// Makes the path of the configuration file absolute. `value` gives a property of the unit.
+    fn locate_config_file<'a>(
+        &mut self,
+        unit: &str,
+        place: &str,
+        value: impl Fn(&'static str) -> &'a str,
+    ) -> Result<(), SettingsError> {
+        let Some(path) = self.settings.get(CONFIG_FILE) else {
+            return Ok(());
+        };
+        let path = config_path(path, value).map_err(|why| SettingsError {
+            place: place.to_owned(),
+            reason: format!(
+                "runbook can't tell which file {unit} means by `{path}`, because {why}"
+            ),
+        })?;
+        let source = self.settings.source(CONFIG_FILE).unwrap_or(unit).to_owned();
+        self.settings.set(CONFIG_FILE, &path, &source);
+        Ok(())
     }
 
     /// Reads a static pod's manifest, and follows its mounts: the settings have the host's paths.
@@ -179,6 +227,26 @@ impl NextStart {
         self.settings.set(CONFIG_FILE, path, &source);
         Ok(())
     }
+}
+
+/// Where the configuration file is on the host, or why that is unknown.
+fn config_path<'a>(
+    path: &str,
+    value: impl Fn(&'static str) -> &'a str,
+) -> Result<String, &'static str> {
+    if !value("RootDirectory").is_empty() {
+        return Err("it has its own `RootDirectory=`");
+    }
+    if path.starts_with('/') {
+        return Ok(path.to_owned());
+    }
+    // systemd marks a directory that may be missing with `!`.
+    let directory = value("WorkingDirectory").trim_start_matches(['!', '-']);
+    let mut words = value("ExecStart").split_whitespace();
+    if directory.starts_with('~') || words.any(|word| word == "cd") {
+        return Err("it depends on the working directory: write the absolute path");
+    }
+    Ok(absolute_path(path, directory))
 }
 
 fn check_exists(
@@ -240,6 +308,11 @@ fn etcd_call<'a>(
     // A script may contain the separator of systemd's fields.
     let end = line.rfind(" ; ignore_errors=").or_else(|| line.find(" ; "));
     let line = &line[..end.unwrap_or(line.len())];
+    if let Some(name) = implicit_in_config_path(line, environment) {
+        return Err(format!(
+            "the path of its configuration file depends on `{name}`"
+        ));
+    }
     let words = expand(line, environment);
     let call = match script_position(&words) {
         // systemd prints the words without quotes, so the script is the rest of the line.
@@ -274,6 +347,22 @@ fn etcd_call<'a>(
         }
     }
     Ok(Some(call))
+}
+
+/// A variable in the value of `--config-file` that systemd only sets when it starts the unit.
+fn implicit_in_config_path(
+    line: &str,
+    environment: &BTreeMap<String, Setting>,
+) -> Option<&'static str> {
+    let words: Vec<_> = line.split_whitespace().collect();
+    let flag = flags(&words)
+        .into_iter()
+        .find(|flag| flag.name == CONFIG_FILE)?;
+    let is_used = |name: &&str| flag.value.contains(&format!("${{{name}}}"));
+    let mut unset = IMPLICIT
+        .into_iter()
+        .filter(|name| !environment.contains_key(*name));
+    unset.find(is_used)
 }
 
 /// Whether a word of a command line names the program, perhaps within a shell command.
@@ -468,6 +557,48 @@ mod tests {
         let next = next_start(&format!("{properties}{exec_start}"), &[]);
         assert_eq!(next.settings.get("name"), Some("a${WHO}xb"));
         assert_eq!(next.settings.get("data-dir"), Some("/d"));
+    }
+
+    #[test]
+    fn finds_the_configuration_file_wherever_it_is_named() {
+        let found = |more: &str, command: &str, variables: &str| {
+            let properties = format!(
+                "EnvironmentFiles=/etc/etcd.env (ignore_errors=no)\n{more}\n{}",
+                exec_start(command)
+            );
+            let files = [("/etc/etcd.env".to_owned(), variables.to_owned())].into();
+            let path = NextStart::config_file_of_unit("etcd", &properties, &files);
+            let error = NextStart::from_unit("etcd", &properties, &files).err();
+            path.or(error.map(|error| error.reason))
+        };
+        for (more, command, variables) in [
+            ("", "/bin/etcd", "ETCD_CONFIG_FILE=\"/c/e.yml\""),
+            ("", "/bin/etcd $ARGS", "ARGS=--config-file /c/e.yml"),
+            ("", "/bin/etcd --config-file=${DIR}/e.yml", "DIR=/c"),
+            ("", "/bin/sh -c etcd -config-file $FILE", "FILE=/c/e.yml"),
+            ("", "/bin/etcd --config-file=c/e.yml", ""),
+            (
+                "WorkingDirectory=!/c",
+                "/bin/etcd",
+                "ETCD_CONFIG_FILE=./e.yml",
+            ),
+        ] {
+            let path = found(more, command, variables);
+            assert_eq!(path.as_deref(), Some("/c/e.yml"), "{command}");
+        }
+        for (more, command) in [
+            ("RootDirectory=/jail", "/bin/etcd --config-file=/e.yml"),
+            ("WorkingDirectory=~", "/bin/etcd --config-file=e.yml"),
+            ("", "/bin/sh -c cd /c ; exec etcd --config-file=e.yml"),
+            (
+                "",
+                "/bin/etcd --config-file ${CONFIGURATION_DIRECTORY}/e.yml",
+            ),
+        ] {
+            let why = found(more, command, "").unwrap();
+            assert!(why.starts_with("runbook can't tell"), "{command}: {why}");
+        }
+        assert_eq!(found("", "/bin/etcd --config-file=${FILE}", ""), None);
     }
 
     #[test]

@@ -8,13 +8,15 @@ use std::str::Chars;
 use crate::command_line::{assignment, etcd_position};
 
 /// Variables that the shell or systemd sets without the unit naming them.
-const IMPLICIT: [&str; 6] = [
+pub(super) const IMPLICIT: [&str; 8] = [
     "HOSTNAME",
     "HOME",
     "USER",
     "PWD",
     "STATE_DIRECTORY",
     "CREDENTIALS_DIRECTORY",
+    "CONFIGURATION_DIRECTORY",
+    "RUNTIME_DIRECTORY",
 ];
 /// Stands in a word for a part that is known only when the script runs.
 pub(crate) const UNKNOWN: char = '\0';
@@ -134,6 +136,15 @@ impl Words {
             }
         }
     }
+}
+
+/// Without lines of comments, and with continued lines joined by `separator`.
+pub(crate) fn code_of(text: &str, separator: &str) -> String {
+    let lines = text.split_inclusive('\n');
+    let code: String = lines
+        .filter(|line| !line.trim_start().starts_with(['#', ';']))
+        .collect();
+    code.replace("\\\n", separator)
 }
 
 /// Reads up to the next `;`, `&` or `|`. Redirections are left out.
