@@ -163,6 +163,21 @@ fn reset_by_kubeadm(view: &mut View, n: usize) {
 }
 
 #[test]
+fn a_unit_that_lacks_a_file_is_not_gone() {
+    let view = three(|view| {
+        reset_by_kubeadm(view, 3);
+        let unit = service(view, 3);
+        unit.exists = true;
+        unit.next_start = None;
+        unit.problem =
+            Some("/etc/etcd.yml: etcd.service reads this file, but there is none".into());
+    });
+    let installation = view.installation(&host(3)).unwrap();
+    assert_eq!(installation.trace(), None);
+    assert!(!installation.is_blank());
+}
+
+#[test]
 fn a_reset_node_is_not_told_to_start_a_second_cluster() {
     let alone = after(1, |view| {
         reset_by_kubeadm(view, 1);

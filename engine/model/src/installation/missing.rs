@@ -17,6 +17,16 @@ impl<'a> Installation<'a> {
     /// A file that another tool's installation has left, although its unit or manifest is gone. A
     /// new installation next to it would have other certificates than the cluster's clients.
     pub fn trace(&self) -> Option<&'a str> {
+        // A unit whose files are missing or can't be understood is still there.
+        let unit = self.service().filter(|unit| unit.exists);
+        if unit.is_some_and(|unit| unit.problem.is_some()) {
+            return None;
+        }
+        self.file_of_other_tool()
+    }
+
+    /// A file of another tool's installation, on a host that shows no settings of a member.
+    pub(super) fn file_of_other_tool(&self) -> Option<&'a str> {
         let is_gone = self.runtime == Runtime::Unit
             && !self.exists()
             && self.settings.is_ours()
@@ -89,7 +99,8 @@ pub fn setup_task(view: &View, host: &HostName) -> Option<String> {
             return None;
         }
         _ => {
-            let etcd = others().find_map(|other| other.facts.tool("etcd"));
+            let mut all = others().filter_map(|other| other.facts.tool("etcd"));
+            let etcd = all.find(|tool| !tool.version.is_empty());
             let version = etcd
                 .map(|tool| format!(" {}", tool.version))
                 .unwrap_or_default();

@@ -160,7 +160,7 @@ impl<'a> Installation<'a> {
         let Self { spec, facts, .. } = self;
         if self.unreadable_settings().is_some()
             || facts.container_obstacle.is_some()
-            || self.trace().is_some()
+            || self.file_of_other_tool().is_some()
         {
             return false;
         }
