@@ -7,6 +7,8 @@ mod ansible;
 mod archives;
 mod backups;
 mod bad_input;
+#[path = "../support/binary.rs"]
+mod binary;
 mod callers;
 mod capacity;
 mod cloud_backups;

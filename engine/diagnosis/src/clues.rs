@@ -115,7 +115,8 @@ pub fn public_settings(host: &HostName, view: &View) -> Option<BTreeMap<String, 
         .cluster
         .status(host)
         .map(|status| &status.version)
-        .or(view.facts(host)?.tool("etcd").map(|tool| &tool.version));
+        .or(view.facts(host)?.tool("etcd").map(|tool| &tool.version))
+        .filter(|version| !version.is_empty());
     Some(
         public
             .chain(version.map(|version| ("version".to_owned(), version.clone())))

@@ -44,7 +44,7 @@ pub use order::{
 };
 pub use precondition::{check_preconditions, precondition_answers};
 pub use probe::{
-    ContainerQuery, KnownSystem, KnownTools, ProbeAnswers, ProbedMember, is_leaderless,
+    ContainerQuery, KnownSystem, KnownTools, NamedFiles, ProbeAnswers, ProbedMember, is_leaderless,
     locate_container, parse_lock, probe,
 };
 #[cfg(test)]

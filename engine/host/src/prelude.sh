@@ -119,3 +119,13 @@ is_boot_blocked() {
 
 # boot_state UNIT: is-enabled reads the files. systemd's own state may be from before its last reload.
 boot_state() { if is_boot_blocked "$1"; then echo disabled; else systemctl is-enabled -- "$1" 2>/dev/null; fi; }
+
+# is_binary FILE: whether running the file runs no script. A snap is a link to `snap`, which starts one in a
+# unit of its own. A file that the user can't read can only run as a binary.
+is_binary() {
+  [ -f "$1" ] && [ -x "$1" ] || return 1
+  if [ -L "$1" ]; then case $(readlink -f -- "$1") in */snap) return 1 ;; esac; fi
+  [ -r "$1" ] || return 0
+  { ib_magic=$(head -c 4 -- "$1"); } 2>/dev/null
+  case $ib_magic in ?ELF) ;; *) return 1 ;; esac
+}

@@ -232,6 +232,9 @@ pub enum PlanErrorKind {
         /// The file, the line and the reason.
         why: String,
     },
+    /// A script stands in for one of etcd's tools, so its version and abilities are unknown.
+    #[error("{why}")]
+    UnknownTool { why: String },
     /// A host would get, or has, the wrong version.
     #[error("{what} is etcd {found}, and `{host}` must get {wanted}")]
     OtherVersion {
@@ -325,7 +328,10 @@ impl PlanErrorKind {
     /// Whether the cluster is the reason, so that the run is refused as by a guard. Anything else is
     /// bad input.
     pub const fn is_refusal(&self) -> bool {
-        matches!(self, Self::NeedsHost { .. } | Self::UnknownSelection { .. })
+        matches!(
+            self,
+            Self::NeedsHost { .. } | Self::UnknownSelection { .. } | Self::UnknownTool { .. }
+        )
     }
 
     /// Whether a fault of the cluster can cause it, and not only the request.
@@ -366,6 +372,7 @@ impl PlanErrorKind {
             PlanErrorKind::NoService { .. } => "runbook::plan::no-service",
             PlanErrorKind::WouldNotStart { .. } => "runbook::plan::would-not-start",
             PlanErrorKind::Settings { .. } => "runbook::plan::settings",
+            PlanErrorKind::UnknownTool { .. } => "runbook::plan::unknown-tool",
             PlanErrorKind::OtherVersion { .. } => "runbook::plan::other-version",
             PlanErrorKind::NoArchive { .. } => "runbook::plan::no-archive",
             PlanErrorKind::NoPackage { .. } => "runbook::plan::no-package",
@@ -445,6 +452,7 @@ impl PlanErrorKind {
             PlanErrorKind::LimitEmpty { hosts, .. } => {
                 format!("without it, the run works on {hosts}")
             }
+            PlanErrorKind::UnknownTool { .. } => runbook_model::facts::WRAPPER_HELP.to_owned(),
             PlanErrorKind::OtherVersion { wanted, .. } => format!(
                 "let the inventory install etcd {wanted}: `etcd_install=package`, or `archive` with `etcd_archive` and \
                  `etcd_archive_sha256`"

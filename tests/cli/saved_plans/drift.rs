@@ -116,9 +116,10 @@ fn reports_changes_of_members() {
     let tool = |version: &str| {
         let bin = sandbox.path().join("bin");
         fs::create_dir_all(&bin).unwrap();
-        let text = format!("#!/bin/sh\necho 'etcd Version: {version}'\n");
-        sandbox.write("bin/etcd", text.as_bytes());
-        fs::set_permissions(bin.join("etcd"), fs::Permissions::from_mode(0o755)).unwrap();
+        // The same inode, size and time would hide the change.
+        let new = bin.join("new");
+        crate::binary::write_binary(&new, &format!("echo etcd Version: {version}"));
+        fs::rename(new, bin.join("etcd")).unwrap();
     };
     let inventory = format!("{}etcd_bin_dir=bin\n", crate::support::INVENTORY);
     sandbox.write("local.inv", inventory.as_bytes());

@@ -172,7 +172,7 @@ test_program() {
   locate_file "$program"
   # A shell would run a file of an unknown format as a script, which systemd doesn't.
   case $(head -c 4 -- "$AT" 2>/dev/null | tr -d '\0') in
-    ?ELF) ;;
+    ?ELF) [ ! -x "$AT" ] || is_binary "$AT" || untestable "$program is a snap" ;;
     '#!'*) untestable "$program is a script" ;;
     *) fails "$program isn't a program" ;;
   esac

@@ -93,7 +93,7 @@ test_ca() {
 # of another program, as in k3s.
 find_loader() {
   locate_file "$1"
-  if [ "$(head -c 4 -- "$AT" 2>/dev/null | tr -dc ELF)" != ELF ]; then
+  if [ ! -r "$AT" ] || ! is_binary "$AT"; then
     AT=/proc/$PID/exe
     grep -qsx etcd "/proc/$PID/comm" || return 1
   fi

@@ -18,7 +18,7 @@ check_binary() {
   case $1 in /*) ;; *) return 0 ;; esac
   real_path "$1"
   if [ "$(head -c 2 -- "$1" | tr -d '\0')" = '#!' ] || [ "${REAL_PATH##*/}" = snap ]; then
-    [ -z "$2" ] || fail "\`$1 --version\` prints no version of etcd"
+    [ -z "$2" ] || fail "\`$1\` is a wrapper, and runbook finds no working binary of etcd that it calls"
     untestable "etcd wasn't tried, because \`$1\` is a wrapper that may start the real member"
   fi
 }

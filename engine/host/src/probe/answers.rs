@@ -60,6 +60,8 @@ pub struct ProbeAnswers<'a> {
     pub(super) program_output: Vec<u8>,
     /// The tools found by this probe.
     pub(super) tools: KnownTools,
+    /// By the path of each script among them: the program that it calls, if that is known.
+    pub(super) wrappers: BTreeMap<String, Option<String>>,
     pub(super) units: UnitFrames,
     pub(super) etcd: EtcdFrames,
     /// The manifests of static pods, in the order in which they arrived.
@@ -86,6 +88,7 @@ impl<'a> ProbeAnswers<'a> {
             secret_files: Vec::new(),
             program_output: Vec::new(),
             tools: KnownTools::new(),
+            wrappers: BTreeMap::new(),
             units: UnitFrames::default(),
             etcd: EtcdFrames::default(),
             manifests: Vec::new(),

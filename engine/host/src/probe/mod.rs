@@ -16,6 +16,7 @@ mod distribution;
 mod files;
 mod lock;
 mod logs;
+mod named_files;
 mod network;
 mod packages;
 mod processes;
@@ -33,6 +34,7 @@ pub(crate) use self::calls::call_indexed;
 pub use self::containers::{ContainerQuery, locate_container};
 pub use self::lock::parse_lock;
 pub use self::logs::is_leaderless;
+pub use self::named_files::NamedFiles;
 pub(crate) use self::network::compile_endpoints;
 pub use self::system::KnownSystem;
 pub use self::tools::KnownTools;
@@ -91,13 +93,14 @@ pub fn probe(
     member: Option<ProbedMember<'_>>,
     known_tools: &KnownTools,
     system: &KnownSystem,
+    named: &NamedFiles,
 ) -> Result<String, NulByte> {
     let image = member.and_then(|member| member.containers?.member.as_ref());
     let mut text = context.assignments()? + &system.calls()?;
     let calls = &mut text;
 
     // First, and in the background, because running the tools takes longest.
-    tools::calls(calls, request, image, known_tools)?;
+    tools::calls(calls, request, image, known_tools, named)?;
     files::calls(calls, request)?;
     data_dirs::calls(calls, request)?;
     copies::calls(calls, request, context)?;
@@ -106,7 +109,7 @@ pub fn probe(
     network::card_calls(calls, request)?;
     disks::latency_calls(calls, request)?;
     network::port_calls(calls, request);
-    services::calls(calls, &request.services)?;
+    services::calls(calls, &request.services, named)?;
     system::account_calls(calls, request)?;
     packages::calls(calls, request, member)?;
     system::kernel_calls(calls, request)?;

@@ -8,7 +8,9 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use runbook_host::{ContainerQuery, Frame, KnownSystem, KnownTools, ProbeAnswers, ProbedMember};
+use runbook_host::{
+    ContainerQuery, Frame, KnownSystem, KnownTools, NamedFiles, ProbeAnswers, ProbedMember,
+};
 use runbook_model::facts::HostFacts;
 use runbook_model::host::MemberSpec;
 
@@ -36,7 +38,7 @@ fn recordings() -> Vec<Recording> {
     files.iter().map(|file| Recording::read(file)).collect()
 }
 
-fn split_frames(output: &str) -> Vec<Frame> {
+pub fn split_frames(output: &str) -> Vec<Frame> {
     let start = format!("\n{NONCE} ");
     let frames = output.split(&start).skip(1).map(|text| {
         let (head, payload) = text.split_once('\n').unwrap_or((text, ""));
@@ -56,20 +58,21 @@ fn probed<'a>(spec: &'a MemberSpec, containers: Option<&'a ContainerQuery>) -> P
     }
 }
 
-/// The facts of one round, and what the next one has to ask about containers.
+/// The facts of one round, and what the next one has to ask about containers and to read.
 fn parse<'f>(
     spec: &MemberSpec,
     containers: Option<&ContainerQuery>,
     frames: impl IntoIterator<Item = &'f Frame>,
-) -> (HostFacts, Option<ContainerQuery>) {
+) -> (HostFacts, Option<ContainerQuery>, NamedFiles) {
     let request = everything(spec);
     let mut answers = ProbeAnswers::new(&request, Some(probed(spec, containers)));
     for frame in frames {
         answers.read(frame, &KnownTools::new());
     }
     assert!(answers.is_complete());
+    let named = answers.named_files(&NamedFiles::default());
     let (facts, _, next) = answers.finish(0, 0);
-    (facts, next)
+    (facts, next, named)
 }
 
 impl Recording {
@@ -85,8 +88,8 @@ impl Recording {
     }
 
     /// The result of the last round, as if no parser knew the tag `ignored`.
-    fn parse_without(&self, ignored: &str) -> (HostFacts, Option<ContainerQuery>) {
-        let mut result = (HostFacts::default(), None);
+    fn parse_without(&self, ignored: &str) -> (HostFacts, Option<ContainerQuery>, NamedFiles) {
+        let mut result = (HostFacts::default(), None, NamedFiles::default());
         for round in self.frames.split_inclusive(Frame::is_last) {
             let frames = round.iter().filter(|frame| frame.tag() != ignored);
             result = parse(&self.spec, result.1.as_ref(), frames);
@@ -105,7 +108,12 @@ impl Recording {
                     Some("None," | "false," | "[]," | "{}," | "\"\"," | "0,")
                 )
         };
-        let text = format!("{:#?}", self.parse_without(ignored)).replace("    ", " ");
+        let (facts, containers, named) = self.parse_without(ignored);
+        let mut text = format!("{:#?}", (facts, containers));
+        if named != NamedFiles::default() {
+            text += &format!("\n{named:#?}");
+        }
+        let text = text.replace("    ", " ");
         let lines = text.lines().filter(|line| !is_empty(line));
         let lines: Vec<_> = lines.map(|line| format!("{line:.LINE_CHARS$}")).collect();
         lines.join("\n")
@@ -128,6 +136,7 @@ fn record(name: &str, host: &str, data_dir: &str) {
             Some(probed(&spec, asked.as_ref())),
             &KnownTools::new(),
             &KnownSystem::default(),
+            &NamedFiles::default(),
         );
         let mut shell = Command::new(&lab)
             .args(["exec", host, "env", "WHO=0", "sh"])
@@ -142,7 +151,7 @@ fn record(name: &str, host: &str, data_dir: &str) {
         let output = String::from_utf8_lossy(&output);
 
         text += &output.replace('\0', "␀");
-        let (_, needed) = parse(&spec, asked.as_ref(), &split_frames(&output));
+        let (_, needed, _) = parse(&spec, asked.as_ref(), &split_frames(&output));
         if needed == asked {
             return std::fs::write(path_of(name), text).unwrap();
         }

@@ -3,7 +3,10 @@
 
 mod actions;
 mod answers;
+#[path = "../../../../tests/support/binary.rs"]
+mod binary;
 mod inputs;
+mod named_files;
 mod read_only;
 mod scripts;
 mod unused_config;

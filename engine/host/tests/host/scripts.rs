@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_host::{
     DatabasePart, Encoding, FileUpload, ForwardOrder, JournalRecords, KnownSystem, KnownTools,
-    LockCommand, OwnFiles, PartKey, PassedTests, ProbedMember, ProgramContext, RebootMode, Replay,
-    UploadStep,
+    LockCommand, NamedFiles, OwnFiles, PartKey, PassedTests, ProbedMember, ProgramContext,
+    RebootMode, Replay, UploadStep,
 };
 use runbook_model::data::{CopyQuery, CopySearch};
 use runbook_model::facts::{Endpoint, sha256};
@@ -66,6 +66,7 @@ fn probes(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> {
         config: request.files[0].path.clone(),
         ..spec.clone()
     };
+    let named = NamedFiles::default();
     let compile = |containers| {
         let member = ProbedMember {
             spec,
@@ -73,7 +74,7 @@ fn probes(context: &ProgramContext<'_>, spec: &MemberSpec) -> Vec<String> {
             containers,
         };
         let (tools, system) = (KnownTools::new(), KnownSystem::default());
-        runbook_host::probe(context, &request, Some(member), &tools, &system).unwrap()
+        runbook_host::probe(context, &request, Some(member), &tools, &system, &named).unwrap()
     };
     let [running, stopped] = ["containers-healthy", "rare-earlier-member"].map(container_query);
     vec![

@@ -10,7 +10,7 @@ use super::{
     membership, network, restored, sizing, snapshot_content, snapshot_owner, version_change,
     versions,
 };
-use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool};
+use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool, WRAPPER_HELP};
 use crate::host::{HostName, MemberSpec};
 use crate::installation::Platform;
 use crate::last_check::{FinalChange, Initiator, Objection, objection};
@@ -236,6 +236,9 @@ fn snapshot_fits(members: &[HostName], path: &str, view: &View) -> Verdict {
     };
     let verdict = check_by_shell(members, view, "can restore and read it", |spec, facts| {
         let host = &spec.host;
+        if let Some(why) = facts.why_restore_tool_is_unknown(host) {
+            return behind_script(why);
+        }
         if !facts.tools.iter().any(|tool| tool.can_restore) {
             return CheckResult::Failed(format!(
                 "`{host}` has neither etcdutl nor an etcdctl that restores snapshots"
@@ -245,9 +248,12 @@ fn snapshot_fits(members: &[HostName], path: &str, view: &View) -> Verdict {
             return CheckResult::Failed(format!("`{host}` has no etcd"));
         };
         match &found.needs_version {
-            Some(_) if etcd.version.is_empty() => {
-                CheckResult::Failed(format!("`{}` on `{host}` prints no version", etcd.path))
-            }
+            Some(_) if etcd.version.is_empty() => match facts.binaries.why_unknown([etcd], host) {
+                Some(why) => behind_script(why),
+                None => {
+                    CheckResult::Failed(format!("`{}` on `{host}` prints no version", etcd.path))
+                }
+            },
             Some(needed) if minor_version(&etcd.version) < minor_version(needed) => {
                 CheckResult::Failed(format!(
                     "the snapshot was written by etcd {needed} or later, `{host}` has {}",
@@ -258,6 +264,11 @@ fn snapshot_fits(members: &[HostName], path: &str, view: &View) -> Verdict {
         }
     });
     image_tools::explain(verdict, members, view)
+}
+
+fn behind_script(why: String) -> CheckResult {
+    let help = Some(WRAPPER_HELP);
+    CheckResult::Unknown { why, help }
 }
 
 fn revision_bumps(members: &[HostName], watchers: &[HostName], bump: i64, view: &View) -> Verdict {
@@ -273,6 +284,9 @@ fn revision_bumps(members: &[HostName], watchers: &[HostName], bump: i64, view: 
         );
     }
     let verdict = check_by_shell(members, view, "can bump revisions", |spec, facts| {
+        if let Some(why) = facts.why_restore_tool_is_unknown(&spec.host) {
+            return behind_script(why);
+        }
         let restores = |t: &&Tool| t.can_restore;
         match facts.tools.iter().filter(restores).collect::<Vec<_>>()[..] {
             [] => CheckResult::Failed(format!(

@@ -9,10 +9,13 @@ use std::collections::BTreeSet;
 use runbook_etcd::{Settings, flags, releases, spelling};
 
 use super::Verdict;
-use super::check::{CheckResult, combine, holds, list, unknown, violated, violated_help};
+use super::check::{
+    CheckResult, combine, holds, list, unknown, unknown_help, violated, violated_help,
+};
 use super::members::{serving, silent};
 use super::versions::{data_behind, downgrade_enabled, running, unsafe_version};
 use crate::cluster::MemberStatus;
+use crate::facts::WRAPPER_HELP;
 use crate::host::{HostName, Install, MemberSpec};
 use crate::installation::SettingsOwner;
 use crate::version::Version;
@@ -333,6 +336,7 @@ impl VersionChange<'_> {
     /// restart their members.
     fn not_installed(&self) -> Option<Verdict> {
         let wanted = self.path.first().copied()?;
+        let mut scripts = Vec::new();
         let found = self.members.iter().filter_map(|host| {
             let spec = self.view.specs.get(host)?;
             let facts = self.view.facts(host)?;
@@ -343,9 +347,16 @@ impl VersionChange<'_> {
             let etcd = facts.tools.iter().find(|t| t.name == "etcd")?;
             let is_other =
                 spec.install == Install::Present && Version::parse(&etcd.version) != Some(wanted);
+            if is_other && let Some(why) = facts.binaries.why_unknown([etcd], host) {
+                scripts.push(why);
+                return None;
+            }
             is_other.then(|| format!("`{}` of `{host}` is {}", etcd.path, etcd.version))
         });
         let found: Vec<_> = found.collect();
+        if found.is_empty() && !scripts.is_empty() {
+            return Some(unknown_help(list(&scripts), Some(WRAPPER_HELP)));
+        }
         (!found.is_empty()).then(|| {
             violated_help(
                 format!(

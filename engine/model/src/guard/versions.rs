@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use runbook_etcd::{image_version, releases};
 
 use super::Verdict;
+use super::check::unknown_help;
 use super::check::{CheckResult, combine, holds, list, unknown, violated_help, why_unknown};
 use super::members::{serving, silent};
 use super::membership::host_of;
 use crate::cluster::{MemberProbe, MemberStatus};
+use crate::facts::WRAPPER_HELP;
 use crate::host::{HostName, Install, MemberSpec};
 use crate::version::Version;
 use crate::view::View;
@@ -170,13 +172,19 @@ fn version_to_install(spec: &MemberSpec, view: &View) -> Option<Version> {
 pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
     let (mut unsafe_versions, mut unknowns) = (BTreeSet::new(), Vec::new());
     let mut versions = BTreeSet::new();
+    let mut help = None;
     for host in members {
         let spec = view.specs.get(host);
         match spec.and_then(|spec| version_to_install(spec, view)) {
             None if view.facts(host).is_none() || view.is_read_in_run(host) => {
                 unknowns.push(why_unknown(host, view))
             }
-            None => unknowns.push(format!("`{host}` has no etcd yet")),
+            None => {
+                let facts = view.facts(host);
+                let script = facts.and_then(|f| f.binaries.why_unknown(f.tool("etcd"), host));
+                help = help.or(script.as_ref().map(|_| WRAPPER_HELP));
+                unknowns.push(script.unwrap_or_else(|| format!("`{host}` has no etcd yet")));
+            }
             Some(version) if releases::unsafe_to_install(version).is_some() => {
                 unsafe_versions.insert(version);
             }
@@ -189,7 +197,7 @@ pub(super) fn no_known_faults(members: &[HostName], view: &View) -> Verdict {
         return unsafe_version(*version);
     }
     if !unknowns.is_empty() {
-        return unknown(list(&unknowns));
+        return unknown_help(list(&unknowns), help);
     }
     let describe = |version: &Version| match version.series() > releases::newest_known_series() {
         true => format!("{version} (newer than this runbook, which doesn't know its faults)"),

@@ -21,6 +21,7 @@ use crate::action::Access;
 use crate::container::{ContainerFacts, ContainerObstacle};
 use crate::data::SearchResult;
 use crate::history::RunSummary;
+use crate::host::HostName;
 use crate::installation::Server;
 use crate::package::PackageManager;
 use crate::program::{Program, ProgramEnd};
@@ -28,7 +29,7 @@ use crate::room::Rooms;
 use crate::tree::TreeFacts;
 
 pub use api_client::ApiClient;
-pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS};
+pub use binaries::{BinaryFacts, HELPERS, PATH_DIRS, WRAPPER_HELP};
 pub use dependents::{Account, Dependents};
 pub use host_error::{HostError, SudoFailure};
 pub use log::{LogFacts, LogLine, OtherUnit, ProcessState, Speaker, StartEnd, UnitStart};
@@ -205,6 +206,15 @@ impl HostFacts {
         let candidates = self.tools.iter().filter(|t| t.can_restore);
         // If several are equal, the first one wins: `max_by_key` returns the last.
         candidates.rev().max_by_key(rank)
+    }
+
+    /// Why it's unknown whether the host can restore snapshots: a script may be its only tool for that.
+    pub fn why_restore_tool_is_unknown(&self, host: &HostName) -> Option<String> {
+        if self.restore_tool().is_some() {
+            return None;
+        }
+        let clients = self.tools.iter().filter(|tool| tool.name != "etcd");
+        self.binaries.why_unknown(clients, host)
     }
 
     /// Whether the host has one of etcd's tools, by name or path, or one of the [`HELPERS`].
@@ -390,7 +400,7 @@ pub struct Tool {
     pub name: String,
     /// Absolute path, or `ENGINE:IMAGE:PROGRAM` for a tool in the image of the member's container.
     pub path: String,
-    /// As it prints itself, `3.5.16`.
+    /// As it prints itself, `3.5.16`. Empty if it is unknown.
     pub version: String,
     /// Whether `snapshot restore` takes `--bump-revision` and `--mark-compacted`.
     pub restore_bump: bool,

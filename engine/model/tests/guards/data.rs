@@ -62,6 +62,19 @@ fn snapshot_fits() {
         "`etcd2` has neither",
     );
     expect(&guard, &three(|v| cut_off(v, 2)), "unknown", "unreachable");
+
+    for name in ["etcd", "etcdutl"] {
+        let behind_script = three(|v| {
+            v.snapshots.get_mut("s.db").unwrap().needs_version = Some("3.5".into());
+            let facts = facts(v, 2);
+            facts.tools = vec![tool("etcd"), tool("etcdutl")];
+            let script = facts.tools.iter_mut().find(|t| t.name == name).unwrap();
+            script.version.clear();
+            script.can_restore = false;
+            facts.binaries.wrappers.insert(script.path.clone(), None);
+        });
+        expect(&guard, &behind_script, "unknown", "on `etcd2` is a script");
+    }
 }
 
 #[test]

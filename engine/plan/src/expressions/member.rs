@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use runbook_etcd::image_version;
-use runbook_model::facts::{HostFacts, PATH_DIRS};
+use runbook_model::facts::{HostFacts, PATH_DIRS, Tool};
 use runbook_model::host::{Install, MemberSpec, Scheme};
 use serde_json::{Map, Value as Json, json};
 
@@ -163,14 +163,28 @@ pub(crate) fn installed_version(spec: &MemberSpec, facts: &HostFacts) -> Option<
     if let Some(image) = facts.pod_image(&spec.unit) {
         return image_version(image).map(|version| version.to_string());
     }
+    let tool = installed_etcd(spec, facts)?;
+    (!tool.version.is_empty()).then(|| tool.version.clone())
+}
+
+/// Why there is no [`installed_version`], if that is because a script starts etcd.
+pub(crate) fn why_version_is_unknown(spec: &MemberSpec, facts: &HostFacts) -> Option<String> {
+    if facts.pod_image(&spec.unit).is_some() {
+        return None;
+    }
+    facts
+        .binaries
+        .why_unknown(installed_etcd(spec, facts), &spec.host)
+}
+
+fn installed_etcd<'a>(spec: &MemberSpec, facts: &'a HostFacts) -> Option<&'a Tool> {
     let path = match &spec.install {
         Install::Archive { .. } if !spec.platform().is_isolated() => {
             format!("{}/etcd", archive_bin_dir(spec))
         }
         _ => binary(spec, Some(facts), "etcd"),
     };
-    let tool = facts.tools.iter().find(|tool| tool.path == path)?;
-    (!tool.version.is_empty()).then(|| tool.version.clone())
+    facts.tools.iter().find(|tool| tool.path == path)
 }
 
 /// The value for `--initial-cluster`: `name=url` of every member.

@@ -229,6 +229,10 @@ impl Prediction {
                 tools_dir
             };
             let path = format!("{dir}/{name}");
+            // A binary replaces the script.
+            if facts.binaries.wrappers.remove(&path).is_some() {
+                facts.tools.retain(|tool| tool.path != path);
+            }
             if let Some(known) = facts.tools.iter_mut().find(|t| t.path == path) {
                 if let Some(version) = version {
                     version.clone_into(&mut known.version);

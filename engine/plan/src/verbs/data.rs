@@ -48,14 +48,18 @@ fn check_dirs(spec: &MemberSpec) -> PlanResult<()> {
 }
 
 /// Without a tool, nothing can be planned. The guard tells the operator what to install.
-fn missing_tool(spec: &MemberSpec) -> Work {
-    Work {
+fn missing_tool(spec: &MemberSpec, facts: &HostFacts) -> PlanResult<Work> {
+    // The guard would be content with a script.
+    if let Some(why) = facts.why_restore_tool_is_unknown(&spec.host) {
+        return Err(PlanErrorKind::UnknownTool { why }.into());
+    }
+    Ok(Work {
         requires: vec![Guard::ToolsPresent {
             members: vec![spec.host.clone()],
             tools: vec!["etcdutl".to_owned()],
         }],
         ..Work::default()
-    }
+    })
 }
 
 /// The snapshot on this machine that a file on the host is a copy of.
@@ -74,7 +78,7 @@ pub(super) fn trial(context: &VerbContext<'_>) -> PlanResult<Work> {
     let snapshot = context.call.required_text("path")?;
     paths::check_absolute(&snapshot)?;
     let Some(tool) = context.facts.restore_tool() else {
-        return Ok(missing_tool(spec));
+        return missing_tool(spec, context.facts);
     };
     let skip_hash_check =
         source_snapshot(context, &snapshot).is_some_and(|(_, found)| !found.has_hash);
@@ -211,7 +215,7 @@ pub(super) fn restore(context: &VerbContext<'_>) -> PlanResult<Work> {
     check_set_up(context, spec)?;
     super::member::loopback::check(context)?;
     let Some(tool) = context.facts.restore_tool() else {
-        return Ok(missing_tool(spec));
+        return missing_tool(spec, context.facts);
     };
     let found = source_snapshot(context, &snapshot);
     let removal = |path| context.view.removed_leases.get(path);

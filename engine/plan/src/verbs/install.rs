@@ -230,6 +230,12 @@ fn check_installed(
     spec: &MemberSpec,
     wanted: Option<String>,
 ) -> PlanResult<()> {
+    if let Some(wanted) = &wanted
+        && let Some(why) = member::why_version_is_unknown(spec, context.facts)
+    {
+        let why = format!("{why}, but the member needs etcd {wanted}");
+        return Err(PlanErrorKind::UnknownTool { why }.into());
+    }
     let (Some(found), Some(wanted)) = (member::installed_version(spec, context.facts), wanted)
     else {
         return Ok(());

@@ -64,7 +64,10 @@ pub(crate) fn needs_after(run: RunContext<'_>, view: &View) -> Needs {
 /// For a verb that gives the member a new process. Returns warnings.
 pub(super) fn check(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Vec<String>> {
     let Some(version) = installed(spec, context.view) else {
-        return Ok(Vec::new());
+        let facts = context.view.facts(&spec.host);
+        let why = facts.and_then(|facts| member::why_version_is_unknown(spec, facts));
+        let note = why.map(|why| format!("the version of etcd isn't checked: {why}"));
+        return Ok(note.into_iter().collect());
     };
     let mut notes = Vec::new();
     let fault = if is_joining(context, spec) {

@@ -92,6 +92,10 @@ fn v2_checker(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<LaterT
             "copy it from etcd's release archive to /usr/local/bin on that host",
         );
     };
+    if let Some(why) = context.facts.binaries.why_unknown([tool], host) {
+        let why = format!("{why}, but {needed}");
+        return Err(crate::error::PlanErrorKind::UnknownTool { why }.into());
+    }
     let can_check = |version: Version| version >= CHECKS_V2 && version.series() < WITHOUT_V2;
     match &context.facts.binaries.etcdutl_version {
         Some(version) if !Version::parse(version).is_some_and(can_check) => refuse(

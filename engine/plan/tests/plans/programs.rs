@@ -169,6 +169,20 @@ fn a_host_with_rpms_needs_no_apt() {
 }
 
 #[test]
+fn the_version_behind_a_script_is_unknown() {
+    let behind_script = |facts: &mut HostFacts| {
+        for tool in &mut facts.tools {
+            tool.version.clear();
+            facts.binaries.wrappers.insert(tool.path.clone(), None);
+        }
+    };
+    let deploy = planned("deploy", "etcd_install=present", view::bare, behind_script);
+    assert_refused(deploy, &["is a script", "`etcd_bin_dir`"]);
+    let upgrade = planned("upgrade 3.5.36", "", foreign, behind_script);
+    assert_refused(upgrade, &["is a script"]);
+}
+
+#[test]
 fn a_bin_dir_without_etcd_is_refused() {
     for variables in [
         "etcd_install=present",

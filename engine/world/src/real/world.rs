@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use runbook_etcd::redaction::LogFilter;
 use runbook_host::{
-    ContainerQuery, JournalRecords, KnownSystem, KnownTools, PassedTests, ProgramContext,
+    ContainerQuery, JournalRecords, KnownSystem, KnownTools, NamedFiles, PassedTests,
+    ProgramContext,
 };
 use runbook_model::facts::HostError;
 use runbook_model::host::{HostName, MemberSpec};
@@ -45,6 +46,8 @@ pub(super) struct RealWorldState {
     pub systems: Mutex<BTreeMap<HostName, KnownSystem>>,
     /// What the last probe of each host had to read about containers.
     pub containers: Mutex<BTreeMap<HostName, Option<ContainerQuery>>>,
+    /// The configuration files and binaries that each host's units and scripts name.
+    pub named_files: Mutex<BTreeMap<HostName, NamedFiles>>,
     /// Held while a client certificate is read from a host.
     pub reading_certificate: Mutex<()>,
     pub snapshots: UnpackedSnapshots,
@@ -107,6 +110,7 @@ impl RealWorld {
             raft_configs: HostCache::load(beside_tools("votes.json")),
             tools: HostCache::load(tools_file),
             systems: Mutex::default(),
+            named_files: Mutex::default(),
             containers: Mutex::default(),
             reading_certificate: Mutex::default(),
             snapshots: UnpackedSnapshots::default(),

@@ -455,11 +455,10 @@ async fn remembers_tools_until_their_files_change() {
     std::fs::create_dir(&dir).unwrap();
     let tool = format!("{dir}/etcd");
     let install = |version: &str| {
-        std::fs::write(&tool, format!("#!/bin/sh\necho etcd Version: {version}\n")).unwrap();
-        std::process::Command::new("chmod")
-            .args(["755", &tool])
-            .status()
-            .unwrap();
+        // The same inode, size and time would hide the change.
+        let new = format!("{tool}.new");
+        crate::binary::write_binary(&new, &format!("echo etcd Version: {version}"));
+        std::fs::rename(new, &tool).unwrap();
     };
     install("3.5.1");
     lab.update_settings(|settings| settings.tools_file = Some(file.clone().into()));
@@ -500,15 +499,10 @@ async fn runs_a_skipped_tool_when_it_is_needed() {
     let (file, dir, ran) = (lab.path("tools.json"), lab.path("bin"), lab.path("ran"));
     std::fs::create_dir(&dir).unwrap();
     for tool in ["etcdutl", "etcdctl"] {
-        let path = format!("{dir}/{tool}");
-        let text = format!(
-            "#!/bin/sh\necho {tool} >>{ran}\necho --initial-cluster-token --bump-revision --mark-compacted\n"
+        let command = format!(
+            "echo {tool} >>{ran}; echo --initial-cluster-token --bump-revision --mark-compacted"
         );
-        std::fs::write(&path, text).unwrap();
-        let made = std::process::Command::new("chmod")
-            .args(["755", &path])
-            .status();
-        assert!(made.unwrap().success());
+        crate::binary::write_binary(format!("{dir}/{tool}"), &command);
     }
     lab.update_settings(|settings| settings.tools_file = Some(file.into()));
     let request = ProbeRequest {

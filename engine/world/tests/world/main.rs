@@ -14,6 +14,8 @@ mod rehearse;
 mod simulator_conformance;
 mod ssh;
 
+#[path = "../../../../tests/support/binary.rs"]
+mod binary;
 #[path = "../../../../tests/support/etcd.rs"]
 mod etcd;
 #[path = "../../../../tests/support/hosts.rs"]

@@ -170,7 +170,9 @@ tools_of_image() {
 describe_image_tool() {
   ask=version can=f
   [ "$tool" != etcd ] || ask=--version
-  runs_as=$(engine container inspect -f '{{.State.Status}} {{.Image}}' -- "$container" 2>/dev/null)
+  runs_as=$(engine container inspect -f '{{.State.Status}} {{.Image}} {{.State.Pid}}' -- "$container" 2>/dev/null)
+  may_exec=
+  if [ "${runs_as% *}" = "running $image" ] && has_binary "/proc/${runs_as##* }" "$dir$tool"; then may_exec=1; fi
   version=$(ask_image_tool "$ask") || return 0
   if [ "$tool" != etcd ]; then
     usage=$(ask_image_tool snapshot restore --help) || return 0
@@ -180,9 +182,24 @@ describe_image_tool() {
   tell_tool "$can" "$version"
 }
 
-# Only a member that doesn't run needs a temporary container.
+# has_binary PROCESS PROGRAM: whether the program is known to be a binary, in the container of the process
+# with that directory. A link may lead elsewhere in the container than it does from here.
+has_binary() {
+  case $2 in
+    /*) [ ! -L "$1/root$2" ] && [ -r "$1/root$2" ] && is_binary "$1/root$2"; return ;;
+  esac
+  for hb_dir in $(tr '\0' '\n' 2>/dev/null <"$1/environ" | sed -n 's/^PATH=//p' | tr : ' '); do
+    [ -e "$1/root$hb_dir/$2" ] || [ -L "$1/root$hb_dir/$2" ] || continue
+    has_binary "$1" "/${hb_dir#/}/$2"
+    return
+  done
+  return 1
+}
+
+# In the member's container, a script could reach the member's data and the network. A temporary container
+# has neither, and also serves a member that doesn't run.
 ask_image_tool() {
-  if [ "$runs_as" = "running $image" ] && said=$(engine exec -e ETCDCTL_API=3 "$container" "$dir$tool" "$@" 2>/dev/null); then
+  if [ -n "$may_exec" ] && said=$(engine exec -e ETCDCTL_API=3 "$container" "$dir$tool" "$@" 2>/dev/null); then
     printf '%s' "$said"
   else
     launcher_of "$at"

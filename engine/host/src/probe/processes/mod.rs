@@ -4,7 +4,7 @@ mod mounts;
 
 use std::collections::BTreeMap;
 
-use runbook_etcd::{CONFIG_FILE, Format, Settings, SettingsFile};
+use runbook_etcd::{CONFIG_FILE, Format, Settings, SettingsFile, absolute_path};
 use runbook_model::facts::{EtcdProcess, Launcher};
 
 use self::mounts::path_on_host;
@@ -66,7 +66,11 @@ impl ProbeAnswers<'_> {
         let mut settings =
             Settings::from_flags(lines, RUNNING).or(Settings::from_variables(variables, RUNNING));
         let reads_file = settings.get(CONFIG_FILE).is_some();
-        if let Some(path) = settings.get(CONFIG_FILE).map(str::to_owned) {
+        if let Some(mut path) = settings.get(CONFIG_FILE).map(str::to_owned) {
+            // The working directory of another user's process can't be read.
+            if !directory.is_empty() {
+                path = absolute_path(&path, directory);
+            }
             settings = Settings::default();
             settings.set(CONFIG_FILE, &path, RUNNING);
         }

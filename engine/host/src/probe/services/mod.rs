@@ -9,11 +9,11 @@ use runbook_model::host::ServiceManager;
 use runbook_model::installation::BECOME_HELP;
 use runbook_model::systemd::unit_name;
 
-use super::ProbeAnswers;
 use super::calls::call;
+use super::{NamedFiles, ProbeAnswers};
 use crate::frame::Frame;
 use crate::names::{check_name, normalize_path};
-use crate::quote::{NulByte, words};
+use crate::quote::{NulByte, word, words};
 
 pub(super) const SCRIPTS: &str = include_str!("services.sh");
 
@@ -28,11 +28,30 @@ pub(super) struct UnitFrames {
     links: BTreeMap<String, String>,
     /// Those that the user can't read.
     unreadable: Vec<String>,
+    /// Those that the host has looked for in vain.
+    absent: Vec<String>,
     /// Unit files and programs that no longer exist.
     removed: Vec<String>,
 }
 
 impl UnitFrames {
+    /// The units' configuration files that the host hasn't looked for.
+    pub(super) fn unread_config_files(&self) -> impl Iterator<Item = String> {
+        let units = self.shown.keys();
+        let paths = units.filter_map(|unit| self.config_file(unit));
+        paths.filter(|path| self.is_unread(path))
+    }
+
+    fn config_file(&self, unit: &str) -> Option<String> {
+        NextStart::config_file_of_unit(unit, self.shown.get(unit)?, &self.files)
+    }
+
+    fn is_unread(&self, path: &String) -> bool {
+        !self.files.contains_key(path)
+            && !self.unreadable.contains(path)
+            && !self.absent.contains(path)
+    }
+
     fn read_link(&mut self, text: &str) {
         if let Some((link, real)) = text.split_once('\n')
             && let Some(content) = self.files.get(link).cloned()
@@ -61,7 +80,11 @@ impl UnitFrames {
     }
 }
 
-pub(super) fn calls(calls: &mut String, queries: &[ServiceQuery]) -> Result<(), NulByte> {
+pub(super) fn calls(
+    calls: &mut String,
+    queries: &[ServiceQuery],
+    named: &NamedFiles,
+) -> Result<(), NulByte> {
     let units: Vec<String> = systemd_units(queries)
         .iter()
         .map(|unit| unit_name(unit))
@@ -70,6 +93,11 @@ pub(super) fn calls(calls: &mut String, queries: &[ServiceQuery]) -> Result<(), 
         calls.push_str("versions\n");
     }
     call(calls, "units", &units)?;
+    if !units.is_empty() {
+        for path in &named.config_files {
+            calls.push_str(&format!("settings_file {}\n", word(path)?));
+        }
+    }
     let names: Vec<String> = systemd_units(queries)
         .into_iter()
         .map(str::to_owned)
@@ -108,6 +136,7 @@ pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame) {
         "settings-file" => answers.read_settings_file(&frame.text()),
         "settings-link" => answers.units.read_link(&frame.text()),
         "unreadable-file" => answers.units.unreadable.push(frame.text()),
+        "absent-file" => answers.units.absent.push(frame.text()),
         "removed-file" => answers.units.removed.push(frame.text()),
         "process" => answers.read_process(frame),
         _ => {}
@@ -203,14 +232,23 @@ impl ProbeAnswers<'_> {
             let Some(service) = self.facts.services.get_mut(unit) else {
                 continue;
             };
-            let mut unreadable = self.units.unreadable.iter();
-            if let Some(path) = unreadable.find(|path| shown.contains(path.as_str())) {
+            let config_file = self.units.config_file(unit);
+            let is_its = |path: &&String| {
+                shown.contains(path.as_str()) || config_file.as_ref() == Some(path)
+            };
+            if let Some(path) = self.units.unreadable.iter().find(is_its) {
                 let user = &self.facts.user;
                 let why = format!("`{user}` can't read it; {BECOME_HELP}");
                 self.facts
                     .unreadable_settings
                     .insert(unit.clone(), path.clone());
                 service.problem = Some(format!("{path}: {why}"));
+                continue;
+            }
+            if let Some(path) = config_file.filter(|path| self.units.is_unread(path)) {
+                service.problem = Some(format!(
+                    "{path}: {unit}.service reads this file, but runbook hasn't read it"
+                ));
                 continue;
             }
             // A stopped member may be about to get them from the run.

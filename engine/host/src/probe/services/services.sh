@@ -5,7 +5,8 @@
 units() {
   [ "$systemd" = 1 ] || return 0
   shown=$(systemctl show -p LoadState -p ActiveState -p MainPID -p NRestarts -p FragmentPath -p DropInPaths \
-    -p NeedDaemonReload -p CanReload -p User -p DynamicUser -p Environment -p EnvironmentFiles -p ExecStart -- "$@")
+    -p NeedDaemonReload -p CanReload -p User -p DynamicUser -p Environment -p EnvironmentFiles -p ExecStart \
+    -p WorkingDirectory -p RootDirectory -- "$@")
   case $shown in *EnvironmentFile*) shown=$(printf '%s\n' "$shown" | one_file_per_line) ;; esac
   frame units
   printf '%s\n' "$shown"
@@ -77,22 +78,32 @@ removed_files() {
   done
 }
 
-# Prints the units, their drop-ins, and the files from which they read settings.
-# Frames: `settings-file`, with the path on a line and then the text; or `unreadable-file`, with the path.
-# For a link also `settings-link`, with its path on a line and then the real path.
+# Prints the units, their drop-ins, and the files from which they read settings. A configuration file that
+# isn't spelled out in a unit takes another probe.
 settings_files() {
   printf '%s\n' "$shown" | sed -n -e 's/^FragmentPath=//p' -e '/^DropInPaths=/{s///;y/ /\n/;p;}' \
     -e 's/^EnvironmentFiles=\(.*\) (ignore_errors=[a-z]*)$/\1/p' -e 's/^Environment=.*ETCD_CONFIG_FILE=\([^ "]*\).*/\1/p' \
     -e 's/^ExecStart=.*[ -]-config-file[= ]["'\'']\{0,1\}\([^ ;"'\'']*\).*/\1/p' | while IFS= read -r file; do
-    ! tell_denied "$file" unreadable-file || continue
-    [ -f "$file" ] || continue
-    frame settings-file
-    printf '%s\n' "$file"
-    head -c 65536 -- "$file"
-    [ -L "$file" ] || continue
-    frame settings-link
-    printf '%s\n%s' "$file" "$(readlink -f -- "$file")"
+    case $file in /*) settings_file "$file" ;; esac
   done
+}
+
+# settings_file PATH
+# Frames: `settings-file`, with the path on a line and then the text; or `unreadable-file` or `absent-file`,
+# with the path. For a link also `settings-link`, with its path on a line and then the real path.
+settings_file() {
+  ! tell_denied "$1" unreadable-file || return 0
+  if [ ! -f "$1" ]; then
+    frame absent-file
+    printf '%s' "$1"
+    return
+  fi
+  frame settings-file
+  printf '%s\n' "$1"
+  head -c 65536 -- "$1"
+  [ -L "$1" ] || return 0
+  frame settings-link
+  printf '%s\n%s' "$1" "$(readlink -f -- "$1")"
 }
 
 # plain_process INDEX RUN_DIR UNIT

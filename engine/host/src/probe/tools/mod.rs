@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use runbook_etcd::ImageRoots;
+use runbook_etcd::{ImageRoots, Wrapper};
 use runbook_model::facts::{HELPERS, PATH_DIRS, ProbeRequest, Tool};
 
-use super::ProbeAnswers;
 use super::containers::MemberImage;
+use super::{NamedFiles, ProbeAnswers};
 use crate::frame::Frame;
 use crate::names::normalize_path;
 use crate::quote::{NulByte, word, words};
@@ -26,7 +26,7 @@ pub(super) static IMAGE_TOOL: LazyLock<String> = LazyLock::new(|| {
         containerd: "\"$containerd_root\"".to_owned(),
         cri_o: "\"$cri_o_root\"".to_owned(),
     };
-    roots.image_tool()
+    roots.image_tool_without_scripts()
 });
 
 /// The tools of a member in a container are those of its image.
@@ -35,6 +35,7 @@ pub(super) fn calls(
     request: &ProbeRequest,
     image: Option<&MemberImage>,
     known_tools: &KnownTools,
+    named: &NamedFiles,
 ) -> Result<(), NulByte> {
     if !request.tools {
         return Ok(());
@@ -45,24 +46,27 @@ pub(super) fn calls(
             image.compile_tools(known_tools)?,
             words(HELPERS)?
         ),
-        None => compile_tools(request, known_tools)?,
+        None => compile_tools(request, known_tools, named)?,
     };
     Ok(())
 }
 
-fn compile_tools(request: &ProbeRequest, known_tools: &KnownTools) -> Result<String, NulByte> {
+fn compile_tools(
+    request: &ProbeRequest,
+    known_tools: &KnownTools,
+    named: &NamedFiles,
+) -> Result<String, NulByte> {
     let requested = request
         .bin_dirs
         .iter()
         .filter_map(|d| normalize_path(d).ok());
     let dirs: Vec<String> = requested.chain(PATH_DIRS.map(str::to_owned)).collect();
     let dirs = words(dirs)?;
+    // Earlier releases remembered scripts, too, although the binary behind one may have changed.
     let fingerprint = |tool: &str| {
-        word(
-            known_tools
-                .get(tool)
-                .map_or("", |(fingerprint, _)| fingerprint),
-        )
+        let known = known_tools.get(tool);
+        let known = known.filter(|(_, tool)| !named.wrappers.contains_key(&tool.path));
+        word(known.map_or("", |(fingerprint, _)| fingerprint))
     };
     let (etcd, etcdutl, etcdctl) = (
         fingerprint("etcd")?,
@@ -74,8 +78,13 @@ fn compile_tools(request: &ProbeRequest, known_tools: &KnownTools) -> Result<Str
         .is_some_and(|(_, t)| t.can_restore);
     let can_restore = if can_restore { "yes" } else { "''" };
     let helpers = words(HELPERS)?;
+    let wrappers = named.wrappers.iter();
+    let wrappers: String = wrappers
+        .filter_map(|(script, program)| Some(format!("\n{script}\t{}", program.as_ref()?)))
+        .collect();
+    let wrappers = word(&wrappers)?;
     let mut calls = format!(
-        "stat_tools {dirs}\nserver_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n\
+        "wrappers={wrappers}\nstat_tools {dirs}\ntool_scripts {dirs}\nserver_tool {etcd} {dirs} &\nrestore_tools {etcdutl} {etcdctl} {can_restore} {dirs} &\nwait\n\
          missing_programs {helpers}\netcd_files {dirs}\n"
     );
     if request.etcdutl_version {
@@ -87,7 +96,10 @@ fn compile_tools(request: &ProbeRequest, known_tools: &KnownTools) -> Result<Str
 pub(super) fn read(answers: &mut ProbeAnswers<'_>, frame: &Frame, known_tools: &KnownTools) {
     match frame.tag() {
         "tool" => answers.read_tool(&frame.text(), known_tools),
-        "missing-programs" | "etcd-files" | "etcdutl-version" => answers.read_binaries(frame),
+        "tool-script" => answers.read_script(frame),
+        "missing-programs" | "etcd-files" | "etcdutl-version" | "wrapped-tool" => {
+            answers.read_binaries(frame)
+        }
         _ => {}
     }
 }
@@ -121,6 +133,21 @@ impl ProbeAnswers<'_> {
         self.tools.insert(name.to_owned(), (fingerprint, tool));
     }
 
+    fn read_script(&mut self, frame: &Frame) {
+        let [tool] = frame.arguments();
+        let text = frame.text();
+        let mut parts = text.splitn(3, '\n');
+        let mut next = || parts.next().unwrap_or_default();
+        let wrapper = Wrapper {
+            tool: tool.word().unwrap_or_default(),
+            path: next(),
+            real_path: next(),
+            text: next(),
+        };
+        let program = wrapper.called_program();
+        self.wrappers.insert(wrapper.path.to_owned(), program);
+    }
+
     fn read_binaries(&mut self, frame: &Frame) {
         let (binaries, text) = (&mut self.facts.binaries, frame.text());
         let mut lines = text.lines().map(str::to_owned);
@@ -129,6 +156,10 @@ impl ProbeAnswers<'_> {
             "etcd-files" => {
                 let pairs = std::iter::from_fn(|| Some((lines.next()?, lines.next()?)));
                 binaries.etcd_files.extend(pairs);
+            }
+            "wrapped-tool" => {
+                let wrapped = lines.next().map(|path| (path, lines.next()));
+                binaries.wrappers.extend(wrapped);
             }
             _ => binaries.etcdutl_version = Some(parse_version(&text)),
         }

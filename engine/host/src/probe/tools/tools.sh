@@ -1,4 +1,4 @@
-# Finds etcd's programs, and what they can do.
+# Finds etcd's programs, and what they can do. Only binaries are run: a script may do anything.
 
 # find_tool NAME DIR...: sets at to the first tool of that name, and print to a fingerprint of its
 # file. The tools of a static pod are in its image.
@@ -6,11 +6,52 @@ find_tool() {
   tool=$1
   shift
   ! { find_manifest etcd || find_moved_manifest etcd; } || ! find_in_images || return 0
+  find_in_dirs "$@"
+}
+
+find_in_dirs() {
   for dir; do
     at=$dir/$tool
     ! is_tool || return 0
   done
   return 1
+}
+
+# find_binary [VISIT]: sets binary to the file that may be run for the tool at `at`, and fails if there is
+# none. VISIT is called for each script on the way. Each line of `wrappers` has a script, a tab, and the
+# program that the control node has found in it.
+find_binary() {
+  binary=$at
+  for _ in 1 2 3; do
+    ! is_binary "$binary" || return 0
+    [ -f "$binary" ] || return 1
+    ${1:-:}
+    # Its file says nothing about the binary, so nothing may be remembered: no file has this fingerprint.
+    print=script
+    case $wrappers in *"$NL$binary	"*) binary=${wrappers#*"$NL$binary	"} ;; *) return 1 ;; esac
+    binary=$(command -v -- "${binary%%"$NL"*}") || return 1
+  done
+  return 1
+}
+
+# tool_scripts DIR...: reports the tools that are scripts.
+# Frames: `tool-script TOOL`, as in `tell_script`; `wrapped-tool`, with the tool's path on a line, and then
+# that of its binary, if it is known.
+tool_scripts() {
+  for tool in etcd etcdctl etcdutl; do
+    find_in_dirs "$@" || continue
+    find_binary tell_script || binary=
+    [ "$binary" != "$at" ] || continue
+    frame wrapped-tool
+    printf '%s\n%s' "$at" "$binary"
+  done
+}
+
+# Prints the script's path and its real path on a line each, and then its text.
+tell_script() {
+  frame tool-script "$tool"
+  printf '%s\n' "$binary" "$(readlink -f -- "$binary")"
+  head -c 65536 -- "$binary" | grep -I ''
 }
 
 # A host may have images of several versions, so the tag in the manifest decides.
@@ -62,7 +103,13 @@ server_tool() {
   known=$1
   shift
   find_tool etcd "$@" || return
-  if [ "$print $at" = "$known" ]; then tell_tool '' ''; else tell_tool f "$("$at" --version 2>/dev/null </dev/null)"; fi
+  if [ "$print $at" = "$known" ]; then
+    tell_tool '' ''
+  elif find_binary; then
+    tell_tool f "$("$binary" --version 2>/dev/null </dev/null)"
+  else
+    tell_tool f ''
+  fi
 }
 
 # restore_tools KNOWN-ETCDUTL KNOWN-ETCDCTL ABLE DIR...: reports etcdutl and etcdctl. Running a tool
@@ -83,10 +130,10 @@ restore_tools() {
     if [ -n "$able" ]; then
       # The tool wasn't run, so nothing may be remembered: no file has this fingerprint.
       print=unasked
-    else
-      usage=$(ETCDCTL_API=3 "$at" snapshot restore --help 2>&1 </dev/null)
+    elif find_binary; then
+      usage=$(ETCDCTL_API=3 "$binary" snapshot restore --help 2>&1 </dev/null)
       case $usage in *--initial-cluster-token*) can=${can}r able=1 ;; esac
-      case $usage in *--bump-revision*--mark-compacted*) can=${can}b ;; *) version=$(ETCDCTL_API=3 "$at" version 2>/dev/null </dev/null) ;; esac
+      case $usage in *--bump-revision*--mark-compacted*) can=${can}b ;; *) version=$(ETCDCTL_API=3 "$binary" version 2>/dev/null </dev/null) ;; esac
     fi
     tell_tool "$can" "$version"
   done
@@ -119,7 +166,7 @@ etcd_files() {
 # etcdutl_version DIR...
 # Frames: `etcdutl-version`, with the output of `version`.
 etcdutl_version() {
-  find_tool etcdutl "$@" || return 0
+  find_tool etcdutl "$@" && find_binary || return 0
   frame etcdutl-version
-  "$at" version 2>/dev/null </dev/null
+  "$binary" version 2>/dev/null </dev/null
 }

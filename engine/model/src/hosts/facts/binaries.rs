@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::Tool;
+use crate::host::HostName;
+
 /// Directories that a probe searches for etcd's tools, after those in its request.
 pub const PATH_DIRS: [&str; 6] = [
     "/usr/local/sbin",
@@ -29,9 +32,35 @@ pub struct BinaryFacts {
     pub etcd_files: BTreeMap<String, String>,
     /// The version of the etcdutl that was found, if the request asked for it.
     pub etcdutl_version: Option<String>,
+    /// By the path of each tool that is a script: the binary that it calls. A probe never runs the
+    /// script, so without that binary, the tool's version and abilities are unknown.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub wrappers: BTreeMap<String, Option<String>>,
 }
 
+/// What to do about [`BinaryFacts::why_unknown`].
+pub const WRAPPER_HELP: &str = "runbook runs no script to find out: make the script call the binary by its absolute path, \
+    or set `etcd_bin_dir` to a directory with etcd's binaries";
+
 impl BinaryFacts {
+    /// The file that does the work of the tool at this path. None for a script whose binary is unknown.
+    pub fn binary_of<'a>(&'a self, path: &'a str) -> Option<&'a str> {
+        self.wrappers.get(path).map_or(Some(path), Option::as_deref)
+    }
+
+    /// Why it's unknown what the first of these tools is, and what it can do. None if all are known.
+    pub fn why_unknown<'a>(
+        &self,
+        tools: impl IntoIterator<Item = &'a Tool>,
+        host: &HostName,
+    ) -> Option<String> {
+        let mut paths = tools.into_iter().map(|tool| &tool.path);
+        let path = paths.find(|path| self.binary_of(path).is_none())?;
+        Some(format!(
+            "`{path}` on `{host}` is a script, and it's unknown which binary it calls"
+        ))
+    }
+
     /// The file that starting this `etcd` runs, as far as that is known.
     pub fn resolve<'a>(&'a self, path: &'a str) -> &'a str {
         self.etcd_files.get(path).map_or(path, String::as_str)

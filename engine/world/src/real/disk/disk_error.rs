@@ -7,7 +7,7 @@ use runbook_backups::BackupError;
 use runbook_host::BadValue;
 use runbook_model::advice::command::BACKUPS;
 use runbook_model::data::ReplayBase;
-use runbook_model::facts::HostError;
+use runbook_model::facts::{HostError, WRAPPER_HELP};
 use runbook_model::host::HostName;
 use runbook_snapshot::ids::IdError;
 use runbook_snapshot::{MinorVersion, SalvageError};
@@ -60,6 +60,8 @@ pub enum DiskError {
     SalvageLosesMore(String),
     #[error("its host no longer has `{0}`")]
     NoEtcd(String),
+    #[error("{0}; {WRAPPER_HELP}")]
+    BehindScript(String),
     #[error(
         "its data is from etcd {needed}, but its host has etcd {found}, which may replay the WAL wrongly: install etcd {needed} there"
     )]

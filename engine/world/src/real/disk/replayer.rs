@@ -42,11 +42,17 @@ impl RealWorld {
                 let facts = self.probe_tools(spec, dir).await?;
                 let etcd = facts.tools.iter().find(|tool| tool.path == path);
                 let etcd = etcd.ok_or_else(|| DiskError::NoEtcd(path.to_owned()))?;
+                if let Some(why) = facts.binaries.why_unknown([etcd], &spec.host) {
+                    return Err(DiskError::BehindScript(why));
+                }
                 if let Some(needed) = needed
                     && !is_same_or_next(etcd, needed)
                 {
                     let found = etcd.version.clone();
                     return Err(DiskError::OtherEtcdOnHost { needed, found });
+                }
+                if let Some(why) = facts.why_restore_tool_is_unknown(&spec.host) {
+                    return Err(DiskError::BehindScript(why));
                 }
                 with_restore_tool(etcd, &facts)
             }
@@ -90,9 +96,12 @@ fn with_restore_tool(etcd: &Tool, facts: &HostFacts) -> Result<ReplayTools, Disk
     let fits = |tool: &&Tool| tool.can_restore && minor_version(tool) == minor_version(etcd);
     let usual = facts.restore_tool();
     let tool = usual.into_iter().chain(&facts.tools).find(fits).or(usual);
+
+    // A script may add the settings of the real member, so its binary is run instead.
+    let binary = |tool: &Tool| facts.binaries.binary_of(&tool.path).map(str::to_owned);
     Ok(ReplayTools {
-        etcd: etcd.path.clone(),
-        restore: tool.ok_or(DiskError::NoRestoreTool)?.path.clone(),
+        etcd: binary(etcd).ok_or_else(|| DiskError::NoEtcd(etcd.path.clone()))?,
+        restore: tool.and_then(binary).ok_or(DiskError::NoRestoreTool)?,
     })
 }
 

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use runbook_backups::{describe_file, leases_in_file, search_file};
-use runbook_host::{ContainerQuery, KnownTools, PassedTests, ProbeAnswers, ProbedMember};
+use runbook_host::{
+    ContainerQuery, KnownTools, NamedFiles, PassedTests, ProbeAnswers, ProbedMember,
+};
 use runbook_model::auth::{AuthFacts, Logins};
 use runbook_model::cluster::{ClusterView, MemberProbe, MemberQuery, SilentCause};
 use runbook_model::data::{
@@ -321,7 +323,7 @@ impl RealWorld {
         None
     }
 
-    /// Repeats the probe until it has read all that the member's container refers to.
+    /// Repeats the probe until it has read all that the member's container, units and scripts refer to.
     async fn probe_fully(
         &self,
         link: &Link,
@@ -336,6 +338,8 @@ impl RealWorld {
             .get(host)
             .cloned()
             .flatten();
+        let known = self.state.named_files.lock().await.get(host).cloned();
+        let mut named = known.unwrap_or_default();
         for _ in 0..MOST_PROBES {
             let member = self.specs.get(host).map(|spec| ProbedMember {
                 spec,
@@ -343,7 +347,17 @@ impl RealWorld {
                 containers: asked.as_ref(),
             });
             let member = member.filter(|member| member.matters_for(request));
-            let (facts, tools, needed) = self.probe_once(link, request, member).await?;
+            let (now_named, (facts, tools, needed)) =
+                self.probe_once(link, request, member, &named).await?;
+            let has_unread_files = now_named != named;
+            if has_unread_files {
+                named = now_named;
+                self.state
+                    .named_files
+                    .lock()
+                    .await
+                    .insert(host.clone(), named.clone());
+            }
             if member.is_some() && needed != asked {
                 self.state
                     .containers
@@ -351,6 +365,9 @@ impl RealWorld {
                     .await
                     .insert(host.clone(), needed.clone());
                 asked = needed;
+                continue;
+            }
+            if has_unread_files {
                 continue;
             }
             let mut systems = self.state.systems.lock().await;
@@ -362,7 +379,7 @@ impl RealWorld {
         }
         Err(HostError::Garbled {
             host: host.clone(),
-            detail: "its containers keep changing".to_owned(),
+            detail: "its containers, units or scripts keep changing".to_owned(),
         })
     }
 
@@ -371,7 +388,8 @@ impl RealWorld {
         link: &Link,
         request: &ProbeRequest,
         member: Option<ProbedMember<'_>>,
-    ) -> Result<(HostFacts, KnownTools, Option<ContainerQuery>), HostError> {
+        named: &NamedFiles,
+    ) -> Result<(NamedFiles, (HostFacts, KnownTools, Option<ContainerQuery>)), HostError> {
         let host = link.host();
         let garbled = |detail: String| HostError::Garbled {
             host: host.clone(),
@@ -389,7 +407,7 @@ impl RealWorld {
             .get(host)
             .cloned()
             .unwrap_or_default();
-        let program = runbook_host::probe(&context, request, member, &known_tools, &system)
+        let program = runbook_host::probe(&context, request, member, &known_tools, &system, named)
             .map_err(|e| garbled(e.to_string()))?;
         // Connect first, so that connecting doesn't count as a clock difference.
         link.connect().await?;
@@ -412,7 +430,10 @@ impl RealWorld {
                 link.release(channel);
                 let mut filters = self.state.log_filters.lock().await;
                 answers.redact_logs(filters.entry(host.clone()).or_default());
-                return Ok(answers.finish(began_ms, clock_ms));
+                return Ok((
+                    answers.named_files(named),
+                    answers.finish(began_ms, clock_ms),
+                ));
             }
         }
         let noise = frames.noise();
