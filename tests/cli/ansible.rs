@@ -388,11 +388,6 @@ fn a_saved_plan_keeps_its_variables() {
     fixture
         .own("plan", &["-e", "stage=blue", "-o", "a.plan"])
         .assert_stderr(0, &["variables: stage=\"blue\""]);
-    assert!(
-        fixture
-            .text_of("a.plan")
-            .starts_with("{\n  \"what\": \"runbook plan\",\n  \"version\": 2")
-    );
     fixture
         .sandbox
         .runbook(&["exec", "a.plan", "-e", "stage=green"])

@@ -14,7 +14,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use runbook_model::event::{Event, Record};
-use runbook_model::format::{Format, Newer, Unreadable, journal_version};
+use runbook_model::format::{Format, Newer, Unreadable};
 use runbook_model::json::JournalLine;
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
@@ -226,7 +226,7 @@ impl Ledger for Journal {
         let (mut seq, mut chain) = (self.seq, self.chain.clone());
         for event in events.iter().filter(|e| e.is_durable()) {
             let line = JournalLine {
-                format: (seq == 0).then(|| journal_version(event)),
+                format: (seq == 0).then_some(Format::JOURNAL.newest),
                 seq,
                 at_ms,
                 event,

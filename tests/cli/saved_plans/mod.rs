@@ -230,15 +230,10 @@ fn refuses_a_plan_that_was_not_approved() {
     fixture
         .exec(&[])
         .assert_stderr(10, &["it isn't a plan file"]);
-    fixture.sandbox.write(
-        "a.plan",
-        text.replace(
-            "\"version\": 1,\n  \"sha256\"",
-            "\"version\": 4,\n  \"sha256\"",
-        )
-        .as_bytes(),
-    );
-    fixture.exec(&[]).assert_stderr(10, &["format is 4"]);
+    let mut newer: serde_json::Value = serde_json::from_str(&text).unwrap();
+    newer["version"] = 99.into();
+    fixture.sandbox.write("a.plan", newer.to_string().as_bytes());
+    fixture.exec(&[]).assert_stderr(10, &["format is 99"]);
 }
 
 #[test]

@@ -131,17 +131,6 @@ impl StoredFile {
 }
 
 impl Manifest {
-    /// Gives it the oldest format that can express it.
-    #[must_use]
-    pub fn with_format(self) -> Self {
-        let format = if self.cas.is_empty() && self.secrets.is_none() {
-            1
-        } else {
-            2
-        };
-        Self { format, ..self }
-    }
-
     /// Whether it was taken with this inventory, in any checkout.
     pub fn is_of_inventory(&self, own: Option<&str>) -> bool {
         let both = self.inventory.as_deref().zip(own);

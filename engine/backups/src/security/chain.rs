@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use runbook_model::format::Format;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -152,7 +153,7 @@ impl Chain {
         let is_removed = |link: &ManifestLink| going.contains(link) || self.removed.contains(link);
         let (removed, kept) = known.cloned().partition(is_removed);
         PruneRecord {
-            format: 1,
+            format: Format::MANIFEST.newest,
             at: Timestamp::now(),
             kept,
             removed,

@@ -347,17 +347,6 @@ impl Guard {
         of_guards.chain(of_outputs).collect()
     }
 
-    /// Whether it has `count`, `max` or `min` of values that are read at each check.
-    pub(crate) fn has_aggregate(&self) -> bool {
-        let mut terms = self.terms().into_iter();
-        terms.any(|term| {
-            matches!(
-                term,
-                Term::Count { .. } | Term::Max { .. } | Term::Min { .. }
-            )
-        })
-    }
-
     /// Whether a check writes a test key.
     pub fn writes(&self) -> bool {
         let is_write = |guard: &&Guard| matches!(guard, Guard::Writable { .. });

@@ -126,17 +126,6 @@ impl Reading {
         }
     }
 
-    /// Whether plans before version 8 can't express it.
-    pub(crate) const fn needs_plan_8(&self) -> bool {
-        matches!(
-            self,
-            Self::OfHost {
-                value: HostValue::RaftIndex | HostValue::Alarm,
-                ..
-            }
-        )
-    }
-
     pub const fn is_output(&self) -> bool {
         matches!(
             self,

@@ -268,15 +268,6 @@ impl KeyRestore {
             .iter()
             .any(|key| key.write != KeyWrite::DeleteLeased)
     }
-
-    /// Whether plans of version 3 can't express it.
-    pub fn needs_plan_4(&self) -> bool {
-        self.put.is_some()
-            || self
-                .keys
-                .iter()
-                .any(|key| key.write == KeyWrite::DeleteLeased)
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

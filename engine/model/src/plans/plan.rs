@@ -26,7 +26,7 @@ pub const EMBEDDED: &str = "embedded:";
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Plan {
-    /// The oldest version of the format that can express this plan.
+    /// The version of the plan's format.
     pub version: u32,
     /// This tool's version, and after a `+` its commit.
     pub tool: String,

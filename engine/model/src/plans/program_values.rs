@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::{Action, Outcome};
 use crate::host::HostName;
-use crate::plan::Plan;
 use crate::program::is_generated;
 use crate::secret::{MASK, SecretText, SecretUse};
 
@@ -131,11 +130,4 @@ impl Action {
             .is_some_and(|late| late.if_changed && !late.follows_change)
             && !earlier.contains(&Outcome::Done { changed: true })
     }
-}
-
-/// Any output may turn out to contain a secret.
-pub(crate) fn may_withhold_output(plan: &Plan) -> bool {
-    plan.actions()
-        .filter_map(|planned| planned.action.late_values())
-        .any(|late| late.gives.is_some())
 }

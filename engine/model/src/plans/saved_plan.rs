@@ -112,26 +112,6 @@ pub struct Login {
     pub not_stored: Vec<String>,
 }
 
-impl SavedPlan {
-    /// The oldest version that can express it.
-    pub fn version(&self) -> u32 {
-        if self
-            .facts
-            .control
-            .keys()
-            .any(|name| name.starts_with(LOCAL_SCRIPT))
-        {
-            return 3;
-        }
-        let login = &self.asked.login;
-        let texts = [&login.become_user, &login.transport, &login.directory];
-        let needs_2 = texts.iter().any(|text| text.is_some())
-            || !login.not_stored.is_empty()
-            || !self.asked.variables.is_empty();
-        if needs_2 { 2 } else { 1 }
-    }
-}
-
 /// What a plan depended on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -76,12 +76,6 @@ pub struct SecretFile {
 impl SecretFile {
     /// A value with this key is a target, and the key has the list of its hosts.
     pub const TARGET: &str = "$hosts";
-
-    pub fn has_target(&self) -> bool {
-        self.values
-            .values()
-            .any(|value| value.get(Self::TARGET).is_some())
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,13 +85,6 @@ pub struct SecretUse {
     pub parameter: String,
     /// 16 bits of a slow hash: enough to notice another value, too few to identify this one.
     pub fingerprint: String,
-}
-
-impl SecretUse {
-    /// Whether it's one of several secrets of a parameter, as in `passwords[app]`.
-    pub fn is_item(&self) -> bool {
-        self.parameter.ends_with(']')
-    }
 }
 
 type Ask = dyn Fn(&str) -> Option<SecretText> + Send + Sync;

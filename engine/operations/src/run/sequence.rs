@@ -141,7 +141,6 @@ impl Sequence {
         // The journal then has everything that is left to do.
         let waiting = self.waiting.iter().map(|line| line.later.clone());
         planned.plan.then.extend(waiting);
-        planned.plan.version = runbook_model::format::plan_version(&planned.plan);
         Ok(())
     }
 

@@ -48,7 +48,7 @@ use runbook_model::action::Action;
 use runbook_model::advice::command::STATUS;
 use runbook_model::change::ClusterChange;
 use runbook_model::client_path::{client_port_warning, listener_warnings};
-use runbook_model::format::plan_version;
+use runbook_model::format::Format;
 use runbook_model::guard::{Guard, PlannedVerdict, Verdict};
 use runbook_model::host::HostName;
 use runbook_model::installation::Hazard;
@@ -145,7 +145,6 @@ fn plan_on(
             foresight.add_to(&mut plan);
             last_check::add(&mut plan, observed);
             plan.warnings.extend(plan.risk_without_spare_member());
-            plan.version = plan_version(&plan);
             Ok((plan, needs_members))
         }
         Ok(_) => Err(errors(prepared, problems)),
@@ -337,7 +336,7 @@ impl<'a> PlanBuilder<'a> {
         warnings.extend(warnings::unreachable(&self.unreachable));
         warnings.append(&mut self.warnings);
         Ok(Plan {
-            version: 0,
+            version: Format::PLAN.newest,
             tool: request.tool.to_owned(),
             run: request.run.to_owned(),
             runbook: request.checked.name().to_owned(),

@@ -293,7 +293,7 @@ pub(crate) fn read_value(name: &str, raw: &Json, ty: &Type) -> Option<Value> {
     }
 }
 
-/// What plans call one of a parameter's secrets. See [`runbook_model::secret::SecretUse::is_item`].
+/// What plans call one of a parameter's secrets, as in `passwords[app]`.
 fn item_name(parameter: &str, key: impl fmt::Display) -> String {
     format!("{parameter}[{key}]")
 }

@@ -11,7 +11,6 @@ use runbook_model::action::{Action, Rehearsal, ServiceState};
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::facts::DataDirOrigin;
 use runbook_model::forecast::Forecast;
-use runbook_model::format::plan_version;
 use runbook_model::guard::{Guard, PlannedVerdict, evaluate};
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::plan::{
@@ -136,11 +135,7 @@ pub fn rehearse(plan: &Plan, view: &View) -> Result<Plan, RehearseError> {
         ..plan.clone()
     };
     crate::restore_once::connect(&mut rehearsal);
-    let version = plan_version(&rehearsal);
-    Ok(Plan {
-        version,
-        ..rehearsal
-    })
+    Ok(rehearsal)
 }
 
 fn is_restore(planned: &PlannedAction) -> bool {

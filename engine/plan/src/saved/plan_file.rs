@@ -63,7 +63,7 @@ pub fn write_plan_file(saved: &SavedPlan) -> Result<(String, String), serde_json
     let digest = digest(&content);
     let document = Document {
         what: SAVED_PLAN_KIND.to_owned(),
-        version: saved.version(),
+        version: Format::SAVED_PLAN.newest,
         sha256: digest.clone(),
         content,
     };
@@ -105,14 +105,6 @@ pub fn read_plan_file(text: &str) -> Result<PlanFile, PlanFileError> {
             Unreadable::Newer(newer) => newer.into(),
             Unreadable::Invalid(error) => form_error(error),
         })?;
-    // The digest doesn't cover the version.
-    if document.version != saved.version() {
-        let detail = format!(
-            "it says that its format is {version}, but has the content of format {}",
-            saved.version()
-        );
-        return Err(PlanFileError::Form { detail });
-    }
     rename_earlier_facts(&mut saved.facts);
     Ok(PlanFile {
         saved,

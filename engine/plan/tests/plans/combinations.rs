@@ -236,7 +236,6 @@ fn each_item_gets_its_own_secret_also_in_a_stored_plan() {
         "robot:hush-3",
     ];
     assert_eq!(values(&plan), expected);
-    assert_eq!(plan.version, 4);
     let stored = serde_json::to_string(&plan).unwrap();
     assert!(!stored.contains("hush"));
 
@@ -305,7 +304,6 @@ fn a_program_with_if_changed_is_decided_as_early_as_possible() {
         conditions.collect::<Vec<_>>(),
         [None, Some(false), Some(true)]
     );
-    assert_eq!(plan.version, 4);
 }
 
 #[test]

@@ -405,7 +405,6 @@ fn secrets_stay_in_their_files_and_out_of_plans() {
                     Some(MARKER),
                     "{runbook}"
                 );
-                assert_eq!(plan.version, 5, "{runbook}");
             }
         }
     }

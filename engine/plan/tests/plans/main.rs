@@ -6,7 +6,6 @@
 mod certificates;
 mod combinations;
 mod dependencies;
-mod format_version;
 mod host_settings;
 mod invariants;
 mod literals;

@@ -20,7 +20,6 @@ fn the_advice_for_a_translated_address_works() {
         &plan,
         "ETCD_LISTEN_PEER_URLS=https://0.0.0.0:2380\n"
     ));
-    assert_eq!(plan.version, 8);
 
     let mistyped = deploy("etcd_nat_listen_address=172.16.0.6");
     assert_refused(mistyped, &["`etcd_nat_listen_address` to one that it has"]);

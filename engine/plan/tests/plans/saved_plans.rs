@@ -8,6 +8,7 @@ use crate::support::view;
 use proptest::prelude::*;
 use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::{Inventory, Overrides};
+use runbook_model::format::Format;
 use runbook_model::cluster::{Alarm, MemberProbe, MemberStatus, SilentCause};
 use runbook_model::facts::{DataDirOrigin, FileFacts, FileKind, HostFacts};
 use runbook_model::host::{Connection, HostName};
@@ -451,7 +452,9 @@ fn refuses_unknown_fields_and_versions() {
         Planner::new(shipped("deploy"), &[]).plan("r1", configured),
     ))
     .unwrap();
-    assert!(text.starts_with("{\n  \"what\": \"runbook plan\",\n  \"version\": 1,\n"));
+    let newest = Format::SAVED_PLAN.newest;
+    let head = format!("{{\n  \"what\": \"runbook plan\",\n  \"version\": {newest},\n");
+    assert!(text.starts_with(&head));
     let read_changed = |change: &dyn Fn(&mut Json)| {
         let mut json: Json = serde_json::from_str(&text).unwrap();
         change(&mut json);
@@ -479,9 +482,13 @@ fn refuses_unknown_fields_and_versions() {
     };
     assert_invalid(&|json| json["what"] = json!("shopping list"));
     assert_invalid(&|json| json["more"] = json!(1));
-    assert_invalid(&|json| json["version"] = json!(2));
+    assert_invalid(&|json| json["version"] = json!(0));
+    for version in 1..=newest {
+        let read = read_changed(&|json| json["version"] = json!(version)).unwrap();
+        assert_eq!(read.saved.plan.version, Format::PLAN.newest);
+    }
     assert!(matches!(
-        read_changed(&|json| json["version"] = json!(4)),
+        read_changed(&|json| json["version"] = json!(newest + 1)),
         Err(PlanFileError::Newer(_))
     ));
 }

@@ -54,11 +54,6 @@ impl Executor {
         else {
             return Ok(());
         };
-        if self.started_ms.is_some() {
-            // An earlier release may have begun the journal, in a format without this record.
-            self.state.baseline = Some(baseline);
-            return Ok(());
-        }
         self.record(vec![Event::MembersInspected { baseline }])
     }
 

@@ -271,10 +271,10 @@ fn events_keep_their_stored_names() {
 #[test]
 fn refuses_what_a_newer_release_wrote() {
     for (record, reason) in [
-        (r#""format":6,"event":7"#, "its format is 6"),
+        (r#""format":99,"event":7"#, "its format is 99"),
         (
-            r#""event":{"plan":{"version":9}}"#,
-            "its plan's format is 9",
+            r#""event":{"plan":{"version":99}}"#,
+            "its plan's format is 99",
         ),
         (r#""event":{"event":"later"}"#, "doesn't know `later`"),
         (

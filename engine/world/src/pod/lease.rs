@@ -247,7 +247,7 @@ impl Pod {
         records: &Records,
     ) -> Result<(), KubectlError> {
         let annotations = &mut lease["metadata"]["annotations"];
-        annotations[FORMAT] = records.format().to_string().into();
+        annotations[FORMAT] = Format::POD_RECORDS.newest.to_string().into();
         annotations[RECORDS] = records.to_json().into();
         // For `kubectl get leases`. It has no duration, because a half-done run must keep its lock.
         lease["spec"] = json!({"holderIdentity": records.lock.as_ref().map(|lock| &lock.run)});

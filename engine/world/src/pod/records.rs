@@ -46,11 +46,6 @@ impl Records {
         self.claims.iter().find(|claim| claim.process.run == run)
     }
 
-    /// The oldest format that can express them.
-    pub const fn format(&self) -> u32 {
-        if self.restore.is_some() { 2 } else { 1 }
-    }
-
     pub fn is_held_by(&self, run: &str) -> bool {
         self.lock.as_ref().is_some_and(|lock| lock.run == run)
     }

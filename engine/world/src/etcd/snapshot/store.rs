@@ -5,6 +5,7 @@ use runbook_backups::{
     RunBackup, TimelineRecord,
 };
 use runbook_model::facts::DataDirOrigin;
+use runbook_model::format::Format;
 use runbook_model::host::MemberSpec;
 use runbook_snapshot::{Allow, VerifiedSnapshot};
 
@@ -97,6 +98,7 @@ fn describe(
     let unbroken_since = starts.map(|(_, start)| *start).min();
     let pending = RunBackup::parse(destination.path);
     Manifest {
+        format: Format::MANIFEST.newest,
         cas: source.cas.clone(),
         secrets: source.secrets.clone(),
         secret_kinds: source.secret_kinds.map(Into::into),
@@ -135,7 +137,6 @@ fn describe(
         auth_enabled: database.auth.enabled,
         ..of_member
     }
-    .with_format()
 }
 
 async fn hold(
