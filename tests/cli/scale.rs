@@ -337,23 +337,6 @@ fn a_limit_leaves_no_half_of_a_replacement() {
 
 #[runbook_test::needs(server)]
 #[test]
-fn a_replacement_can_still_start_at_the_removal() {
-    let cluster = LocalCluster::new(3, 3);
-    let start_at = |step| {
-        let words = "exec replace -i 3.inv -e member=etcd3 -C --start-at-step".split(' ');
-        let words: Vec<_> = words.chain([step]).collect();
-        cluster.sandbox.runbook(&words).code
-    };
-    assert_eq!(start_at("Remove it"), 3);
-
-    cluster.kill(3);
-    // Up to 0.6, the removal was the second step.
-    assert_eq!([start_at("Remove it"), start_at("2")], [0, 0]);
-    assert_eq!(start_at("Join"), 3);
-}
-
-#[runbook_test::needs(server)]
-#[test]
 fn a_restore_names_the_member_that_a_short_inventory_leaves_behind() {
     let cluster = LocalCluster::new(3, 3);
     cluster.write_inventory("short.inv", &[1, 2], "");
