@@ -481,6 +481,6 @@ fn a_replacement_that_removes_first_is_stale() {
         .write("a.plan", write_plan_file(&saved).unwrap().0.as_bytes());
 
     let output = cluster.sandbox.runbook(&["exec", "a.plan", "--yes"]);
-    output.assert_stderr(8, &["0.6.0", "only removes a member once"]);
+    output.assert_stderr(8, &["0.6.0", "the plan is stale"]);
     assert_eq!(cluster.voters().len(), 3);
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use runbook_model::action::Action;
 use runbook_model::host::HostName;
 use runbook_model::last_check::Initiator;
 use runbook_model::plan::{Plan, Source};
@@ -265,13 +264,8 @@ impl DriftCheck<'_> {
             n => format!("{n} differences"),
         };
         let versions = if self.is_of_other_version() {
-            let difference = if removes_member_first(&self.saved.plan) {
-                "only removes a member once the host of its replacement is prepared"
-            } else {
-                "may plan differently"
-            };
             format!(
-                ". It was made by runbook {}, and this is version {}, which {difference}",
+                ". It was made by runbook {}, and this is version {}, which may plan differently",
                 escape(&self.saved.plan.tool),
                 self.context.environment.tool
             )
@@ -294,17 +288,6 @@ impl DriftCheck<'_> {
         failure.reports.extend(why.reports);
         failure
     }
-}
-
-/// Whether the plan has the order of `replace` up to 0.6, which prepared the host after the removal.
-fn removes_member_first(plan: &Plan) -> bool {
-    let replace = format!("{EMBEDDED}replace.etcdrb");
-    let mut until_join = plan
-        .actions()
-        .map(|planned| &planned.action)
-        .skip_while(|action| action.removed_member().is_none())
-        .take_while(|action| action.added_member().is_none());
-    plan.sources.iter().any(|source| source.name == replace) && until_join.any(Action::is_on_host)
 }
 
 /// Plans up to 0.7 store a file's byte order mark as part of its text and its digest.
