@@ -1,4 +1,7 @@
 //! Compares the runbook of a plan from the hosts with the one on this machine.
+//!
+//! A shipped runbook may also be that of an earlier release, because whoever takes over an outage may
+//! have a newer binary. The version that a plan claims proves nothing, so only the digests count.
 
 use runbook_model::plan::{Plan, Source};
 use runbook_plan::source_file;
@@ -14,6 +17,10 @@ use crate::run::drift::without_byte_order_mark;
 impl RunFiles<'_> {
     /// The operator must have the runbook that the hosts' plan claims to come from.
     pub(super) fn check_source(&self, source: &Source, plan: &Plan) -> Result<(), Failure> {
+        if is_released(source) {
+            return Ok(());
+        }
+
         let name = escape(&source.name);
         let (texts, help) = match source.name.strip_prefix(EMBEDDED) {
             Some(shipped) => (
@@ -22,7 +29,7 @@ impl RunFiles<'_> {
                     .into_iter()
                     .collect(),
                 format!(
-                    "the run was planned by runbook {}, and this is {}: use that version",
+                    "the journal names runbook {}, and this is {}. If that is a later release or an unreleased build, use it. Otherwise, find out who has changed the journal",
                     escape(&plan.tool),
                     self.context.environment.tool
                 ),
@@ -49,4 +56,14 @@ impl RunFiles<'_> {
             format!("{help}. Nothing was changed"),
         ))
     }
+}
+
+/// Whether a release has shipped a file with this name and digest. `tests/releases/make` adds a
+/// release's files to the list when it stores that release.
+fn is_released(source: &Source) -> bool {
+    let Some(file) = source.name.strip_prefix(EMBEDDED) else {
+        return false;
+    };
+    let mut released = include_str!("released.sha256").lines();
+    released.any(|line| line.split_once("  ") == Some((&source.sha256, file)))
 }
