@@ -232,7 +232,9 @@ fn refuses_a_plan_that_was_not_approved() {
         .assert_stderr(10, &["it isn't a plan file"]);
     let mut newer: serde_json::Value = serde_json::from_str(&text).unwrap();
     newer["version"] = 99.into();
-    fixture.sandbox.write("a.plan", newer.to_string().as_bytes());
+    fixture
+        .sandbox
+        .write("a.plan", newer.to_string().as_bytes());
     fixture.exec(&[]).assert_stderr(10, &["format is 99"]);
 }
 
