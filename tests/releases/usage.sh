@@ -66,7 +66,7 @@ END
   echo "another team's" >variables/password
 }
 
-cluster_names() {
+layout_names() {
   local file
   for file in layouts/*/*/*/hosts.ini; do
     try status status -i "$file" --format prometheus
@@ -74,15 +74,18 @@ cluster_names() {
   done
 }
 
+# A cluster's name locates its stored CA and backups.
+cluster_names() {
+  layout_names "on its machine"
+  RUNBOOK_STATE_DIR=/var/tmp/colleague layout_names "on another machine"
+  mv /var/lib/runbook /var/lib/lost
+  layout_names "after the loss of its hosts"
+  mv -T /var/lib/lost /var/lib/runbook
+}
+
 # Prints what works. A refusal is no promise. All members must be stopped.
 usage_answers() {
   local file host degraded=(-i layouts/bare/inventory/site/hosts.ini)
-  cluster_names "on its machine"
-  RUNBOOK_STATE_DIR=/var/tmp/colleague cluster_names "on another machine"
-  mv /var/lib/runbook /var/lib/lost
-  cluster_names "after the loss of its hosts"
-  mv -T /var/lib/lost /var/lib/runbook
-
   try vars vars one.example -i variables/hosts
   sed -n '/{{/!s/^\(a_[a-z]* = [^ ]*\).*/\1/p' /var/tmp/out
   try vault backups -i variables/hosts --vault-password-file variables/password
