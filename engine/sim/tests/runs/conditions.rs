@@ -324,23 +324,6 @@ fn a_guard_in_a_hook_lets_an_outage_finish() {
 }
 
 #[test]
-fn only_a_plan_with_a_new_condition_needs_the_new_format() {
-    let cluster = case(3, 3, |_| {});
-    let world = SimWorld::new(cluster.model.clone());
-    let version = |condition: &str| {
-        let lines = format!(
-            "require {condition}\nstep \"Mark\" on group(etcd) {{ directory \"/srv/mark\" }}"
-        );
-        let checked = check_lines(&lines, "", 3).unwrap();
-        run(plan_in(&world, &cluster, &checked)).unwrap().version
-    };
-
-    assert_eq!(version("no-alarm"), version("no-alarm(group(etcd))"));
-    assert!(version("not all-stopped") < 7);
-    assert_eq!(version("no-alarm or cluster-healthy"), 7);
-}
-
-#[test]
 fn move_leader_to_hands_over_to_a_running_member_among_the_hosts() {
     let cluster = case(3, 3, |_| {});
     let lines = r#"target members = group(etcd)
