@@ -63,11 +63,11 @@ fn snapshot_fits() {
     );
     expect(&guard, &three(|v| cut_off(v, 2)), "unknown", "unreachable");
 
-    for name in ["etcd", "etcdutl"] {
+    for name in ["etcd", "etcdctl"] {
         let behind_script = three(|v| {
             v.snapshots.get_mut("s.db").unwrap().needs_version = Some("3.5".into());
             let facts = facts(v, 2);
-            facts.tools = vec![tool("etcd"), tool("etcdutl")];
+            facts.tools = vec![tool("etcd"), tool("etcdctl")];
             let script = facts.tools.iter_mut().find(|t| t.name == name).unwrap();
             script.version.clear();
             script.can_restore = false;

@@ -177,7 +177,10 @@ fn the_version_behind_a_script_is_unknown() {
         }
     };
     let deploy = planned("deploy", "etcd_install=present", view::bare, behind_script);
-    assert_refused(deploy, &["is a script", "`etcd_bin_dir`"]);
+    let deploy = deploy.unwrap();
+    let refusal = &deploy.guards().find(|g| g.refuses()).unwrap().verdict;
+    assert!(refusal.text().contains("is a script"), "{refusal:?}");
+    assert!(refusal.help().unwrap().contains("`etcd_bin_dir`"));
     let upgrade = planned("upgrade 3.5.36", "", foreign, behind_script);
     assert_refused(upgrade, &["is a script"]);
 }

@@ -39,7 +39,7 @@ pub struct BinaryFacts {
 }
 
 /// What to do about [`BinaryFacts::why_unknown`].
-pub const WRAPPER_HELP: &str = "runbook runs no script to find out: make the script call the binary by its absolute path, \
+pub const WRAPPER_HELP: &str = "make the script call the binary by its absolute path, \
     or set `etcd_bin_dir` to a directory with etcd's binaries";
 
 impl BinaryFacts {
