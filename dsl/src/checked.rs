@@ -109,6 +109,13 @@ impl CheckedRunbook {
         &self.failure_steps
     }
 
+    /// Whether it restores data directories.
+    pub fn restores_data(&self) -> bool {
+        let steps = Item::steps(self.body());
+        let mut calls = steps.iter().flat_map(|step| &step.calls);
+        calls.any(|call| call.verb == Verb::Restore)
+    }
+
     /// Whether only a hook has this parameter or target.
     pub fn is_of_hook(&self, name: &str) -> bool {
         self.hook_names.contains(name)

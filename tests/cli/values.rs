@@ -274,6 +274,14 @@ fn a_lost_member_that_returns_is_kept_despite_an_override() {
           expect done
           expect inventory-matches(members)
         }
+        test "may be on a listed host that is off" {
+          given cluster of 3
+          given 1 fresh host
+          given etcd3 is dead
+          given etcd4 is dead
+          given inventory without etcd3
+          expect refused
+        }
         test "was only rebooting" {
           given cluster of 5
           given etcd5 is dead

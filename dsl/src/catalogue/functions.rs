@@ -178,7 +178,7 @@ pub static FUNCTIONS: &[FunctionEntry] = &[
         Function::Lost,
         "lost",
         true,
-        "the members of these hosts' cluster that the inventory lacks, and to which neither the leader nor another member is connected. Of their fields, only `name` is known. No step can work on them, but `remove-member of` removes them, after a prompt that names them",
+        "the members of these hosts' cluster that the inventory lacks, and to which neither the leader nor another member is connected. It is unknown if one of them may be on a host that can't be examined. Of their fields, only `name` is known. No step can work on them, but `remove-member of` removes them, after a prompt that names them",
         "target deleted = lost(members) expect any",
     ),
     of_target(

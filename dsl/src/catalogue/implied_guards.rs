@@ -57,6 +57,11 @@ pub static IMPLIED_GUARDS: &[ImpliedGuardEntry] = &[
         override_name: None,
     },
     ImpliedGuardEntry {
+        name: "old-voters-stopped",
+        doc: "a run that starts a new cluster stops every voter of the old one that isn't known to be down, whether or not the inventory lists it",
+        override_name: Some("attested-dead"),
+    },
+    ImpliedGuardEntry {
         name: "one-cluster",
         doc: "all members that respond have the same cluster ID",
         override_name: Some("several-clusters"),

@@ -20,12 +20,13 @@ impl OverrideEntry {
 pub static OVERRIDES: &[OverrideEntry] = &[
     OverrideEntry {
         name: "attested-dead",
-        guards: &["reachable", "quorum-lost"],
-        advice: "Use it if you know that the unreachable hosts are permanently off. Writes that \
-                 only they have are lost. If they are still running, cut off from everything \
-                 that the run can reach, you end up with two clusters. It also lets \
-                 `recover-majority` stop and rebuild a cluster that is healthy. With `resume` and \
-                 `rollback`, a run continues without its unreachable hosts that have no member.",
+        guards: &["reachable", "quorum-lost", "old-voters-stopped"],
+        advice: "Use it if you know that the hosts which are unreachable, or which the inventory \
+                 lacks, are permanently off. Writes that only they have are lost. If they are \
+                 still running, cut off from everything that the run can reach, you end up with \
+                 two clusters. It also lets `recover-majority` stop and rebuild a cluster that is \
+                 healthy. With `resume` and `rollback`, a run continues without its unreachable \
+                 hosts that have no member.",
     },
     OverrideEntry {
         name: "behind-another",

@@ -42,7 +42,7 @@ pub use checkout::{in_any_checkout, is_same_inventory};
 pub use choice::Chosen;
 pub use cluster::Cluster;
 pub use database::{
-    describe_database, describe_file, leases_in_file, members_on_disk, search_file,
+    describe_database, describe_file, describe_member, leases_in_file, members_on_disk, search_file,
 };
 pub use error::BackupError;
 pub use held::HeldBackup;

@@ -10,7 +10,7 @@ use crate::situation::{MemberState, Situation};
 
 pub(crate) const ATTESTED_DEAD: Override = (
     runbook_model::host::ATTESTED_DEAD,
-    "you confirm that the unreachable hosts are off for good; writes that only they have are lost",
+    "you confirm that the hosts which the run can't reach are off for good; writes that only they have are lost",
 );
 
 impl Situation<'_> {
@@ -36,8 +36,8 @@ impl Situation<'_> {
         }
     }
 
-    /// A member that the inventory lacks may serve, or have the newest data. The operator has chosen that
-    /// inventory, so a rebuild still runs, but it isn't recommended.
+    /// A member that the inventory lacks may serve, or have the newest data. So a rebuild isn't
+    /// recommended, and its plan asks for `attested-dead`.
     pub fn mention_missing_hosts(&self, out: &mut Remedies) {
         let missing = voters_elsewhere(self.view);
         if missing.is_empty() || self.view.other_cluster.is_some() {

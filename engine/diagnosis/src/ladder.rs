@@ -23,6 +23,7 @@ use crate::rebuild::{
 };
 use crate::remedy::{Doubt, Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
+use crate::unjoined::unjoined_task;
 use crate::{Cause, Finding};
 
 /// `tried` has the runs that have just failed, or have changed nothing. None of them is repeated.
@@ -80,6 +81,12 @@ fn by_state(situation: &Situation<'_>) -> Remedies {
             return Remedies::default();
         }
         return separate(view);
+    }
+    if let Some(task) = unjoined_task(view) {
+        return Remedies {
+            task: Some(task),
+            ..Remedies::default()
+        };
     }
     // A database that is ahead of the leader's log has writes that a replacement wouldn't get.
     let skips_writes = |host| skipped_writes(view, host).is_some();

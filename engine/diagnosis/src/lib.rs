@@ -30,6 +30,7 @@ mod situation;
 mod split_brain;
 mod supervisors;
 mod unexplained;
+mod unjoined;
 mod unseen;
 mod waiting;
 

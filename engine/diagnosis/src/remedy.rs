@@ -11,7 +11,6 @@ use runbook_model::pod::STOP_HOOK;
 use runbook_model::view::View;
 use serde::Serialize;
 
-use crate::dead_hosts::ATTESTED_DEAD;
 use crate::rebuild::DISCARD;
 use crate::{Cause, Finding};
 
@@ -197,6 +196,7 @@ impl Remedy {
             let mut known = self.may_override.iter();
             let found = known.find(|(name, _)| guard.override_name.as_deref() == Some(name));
             match found {
+                Some(found) if needed.contains(found) => {}
                 Some(found) => needed.push(*found),
                 None => refusals.push(refusal(guard)),
             }
@@ -227,11 +227,6 @@ impl Remedy {
                 DISCARD
             });
         }
-        // The guards only ask whether the unreachable members could form a quorum.
-        if self.gives_up_hosts && needed.iter().all(|(name, _)| *name != ATTESTED_DEAD.0) {
-            needed.push(ATTESTED_DEAD);
-        }
-        needed.dedup();
         Ok(needed)
     }
 

@@ -51,9 +51,9 @@ pub use contents::{
 };
 pub use hosts::{container, facts, host, package, program, room, system_dirs, systemd, tree};
 pub use members::{
-    agreement, auth, client_path, cluster, endpoint_url, hostless, last_check, member_list,
-    peer_tls, quorum, restored_alone, settling, silence, sizing, skipped_writes, thresholds,
-    vitals, votes, witnesses,
+    agreement, auth, client_path, cluster, endpoint_url, hostless, identity, last_check,
+    member_list, old_voters, peer_tls, quorum, restored_alone, settling, silence, sizing,
+    skipped_writes, thresholds, vitals, votes, witnesses,
 };
 pub use plans::{
     action, change, effects, final_changes, forecast, later_run, line, patch, plan, precondition,

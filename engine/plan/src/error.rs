@@ -275,9 +275,10 @@ pub enum PlanErrorKind {
     /// The same, because the cluster or a member doesn't respond as it should.
     #[error("{why}")]
     Fault { why: String, help: String },
-    /// The condition after a `where` is unknown for a host.
-    #[error("can't tell whether `where` selects `{host}`: {why}")]
+    /// The condition after a `where` is unknown for a host, or `lost` is for a member.
+    #[error("can't tell whether `{selector}` selects `{host}`: {why}")]
     UnknownSelection {
+        selector: &'static str,
         host: String,
         why: String,
         help: String,

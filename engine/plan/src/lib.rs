@@ -62,9 +62,7 @@ pub use other_clusters::{OtherCluster, OtherClusterRequest};
 pub use plan_cluster::{Observer, PlannedCluster, PlanningError, plan_cluster};
 pub use plan_file::{PlanFile, PlanFileError, is_plan_file, read_plan_file, write_plan_file};
 pub use prepare::{PreparedRequest, override_names, prepare};
-pub use rehearse::{
-    RehearseError, rehearsal_cluster, rehearse, restores_data, without_restore_records,
-};
+pub use rehearse::{RehearseError, rehearsal_cluster, rehearse, without_restore_records};
 pub use request::{BackupProblem, FileDigest, Files, Request};
 pub use runbook_model::backup_name::Wanted;
 pub use saved_arguments::{SavedArguments, saved_arguments};

@@ -109,7 +109,15 @@ async fn try_client_ports<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View) 
             requests.insert(host.clone(), request);
         }
     }
+    try_endpoints(world, requests, view).await;
+}
 
+/// Adds to the hosts' facts which of the connections in these requests they can make.
+pub(crate) async fn try_endpoints<W: Observe + ?Sized>(
+    world: &Arc<W>,
+    requests: BTreeMap<HostName, ProbeRequest>,
+    view: &mut View,
+) {
     for (answer, host) in start_probes(world, requests).join_all().await {
         if let (Ok(answer), Some(Ok(facts))) = (answer, view.hosts.get_mut(&host)) {
             facts.endpoints.extend(answer.endpoints);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use runbook_model::cluster::{MemberProbe, MemberQuery};
+use runbook_model::cluster::MemberQuery;
 use runbook_model::guard::MEMBER_TIMEOUT_MS;
 use runbook_model::view::View;
 use runbook_model::vitals::RaftRead;
@@ -25,9 +25,9 @@ pub(crate) async fn further_answers<W: Observe + ?Sized>(
         ..MemberQuery::default()
     };
     let mut outsiders = JoinSet::new();
-    for spec in outsiders_to_ask(view) {
+    for (voter, spec) in outsiders_to_ask(view) {
         let world = world.clone();
-        outsiders.spawn(async move { world.outsider(&spec, query).await });
+        outsiders.spawn(async move { Some((voter, world.outsider(&spec, query).await?)) });
     }
 
     for (host, spec) in &view.specs {
@@ -43,10 +43,6 @@ pub(crate) async fn further_answers<W: Observe + ?Sized>(
         }
     }
 
-    for probe in outsiders.join_all().await {
-        if let Some(MemberProbe::Serving(status)) = probe {
-            answers.outsiders.push(*status);
-        }
-    }
+    answers.outsiders = outsiders.join_all().await.into_iter().flatten().collect();
     answers
 }

@@ -7,7 +7,7 @@ use runbook_model::cluster::{ClusterView, MemberProbe, MemberQuery};
 use runbook_model::facts::{HostError, HostFacts, ProbeRequest};
 use runbook_model::guard::{Guard, SETTLED_LAG, installation_probe};
 use runbook_model::host::{HostName, MemberSpec};
-use runbook_model::hostless::{PeerReports, hostless_members};
+use runbook_model::hostless::{PeerReports, is_accounted_for};
 use runbook_model::plan::PlannedGuard;
 use runbook_model::silence::{may_crash_soon, question_for_host};
 use runbook_model::stored::DiskReading;
@@ -112,7 +112,8 @@ pub async fn observe<W: Observe + ?Sized>(
     check_peer_certificates(&**world, &mut view, false);
     read_contents(world, needs, &mut view).await;
     Box::pin(read_copies(world, &mut view, needs)).await;
-    if needs.peer_reports && hostless_members(&view).next().is_some() {
+    let mut listed = view.cluster.membership().into_iter().flatten();
+    if needs.peer_reports && !listed.all(|member| is_accounted_for(member, &view)) {
         view.peer_reports = Box::pin(peer_reports(&**world, &view)).await;
     }
     if needs.further_answers {

@@ -16,10 +16,12 @@ use runbook_model::data::{CopyId, CopySearch, FileContent, PathOnHost, StoredUse
 use runbook_model::facts::ProbeRequest;
 use runbook_model::host::{HostName, MemberSpec};
 use runbook_model::leases::LeaseEvidence;
+use runbook_model::old_voters::members_to_try;
 use runbook_model::stored::{DiskQuery, DiskReading, Search, StoredData, StoredDatabase};
 use runbook_model::view::{Needs, View};
 use tokio::task::JoinSet;
 
+use crate::evidence::try_endpoints;
 use crate::observe_again::read_positions;
 use crate::world::{DatabasePair, Observe, SearchPlace};
 
@@ -64,7 +66,7 @@ pub(crate) async fn read_copies<W: Observe + ?Sized>(
     read_files(world, view, needs).await;
     Box::pin(salvage(&**world, view)).await;
     read_directories(world, directories_to_verify(view, needs), view).await;
-    Box::pin(try_other_voters(&**world, view)).await;
+    Box::pin(try_other_voters(world, view)).await;
 
     // From here on, only the working cluster is read, and the copies that were fetched above.
     read_positions(world, view).await;
@@ -249,25 +251,20 @@ async fn read_directories<W: Observe + ?Sized>(
     view.directories.extend(tasks.join_all().await);
 }
 
-/// A voter that only the disks list may be running. A member's host can reach its peer port.
-async fn try_other_voters(world: &(impl Observe + ?Sized), view: &mut View) {
+/// A voter that the inventory lacks may be running, even if the control node can't ask it. Members
+/// that have quorum must be open to their peers, so the hosts try their peer ports.
+async fn try_other_voters<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View) {
+    let members = members_to_try(view);
     let request = ProbeRequest {
-        endpoints: view
-            .unqueried_voters()
-            .filter_map(Member::peer_endpoint)
-            .collect(),
+        endpoints: members.iter().filter_map(Member::peer_endpoint).collect(),
         ..ProbeRequest::default()
     };
-    if let Some(host) = view
-        .stored
-        .keys()
-        .next()
-        .filter(|_| !request.endpoints.is_empty())
-        && let Ok(answer) = world.probe(host, &request).await
-        && let Some(Ok(facts)) = view.hosts.get_mut(host)
-    {
-        facts.endpoints.extend(answer.endpoints);
+    if request.endpoints.is_empty() {
+        return;
     }
+    let hosts = view.specs.keys().filter(|host| view.facts(host).is_some());
+    let requests = hosts.map(|host| (host.clone(), request.clone())).collect();
+    try_endpoints(world, requests, view).await;
 }
 
 async fn read_files<W: Observe + ?Sized>(world: &Arc<W>, view: &mut View, needs: &Needs) {

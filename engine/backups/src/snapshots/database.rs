@@ -38,7 +38,7 @@ pub fn describe_database(history: &KeyHistory) -> Result<StoredDatabase, ReadErr
     })
 }
 
-fn describe_member(stored: StoredMember) -> Member {
+pub fn describe_member(stored: StoredMember) -> Member {
     let StoredMember {
         id,
         name,

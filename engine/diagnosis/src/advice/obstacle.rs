@@ -66,6 +66,7 @@ const fn is_about_health(guard: &Guard) -> bool {
         Guard::Reachable { .. }
         | Guard::QuorumSafe { .. }
         | Guard::QuorumLost { .. }
+        | Guard::OldVotersStopped { .. }
         | Guard::OneCluster { .. }
         | Guard::RoomToDefragment { .. }
         | Guard::DiskFree { .. }

@@ -13,6 +13,7 @@ impl Member<'_> {
         let summary = "it is a cluster of its own";
         let evidence = match restored_alone(self.spec, self.view)? {
             RestoredAlone::DefaultMemberId => "it has etcd's default member id, as after `snapshot restore` without `--name`, `--initial-cluster` and `--initial-advertise-peer-urls`".to_owned(),
+            RestoredAlone::BeganWithDefaults => "it was first started with etcd's defaults, as a package does, and keeps that member list".to_owned(),
             RestoredAlone::SameMemberId(twins) => format!("it has the same member id as {}", twins.join(", ")),
             RestoredAlone::SameClusterId => {
                 let evidence = "another cluster has the same id, as after `force-new-cluster`";

@@ -1,7 +1,7 @@
 //! The members' states choose the repair, whatever etcd has printed.
 
 use runbook_diagnosis::{Cause, Doubt, Remedies, Remedy, diagnose, remedies};
-use runbook_model::cluster::SilentCause;
+use runbook_model::cluster::{Member, SilentCause};
 use runbook_model::data::KeyEvidence;
 use runbook_model::data::reading::unproven_pairs;
 use runbook_model::facts::{DiskFacts, HostError, StartEnd, UnitStart};
@@ -309,4 +309,26 @@ fn a_member_that_may_be_replaced_is_only_removed_by_choice() {
         assert!(!candidates.contains(&"scale-down.etcdrb"), "{state:?}");
         assert_eq!(runbooks(&found.choices.concat()), ["scale-down.etcdrb"]);
     }
+}
+
+#[test]
+fn hosts_on_which_a_package_has_started_etcd_join_the_one_with_data() {
+    const DEFAULT_ID: u64 = 0x8e9e_05c5_2164_694d;
+    let mut view = healthy_cluster(3);
+    for (n, revision) in [(1, 10), (2, 1), (3, 1)] {
+        let own = status(&mut view, n);
+        own.member_id = DEFAULT_ID;
+        own.leader = DEFAULT_ID;
+        own.revision = revision;
+        own.raft_applied_index = 20;
+        own.members = Some(vec![Member {
+            id: DEFAULT_ID,
+            name: "default".to_owned(),
+            peer_urls: vec!["http://localhost:2380".to_owned()],
+            ..Member::default()
+        }]);
+    }
+    let task = advice(&view).task.unwrap();
+    assert!(task.contains("as root on etcd2, etcd3;"), "{task}");
+    assert_eq!(candidates(&view), [""; 0]);
 }

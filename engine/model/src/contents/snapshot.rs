@@ -60,6 +60,9 @@ pub struct SnapshotFacts {
     /// Ids of the members that its cluster had.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub member_ids: Vec<u64>,
+    /// Those members, with their names and URLs.
+    #[serde(skip)]
+    pub members: Vec<crate::cluster::Member>,
     /// Alarms that were active. A restore keeps them, with the ids of the old members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alarms: Vec<Alarm>,

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::Verdict;
 use super::check::{CheckResult, combine, holds, table, unknown, violated, why_unknown};
-use super::membership::{host_of, member_text, no_member_list, several_clusters};
+use super::host_of;
+use super::membership::{member_text, no_member_list, several_clusters};
 use crate::cluster::Member;
 use crate::endpoint_url::{EndpointUrl, is_same};
 use crate::facts::EtcdServers;

@@ -7,16 +7,16 @@ use super::check::{
 use super::{Guard, Verdict};
 use super::{
     access, certificates, data, disk, etcd_servers, hints, image_tools, installation, members,
-    membership, network, restored, sizing, snapshot_content, snapshot_owner, version_change,
-    versions,
+    membership, network, old_voters, restored, sizing, snapshot_content, snapshot_owner,
+    version_change, versions,
 };
 use crate::facts::{HostFacts, PATH_DIRS, ServiceFacts, Tool, WRAPPER_HELP};
+use crate::final_changes::objection_to_new_cluster;
 use crate::host::{HostName, MemberSpec};
 use crate::installation::Platform;
-use crate::last_check::{FinalChange, Initiator, Objection, objection};
+use crate::last_check::Objection;
 use crate::units::bytes;
 use crate::view::View;
-use crate::witnesses::witnesses;
 
 /// Clocks may differ by this much, milliseconds.
 pub const CLOCK_LIMIT_MS: i64 = 1_000;
@@ -30,7 +30,11 @@ pub fn evaluate(guard: &Guard, view: &View) -> Verdict {
         Guard::QuorumSafe { members, stopping } => {
             members::quorum_safe(members, stopping, &view.without_strays(stopping))
         }
-        Guard::QuorumLost { members } => members::quorum_lost(members, view),
+        Guard::QuorumLost {
+            members,
+            ignores_unlisted,
+        } => members::quorum_lost(members, *ignores_unlisted, view),
+        Guard::OldVotersStopped { members } => old_voters::stopped(members, view),
         Guard::SnapshotVerified { path, sha256 } => {
             snapshot_verified(path, sha256.as_deref(), view)
         }
@@ -398,7 +402,7 @@ fn data_dir_empty(spec: &MemberSpec, facts: &HostFacts) -> CheckResult {
 /// The hint to move data away is never given for the data of a running member.
 fn data_dirs_empty(members: &[HostName], view: &View) -> Verdict {
     let running = members.iter().find(|host| {
-        membership::listed_member(host, view).is_some() && members::serving(host, view).is_some()
+        super::listed_member(host, view).is_some() && members::serving(host, view).is_some()
     });
     if let Some(host) = running {
         return violated_help(
@@ -540,13 +544,8 @@ fn cluster_absent(members: &[HostName], view: &View) -> Verdict {
     }
 
     // A member that has lost its data still belongs to its cluster.
-    let specs = members.iter().filter_map(|host| view.specs.get(host));
-    let bootstrap = FinalChange::NewCluster {
-        stopped: specs.flat_map(MemberSpec::peer_urls).collect(),
-    };
-    let answers = witnesses(view, &view.further_answers);
     if let Some(Objection::WouldSplit { outside }) =
-        objection(&bootstrap, &Initiator::Operator, &answers)
+        objection_to_new_cluster(members, view, &view.further_answers)
     {
         return violated_help(
             format!("the working cluster of {outside} still lists a member on these hosts"),

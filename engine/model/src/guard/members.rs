@@ -6,10 +6,10 @@ use super::Verdict;
 use super::check::{
     CheckResult, combine, holds, list, unknown, unknown_help, violated, violated_help,
 };
-use super::{hints, membership, voters};
+use super::{hints, listed_member, member_text, membership, voters};
 use crate::cluster::{Alarm, Member, MemberProbe, MemberStatus, SilentCause};
 use crate::host::HostName;
-use crate::member_list::outdated_peer_url;
+use crate::member_list::{outdated_peer_url, voters_elsewhere};
 use crate::quorum::{Quorum, quorum};
 use crate::view::View;
 
@@ -135,7 +135,7 @@ pub(super) fn quorum_safe(members: &[HostName], stopping: &[HostName], view: &Vi
 /// Unreachable isn't down: a member counts as lost only if its host shows it. Having no leader isn't
 /// lost either: running members may be about to elect one, as they do for a second whenever a leader
 /// fails.
-pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
+pub(super) fn quorum_lost(members: &[HostName], ignores_unlisted: bool, view: &View) -> Verdict {
     let seen = view.quorum();
     if seen.holds() {
         return violated(count(seen));
@@ -150,8 +150,7 @@ pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
         .iter()
         .filter(|host| !is_down(host) && !is_learner(host))
         .partition(|host| probe(host).is_some_and(MemberProbe::has_no_leader));
-    // Voters that the inventory doesn't have may be running, too.
-    let strangers = voters::strangers(view);
+    let strangers = running_strangers(ignores_unlisted, view);
     // A single member that can be dialed is enough for the others to connect.
     if strangers.is_empty()
         && undecided.is_empty()
@@ -162,13 +161,7 @@ pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
         electing.clear();
     }
     let may_run = electing.len() + undecided.len();
-    // Taking dead hosts out of the inventory attests that they are off, unless they answer.
-    let are_attested = view.cluster.membership().is_none()
-        && may_run < quorum(view.specs.len().clamp(1, seen.voters.max(1)))
-        && !view
-            .unqueried_voters()
-            .any(|voter| view.accepts_peers(voter));
-    if are_attested || may_run + strangers.len() < quorum(seen.voters.max(1)) {
+    if may_run + strangers.len() < quorum(seen.voters.max(1)) {
         return holds(count(seen));
     }
     let names = |hosts: &[&HostName]| {
@@ -217,6 +210,20 @@ pub(super) fn quorum_lost(members: &[HostName], view: &View) -> Verdict {
     unknown_help(why, voters::query_help(view))
 }
 
+/// The names of the voters that the inventory lacks, and that may be running.
+fn running_strangers(ignores_unlisted: bool, view: &View) -> Vec<String> {
+    if !ignores_unlisted && view.member_list().is_none() {
+        return voters_elsewhere(view);
+    }
+    // No peer port is tried from a pod, so a list that a pod reports always counts.
+    let is_reported_by_pod = !view.platform().has_own_host() && view.cluster.membership().is_some();
+    let strangers = voters::strangers(view).into_iter();
+    strangers
+        .filter(|voter| !ignores_unlisted || is_reported_by_pod || view.accepts_peers(voter))
+        .map(|voter| member_text(voter, None))
+        .collect()
+}
+
 pub(super) fn healthy(members: &[HostName], view: &View) -> Verdict {
     let ids = cluster_ids(members, view);
     if ids.len() > 1
@@ -236,7 +243,7 @@ pub(super) fn healthy(members: &[HostName], view: &View) -> Verdict {
         .iter()
         .map(|host| {
             let result = match (serving(host, view), &unlisted) {
-                (None, Some(why)) if membership::listed_member(host, view).is_none() => {
+                (None, Some(why)) if listed_member(host, view).is_none() => {
                     CheckResult::Failed(why.clone())
                 }
                 (None, _) => silent(host, view),
@@ -438,7 +445,7 @@ pub(super) fn all_serving(members: &[HostName], view: &View) -> Verdict {
             let result = match (serving(host, view), &unlisted) {
                 (Some(status), _) if status.leader != 0 => return CheckResult::Passed,
                 (Some(_), _) => CheckResult::Failed(format!("`{host}` has no leader")),
-                (None, Some(why)) if membership::listed_member(host, view).is_none() => {
+                (None, Some(why)) if listed_member(host, view).is_none() => {
                     CheckResult::Failed(why.clone())
                 }
                 (None, _) => silent(host, view),
@@ -485,7 +492,7 @@ pub(super) fn formed(members: &[HostName], view: &View) -> Verdict {
         .collect();
     let unreached: Vec<_> = members
         .iter()
-        .filter(|h| view.facts(h).is_none())
+        .filter(|h| view.facts(h).is_none() || view.data_dir(h).is_some_and(|d| d.is_unreadable))
         .map(|h| format!("`{h}`"))
         .collect();
     if !with_data.is_empty() {

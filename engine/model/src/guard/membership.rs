@@ -9,26 +9,14 @@ use super::members::{alarm_text, serving, silent};
 use super::voters::{self, MemberHealth, health};
 use crate::agreement::Agreement;
 use crate::cluster::{Alarm, Member};
-use crate::endpoint_url::is_loopback;
 use crate::host::{HostName, MemberSpec};
 use crate::hostless::{ADD_ITS_HOST, Contact, contact_with};
+use crate::identity::{host_of, listed_member};
 use crate::quorum::Quorum;
 use crate::view::View;
 
 /// Raft entries that a healthy member may be behind while clients write.
 pub const SETTLED_LAG: u64 = 5_000;
-
-/// The inventory host of a member: by peer URL, otherwise by name.
-pub fn host_of<'a>(member: &Member, view: &'a View) -> Option<&'a MemberSpec> {
-    let has_name = |s: &&MemberSpec| !member.name.is_empty() && s.name == member.name;
-    let with_url = view
-        .specs
-        .values()
-        .filter(|s| member.peer_urls.contains(&s.peer_url()));
-    // All hosts have a loopback address, so several may have the same URL there.
-    let by_url = with_url.min_by_key(|s| is_loopback(&s.peer_url()) && !has_name(s));
-    by_url.or_else(|| view.specs.values().find(has_name))
-}
 
 /// A member by its name; if it has none yet, by host or id, and peer URLs.
 pub fn member_text(member: &Member, host: Option<&MemberSpec>) -> String {
@@ -37,21 +25,6 @@ pub fn member_text(member: &Member, host: Option<&MemberSpec>) -> String {
         ("", None) => format!("{:x} ({})", member.id, list(&member.peer_urls)),
         (name, _) => format!("`{name}`"),
     }
-}
-
-/// The member list's entry for a host.
-pub fn listed_member<'a>(host: &HostName, view: &'a View) -> Option<&'a Member> {
-    let members = view.cluster.membership()?;
-    if let Some(id) = host.hostless_id() {
-        return members.iter().find(|member| member.id == id);
-    }
-    let own = view.specs.get(host)?.peer_url();
-    let is_own = |m: &&Member| host_of(m, view).is_some_and(|s| s.host == *host);
-    let by_url = members
-        .iter()
-        .find(|m| m.peer_urls.contains(&own) && (!is_loopback(&own) || is_own(m)));
-    // A member whose address changed is still listed under the old one.
-    by_url.or_else(|| members.iter().find(is_own))
 }
 
 impl View {

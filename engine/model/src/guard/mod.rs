@@ -17,6 +17,7 @@ mod members;
 mod membership;
 mod needs;
 mod network;
+mod old_voters;
 mod prediction;
 mod programs;
 mod restored;
@@ -35,7 +36,7 @@ pub use certificates::{Certificate, certificates, expiry};
 pub(crate) use check::{list, why_unknown};
 pub use data::verdict_on_gaps;
 pub use evaluate::evaluate;
-pub use membership::{SETTLED_LAG, all_queried, listed_member};
+pub use membership::{SETTLED_LAG, all_queried};
 pub use needs::{API_SERVER, MEMBER_TIMEOUT_MS, installation_probe, member_probe, needs};
 pub use prediction::{CHECKED_LATER, PlannedVerdict};
 pub use snapshot_owner::{SnapshotOwner, snapshot_owner};
@@ -44,7 +45,7 @@ pub use data::{full_size, quota_use};
 pub use etcd_servers::stranded_api_servers;
 pub use evaluate::CLOCK_LIMIT_MS;
 pub use members::alarm_text;
-pub use membership::{host_of, member_text};
+pub use membership::member_text;
 pub use needs::{peers, running_probe, service};
 pub use network::blocked_path;
 pub use version_change::upgrade_obstacles;
@@ -53,6 +54,7 @@ pub(crate) use versions::converts_data;
 use crate::condition::Term;
 use crate::data::Stake;
 use crate::host::HostName;
+pub use crate::identity::{host_of, listed_member};
 use crate::program::Program;
 use crate::sizing::SizeClass;
 use crate::snapshot::RestoredSnapshot;
@@ -74,6 +76,15 @@ pub enum Guard {
     /// The members can't commit: too few of them answer and have a leader.
     QuorumLost {
         /// All members.
+        members: Vec<HostName>,
+        /// Whether to ignore the voters that the inventory lacks and that don't respond. A runbook
+        /// that restores leaves them to `old-voters-stopped`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        ignores_unlisted: bool,
+    },
+    /// The old cluster has no voter that may run or have newer data, apart from these members.
+    OldVotersStopped {
+        /// The ones that make way for the new cluster.
         members: Vec<HostName>,
     },
     /// The file passes every check of the snapshot reader, and has this SHA-256 if one is given.

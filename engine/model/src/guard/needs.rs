@@ -112,7 +112,7 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
         Guard::LatencyFits { members } => peer_routes(members, specs),
         Guard::PeersReachable { members } => peer_connections(members, specs),
         Guard::EtcdServersMatch { apis, members } => api_servers(apis, members, specs),
-        Guard::QuorumLost { members } => {
+        Guard::QuorumLost { members, .. } => {
             let probe = |spec: &MemberSpec| ProbeRequest {
                 data_dirs: spec.data_dirs(),
                 ..running_probe(spec)
@@ -122,6 +122,14 @@ pub fn needs(guard: &Guard, specs: &BTreeMap<HostName, MemberSpec>) -> Needs {
                 disks: DiskReading::Headers,
                 votes: VoteReading::Complete,
                 ..and_members(of_hosts_with(members, specs, probe), members)
+            }
+        }
+        Guard::OldVotersStopped { members } => {
+            let all: Vec<_> = specs.keys().cloned().collect();
+            Needs {
+                disks: DiskReading::Headers,
+                further_answers: true,
+                ..and_members(of_hosts(members, specs), &all)
             }
         }
         Guard::ClusterFormed { members } => and_members(of_hosts(members, specs), members),

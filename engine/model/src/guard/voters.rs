@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use super::membership::{host_of, member_text};
-use crate::cluster::{MemberProbe, SilentCause};
+use super::{host_of, member_text};
+use crate::cluster::{Member, MemberProbe, SilentCause};
 use crate::host::HostName;
 use crate::quorum::{Quorum, quorum};
 use crate::view::{Coverage, View};
@@ -122,14 +122,13 @@ pub(super) fn unknown(view: &View) -> Vec<String> {
 }
 
 /// Voters that aren't in the inventory, and so weren't queried.
-pub(super) fn strangers(view: &View) -> Vec<String> {
+pub(super) fn strangers(view: &View) -> Vec<&Member> {
     let answered: BTreeSet<u64> = view.cluster.serving().map(|(_, s)| s.member_id).collect();
     let listed = view.member_list().unwrap_or_default().iter();
     listed
         .filter(|m| {
             view.votes.is_voter(m) && !answered.contains(&m.id) && host_of(m, view).is_none()
         })
-        .map(|m| member_text(m, None))
         .collect()
 }
 

@@ -1,19 +1,21 @@
 //! Gives the variables that the inventory doesn't set the values that the hosts have.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use runbook_etcd::{CONFIG_FILE, NextStart, Settings};
 
 use super::container::{keep_script_values, use_container};
 use super::differences::{is_file_name, proven_differences};
 use super::listeners::use_listen_address;
-use super::urls::{former_addresses, use_peer_urls};
+use super::urls::{addresses_in, former_addresses, use_peer_urls};
 use super::{Installation, Runtime};
 use crate::cluster::Member;
 use crate::endpoint_url::{EndpointUrl, is_loopback};
 use crate::facts::{FileKind, HostFacts, PATH_DIRS};
 use crate::guard::listed_member;
 use crate::host::{HostName, MemberSpec, SELF_SIGNED, Scheme};
+use crate::identity::{Tie, home_of};
 use crate::view::View;
 
 /// The usual names of a member's certificates and keys, and the flags that name them.
@@ -179,7 +181,7 @@ impl View {
             let mut members = self.member_list_for(&found.host).iter();
             let listed = members.find(|listed| match status {
                 Some(status) => listed.id == status.member_id,
-                None => listed.name == found.name,
+                None => self.is_own_entry(listed, &found, settings),
             });
             // The list only outranks the settings while the members are known to reach each other by it.
             let is_unset = settings.get("initial-advertise-peer-urls").is_none();
@@ -194,6 +196,20 @@ impl View {
         }
         keep_script_values(&mut found, installation, self.specs.len() > 1);
         found
+    }
+
+    /// Whether an entry of the member list is that of a member which doesn't respond. Its settings
+    /// may have an outdated peer URL, but a name alone doesn't show that: another host may have it, too.
+    fn is_own_entry(&self, entry: &Member, member: &MemberSpec, settings: &Settings) -> bool {
+        let own = self.facts(&member.host).map(|facts| &facts.addresses);
+        let is_own = |address: &IpAddr| own.is_some_and(|own| own.contains(address));
+        let urls = entry.peer_urls.iter();
+        let mut listed = urls.filter_map(|url| EndpointUrl::parse(url)?.ip());
+        let advertises_other_address = !listed.any(|address| is_own(&address))
+            && addresses_in(settings, "initial-advertise-peer-urls").any(|ip| is_own(&ip));
+        let is_on_other_host = home_of(entry, self)
+            .is_some_and(|(home, tie)| home.host != member.host && tie > Tie::Name);
+        entry.name == member.name && !advertises_other_address && !is_on_other_host
     }
 
     /// Where a new member's manifest belongs, if others run in static pods and its host can, too.

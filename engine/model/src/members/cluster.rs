@@ -39,6 +39,13 @@ pub enum MemberProbe {
 }
 
 impl MemberProbe {
+    pub fn status(&self) -> Option<&MemberStatus> {
+        match self {
+            MemberProbe::Serving(status) => Some(status),
+            MemberProbe::Silent { .. } => None,
+        }
+    }
+
     /// Whether the member reports that it has no leader.
     pub fn has_no_leader(&self) -> bool {
         match self {
@@ -272,10 +279,7 @@ impl ClusterView {
 
     /// A member's status, if it answered.
     pub fn status(&self, host: &HostName) -> Option<&MemberStatus> {
-        match self.members.get(host)? {
-            MemberProbe::Serving(status) => Some(status),
-            MemberProbe::Silent { .. } => None,
-        }
+        self.members.get(host)?.status()
     }
 
     /// The most advanced answer, by term and then index. If the members belong to different

@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::Member;
-use crate::guard::{host_of, member_text};
+use crate::cluster::{Member, MemberProbe};
+use crate::guard::member_text;
 use crate::host::HostName;
+use crate::identity::{Tie, home_of, host_of};
+use crate::sight::{Blindness, has_data};
 use crate::view::View;
 
 /// What each member that responds says about its peers.
@@ -71,12 +73,41 @@ pub fn hostless_members(view: &View) -> impl Iterator<Item = &Member> {
     listed.filter(|member| host_of(member, view).is_none())
 }
 
+/// A member seems lost, but may be on this host, which can't be examined.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MayBeOnHost<'v> {
+    pub member: HostName,
+    pub host: &'v HostName,
+    pub why: Blindness<'v>,
+}
+
 /// The members without a host with which the cluster has lost contact.
-pub fn lost_members(view: &View) -> Vec<HostName> {
-    hostless_members(view)
+///
+/// # Errors
+/// If one of them may be on a host of the inventory. SSH and etcd may use different addresses, so a
+/// host that is only rebooting doesn't show which member it has.
+pub fn lost_members(view: &View) -> Result<Vec<HostName>, MayBeOnHost<'_>> {
+    let lost: Vec<_> = hostless_members(view)
         .filter(|member| contact_with(member, view) == Contact::Lost)
         .map(|member| HostName::for_member(&member.name, member.id))
-        .collect()
+        .collect();
+    let Some(member) = lost.first() else {
+        return Ok(lost);
+    };
+
+    let listed = view.cluster.membership().unwrap_or_default().iter();
+    let homes = listed.filter_map(|member| home_of(member, view));
+    let with_member: BTreeSet<_> = homes
+        .filter(|(_, tie)| *tie > Tie::Name)
+        .map(|(spec, _)| &spec.host)
+        .collect();
+    for host in view.specs.keys().filter(|host| !with_member.contains(host)) {
+        if let Some(why) = has_data(view, host).blindness() {
+            let member = member.clone();
+            return Err(MayBeOnHost { member, host, why });
+        }
+    }
+    Ok(lost)
 }
 
 /// The host of the member with this name or ID, or else what stands for that member. None unless
@@ -98,6 +129,33 @@ pub fn member_named(text: &str, view: &View) -> Option<HostName> {
         Some(spec) => spec.host.clone(),
         None => HostName::for_member(&member.name, member.id),
     })
+}
+
+/// The host whose member is connected to this one, by any metrics that were read.
+pub(crate) fn connected_host<'v>(member: &Member, view: &'v View) -> Option<&'v HostName> {
+    let reported = view
+        .peer_reports
+        .iter()
+        .filter_map(|(host, report)| match report {
+            PeerReport::Read { connected, .. } => Some((host, connected)),
+            PeerReport::Unreadable { .. } => None,
+        });
+    let sampled = view.vitals.iter();
+    let sampled = sampled.filter_map(|(host, one)| Some((host, &one.metrics()?.connected_peers)));
+    let mut all = reported.chain(sampled);
+    all.find(|(_, peers)| peers.contains(&member.id))
+        .map(|(host, _)| host)
+}
+
+/// Whether the member itself has shown how it is, or the host that its peer URL leads to. About any
+/// other member, only its peers know.
+pub fn is_accounted_for(member: &Member, view: &View) -> bool {
+    let has_failed = |probe: &MemberProbe| probe.is_down() || probe.has_no_leader();
+    match home_of(member, view) {
+        Some((_, Tie::Answer)) => true,
+        Some((spec, Tie::Address)) => view.cluster.members.get(&spec.host).is_some_and(has_failed),
+        Some((_, Tie::Settings | Tie::Name)) | None => false,
+    }
 }
 
 pub fn contact_with(member: &Member, view: &View) -> Contact {

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::{Member, MemberStatus};
 use crate::guard::member_text;
+use crate::host::HostName;
 use crate::hostless::ADD_ITS_HOST;
 use crate::quorum::quorum;
 use crate::witnesses::Witness;
@@ -26,12 +27,11 @@ pub enum FinalChange {
 }
 
 /// Who has chosen a run.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Initiator {
     #[default]
     Operator,
-    /// `repair`, whose earlier runs were to remove the members with these names.
-    Repair { removed: Vec<String> },
+    Repair,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -44,15 +44,22 @@ pub enum Objection {
         "only {agreeing} of {voters} voters report the member list on which the removal is based"
     )]
     UnconfirmedList { agreeing: usize, voters: usize },
-    #[error("{member} is the leader, and a repair doesn't remove a working leader")]
-    Leader { member: String },
-    #[error(
-        "{member} is a working voter, and this repair already leaves the cluster without {missing}"
-    )]
-    SecondRemoval { member: String, missing: String },
-    /// A member without a host is to be removed, but the cluster hasn't lost contact with it.
+    #[error("{member} serves, and has no fault of its own, so a repair doesn't remove it")]
+    Serves { member: String },
+    /// A member that hasn't responded is to be removed, but the cluster hasn't lost contact with it.
     #[error("{obstacle}")]
     InContact { obstacle: String },
+    /// The same, although the inventory seems to have its host.
+    #[error("{member} may run on another host than `{host}`: {why}")]
+    MayRunElsewhere {
+        member: String,
+        host: HostName,
+        why: String,
+    },
+    #[error(
+        "only its name ties {member} to `{host}`, so a repair can't tell whether the member's own host is gone"
+    )]
+    OnlySameName { member: String, host: HostName },
 }
 
 impl Objection {
@@ -64,13 +71,13 @@ impl Objection {
             Self::UnconfirmedList { .. } => {
                 "make sure that a majority of the voters responds, and compare `etcdctl member list` on each of them"
             }
-            Self::Leader { .. } => {
-                "if it really has to go, move the leadership first, with `etcdctl move-leader`"
-            }
-            Self::SecondRemoval { .. } => {
-                "replace one member at a time, and add each one again before the next"
+            Self::Serves { .. } | Self::OnlySameName { .. } => {
+                "if it really has to go, run `replace.etcdrb` yourself"
             }
             Self::InContact { .. } => ADD_ITS_HOST,
+            Self::MayRunElsewhere { .. } => {
+                "list the host that has the member's peer URL in the inventory; if that is this host, set its `etcd_peer_address`"
+            }
         }
     }
 }
@@ -78,7 +85,7 @@ impl Objection {
 /// None if the members have nothing against the change.
 pub fn objection(
     change: &FinalChange,
-    initiator: &Initiator,
+    initiator: Initiator,
     witnesses: &[Witness<'_>],
 ) -> Option<Objection> {
     match change {
@@ -94,7 +101,7 @@ pub fn objection(
             own.retain(|witness| witness.status.cluster_id == *cluster_id);
             unconfirmed_list(list, &own).or_else(|| match initiator {
                 Initiator::Operator => None,
-                Initiator::Repair { removed } => harmful_repair(list, leaving, removed, &own),
+                Initiator::Repair => harmful_repair(list, leaving, &own),
             })
         }
     }
@@ -170,36 +177,21 @@ fn unconfirmed_list(list: &[Member], witnesses: &[Witness<'_>]) -> Option<Object
     })
 }
 
-/// A repair may remove any number of members that are down or have the wrong data. Of the others,
-/// it may take out one follower at a time.
+/// A repair only removes a member that serves for a fault that the member itself has shown: it lacks
+/// a vote, or has other data than the majority. What its host shows may be about another etcd.
 fn harmful_repair(
     list: &[Member],
     leaving: &[u64],
-    removed: &[String],
     witnesses: &[Witness<'_>],
 ) -> Option<Objection> {
-    let has_returned = |name: &&String| list.iter().any(|member| member.name == **name);
-    let mut missing = removed
-        .iter()
-        .find(|name| !has_returned(name))
-        .map(|name| format!("`{name}`"));
-
-    for listed in list.iter().filter(|member| leaving.contains(&member.id)) {
-        let is_intact = |witness: &&Witness<'_>| {
-            witness.status.member_id == listed.id
+    let is_intact = |member: &&Member| {
+        witnesses.iter().any(|witness| {
+            witness.status.member_id == member.id
                 && witness.is_working_voter
                 && !witness.has_diverged
-        };
-        let Some(witness) = witnesses.iter().find(is_intact) else {
-            continue;
-        };
-        let member = member_text(listed, None);
-        if witness.status.leader == listed.id {
-            return Some(Objection::Leader { member });
-        }
-        if let Some(missing) = missing.replace(member.clone()) {
-            return Some(Objection::SecondRemoval { member, missing });
-        }
-    }
-    None
+        })
+    };
+    let mut leaving = list.iter().filter(|member| leaving.contains(&member.id));
+    let member = member_text(leaving.find(is_intact)?, None);
+    Some(Objection::Serves { member })
 }

@@ -10,6 +10,7 @@ use crate::endpoint_url::EndpointUrl;
 use crate::facts::{Connect, Endpoint};
 use crate::guard::{host_of, member_text};
 use crate::host::{HostName, MemberSpec};
+use crate::identity::entry_in;
 use crate::stored::StoredData;
 use crate::view::View;
 
@@ -82,8 +83,7 @@ impl View {
 
     /// A host's entry in [`View::member_list`].
     pub fn entry_of(&self, host: &HostName) -> Option<&Member> {
-        let mut listed = self.member_list()?.iter();
-        listed.find(|member| host_of(member, self).is_some_and(|spec| spec.host == *host))
+        entry_in(self.member_list()?, host, self)
     }
 
     /// The voters that only disks list, and that aren't in the inventory.
@@ -99,11 +99,15 @@ impl View {
 
     /// Whether a host has connected to the member's peer port.
     pub fn accepts_peers(&self, member: &Member) -> bool {
-        member.peer_endpoint().is_some_and(|endpoint| {
-            let mut hosts = self.hosts.values().flatten();
-            hosts
-                .any(|facts| facts.endpoints.get(&endpoint.to_string()) == Some(&Connect::Accepted))
-        })
+        self.peer_connections(member)
+            .any(|result| *result == Connect::Accepted)
+    }
+
+    /// What has happened when the hosts tried the member's peer port.
+    pub(crate) fn peer_connections(&self, member: &Member) -> impl Iterator<Item = &Connect> {
+        let endpoint = member.peer_endpoint().map(|endpoint| endpoint.to_string());
+        let hosts = self.hosts.values().flatten();
+        hosts.filter_map(move |facts| facts.endpoints.get(endpoint.as_ref()?))
     }
 
     pub fn is_on_host(&self, member: &Member, spec: &MemberSpec) -> bool {
@@ -217,7 +221,8 @@ fn has_lost_address(view: &View, entry: &Member, spec: &MemberSpec) -> bool {
 /// The names of the voters that may exist on other hosts than the inventory's. Without a member list,
 /// the hosts' settings name them, and those may be out of date.
 pub fn voters_elsewhere(view: &View) -> Vec<String> {
-    let mut members: Vec<_> = view.unqueried_voters().cloned().collect();
+    let listed = view.member_list().unwrap_or_default().iter();
+    let mut members: Vec<_> = listed.filter(|m| view.votes.is_voter(m)).cloned().collect();
     if view.member_list().is_none() {
         let installations = view
             .specs
@@ -239,16 +244,21 @@ pub fn voters_elsewhere(view: &View) -> Vec<String> {
 }
 
 /// The members in `initial-cluster`.
-fn founders(settings: &Settings) -> Vec<Member> {
+pub(crate) fn founders(settings: &Settings) -> Vec<Member> {
+    let mut members: Vec<Member> = Vec::new();
     let entries = settings.list("initial-cluster");
-    entries
-        .filter_map(|entry| entry.split_once('='))
-        .map(|(name, url)| Member {
-            name: name.to_owned(),
-            peer_urls: vec![url.to_owned()],
-            ..Member::default()
-        })
-        .collect()
+    // A member with several peer URLs has an entry for each.
+    for (name, url) in entries.filter_map(|entry| entry.split_once('=')) {
+        match members.iter_mut().find(|member| member.name == name) {
+            Some(member) => member.peer_urls.push(url.to_owned()),
+            None => members.push(Member {
+                name: name.to_owned(),
+                peer_urls: vec![url.to_owned()],
+                ..Member::default()
+            }),
+        }
+    }
+    members
 }
 
 /// The addresses of members that the inventory doesn't have.

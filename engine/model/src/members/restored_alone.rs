@@ -1,6 +1,6 @@
 //! Members that someone has restored by hand, as most tutorials show it: without member flags.
 
-use crate::host::MemberSpec;
+use crate::host::{HostName, MemberSpec};
 use crate::view::View;
 
 /// The id that follows from etcd's default token and peer URL.
@@ -9,13 +9,50 @@ const DEFAULT_MEMBER_ID: u64 = 0x8e9e_05c5_2164_694d;
 /// What shows that a member is a cluster of its own.
 pub enum RestoredAlone {
     DefaultMemberId,
+    /// It wasn't restored, but first started without settings, as packages start it.
+    BeganWithDefaults,
     /// The other members that have its member ID.
     SameMemberId(Vec<String>),
     SameClusterId,
 }
 
 pub fn restored_alone(spec: &MemberSpec, view: &View) -> Option<RestoredAlone> {
-    without_flags(spec, view).or_else(|| forced(spec, view))
+    let found = without_flags(spec, view).or_else(|| forced(spec, view))?;
+    if !began_with_defaults(&spec.host, view) {
+        return Some(found);
+    }
+    // A cluster that was set up this way is in order, until another host has a member, too.
+    let mut others = view.held_copies();
+    let has_rival = others.any(|copy| copy.host() != Some(&spec.host));
+    has_rival.then_some(RestoredAlone::BeganWithDefaults)
+}
+
+/// Whether the host's member is a cluster of one with etcd's default ID, and nothing shows a restore.
+/// A restore begins a new WAL, with a snapshot at entry 1, and with fewer entries than revisions.
+fn began_with_defaults(host: &HostName, view: &View) -> bool {
+    view.held_data(host).is_some_and(|copy| {
+        let database = &copy.database;
+        let was_restored = copy.log.is_some_and(|log| log.snapshot_index == 1)
+            || database.revision.unsigned_abs() > database.applied_index;
+        database.member_ids == [DEFAULT_MEMBER_ID] && !was_restored
+    })
+}
+
+/// The hosts that each serve a cluster of their own because etcd was started there without settings.
+/// Empty unless that explains all of the hosts' clusters but one. Nothing is broken then: the hosts
+/// have never been one cluster, and all but one of them have to join as new members.
+pub fn unjoined_hosts(view: &View) -> Vec<&HostName> {
+    let hosts = view
+        .specs
+        .keys()
+        .filter(|host| view.held_data(host).is_some());
+    let (unjoined, others): (Vec<_>, Vec<_>) =
+        hosts.partition(|host| began_with_defaults(host, view) && view.is_led(host));
+    if is_scattered(view) && others.len() <= 1 {
+        unjoined
+    } else {
+        Vec::new()
+    }
 }
 
 /// A cluster of one that has kept the id of a cluster which also lives on elsewhere.

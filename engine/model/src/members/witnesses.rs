@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::{Member, MemberStatus};
+use crate::cluster::{Member, MemberProbe, MemberStatus};
 use crate::endpoint_url::EndpointUrl;
-use crate::guard::host_of;
 use crate::host::{HostName, MemberSpec};
-use crate::quorum::quorum;
+use crate::old_voters::outsiders;
 use crate::view::View;
 
 /// One member's own answer.
@@ -28,8 +27,16 @@ pub struct Witness<'a> {
 pub struct FurtherAnswers {
     /// The hosts through whose members a linearizable read has succeeded.
     pub reads: BTreeSet<HostName>,
-    /// The answers of members that the inventory lacks.
-    pub outsiders: Vec<MemberStatus>,
+    /// The voters that the inventory lacks, each with what its address has answered.
+    pub outsiders: Vec<(Member, MemberProbe)>,
+}
+
+impl FurtherAnswers {
+    pub(crate) fn answer_of(&self, voter: &Member) -> Option<&MemberProbe> {
+        let mut all = self.outsiders.iter();
+        let (_, probe) = all.find(|(asked, _)| asked.peer_urls == voter.peer_urls)?;
+        Some(probe)
+    }
 }
 
 pub fn witnesses<'a>(view: &'a View, further: &'a FurtherAnswers) -> Vec<Witness<'a>> {
@@ -50,37 +57,22 @@ pub fn witnesses<'a>(view: &'a View, further: &'a FurtherAnswers) -> Vec<Witness
         has_diverged: view.cluster.is_in_minority(host) || view.cluster.has_twin(status),
         ..outsider(status)
     });
-    on_hosts
-        .chain(further.outsiders.iter().map(outsider))
-        .collect()
+    let outsiders = further.outsiders.iter().filter_map(|(_, one)| one.status());
+    on_hosts.chain(outsiders.map(outsider)).collect()
 }
 
-/// How to reach the voters that the inventory lacks, if they could be part of a quorum. Each is a
-/// known member's description with another address, so that member's host and certificates are used.
-pub fn outsiders_to_ask(view: &View) -> Vec<MemberSpec> {
+/// The voters that the inventory lacks, and how to reach each. That is a known member's description
+/// with another address, so that member's host and certificates are used.
+pub fn outsiders_to_ask(view: &View) -> Vec<(Member, MemberSpec)> {
     let Some(known) = view.specs.values().find(|spec| view.answers(&spec.host)) else {
         return Vec::new();
     };
-    // The addresses of pods and containers only mean something in their own network.
-    if !known.platform().has_own_host() || view.has_container_peers() {
+    // The addresses of such containers only mean something in their own network.
+    if view.has_container_peers() {
         return Vec::new();
     }
-
-    // A member that has lost its data only knows its peers from its configuration.
-    let mut voters = view
-        .member_list()
-        .map_or_else(|| view.initial_cluster(known), <[Member]>::to_vec);
-    voters.retain(|member| !member.is_learner);
-    let outsiders = voters
-        .iter()
-        .filter(|member| host_of(member, view).is_none());
-    let outsiders: Vec<_> = outsiders
-        .filter_map(|member| way_to(member, known))
-        .collect();
-    if outsiders.len() + view.quorum().healthy < quorum(voters.len()) {
-        return Vec::new();
-    }
-    outsiders
+    let with_way = |voter| way_to(&voter, known).map(|spec| (voter, spec));
+    outsiders(view).into_iter().filter_map(with_way).collect()
 }
 
 fn way_to(member: &Member, known: &MemberSpec) -> Option<MemberSpec> {
@@ -94,6 +86,7 @@ fn way_to(member: &Member, known: &MemberSpec) -> Option<MemberSpec> {
             .address()
             .or(on_same_host.map(|url| url.host.clone()))?,
         client_port: client_url.map_or(known.client_port, |url| url.port),
+        listen_address: None,
         runs_at: None,
         container: None,
         container_port: None,

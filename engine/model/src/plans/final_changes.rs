@@ -3,10 +3,14 @@
 
 use crate::action::{Action, ServiceState};
 use crate::change::ClusterChange;
+use crate::cluster::{Member, MemberProbe};
 use crate::data::DataEffect;
+use crate::guard::{Guard, member_text};
 use crate::host::{HostName, MemberSpec};
-use crate::hostless::contact_with;
+use crate::hostless::{Contact, contact_with, is_accounted_for};
+use crate::identity::{Tie, home_of};
 use crate::last_check::{FinalChange, Initiator, Objection, objection};
+use crate::old_voters::{Kinship, Sign, left_behind};
 use crate::plan::{Plan, PlanStep};
 use crate::view::View;
 use crate::witnesses::{FurtherAnswers, witnesses};
@@ -16,6 +20,9 @@ pub struct ChangesAhead<'p> {
     /// The members that make way for a new cluster. Empty if the run starts none.
     pub stopped: Vec<&'p MemberSpec>,
     pub removals: Vec<Removal<'p>>,
+    /// Whether the run may already have stopped the members that it removes. Its check before the
+    /// first stop has then shown that they are on the hosts that it took for theirs.
+    pub is_after_stop: bool,
 }
 
 /// The fields of a [`ClusterChange::RemoveMember`].
@@ -51,44 +58,80 @@ impl<'p> ChangesAhead<'p> {
                     .filter(|spec| leaves_old_cluster(plan, spec)),
             );
         }
-        Self { stopped, removals }
+        Self {
+            stopped,
+            removals,
+            is_after_stop: false,
+        }
     }
 
     pub fn objection(
         &self,
-        initiator: &Initiator,
+        initiator: Initiator,
         view: &View,
         further: &FurtherAnswers,
     ) -> Option<Objection> {
-        let stopped = self
-            .stopped
-            .iter()
-            .flat_map(|spec| spec.peer_urls())
-            .collect();
-        let witnesses = witnesses(view, further);
-        let mut changes = [FinalChange::NewCluster { stopped }]
-            .into_iter()
-            .chain(self.removal(view));
-        changes
-            .find_map(|change| objection(&change, initiator, &witnesses))
-            .or_else(|| self.member_in_contact(view))
+        let stopped: Vec<_> = self.stopped.iter().map(|spec| spec.host.clone()).collect();
+        objection_to_new_cluster(&stopped, view, further)
+            .or_else(|| objection(&self.removal(view)?, initiator, &witnesses(view, further)))
+            .or_else(|| {
+                let listed = view.cluster.membership()?.iter();
+                let mut leaving = listed.filter(|member| self.removes(member));
+                leaving.find_map(|member| self.contact_objection(member, initiator, view))
+            })
     }
 
-    /// The IDs of the members that are removed although no host of theirs can be stopped.
-    pub fn hostless_ids(&self) -> impl Iterator<Item = u64> {
-        self.removals
-            .iter()
-            .filter_map(|removal| HostName::new(removal.name).hostless_id())
+    fn removes(&self, member: &Member) -> bool {
+        self.removals.iter().any(|removal| match removal.id {
+            Some(id) => id == format!("{:x}", member.id),
+            None => removal.peer_urls == member.peer_urls,
+        })
     }
 
-    /// A member that was only rebooting when the run was planned may be back by now.
-    fn member_in_contact(&self, view: &View) -> Option<Objection> {
-        let listed = view.cluster.membership()?;
-        let obstacle = self.hostless_ids().find_map(|id| {
-            let member = listed.iter().find(|member| member.id == id)?;
-            contact_with(member, view).obstacle(member)
-        })?;
-        Some(Objection::InContact { obstacle })
+    /// A member that hasn't responded may well serve: on a host that the inventory lacks, that was
+    /// only rebooting, or that has been mistaken for another. Its peers know.
+    fn contact_objection(
+        &self,
+        member: &Member,
+        initiator: Initiator,
+        view: &View,
+    ) -> Option<Objection> {
+        let contact = contact_with(member, view);
+        let is_planned_without_host = self
+            .removals
+            .iter()
+            .any(|removal| HostName::new(removal.name).hostless_id() == Some(member.id));
+        let Some((spec, tie)) = home_of(member, view).filter(|_| !is_planned_without_host) else {
+            let obstacle = contact.obstacle(member)?;
+            return Some(Objection::InContact { obstacle });
+        };
+        if is_accounted_for(member, view) {
+            return None;
+        }
+
+        // The member may only be stopped, on a host that the inventory lacks.
+        let is_down = (view.cluster.members.get(&spec.host)).is_some_and(MemberProbe::is_down);
+        if initiator == Initiator::Repair && tie == Tie::Name && is_down && !self.is_after_stop {
+            return Some(Objection::OnlySameName {
+                member: member_text(member, None),
+                host: spec.host.clone(),
+            });
+        }
+
+        // An operator may remove a member that runs out of reach, but not another one by mistake.
+        let needs_proof = initiator == Initiator::Repair || tie == Tie::Name;
+        let why = match contact {
+            Contact::Connected(peer) if needs_proof || is_down => {
+                format!("`{peer}` is connected to it")
+            }
+            Contact::Unknown(why) if needs_proof && !self.is_after_stop => why.to_string(),
+            Contact::Lost | Contact::Connected(_) | Contact::Unknown(_) => return None,
+        };
+        Some(Objection::MayRunElsewhere {
+            member: member_text(member, None),
+            host: spec.host.clone(),
+            why,
+        })
     }
 
     /// None if no member lists any of those that are to leave: nothing can be removed then.
@@ -98,12 +141,7 @@ impl<'p> ChangesAhead<'p> {
             .cluster
             .serving()
             .flat_map(|(_, status)| status.members.iter().flatten());
-        let leaving = listed.filter(|member| {
-            self.removals.iter().any(|removal| match removal.id {
-                Some(id) => id == format!("{:x}", member.id),
-                None => removal.peer_urls == member.peer_urls,
-            })
-        });
+        let leaving = listed.filter(|member| self.removes(member));
         let leaving: Vec<_> = leaving.map(|member| member.id).collect();
         if leaving.is_empty() {
             return None;
@@ -117,8 +155,48 @@ impl<'p> ChangesAhead<'p> {
 }
 
 /// The last check for a plan that hasn't started, on the view that it was made from.
-pub fn objection_to_plan(plan: &Plan, initiator: &Initiator, view: &View) -> Option<Objection> {
+pub fn objection_to_plan(plan: &Plan, initiator: Initiator, view: &View) -> Option<Objection> {
     ChangesAhead::new(plan, 0).objection(initiator, view, &view.further_answers)
+}
+
+/// The members that make way for a new cluster in a plan that hasn't started, be it restored or empty.
+pub fn hosts_of_new_cluster(plan: &Plan) -> Vec<HostName> {
+    let stopped = ChangesAhead::new(plan, 0).stopped;
+    let mut hosts: Vec<_> = stopped.iter().map(|spec| spec.host.clone()).collect();
+
+    let steps = plan.steps().filter(|step| step.skipped.is_none());
+    let starts = steps.filter(|step| starts_member(plan, step));
+    let guards = starts.flat_map(|step| &step.requires).chain(&plan.requires);
+    for guard in guards.flat_map(|planned| planned.demanded()) {
+        if let Guard::ClusterAbsent { members } = guard {
+            hosts.extend_from_slice(members);
+        }
+    }
+    hosts.sort();
+    hosts.dedup();
+    hosts
+}
+
+/// The last check for a new cluster that replaces the members on these hosts.
+pub fn objection_to_new_cluster(
+    hosts: &[HostName],
+    view: &View,
+    further: &FurtherAnswers,
+) -> Option<Objection> {
+    let specs = hosts.iter().filter_map(|host| view.specs.get(host));
+    let change = FinalChange::NewCluster {
+        stopped: specs.flat_map(MemberSpec::peer_urls).collect(),
+    };
+    objection(&change, Initiator::Operator, &witnesses(view, further)).or_else(|| {
+        // Members that want a password report no list, but they have shown that they have a leader.
+        let lists = left_behind(hosts, view, further);
+        let mut own = lists.iter().filter(|list| list.kinship == Kinship::Certain);
+        let list = own.find(|list| list.has_quorum_that(Sign::HasLeader))?;
+        let voters = list.showing(Sign::HasLeader);
+        let names: Vec<_> = voters.map(|voter| member_text(voter, None)).collect();
+        let outside = names.join(", ");
+        Some(Objection::WouldSplit { outside })
+    })
 }
 
 pub fn removals_in(step: &PlanStep) -> impl Iterator<Item = Removal<'_>> {

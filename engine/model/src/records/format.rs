@@ -22,7 +22,7 @@ impl Format {
     /// A plan, also in a journal or a plan file.
     pub const PLAN: Self = Self {
         subject: "its plan's format",
-        newest: 8,
+        newest: 9,
     };
     /// The document around a saved plan.
     pub const SAVED_PLAN: Self = Self::of_file(3);

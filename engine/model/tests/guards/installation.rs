@@ -128,7 +128,10 @@ fn compares_the_next_start() {
 
 #[test]
 fn a_member_that_listens_elsewhere_is_not_down() {
-    let lost = Guard::QuorumLost { members: all(3) };
+    let lost = Guard::QuorumLost {
+        members: all(3),
+        ignores_unlisted: false,
+    };
     let healthy = Guard::ClusterHealthy { members: all(3) };
     let refused = |mut view: View| {
         for n in 1..=3 {

@@ -7,7 +7,7 @@ use runbook_model::witnesses::witnesses;
 
 use crate::support::*;
 
-fn ask(change: &FinalChange, initiator: &Initiator, view: &View) -> Option<Objection> {
+fn ask(change: &FinalChange, initiator: Initiator, view: &View) -> Option<Objection> {
     objection(change, initiator, &witnesses(view, &view.further_answers))
 }
 
@@ -15,14 +15,14 @@ fn splits(view: &View, stopped: &[usize]) -> bool {
     let stopped = stopped.iter().map(|n| spec(*n).peer_url()).collect();
     ask(
         &FinalChange::NewCluster { stopped },
-        &Initiator::Operator,
+        Initiator::Operator,
         view,
     )
     .is_some()
 }
 
 /// A removal that is based on the list of etcd1.
-fn removal(view: &View, leaving: &[u64], initiator: &Initiator) -> Option<Objection> {
+fn removal(view: &View, leaving: &[u64], initiator: Initiator) -> Option<Objection> {
     let source = view.cluster.status(&host(1)).unwrap();
     let change = FinalChange::Removal {
         cluster_id: source.cluster_id,
@@ -30,12 +30,6 @@ fn removal(view: &View, leaving: &[u64], initiator: &Initiator) -> Option<Object
         leaving: leaving.to_vec(),
     };
     ask(&change, initiator, view)
-}
-
-fn repair(removed: &[&str]) -> Initiator {
-    Initiator::Repair {
-        removed: removed.iter().map(|name| (*name).to_owned()).collect(),
-    }
 }
 
 fn takes_others_for_learners(view: &mut View) {
@@ -73,7 +67,7 @@ fn a_split_brain_can_be_resolved_on_all_of_its_hosts() {
     });
     assert!(!splits(&view, &[1, 2, 3]));
     assert!(splits(&view, &[3]));
-    assert_eq!(removal(&view, &[3], &repair(&[])), None);
+    assert_eq!(removal(&view, &[3], Initiator::Repair), None);
 }
 
 #[test]
@@ -83,7 +77,7 @@ fn one_wrong_list_removes_nobody() {
         agreeing: 1,
         voters: 3,
     };
-    assert_eq!(removal(&view, &[2, 3], &Initiator::Operator), Some(refusal));
+    assert_eq!(removal(&view, &[2, 3], Initiator::Operator), Some(refusal));
 }
 
 #[test]
@@ -111,29 +105,30 @@ fn the_member_list_is_one_that_the_others_do_not_contradict() {
 #[test]
 fn a_repair_removes_two_dead_members_of_five() {
     let view = after(5, |view| (4..=5).for_each(|n| stop(view, n)));
-    assert_eq!(removal(&view, &[4, 5], &repair(&["gone"])), None);
+    assert_eq!(removal(&view, &[4, 5], Initiator::Repair), None);
 }
 
 #[test]
-fn a_repair_takes_out_one_working_follower_at_a_time() {
+fn only_an_operator_removes_a_follower_that_serves() {
     let view = healthy_cluster(5);
-    assert_eq!(removal(&view, &[2], &repair(&["etcd3"])), None);
-    for (leaving, removed) in [(&[2, 3][..], &[][..]), (&[2], &["gone"])] {
-        let found = removal(&view, leaving, &repair(removed));
-        assert!(
-            matches!(found, Some(Objection::SecondRemoval { .. })),
-            "{found:?}"
-        );
-    }
-    assert_eq!(removal(&view, &[1, 2], &Initiator::Operator), None);
+    let found = removal(&view, &[2], Initiator::Repair);
+    assert!(matches!(found, Some(Objection::Serves { .. })), "{found:?}");
+    assert_eq!(removal(&view, &[1, 2], Initiator::Operator), None);
+}
+
+#[test]
+fn a_repair_removes_a_member_that_serves_without_a_vote() {
+    let mut view = healthy_cluster(3);
+    view.votes.voteless.insert(3);
+    assert_eq!(removal(&view, &[3], Initiator::Repair), None);
 }
 
 #[test]
 fn a_repair_only_removes_a_leader_with_the_wrong_data() {
     let mut view = healthy_cluster(3);
     assert!(matches!(
-        removal(&view, &[1], &repair(&[])),
-        Some(Objection::Leader { .. })
+        removal(&view, &[1], Initiator::Repair),
+        Some(Objection::Serves { .. })
     ));
 
     for (n, hash) in [(1, 7), (2, 8), (3, 8)] {
@@ -143,5 +138,5 @@ fn a_repair_only_removes_a_leader_with_the_wrong_data() {
             compact_revision: -1,
         });
     }
-    assert_eq!(removal(&view, &[1], &repair(&[])), None);
+    assert_eq!(removal(&view, &[1], Initiator::Repair), None);
 }

@@ -339,10 +339,12 @@ fn finds_moved_members_by_name() {
     let mut view = healthy_cluster(3);
     change_member_lists(&mut view, |l| l[2].peer_urls = vec![url(9)]);
     assert_eq!(listed_member(&host(3), &view).unwrap().id, 3);
-    // A member with the right URL comes first.
+    // A member with the right URL comes first, unless the host responds as the other one.
     let mut new = member(7);
     new.peer_urls = vec![url(3)];
     change_member_lists(&mut view, |l| l.push(new.clone()));
+    assert_eq!(listed_member(&host(3), &view).unwrap().id, 3);
+    view.cluster.members.remove(&host(3));
     assert_eq!(listed_member(&host(3), &view).unwrap().id, 7);
     assert_eq!(listed_member(&host(8), &view), None);
 }

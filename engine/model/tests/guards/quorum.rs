@@ -115,7 +115,10 @@ fn quorum_counts_voters_that_can_commit() {
 
 #[test]
 fn quorum_lost() {
-    let guard = Guard::QuorumLost { members: all(3) };
+    let guard = Guard::QuorumLost {
+        members: all(3),
+        ignores_unlisted: false,
+    };
     expect(&guard, &three(all_down), "holds", "0 of 3");
     expect(&guard, &healthy_cluster(3), "violated", "3 of 3");
     // Unreachable isn't down: two members may be fine behind a partition.

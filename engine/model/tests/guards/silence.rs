@@ -21,7 +21,10 @@ const FAILURES: [SilentCause; 7] = [
 ];
 
 fn lost() -> Guard {
-    Guard::QuorumLost { members: all(3) }
+    Guard::QuorumLost {
+        members: all(3),
+        ignores_unlisted: false,
+    }
 }
 
 /// No member answers, and every host is changed like this.

@@ -26,7 +26,7 @@ fn guards() -> Vec<(&'static str, Guard)> {
         all-unlisted data-present data-readable data-kept below-quota furthest-ahead \
         inventory-matches chosen all-serving no-corruption version-runs same-version \
         no-known-faults upgradable downgradable members-startable data-fits writable fits-size \
-        fsync-within revision-bumps peers-reachable etcd-servers-match";
+        fsync-within revision-bumps peers-reachable etcd-servers-match old-voters-stopped";
     let (hosts, third) = (all(3), [host(3)]);
     let mut json = json!({
         "members": hosts, "hosts": hosts, "apis": third, "watchers": third, "installs": third,

@@ -19,7 +19,6 @@ use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::installation::Runtime;
 use runbook_model::member_list::{member_sources, other_members};
 use runbook_model::view::{Coverage, Needs, View};
-use runbook_plan::restores_data;
 use runbook_report::text::escape;
 use runbook_run::{gather_member_lists, observe};
 
@@ -280,7 +279,7 @@ pub fn with_all_members(
 ) -> Result<RunbookRequest, Failure> {
     let mut request = request.clone();
     if is_one_address(&request.inventory, context)
-        && restores_data(&read_with_hooks(&request, context)?)
+        && read_with_hooks(&request, context)?.restores_data()
     {
         let mut cluster = request.cluster();
         let snapshot = cluster

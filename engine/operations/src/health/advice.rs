@@ -265,10 +265,8 @@ fn try_remedy(
     let (mut planned, needed) = plan_with_or_without_hooks(&request, remedy, context)?;
 
     // The last check allows a repair less than it allows an operator.
-    planned.initiator = Initiator::Repair {
-        removed: allowed.removed.clone(),
-    };
-    match objection_to_plan(&planned.plan, &planned.initiator, &planned.view) {
+    planned.initiator = Initiator::Repair;
+    match objection_to_plan(&planned.plan, planned.initiator, &planned.view) {
         Some(objection) => Err(format!("{objection}; {}", objection.help())),
         None => Ok((planned, needed)),
     }

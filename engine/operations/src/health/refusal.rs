@@ -31,7 +31,7 @@ pub fn next_steps(
     // Other commands don't know this runbook's parameters, and look at the whole cluster.
     let mut cluster = request.cluster();
     cluster.inventory.limit = None;
-    let restores = runbook_plan::restores_data(&runbook);
+    let restores = runbook.restores_data();
     let parameters = runbook.settable_parameters().into_iter();
     let (kept, dropped): (Vec<_>, Vec<_>) = parameters
         .map(|parameter| parameter.name.value.as_str())

@@ -50,7 +50,7 @@ pub(super) fn leave_out_hosts(inputs: &Inputs, view: &View) -> Option<Offer> {
         .map(ToString::to_string)
         .collect();
     let applies = parameters.any(|known| known.name.value == WITHOUT)
-        && runbook_plan::restores_data(&inputs.checked)
+        && inputs.checked.restores_data()
         && !inputs.arguments.contains_key(WITHOUT)
         && !hosts.is_empty();
     applies.then(|| Offer::Variable {

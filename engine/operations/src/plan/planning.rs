@@ -93,7 +93,7 @@ impl Inputs {
             })
         };
         let mut parameters = self.checked.parameters().iter();
-        (runbook_plan::restores_data(&self.checked) || runbook_plan::restores_keys(&self.checked))
+        (self.checked.restores_data() || runbook_plan::restores_keys(&self.checked))
             && parameters.any(|p| *p.ty.item() == Type::Backup && !is_named(p))
     }
 

@@ -12,7 +12,7 @@ use runbook_model::plan::Plan;
 use runbook_model::view::View;
 use runbook_plan::{
     Observer, PreparedRequest, RehearseError, plan_cluster, rehearsal_cluster, rehearse,
-    restores_data, without_restore_records,
+    without_restore_records,
 };
 use runbook_report::rehearsal::{RehearsalTimes, rehearsal_times};
 use runbook_run::RunState;
@@ -93,7 +93,7 @@ pub(crate) fn check_rehearsable(
     runbook: &CheckedRunbook,
     request: &RunbookRequest,
 ) -> Result<(), Failure> {
-    match restores_data(runbook) {
+    match runbook.restores_data() {
         true => Ok(()),
         false => Err(nothing_to_rehearse(runbook.name(), request)),
     }

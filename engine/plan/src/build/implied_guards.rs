@@ -6,7 +6,7 @@ use runbook_dsl::catalogue::{MemberUse, Verb};
 use runbook_model::action::Action;
 use runbook_model::data::DISCARD_DATA;
 use runbook_model::guard::{Guard, PlannedVerdict, evaluate};
-use runbook_model::host::HostName;
+use runbook_model::host::{ATTESTED_DEAD, HostName};
 use runbook_model::installation::Hazard;
 use runbook_model::plan::{Place, PlanItem, PlannedAction, PlannedGuard};
 use runbook_model::pod::STOP_HOOK;
@@ -230,6 +230,7 @@ pub(crate) fn implied_guard(
         Guard::SnapshotUncorrupted { .. } => Some(CORRUPT_SNAPSHOT),
         Guard::SnapshotGrantsAccess { .. } => Some(WITHOUT_LOGIN),
         Guard::DataKept { .. } => Some(DISCARD_DATA),
+        Guard::OldVotersStopped { .. } => Some(ATTESTED_DEAD),
         Guard::NoStopHook { .. } => Some(STOP_HOOK),
         Guard::FilesUsable { .. } => Some(LOSE_QUORUM),
         Guard::OneCluster { .. } => Some(SEVERAL_CLUSTERS_OVERRIDE),
@@ -256,6 +257,9 @@ pub(crate) fn implied_guard(
             format!("certificates-usable({})", join_names(members))
         }
         Guard::NoStopHook { members } => format!("no-stop-hook({})", join_names(members)),
+        Guard::OldVotersStopped { members } => {
+            format!("old-voters-stopped({})", join_names(members))
+        }
         Guard::DefinitionKept { host, .. } => format!("definition-kept({host})"),
         Guard::FilesUsable { members, .. } => format!("files-usable({})", join_names(members)),
         Guard::SafeToRestart { members } => format!("safe-to-restart({})", join_names(members)),

@@ -143,7 +143,7 @@ fn plan_on(
             losses::add(&mut plan, observed, prepared.request.overrides);
             forecast::add(&mut plan, observed, &prepared.request);
             foresight.add_to(&mut plan);
-            last_check::add(&mut plan, observed);
+            last_check::add(&mut plan, observed, prepared.request.overrides);
             plan.warnings.extend(plan.risk_without_spare_member());
             Ok((plan, needs_members))
         }

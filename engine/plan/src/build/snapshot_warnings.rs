@@ -12,7 +12,6 @@ use runbook_model::view::{SnapshotFacts, View};
 use runbook_snapshot::{LEASE_TTL_S, MinorVersion};
 
 use crate::prepare::PreparedRequest;
-use crate::rehearse::restores_data;
 use crate::request::Request;
 use crate::verbs::other_ca_warning;
 use crate::verbs::secrets::installed_config;
@@ -98,7 +97,7 @@ pub(super) fn of_run(
     afterwards: &View,
 ) -> Vec<String> {
     let checked = prepared.request.checked;
-    let restores = restores_data(checked);
+    let restores = checked.restores_data();
     let mut out = Vec::new();
     if restores {
         let valid = view.snapshots.values().filter(|f| f.refused.is_empty());

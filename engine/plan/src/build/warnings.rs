@@ -60,7 +60,7 @@ pub(super) fn collect(
         out.extend(advice.map(|advice| format!("the certificates that etcd has made with `auto-tls` are neither checked nor renewed: {advice}")));
     }
     out.extend(member_warnings(prepared, view));
-    if crate::restores_data(prepared.request.checked) {
+    if prepared.request.checked.restores_data() {
         out.extend(incomplete_hosts(view));
     }
     let skipped = prepared.request.files.skipped_backups().into_iter();

@@ -596,7 +596,12 @@ pub(crate) fn select(
                     "repair the cluster first; to leave such hosts out, begin the condition with `reachable and` or `member.role != \"unreachable\" and`".to_owned()
                 });
                 let host = host.to_string();
-                let unknown = PlanErrorKind::UnknownSelection { host, why, help };
+                let unknown = PlanErrorKind::UnknownSelection {
+                    selector: "where",
+                    host,
+                    why,
+                    help,
+                };
                 return Err(SpannedError::from(unknown).at(condition.span));
             }
         }

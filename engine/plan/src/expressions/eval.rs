@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use runbook_dsl::catalogue::{Function, HostFact};
-use runbook_dsl::checked::{Conversion, Let, SourceText, Target, given_name};
+use runbook_dsl::checked::{CheckedRunbook, Conversion, Let, SourceText, Target, given_name};
 use runbook_dsl::condition::{HOST, MEMBERS, PLANNED};
 use runbook_dsl::expr::{Expr, Op, TextPart};
 use runbook_dsl::span::{Node, Span};
@@ -32,6 +32,7 @@ pub(crate) struct EvalScope<'a> {
     pub(crate) values: &'a BTreeMap<String, Value>,
     /// For the parameters that differ from host to host, once they are known.
     pub(crate) parameters: Option<&'a Parameters>,
+    pub(crate) runbook: &'a CheckedRunbook,
     pub(crate) sources: &'a [SourceText],
     /// After a step's `when`: the result of each `changed`, by the span of its title.
     pub(crate) changed_steps: Option<&'a BTreeMap<Span, bool>>,
@@ -81,6 +82,7 @@ impl<'a> EvalScope<'a> {
         Self {
             values,
             parameters: None,
+            runbook: request.checked,
             sources: request.checked.sources(),
             changed_steps: None,
             step_hosts: None,
@@ -651,6 +653,9 @@ fn select_hosts(
         if function == "limited" || is_best && hosts.iter().any(is_fit) {
             hosts.retain(|host| limit.contains(host));
         }
+    }
+    if let Some(view) = scope.view.filter(|_| function == select::LOST) {
+        return select::lost(view).map(Value::Hosts);
     }
     let mut chosen = Vec::new();
     if function == select::API_SERVERS {

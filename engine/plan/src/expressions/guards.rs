@@ -306,7 +306,10 @@ impl GuardArguments<'_> {
             GuardName::CertsRenewable => Guard::CertsRenewable { members },
             GuardName::Restartable => Guard::Restartable { members },
             GuardName::CertificatesServed => Guard::CertificatesServed { members },
-            GuardName::QuorumLost => Guard::QuorumLost { members },
+            GuardName::QuorumLost => Guard::QuorumLost {
+                members,
+                ignores_unlisted: self.scope.runbook.restores_data(),
+            },
             GuardName::ClusterHealthy => Guard::ClusterHealthy { members },
             GuardName::SameHash => Guard::SameHash { members },
             GuardName::AllStopped => Guard::AllStopped { members },

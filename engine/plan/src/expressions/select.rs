@@ -9,7 +9,7 @@ use runbook_model::data::copies::newest_to_recover;
 use runbook_model::facts::HostFacts;
 use runbook_model::guard::listed_member;
 use runbook_model::host::HostName;
-use runbook_model::hostless::lost_members;
+use runbook_model::hostless::{MayBeOnHost, lost_members};
 use runbook_model::installation::Runtime;
 use runbook_model::quorum::quorum;
 use runbook_model::saved_plan::SavedPlan;
@@ -17,6 +17,7 @@ use runbook_model::stored::StoredData;
 use runbook_model::view::View;
 use runbook_model::votes::MAX_LAG_ENTRIES;
 
+use crate::error::{PlanErrorKind, PlanResult};
 use crate::etcd_packages::ETCD_PACKAGES;
 
 /// Whether `name` is such a function.
@@ -31,7 +32,7 @@ pub(crate) fn needs_view(name: &str) -> bool {
         "leader"
             | "followers"
             | "gone"
-            | "lost"
+            | LOST
             | "best"
             | "furthest"
             | "listed"
@@ -52,6 +53,23 @@ pub(crate) const CONTROL_PLANE_GROUPS: [&str; 2] = ["kube_control_plane", "kube_
 
 /// The function that finds API servers.
 pub(crate) const API_SERVERS: &str = "api-servers";
+
+/// The function that finds members without a host. Only its result can be unknown.
+pub(crate) const LOST: &str = "lost";
+
+pub(crate) fn lost(view: &View) -> PlanResult<Vec<HostName>> {
+    lost_members(view).map_err(|MayBeOnHost { member, host, why }| {
+        let unknown = PlanErrorKind::UnknownSelection {
+            selector: LOST,
+            host: member.to_string(),
+            why: format!("it may be on `{host}`, which can't be examined: {why}"),
+            help: format!(
+                "wait until `{host}` responds, or set its `etcd_peer_address`; if it is gone for good, remove it from the inventory"
+            ),
+        };
+        unknown.into()
+    })
+}
 
 /// The hosts that a function selects; without a view, all that it might select. None: there is no
 /// such function.
@@ -80,7 +98,6 @@ pub(crate) fn select(
                 .collect()
         }
         "gone" => hosts.into_iter().filter(|h| is_gone(h, view)).collect(),
-        "lost" => lost_members(view),
         "remaining" if hosts.iter().all(|h| is_gone(h, view)) || has_unseen_voters(view) => hosts,
         "remaining" => hosts
             .into_iter()

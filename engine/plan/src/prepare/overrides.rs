@@ -6,6 +6,7 @@ use runbook_dsl::catalogue::{GuardName, Verb};
 use runbook_dsl::checked::{CheckedRunbook, GuardUse};
 use runbook_dsl::expr::Expr;
 use runbook_model::data::DISCARD_DATA;
+use runbook_model::host::ATTESTED_DEAD;
 use runbook_model::program::LOSE_QUORUM;
 use runbook_model::step_role::WITHOUT_HOOKS;
 
@@ -62,8 +63,11 @@ fn accepted_names(runbook: &CheckedRunbook) -> BTreeSet<String> {
             WITHOUT_HASH_OVERRIDE.to_owned(),
         ])
         .collect();
-    if crate::rehearse::restores_data(runbook) {
+    if runbook.restores_data() {
         known.extend(guards::RESTORE_OVERRIDES.map(str::to_owned));
+    }
+    if runbook.restores_data() || walk::has_guard(runbook, GuardName::ClusterAbsent) {
+        known.insert(ATTESTED_DEAD.to_owned());
     }
     if walk::restores_keys(runbook) {
         known.insert(guards::OTHER_CLUSTER.to_owned());

@@ -5,8 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use runbook_dsl::catalogue::Verb;
-use runbook_dsl::checked::CheckedRunbook;
 use runbook_model::action::{Action, Rehearsal, ServiceState};
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::facts::DataDirOrigin;
@@ -23,7 +21,7 @@ use runbook_snapshot::ids;
 use crate::build::implied_guards::implied_guard;
 use crate::verbs::runtime::binaries_need_root;
 use crate::verbs::{changes, programs};
-use crate::{member, recovery_gaps, walk};
+use crate::{member, recovery_gaps};
 
 /// The copy's peer URL. Nothing listens there: a single member has no peers.
 const PEER_URL: &str = "http://127.0.0.1:1";
@@ -47,13 +45,6 @@ pub enum RehearseError {
     /// A token and peer URL that give no cluster id.
     #[error("the cluster id for the copy on `{host}` is unknown: {why}")]
     Id { host: HostName, why: String },
-}
-
-/// Whether a runbook restores data directories.
-pub fn restores_data(checked: &CheckedRunbook) -> bool {
-    let steps = walk::steps(checked.body());
-    let mut calls = steps.iter().flat_map(|step| &step.calls);
-    calls.any(|call| call.verb == Verb::Restore)
 }
 
 /// The view without records of earlier restores, so that a snapshot can be rehearsed even if it was

@@ -14,7 +14,6 @@ use super::{
 };
 use crate::error::{PlanErrorKind, PlanResult, SpannedError, quoted};
 use crate::etcd_packages::{self, ETCD_PACKAGES, without_pattern};
-use crate::rehearse::restores_data;
 use crate::{archives, host_files, member, paths};
 
 /// Where the binaries of packages are.
@@ -264,7 +263,7 @@ fn target_version(context: &VerbContext<'_>, spec: &MemberSpec) -> PlanResult<Op
         .observed
         .installation(&spec.host)
         .is_some_and(|found| found.is_blank());
-    if is_blank && restores_data(context.call.run.checked) {
+    if is_blank && context.call.run.checked.restores_data() {
         return restore_version::choose(context, spec).map(Some);
     }
     let data = context.facts.data_dirs.get(&spec.data_dir);

@@ -7,7 +7,6 @@ use runbook_model::leases::{LeaseCount, LeaseRemoval, SHORT_S};
 
 use super::{VerbContext, Work, file, refuse};
 use crate::error::{PlanResult, quoted};
-use crate::rehearse::restores_data;
 
 const PREFIXES_SHOWN: usize = 5;
 
@@ -26,7 +25,7 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
             );
         }
     };
-    if limit_s.is_some() && (found.is_none() || !restores_data(call.run.checked)) {
+    if limit_s.is_some() && (found.is_none() || !call.run.checked.restores_data()) {
         return refuse(
             "`leases` is only for a snapshot that exists before the run, and that the run restores",
             "remove `leases`",

@@ -1,9 +1,15 @@
 //! Deployments on hosts behind NAT, and on hosts that have a package's files.
 
 use runbook_model::action::Action;
+use runbook_model::cluster::{Member, MemberProbe};
 use runbook_model::facts::{EtcdProcess, FileFacts, FileKind, HostFacts};
+use runbook_model::host::HostName;
+use runbook_model::hostless::PeerReport;
+use runbook_model::view::Needs;
 
+use crate::other_tools::hosts;
 use crate::programs::{actions, assert_refused, planned, writes};
+use crate::support::case::plan_shipped;
 use crate::support::view;
 
 #[test]
@@ -60,4 +66,37 @@ fn only_an_unused_default_file_needs_no_override() {
     );
     let running = deploy(|facts| facts.etcd_processes.push(EtcdProcess::default()));
     assert_refused(running, &["replace-files"]);
+}
+
+#[test]
+fn a_blank_host_does_not_replace_a_working_member_of_its_name() {
+    let with_namesake = |needs: &Needs| {
+        let mut view = view::running(needs);
+        view::make_newcomer(&mut view, "etcd3", needs);
+        let report = PeerReport::Read {
+            connected: [9].into(),
+            disconnected: [].into(),
+        };
+        view.peer_reports.insert(HostName::new("etcd1"), report);
+        for probe in view.cluster.members.values_mut() {
+            if let MemberProbe::Serving(status) = probe {
+                let namesake = Member {
+                    id: 9,
+                    name: "etcd3".to_owned(),
+                    peer_urls: vec!["https://10.0.0.9:2380".to_owned()],
+                    ..Member::default()
+                };
+                status.members.as_mut().unwrap().push(namesake);
+            }
+        }
+        view
+    };
+    let dir = tempfile::tempdir().unwrap();
+    let inventory = hosts(dir.path(), 3, "");
+    let arguments = [("member", "etcd3")];
+    let replace = plan_shipped("replace", &inventory, "r1", &arguments, with_namesake);
+    let replace = replace.unwrap();
+    let refusal = replace.guards().find(|guard| guard.refuses()).unwrap();
+    let why = refusal.verdict.text();
+    assert!(why.contains("`etcd3` that is on none of"), "{why}");
 }

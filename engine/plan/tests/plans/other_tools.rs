@@ -38,6 +38,7 @@ pub fn hosts(dir: &Path, count: usize, variables: &str) -> Inventory {
 /// How kubeadm starts a member: the manifest, and what it says.
 pub fn kubeadm(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
     let text = include_str!("../../../etcd/tests/files/kubeadm.yaml");
+    let text = text.replace("cp1=https://10.0.0.11:2380,", "");
     let text = text.replace("cp2", &spec.name);
     let text = text.replace("10.0.0.12", &spec.address);
     let manifest = SettingsFile::new(MANIFEST, Format::Manifest, text.as_str());
@@ -56,6 +57,10 @@ pub fn kubeadm(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
 pub fn kubespray(spec: &MemberSpec) -> (FileFacts, ServiceFacts, Launcher) {
     let text = include_str!("../../../etcd/tests/files/kubespray.env");
     let text = text.replace("ETCD_NAME=etcd2", &format!("ETCD_NAME={}", spec.name));
+    // `initial-cluster` is from before etcd3 joined.
+    let text = text.replace("etcd1=https://10.0.0.11:", "etcd1=https://10.0.0.1:");
+    let text = text.replace("etcd2=https://10.0.0.12:", "etcd2=https://10.0.0.2:");
+    let text = text.replace(",etcd3=https://10.0.0.13:2380", "");
     let text = text.replace("10.0.0.12", &spec.address);
     let text = text.replace("/var/lib/etcd", "/srv/etcd");
     let properties = format!(

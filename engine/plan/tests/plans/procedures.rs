@@ -11,7 +11,7 @@ use runbook_dsl::checked::CheckedRunbook;
 use runbook_inventory::Overrides;
 use runbook_model::plan::Plan;
 use runbook_model::view::{Needs, View};
-use runbook_plan::{FileDigest, Request, diff_sources, restores_data};
+use runbook_plan::{FileDigest, Request, diff_sources};
 use serde_json::Value as Json;
 
 fn plan_runbook(
@@ -75,7 +75,7 @@ fn restore_by_procedure() -> String {
 fn procedure_plans_as_inlined_steps() {
     let by_hand = shipped("restore");
     let by_procedure = check_runbook("restore.etcdrb", restore_by_procedure());
-    assert!(restores_data(&by_hand) && restores_data(&by_procedure));
+    assert!(by_hand.restores_data() && by_procedure.restores_data());
     let arguments = [("snapshot", "backup.db")];
     for observe in [view::failed, view::running] {
         let wanted = normalized(&plan_runbook(&by_hand, &arguments, observe));

@@ -79,7 +79,11 @@ impl Executor {
             return self.record_quorum(quorum);
         }
         let members = specs.keys().cloned().collect();
-        let mut needs = needs(&Guard::QuorumLost { members }, &specs);
+        let guard = Guard::QuorumLost {
+            members,
+            ignores_unlisted: false,
+        };
+        let mut needs = needs(&guard, &specs);
         // Only the hosts of members that don't answer are asked.
         needs.hosts.clear();
         needs.disks = DiskReading::None;

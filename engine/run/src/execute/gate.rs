@@ -235,7 +235,7 @@ impl Executor {
             .filter(|guard| guard.is_reason_for_loss())
     }
 
-    fn is_waived(&self, guard: &PlannedGuard) -> bool {
+    pub(super) fn is_waived(&self, guard: &PlannedGuard) -> bool {
         let name = guard.override_name.as_ref();
         guard.overridden.is_some()
             || name.is_some_and(|name| self.options.overrides.contains_key(name))

@@ -132,6 +132,7 @@ fn an_override_is_recorded() {
         let before = cluster(3);
         let mut plan = restore_plan(&specs, &before);
         let lost = runbook_model::guard::Guard::QuorumLost {
+            ignores_unlisted: false,
             members: members(&specs),
         };
         plan.requires
@@ -255,6 +256,7 @@ fn a_converged_plan_changes_nothing() {
         plan.items.clear();
         plan.converged = Some("restored from this snapshot".to_owned());
         let lost = runbook_model::guard::Guard::QuorumLost {
+            ignores_unlisted: false,
             members: members(&specs),
         };
         plan.requires

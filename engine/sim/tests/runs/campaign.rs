@@ -291,6 +291,7 @@ fn a_run_is_responsible_for_faults_that_it_could_see() {
 fn excludes_starts_from_which_the_run_is_refused() {
     let mut plan = restart_plan(&specs(3), Strategy::Rolling { batch: 1 });
     let lost = runbook_model::guard::Guard::QuorumLost {
+        ignores_unlisted: false,
         members: members(&specs(3)),
     };
     plan.requires

@@ -159,12 +159,7 @@ fn only_an_operator_removes_a_working_leader() {
         ("replace", json!("etcd1")),
         ("scale-down", json!(["etcd1"])),
     ] {
-        for initiator in [
-            Initiator::Operator,
-            Initiator::Repair {
-                removed: Vec::new(),
-            },
-        ] {
+        for initiator in [Initiator::Operator, Initiator::Repair] {
             run(async {
                 let world = world_of(&cluster);
                 let id = || {
@@ -182,7 +177,7 @@ fn only_an_operator_removes_a_working_leader() {
                 )
                 .await
                 .unwrap();
-                let end = start(&world, plan, initiator.clone()).await;
+                let end = start(&world, plan, initiator).await;
                 assert_eq!(
                     id() != before,
                     initiator == Initiator::Operator,

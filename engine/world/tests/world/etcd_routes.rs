@@ -45,7 +45,13 @@ impl Remote {
     async fn view(&self) -> View {
         let specs = BTreeMap::from([(self.spec.host.clone(), self.spec.clone())]);
         let members = vec![self.spec.host.clone()];
-        let mut needs = needs(&Guard::QuorumLost { members }, &specs);
+        let mut needs = needs(
+            &Guard::QuorumLost {
+                members,
+                ignores_unlisted: false,
+            },
+            &specs,
+        );
         needs.query.timeout_ms = 30_000;
         observe(&Arc::new(self.lab.world.clone()), &needs, &specs, 10).await
     }
@@ -154,7 +160,13 @@ async fn reads_in_its_log_that_a_member_waits_for_a_leader() {
     };
     let specs = BTreeMap::from([(lab.host.clone(), spec)]);
     let members = vec![lab.host.clone()];
-    let needs = needs(&Guard::QuorumLost { members }, &specs);
+    let needs = needs(
+        &Guard::QuorumLost {
+            members,
+            ignores_unlisted: false,
+        },
+        &specs,
+    );
     let view = observe(&Arc::new(lab.world.clone()), &needs, &specs, 10).await;
     assert!(view.cluster.members[&lab.host].has_no_leader(), "{view:?}");
 }

@@ -8,7 +8,7 @@ use runbook_etcd::releases;
 use runbook_model::host::HostName;
 use runbook_model::quorum::quorum;
 use runbook_model::version::Version;
-use runbook_plan::{PlanError, PlannedCluster, adds_members, restores_data};
+use runbook_plan::{PlanError, PlannedCluster, adds_members};
 use runbook_report::plan::{creates_cluster, host_list};
 use runbook_run::refusal;
 
@@ -177,7 +177,7 @@ fn candidates(simulator: &Simulator<'_>, healthy: &State) -> Vec<State> {
 
     // A second `deploy` passes, too, but the first one is what a reviewer wants to see.
     let runbook = &simulator.inputs.checked;
-    if runbook_plan::may_start_anew(runbook) && !restores_data(runbook) {
+    if runbook_plan::may_start_anew(runbook) && !runbook.restores_data() {
         let planned = simulator.plan(&all_blank, false);
         if planned.is_ok_and(|planned| creates_cluster(&planned.plan)) {
             return vec![all_blank];

@@ -59,11 +59,12 @@ pub fn detect_drift_across_versions(before: (&Facts, &Plan), now: (&Facts, &Plan
     out
 }
 
-/// Versions differ in which programs they count as stopping a member, and in which lines of a
-/// replaced file they list.
+/// Versions differ in which programs they count as stopping a member, in which guard looks after
+/// the voters that the inventory lacks, and in which lines of a replaced file they list.
 fn is_same_check(now: &Guard, saved: &Guard) -> bool {
     match (now, saved) {
-        (Guard::QuorumSafe { members, .. }, Guard::QuorumSafe { members: then, .. }) => {
+        (Guard::QuorumSafe { members, .. }, Guard::QuorumSafe { members: then, .. })
+        | (Guard::QuorumLost { members, .. }, Guard::QuorumLost { members: then, .. }) => {
             members == then
         }
         (Guard::ForeignFilesKept { files }, Guard::ForeignFilesKept { files: then }) => {

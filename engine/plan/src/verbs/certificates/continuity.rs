@@ -8,7 +8,6 @@ use runbook_pki::layout::Layout;
 
 use super::{is_created, on_hosts};
 use crate::error::{PlanErrorKind, PlanResult};
-use crate::rehearse::restores_data;
 use crate::verbs::{VerbContext, secrets};
 
 const WHAT_BREAKS: &str = "clients that have the old CA or its certificates, such as API servers, can't connect until they get new ones";
@@ -40,7 +39,7 @@ pub(super) fn check_others_trust_ca(
     spec: &MemberSpec,
 ) -> PlanResult<()> {
     let layout = Layout::new(&spec.control_pki_dir);
-    if !restores_data(context.call.run.checked) || is_created(context, &layout.ca().cert) {
+    if !context.call.run.checked.restores_data() || is_created(context, &layout.ca().cert) {
         return Ok(());
     }
     let cas = fingerprints(&layout.read_ca().unwrap_or_default());

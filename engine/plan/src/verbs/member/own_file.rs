@@ -16,7 +16,6 @@ use serde_json::Value as Json;
 use super::configure::{QUOTA, has_no_data, member_version, new_cluster_token};
 use super::{inherited, moves, overwrite, peers, settings};
 use crate::error::{PlanErrorKind, PlanResult};
-use crate::rehearse::restores_data;
 use crate::template::{self, CONFIG_TEMPLATE};
 use crate::verbs::file::{may_replace, write_file};
 use crate::verbs::{ActionDraft, VerbContext, Work, cluster, runtime};
@@ -277,7 +276,7 @@ fn extra_settings(
     };
     let gets_on = state == "new"
         || changes_version
-        || restores_data(context.call.run.checked) && members.clone().all(is_blank);
+        || context.call.run.checked.restores_data() && members.clone().all(is_blank);
     if !has_own && (gets_on || members.any(|member| is_on(member) == Some(true))) {
         // The version of a package that isn't installed yet is unknown.
         extra.extend(version.and_then(spelling::corruption_check));

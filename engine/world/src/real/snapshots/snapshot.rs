@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use jiff::Timestamp;
 use runbook_backups::{
     BackupError, BackupKeys, HeldBackup, Manifest, PlainSnapshot, RunBackup, TemporaryFile,
+    describe_member,
 };
 use runbook_model::cluster::Alarm;
 use runbook_model::host::MemberSpec;
@@ -352,6 +353,8 @@ pub(crate) fn facts(
         facts.compacted_end =
             Some(database.compact_revision).filter(|end| *end > database.revision);
         facts.member_ids = database.members.iter().map(|member| member.id).collect();
+        let members = database.members.iter().cloned();
+        facts.members = members.map(describe_member).collect();
         facts.alarms = alarms(database);
         let removed = &database.members_removed;
         let members = database.members.iter();
