@@ -108,11 +108,16 @@ impl Start {
 
     /// An inventory that also has the members' scheme.
     pub fn installed(self) -> Inventory {
-        self.inventory(if self == Self::WithoutTls {
+        self.inventory(self.scheme())
+    }
+
+    /// The inventory's line for the members' scheme, unless that is the default.
+    pub fn scheme(self) -> &'static str {
+        if self == Self::WithoutTls {
             "etcd_scheme=http\n"
         } else {
             ""
-        })
+        }
     }
 
     /// The inventory leaves the scheme to the hosts, since a runbook changes it.

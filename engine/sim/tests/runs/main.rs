@@ -38,6 +38,7 @@ mod rolling;
 mod saved_plan;
 mod scenario;
 mod shared_views;
+mod silence;
 mod stale_leader;
 mod stop;
 mod subsets;

@@ -6,7 +6,7 @@
 //! `DRAWS=5000` draws that many, and `DRAW=N` shows the story of one.
 
 mod draw;
-mod operator;
+pub mod operator;
 pub mod site;
 
 use std::collections::BTreeMap;

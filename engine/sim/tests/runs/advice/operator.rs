@@ -54,7 +54,7 @@ pub struct Operator {
     followed: Vec<String>,
 }
 
-fn command_of(shipped: &Shipped) -> Command {
+pub fn command_of(shipped: &Shipped) -> Command {
     let pairs = (shipped.with.iter()).map(|(name, value)| format!("{name}={value}"));
     let runbook = format!("{}.etcdrb", shipped.name);
     EXEC.on("").operand(runbook).variables(pairs)

@@ -15,8 +15,10 @@ use runbook_inventory::{Inventory, Overrides};
 use runbook_model::advice::command::{Command, EXEC, REPAIR};
 use runbook_model::advice::{Job, NextSteps};
 use runbook_model::event::RunEnd;
+use runbook_model::final_changes::objection_to_plan;
 use runbook_model::guard::{MEMBER_TIMEOUT_MS, member_probe};
 use runbook_model::history::{RunSummary, UnfinishedRun};
+use runbook_model::last_check::Initiator;
 use runbook_model::plan::Plan;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::{Needs, View};
@@ -114,7 +116,9 @@ impl Site {
     /// From now on, commands see less of a cluster with so many `members`.
     pub fn wear(&mut self, blindfold: Blindfold, members: usize) {
         self.blindfold = blindfold;
-        self.inventory = inventory_of(&blindfold.hosts(members), &Start::variables());
+        let hosts = blindfold.hosts(members);
+        self.without_scheme = inventory_of(&hosts, &Start::variables());
+        self.inventory = inventory_of(&hosts, &(Start::variables() + self.start.scheme()));
     }
 
     fn eyes(&self) -> Arc<Blindfolded> {
@@ -232,6 +236,9 @@ impl Site {
             let planned = self.planned(&command_for(&remedy.job).overrides(given));
             let planned = planned.map_err(|errors| refused(errors[0].to_string()))?;
             let needed = remedy.overrides_for(&planned.plan).map_err(refused)?;
+            if let Some(why) = objection_to_plan(&planned.plan, Initiator::Repair, &planned.view) {
+                return Err(refused(why.to_string()));
+            }
             Ok(Tried {
                 overrides: needed.iter().map(|(name, _)| (*name).to_owned()).collect(),
                 keys: KeyOutcome::new(&remedy, &planned.plan, &planned.view, &view),

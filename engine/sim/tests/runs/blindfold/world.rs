@@ -9,6 +9,7 @@ use runbook_model::facts::{
     UnitStart,
 };
 use runbook_model::host::{HostName, MemberSpec};
+use runbook_model::hostless::PeerReport;
 use runbook_model::key_restore::{ComparedKeys, KeyQuery, KeysProblem};
 use runbook_model::snapshot_name::SnapshotName;
 use runbook_model::stored::{DiskQuery, Found, Search, StoredData, StoredDatabase};
@@ -20,6 +21,8 @@ use crate::refusals::cluster_states::host;
 
 /// The second name of a host, in an inventory that has the host twice.
 pub const ALIAS: &str = "alias";
+/// The machine behind a [`Blindfold::Namesake`].
+pub const BLANK_HOST: usize = 9;
 
 /// What is taken away. A number stands for the host `etcdN`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,6 +50,19 @@ pub enum Blindfold {
     EmptyLog,
     /// The log still ends with this error, from a start so many seconds ago. Its cause is gone.
     CuredFault(&'static str, i64),
+    /// No member's client port can be reached, not even through its host.
+    ClientPortsClosed,
+    /// Authentication is on, and the control node lacks the password.
+    NoPassword,
+    NoMetrics,
+    /// The host and its member work, but nothing from the control node arrives there.
+    NoRoute(usize),
+    /// Like `OnlyHost`, and the other members only serve clients on their loopback address.
+    OnlyHostWithClientPort(usize),
+    /// Like `OnlyHost`, and the other members want a password, which they don't get over HTTP.
+    OnlyHostWithPassword(usize),
+    /// The inventory has a blank host under this member's name, instead of the member's host.
+    Namesake(usize),
 }
 
 impl Blindfold {
@@ -55,7 +71,10 @@ impl Blindfold {
         let mut all: Vec<_> = (1..=members).map(|n| (host(n), n)).collect();
         let outsider = (host(members + 1), members + 1);
         match self {
-            Self::OnlyHost(only) => all.retain(|(_, n)| *n == only),
+            Self::OnlyHost(only)
+            | Self::OnlyHostWithClientPort(only)
+            | Self::OnlyHostWithPassword(only) => all.retain(|(_, n)| *n == only),
+            Self::Namesake(n) => all[n - 1].1 = BLANK_HOST,
             Self::WithoutHost(missing) => all.retain(|(_, n)| *n != missing),
             // The inventory itself rejects an address that it has twice.
             Self::HostTwice(n) => all.push((HostName::new(ALIAS), 100 + n)),
@@ -76,6 +95,7 @@ impl Blindfolded {
     fn real_host(&self, name: &HostName) -> HostName {
         match self.blindfold {
             Blindfold::HostTwice(n) if name.as_str() == ALIAS => host(n),
+            Blindfold::Namesake(n) if *name == host(n) => host(BLANK_HOST),
             _ => name.clone(),
         }
     }
@@ -102,10 +122,12 @@ impl Blindfolded {
                 user: "ops".to_owned(),
                 detail: "Permission denied (publickey)".to_owned(),
             }),
-            Blindfold::SshPortClosed(n) if host(n) == *name => Some(HostError::Unreachable {
-                host: host(n),
-                detail: "Connection refused".to_owned(),
-            }),
+            Blindfold::SshPortClosed(n) | Blindfold::NoRoute(n) if host(n) == *name => {
+                Some(HostError::Unreachable {
+                    host: host(n),
+                    detail: "Connection refused".to_owned(),
+                })
+            }
             Blindfold::ProbeTimesOut(n) if host(n) == *name => Some(timeout(n)),
             _ => None,
         }
@@ -115,8 +137,10 @@ impl Blindfolded {
     fn add_next_start(&self, name: &HostName, facts: &mut HostFacts) {
         let config = member_spec(1).config;
         let model = self.world.model();
-        let text = model.hosts[name].files[&config].content.as_ref().unwrap();
-        if let Some(service) = facts.services.get_mut("etcd") {
+        let file = model.hosts[name].files.get(&config);
+        if let Some(text) = file.and_then(|file| file.content.as_ref())
+            && let Some(service) = facts.services.get_mut("etcd")
+        {
             service.next_start = Some(NextStart {
                 user: "etcd".to_owned(),
                 settings: Settings::from_environment_file(text, &config),
@@ -128,7 +152,10 @@ impl Blindfolded {
 
     fn hide(&self, name: &HostName, request: &ProbeRequest, facts: &mut HostFacts) {
         match self.blindfold {
-            Blindfold::OnlyHost(_) | Blindfold::WithoutHost(_) => self.add_next_start(name, facts),
+            Blindfold::OnlyHost(_)
+            | Blindfold::OnlyHostWithClientPort(_)
+            | Blindfold::OnlyHostWithPassword(_)
+            | Blindfold::WithoutHost(_) => self.add_next_start(name, facts),
             Blindfold::NoSudo => hide_from_user(facts),
             Blindfold::MissingTools => {
                 facts.tools.clear();
@@ -148,6 +175,22 @@ impl Blindfolded {
             }
             _ => {}
         }
+    }
+}
+
+const fn silent(cause: SilentCause) -> MemberProbe {
+    MemberProbe::Silent {
+        cause,
+        detail: String::new(),
+    }
+}
+
+/// etcd says that it has no leader before it asks for a password.
+fn without_password(probe: MemberProbe) -> MemberProbe {
+    match probe {
+        MemberProbe::Serving(status) if status.leader == 0 => silent(SilentCause::NoLeader),
+        MemberProbe::Serving(_) => silent(SilentCause::Denied),
+        MemberProbe::Silent { .. } => probe,
     }
 }
 
@@ -239,14 +282,35 @@ impl Observe for Blindfolded {
                 detail: "the control node has no client certificate".to_owned(),
             };
         }
-        self.world.member(&self.real_spec(spec), query).await
+        let probe = self.world.member(&self.real_spec(spec), query).await;
+        match self.blindfold {
+            Blindfold::ClientPortsClosed => silent(SilentCause::NoRoute),
+            Blindfold::NoRoute(n) if host(n) == spec.host => silent(SilentCause::HostUnreachable),
+            Blindfold::NoPassword => without_password(probe),
+            _ => probe,
+        }
+    }
+
+    async fn peer_report(&self, spec: &MemberSpec) -> PeerReport {
+        if self.blindfold == Blindfold::NoMetrics {
+            let why = "404 Not Found".to_owned();
+            return PeerReport::Unreadable { why };
+        }
+        self.world.peer_report(&self.real_spec(spec)).await
     }
 
     async fn outsider(&self, spec: &MemberSpec, query: MemberQuery) -> Option<MemberProbe> {
-        if self.blindfold == Blindfold::NoClientCertificate {
-            return None;
+        let probe = self.world.outsider(spec, query).await;
+        match self.blindfold {
+            Blindfold::NoClientCertificate => None,
+            Blindfold::ClientPortsClosed | Blindfold::OnlyHostWithClientPort(_) => {
+                Some(silent(SilentCause::Refused))
+            }
+            Blindfold::NoPassword | Blindfold::OnlyHostWithPassword(_) => {
+                probe.map(without_password)
+            }
+            _ => probe,
         }
-        self.world.outsider(spec, query).await
     }
 
     async fn stored_data(&self, spec: &MemberSpec, query: DiskQuery) -> Result<StoredData, String> {
