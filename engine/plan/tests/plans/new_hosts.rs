@@ -3,9 +3,12 @@
 use runbook_model::action::Action;
 use runbook_model::cluster::{Member, MemberProbe};
 use runbook_model::facts::{EtcdProcess, FileFacts, FileKind, HostFacts};
+use runbook_model::final_changes::objection_to_plan;
 use runbook_model::host::HostName;
 use runbook_model::hostless::PeerReport;
-use runbook_model::view::Needs;
+use runbook_model::last_check::{Initiator, Objection};
+use runbook_model::plan::Plan;
+use runbook_model::view::{Needs, View};
 
 use crate::other_tools::hosts;
 use crate::programs::{actions, assert_refused, planned, writes};
@@ -68,15 +71,12 @@ fn only_an_unused_default_file_needs_no_override() {
     assert_refused(running, &["replace-files"]);
 }
 
-#[test]
-fn a_blank_host_does_not_replace_a_working_member_of_its_name() {
+/// Plans to replace the blank host `etcd3`, while a member of that name is listed at another address.
+fn replace_beside_namesake(report: PeerReport) -> (Plan, View) {
+    let mut seen = None;
     let with_namesake = |needs: &Needs| {
         let mut view = view::running(needs);
         view::make_newcomer(&mut view, "etcd3", needs);
-        let report = PeerReport::Read {
-            connected: [9].into(),
-            disconnected: [].into(),
-        };
         view.peer_reports.insert(HostName::new("etcd1"), report);
         for probe in view.cluster.members.values_mut() {
             if let MemberProbe::Serving(status) = probe {
@@ -89,14 +89,37 @@ fn a_blank_host_does_not_replace_a_working_member_of_its_name() {
                 status.members.as_mut().unwrap().push(namesake);
             }
         }
-        view
+        seen.insert(view).clone()
     };
     let dir = tempfile::tempdir().unwrap();
     let inventory = hosts(dir.path(), 3, "");
     let arguments = [("member", "etcd3")];
-    let replace = plan_shipped("replace", &inventory, "r1", &arguments, with_namesake);
-    let replace = replace.unwrap();
+    let plan = plan_shipped("replace", &inventory, "r1", &arguments, with_namesake);
+    (plan.unwrap(), seen.unwrap())
+}
+
+#[test]
+fn a_blank_host_does_not_replace_a_working_member_of_its_name() {
+    let (replace, _) = replace_beside_namesake(PeerReport::Read {
+        connected: [9].into(),
+        disconnected: [].into(),
+    });
     let refusal = replace.guards().find(|guard| guard.refuses()).unwrap();
     let why = refusal.verdict.text();
     assert!(why.contains("`etcd3` that is on none of"), "{why}");
+}
+
+#[test]
+fn only_an_operator_replaces_a_stopped_member_by_its_name() {
+    let (replace, view) = replace_beside_namesake(PeerReport::Read {
+        connected: [].into(),
+        disconnected: [9].into(),
+    });
+    let objection = |initiator| objection_to_plan(&replace, initiator, &view);
+    assert_eq!(objection(Initiator::Operator), None);
+    let found = objection(Initiator::Repair);
+    assert!(
+        matches!(found, Some(Objection::OnlySameName { .. })),
+        "{found:?}"
+    );
 }
