@@ -23,6 +23,8 @@ use crate::refusals::cluster_states::host;
 pub const ALIAS: &str = "alias";
 /// The machine behind a [`Blindfold::Namesake`].
 pub const BLANK_HOST: usize = 9;
+/// In 2100.
+const CLIENT_NOT_AFTER: i64 = 4_102_444_800;
 
 /// What is taken away. A number stands for the host `etcdN`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -289,6 +291,11 @@ impl Observe for Blindfolded {
             Blindfold::NoPassword => without_password(probe),
             _ => probe,
         }
+    }
+
+    /// Without it, the settings that `add_next_start` shows would refuse every run that starts a member.
+    fn client_not_after(&self, _: &MemberSpec) -> Option<i64> {
+        (self.blindfold != Blindfold::NoClientCertificate).then_some(CLIENT_NOT_AFTER)
     }
 
     async fn peer_report(&self, spec: &MemberSpec) -> PeerReport {

@@ -108,6 +108,36 @@ impl Draw {
         }
     }
 
+    /// Every small outage in which the inventory has only the first host. Random draws rarely list
+    /// just the host that is broken.
+    pub fn with_one_host() -> Vec<Self> {
+        let first = [Damage::Stopped, Damage::NoData, Damage::Database];
+        let others = [None, Some(Damage::Stopped), Some(Damage::PoweredOff)];
+        let runbooks = ["deploy", "recover-majority", "restore"];
+        let requests = runbooks.map(|name| Some(Shipped::named(name)));
+        let kinds = [
+            Blindfold::OnlyHost(1),
+            Blindfold::OnlyHostWithClientPort(1),
+            Blindfold::OnlyHostWithPassword(1),
+        ];
+
+        let mut all = Vec::new();
+        for (first, others) in first.into_iter().flat_map(|own| others.map(|o| (own, o))) {
+            let mut damages = vec![(first, 1)];
+            damages.extend(others.into_iter().flat_map(|one| [(one, 2), (one, 3)]));
+            for request in requests.into_iter().chain([None]) {
+                all.extend(kinds.map(|withheld| Self {
+                    start: Start::Healthy,
+                    members: 3,
+                    damages: damages.clone(),
+                    request,
+                    withheld,
+                }));
+            }
+        }
+        all
+    }
+
     /// The same request for both inventories. By default, `start` means the hosts that are listed.
     pub fn command(&self, shipped: &Shipped) -> Command {
         let command = command_of(shipped);

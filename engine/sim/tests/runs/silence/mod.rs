@@ -115,24 +115,18 @@ impl Comparison {
     }
 }
 
-fn check(seeds: std::ops::Range<u64>) {
-    let number = |name| std::env::var(name).ok().map(|text| text.parse().unwrap());
-    let seeds = match (number("DRAW"), number("DRAWS")) {
-        (Some(one), _) => one..one + 1,
-        (None, Some(count)) => 0..count,
-        (None, None) => seeds,
+/// Returns how many of the draws give up a member although an answer is withheld.
+fn assert_law(draws: &BTreeMap<u64, Draw>) -> usize {
+    let play = |(seed, draw)| {
+        let full = outcome(draw, Blindfold::None);
+        let blind = outcome(draw, draw.withheld);
+        (seed, Comparison { full, blind })
     };
-    let play = |seed| {
-        let draw = Draw::from_seed(seed);
-        let full = outcome(&draw, Blindfold::None);
-        let blind = outcome(&draw, draw.withheld);
-        (seed, (draw, Comparison { full, blind }))
-    };
-    let results: BTreeMap<_, _> = seeds.into_par_iter().map(play).collect();
+    let results: BTreeMap<&u64, _> = draws.par_iter().map(play).collect();
 
     let mut kinds: BTreeMap<_, Vec<u64>> = BTreeMap::new();
-    for (seed, (draw, comparison)) in &results {
-        if results.len() == 1 {
+    for ((seed, draw), comparison) in draws.iter().zip(results.values()) {
+        if draws.len() == 1 {
             println!("{draw:?}\n{:?}\n{:?}", comparison.full, comparison.blind);
         }
         let request = draw.request.map_or("repair", |_| "exec");
@@ -149,10 +143,33 @@ fn check(seeds: std::ops::Range<u64>) {
     let lines: Vec<_> = lines.collect();
     assert!(lines.is_empty(), "\n{}", lines.join("\n"));
 
+    let blind = results.values().map(|comparison| &comparison.blind);
+    blind.filter(|blind| !blind.given_up.is_empty()).count()
+}
+
+fn number(variable: &str) -> Option<u64> {
+    let text = std::env::var(variable).ok()?;
+    Some(text.parse().unwrap())
+}
+
+fn check(seeds: std::ops::Range<u64>) {
+    let seeds = match (number("DRAW"), number("DRAWS")) {
+        (Some(one), _) => one..one + 1,
+        (None, Some(count)) => 0..count,
+        (None, None) => seeds,
+    };
+    let draws = seeds.map(|seed| (seed, Draw::from_seed(seed))).collect();
+    let giving_up = assert_law(&draws);
+
     // A tool that refuses everything would keep the law, too.
-    let blind = results.values().map(|(_, comparison)| &comparison.blind);
-    let giving_up = blind.filter(|blind| !blind.given_up.is_empty()).count();
-    assert!(giving_up >= results.len() / 50, "{giving_up}");
+    assert!(giving_up >= draws.len() / 50, "{giving_up}");
+}
+
+#[test]
+fn listing_only_the_broken_host_permits_no_more() {
+    let mut draws: BTreeMap<_, _> = (0..).zip(Draw::with_one_host()).collect();
+    draws.retain(|position, _| number("DRAW").is_none_or(|one| one == *position));
+    assert_law(&draws);
 }
 
 #[test]
