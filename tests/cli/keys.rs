@@ -207,7 +207,7 @@ fn keys_and_values_never_reach_the_terminal_as_they_are() {
 }
 
 #[test]
-fn files_that_are_damaged_are_read_with_a_warning() {
+fn a_corrupt_file_is_read_but_is_no_success() {
     let sandbox = Sandbox::new();
     let mut bytes = sandbox.write_snapshot("good.db");
     let good = run(&sandbox, "keys list --from good.db");
@@ -215,13 +215,41 @@ fn files_that_are_damaged_are_read_with_a_warning() {
     *bytes.last_mut().unwrap() ^= 1;
     sandbox.write("bad.db", &bytes);
     sandbox.write("copy.db", &bytes[..bytes.len() - 32]);
-    for (file, warning) in [
-        ("bad.db", "is corrupt"),
-        ("copy.db", "has no trailing SHA-256"),
+    for (file, code, warning) in [
+        ("bad.db", 10, "is corrupt"),
+        ("copy.db", 0, "has no trailing SHA-256"),
     ] {
         let output = run(&sandbox, &format!("keys list --from {file}"));
-        output.assert_stderr(0, &[warning]);
+        output.assert_stderr(code, &[warning]);
         assert!(output.stdout == good.stdout && good.stdout.lines().count() > 1);
+    }
+    for line in [
+        "keys top --from bad.db",
+        "keys log --prefix / --from bad.db",
+        "keys diff --from good.db --to bad.db",
+        "keys diff --from bad.db --to good.db",
+    ] {
+        run(&sandbox, line).assert_stderr(10, &["`bad.db` is corrupt"]);
+    }
+}
+
+#[test]
+fn a_salvage_only_succeeds_if_it_is_complete() {
+    let sandbox = Sandbox::new();
+    let mut bytes = sandbox.write_snapshot("good.db");
+    *bytes.last_mut().unwrap() ^= 1;
+    sandbox.write("bad.db", &bytes);
+    for (name, code, verdict) in [
+        ("good", 0, ": complete"),
+        ("bad", 10, "NOT proven complete"),
+    ] {
+        let output = run(
+            &sandbox,
+            &format!("snapshot salvage {name}.db -o {name}.new"),
+        );
+        output.assert_stderr(code, &[]);
+        assert!(output.stdout.contains(verdict), "{}", output.stdout);
+        run(&sandbox, &format!("snapshot verify {name}.new")).assert_stderr(0, &[]);
     }
 }
 

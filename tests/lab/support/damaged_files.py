@@ -61,9 +61,12 @@ class Written(LocalMembers):
         (self.dir / "out.db").unlink(missing_ok=True)
         r = subprocess.run([RUNBOOK, "snapshot", "salvage", damaged, "-o", "out.db", "--format", "json", *more], cwd=self.dir, env=self.env,
                            capture_output=True, text=True, timeout=120, check=False)
-        if r.returncode and "no page of it" not in " ".join((r.stdout + r.stderr).replace("│", " ").split()):
+        if "no page of it" in " ".join((r.stdout + r.stderr).replace("│", " ").split()):
+            return None
+        report = json.loads(r.stdout or "{}")
+        if "complete" not in report or r.returncode != (0 if report["complete"] else 10):
             raise RuntimeError(r.stdout + r.stderr)
-        return None if r.returncode else json.loads(r.stdout)
+        return report
 
     @contextlib.contextmanager
     def restored(self):

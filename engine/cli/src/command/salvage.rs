@@ -60,7 +60,11 @@ pub fn run(args: &SalvageArgs, context: &Context) -> CommandResult {
         }
         Format::Table => print(&human(args, &report, warnings))?,
     }
-    Ok(exit::OK)
+    if report.is_complete() {
+        Ok(exit::OK)
+    } else {
+        Ok(exit::BAD_INPUT)
+    }
 }
 
 fn human(args: &SalvageArgs, report: &Salvage, warnings: Vec<String>) -> String {

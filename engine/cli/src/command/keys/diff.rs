@@ -68,7 +68,7 @@ pub fn run(args: &DiffArgs, context: &Context) -> CommandResult {
         to.name,
         sides[1].revision
     );
-    Ok(exit::OK)
+    Ok(exit::worst([from.exit_code(), to.exit_code()]))
 }
 
 /// Returns how many keys were removed, changed and added.

@@ -11,7 +11,7 @@ use runbook_keys::{DeletedObject, FoundNamespace, NamespaceError, Unreadable};
 use runbook_kubernetes::{Export, export};
 use runbook_model::advice::command::KEYS;
 use runbook_model::shell::quote;
-use runbook_operations::context::{Context, Failure, exit};
+use runbook_operations::context::{Context, Failure};
 use runbook_report::text::escape;
 use runbook_text::file::{dir_of, ignore_in_git};
 
@@ -51,7 +51,7 @@ pub fn run(args: &ExportArgs, context: &Context) -> CommandResult {
         let help = "remove it, or name another directory with -o".to_owned();
         return Err(Failure::input(format!("`{shown}` already exists"), help));
     }
-    let (found, revision) = args.source.read(context, |source, mut keyspace| {
+    args.source.read(context, |source, mut keyspace| {
         let failed = |error| failure(args, source, error);
         if args.before_deletion {
             keyspace.revision = keyspace.before_deletion(&args.namespace).map_err(failed)?;
@@ -59,17 +59,27 @@ pub fn run(args: &ExportArgs, context: &Context) -> CommandResult {
         let found = keyspace
             .namespace_content(&args.namespace, args.before_deletion)
             .map_err(failed)?;
-        Ok((found, keyspace.revision))
-    })?;
+        save(args, &out, &found, keyspace.revision)
+    })
+}
+
+/// Writes the manifests, and prints the commands that apply them.
+fn save(
+    args: &ExportArgs,
+    out: &Path,
+    found: &FoundNamespace,
+    revision: i64,
+) -> Result<(), Failure> {
+    let shown = escape(&out.display().to_string());
     check_readable(&found.unreadable, args.skip_unreadable)?;
     let directory = quote(&out.display().to_string());
     let mut export = export(&found.content, &directory);
-    export.warnings.extend(deletion_warnings(&found, revision));
+    export.warnings.extend(deletion_warnings(found, revision));
     if !found.deleted_earlier.is_empty() {
         let names = titles(&found.deleted_earlier);
         export.left_out.insert("they were deleted earlier", names);
     }
-    write(&out, &export).map_err(|error| {
+    write(out, &export).map_err(|error| {
         let help = "name a directory in a place that you can write to".to_owned();
         Failure::input(format!("cannot write `{shown}`: {error}"), help)
     })?;
@@ -88,8 +98,7 @@ pub fn run(args: &ExportArgs, context: &Context) -> CommandResult {
          Stop the operators of the namespace's custom resources. Then run these commands, or `sh {}/{SCRIPT}`:\n",
         escape(&directory)
     );
-    print(&(export.commands.join("\n") + "\n"))?;
-    Ok(exit::OK)
+    print(&(export.commands.join("\n") + "\n"))
 }
 
 fn titles(objects: &[DeletedObject]) -> Vec<String> {

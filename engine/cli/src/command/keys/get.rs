@@ -69,8 +69,7 @@ pub fn run(args: &GetArgs, context: &Context) -> CommandResult {
         let mut json = version_json(key, &version);
         shown.add_to(&mut json);
         print(&(to_json(&json, true) + "\n"))
-    })?;
-    Ok(exit::OK)
+    })
 }
 
 fn find(key: &KeyName, source: &Source, keyspace: Keyspace<'_>) -> Result<KeyVersion, Failure> {

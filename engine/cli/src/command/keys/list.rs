@@ -2,7 +2,7 @@
 
 use clap::Args;
 use runbook_model::units::bytes;
-use runbook_operations::context::{Context, exit};
+use runbook_operations::context::Context;
 use serde_json::json;
 
 use super::source::SourceArgs;
@@ -58,6 +58,6 @@ pub fn run(args: &ListArgs, context: &Context) -> CommandResult {
                 (false, _) => eprintln!("{source} has no key{keys} at revision {last}; --deleted lists the {others} that it had"),
             }
         }
-        Ok(exit::OK)
+        Ok(())
     })
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 use runbook_model::keys::KeyName;
 use runbook_model::units::bytes;
-use runbook_operations::context::{Context, Failure, exit};
+use runbook_operations::context::{Context, Failure};
 use runbook_snapshot::KeyEvent;
 use serde_json::json;
 
@@ -52,7 +52,7 @@ pub fn run(args: &LogArgs, context: &Context) -> CommandResult {
         } else if oldest > 1 {
             eprintln!("the history before revision {oldest} was compacted");
         }
-        Ok(exit::OK)
+        Ok(())
     })
 }
 

@@ -48,15 +48,16 @@ pub(super) struct Source {
 }
 
 impl SourceArgs {
-    /// Calls `read` with the keys that `--from` and `--revision` name.
-    pub fn read<T>(
+    /// Calls `read` with the keys that `--from` and `--revision` name, and returns the exit code.
+    pub fn read(
         &self,
         context: &Context,
-        read: impl FnOnce(&Source, Keyspace<'_>) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        read: impl FnOnce(&Source, Keyspace<'_>) -> Result<(), Failure>,
+    ) -> Result<u8, Failure> {
         let source = self.open(&self.from, self.revision, context)?;
         let keyspace = source.at(self.revision)?;
-        source.checking(|| read(&source, keyspace))
+        source.checking(|| read(&source, keyspace))?;
+        Ok(source.exit_code())
     }
 
     /// With `latest`, the revision chooses the backup.
@@ -189,7 +190,15 @@ impl Source {
         })
     }
 
-    /// Checks the file's hash while `read` runs, and then warns of any damage.
+    /// After [`Source::checking`]. A script must not take a corrupt file's keys for all of them.
+    pub fn exit_code(&self) -> u8 {
+        match self.history.damage() {
+            Some(_) => exit::BAD_INPUT,
+            None => exit::OK,
+        }
+    }
+
+    /// Checks the file's hash while `read` runs, and then reports any damage.
     pub fn checking<T>(&self, read: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
         let (result, checked) = std::thread::scope(|scope| {
             let checking = scope.spawn(|| self.history.check_hash());
@@ -199,7 +208,7 @@ impl Source {
         let name = &self.name;
         match self.history.damage() {
             Some(damage) => eprintln!(
-                "warning: {name} is corrupt, so keys may be missing, outdated or wrong: {damage}"
+                "error: {name} is corrupt, so keys may be missing, outdated or wrong: {damage}"
             ),
             None if !self.history.has_hash() => eprintln!(
                 "warning: {name} has no trailing SHA-256, so a corrupt value wouldn't be noticed"

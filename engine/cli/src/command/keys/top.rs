@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use runbook_keys::{Grouping, Measure, Usage, largest};
 use runbook_kubernetes::to_json;
 use runbook_model::units::bytes;
-use runbook_operations::context::{Context, exit};
+use runbook_operations::context::Context;
 use serde_json::{Value, json};
 
 use super::source::SourceArgs;
@@ -81,8 +81,7 @@ pub fn run(args: &TopArgs, context: &Context) -> CommandResult {
             text += &line(group, &name);
         }
         print(&(text + &line(&total, &format!("(all, revisions {oldest} to {last})"))))
-    })?;
-    Ok(exit::OK)
+    })
 }
 
 fn line(usage: &Usage, name: &str) -> String {
