@@ -191,7 +191,9 @@ impl LocalCluster {
         let pid = self.pid(n).unwrap();
         let ended = Command::new("kill").args(["-KILL", &pid]).status();
         assert!(ended.unwrap().success());
-        while self.pid(n).is_some() {
+        // A process keeps its ports until its last thread has ended.
+        let threads = || fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
+        while self.pid(n).is_some() || threads() > 1 {
             std::thread::yield_now();
         }
     }
