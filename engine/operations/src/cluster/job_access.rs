@@ -18,7 +18,7 @@ use crate::inputs::request::ClusterRequest;
 /// The variables that a job gets from its Secret.
 pub type JobVariables = BTreeMap<String, SecretString>;
 
-/// Returns a warning unless a member accepts the credentials.
+/// Fails if etcd denies the credentials. Returns a warning if no member could be asked.
 pub fn try_credentials(
     request: &ClusterRequest,
     variables: &JobVariables,
@@ -35,15 +35,13 @@ pub fn try_credentials(
     warning(observe_as_root(&request, &context))
 }
 
-/// The CronJob doesn't depend on this check, so a check that fails is only a warning.
+/// The job may reach members that the control node can't, so only a denial shows that it would fail.
 fn warning(observed: Result<View, Failure>) -> Result<Option<String>, Failure> {
     let reasons: Vec<_> = match observed {
         Ok(view) => {
             if let Some(MietteDiagnostic { message, help, .. }) = denial(&view) {
-                let help = help.unwrap_or_default();
-                return Ok(Some(format!(
-                    "this CronJob's backups may fail: {message}; {help}"
-                )));
+                let message = format!("this CronJob's backups would fail: {message}");
+                return Err(Failure::with_message(exit::REFUSED, message, help));
             }
             if view.cluster.serving().next().is_some() {
                 return Ok(None);

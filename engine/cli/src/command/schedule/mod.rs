@@ -173,6 +173,9 @@ fn add(args: &ScheduleArgs, time: &str, manager: &Manager, context: &Context) ->
 fn install(name: &str, files: &[(PathBuf, String)], manager: &Manager) -> CommandResult {
     // Nothing is written if it can't be reached.
     manager.systemctl(&["show", "--property", "Version"])?;
+    if manager.is_user {
+        enable_lingering()?;
+    }
     std::fs::create_dir_all(&manager.dir)
         .map_err(|error| failed("create", &manager.dir, &error))?;
     for (path, text) in files {
@@ -187,10 +190,28 @@ fn install(name: &str, files: &[(PathBuf, String)], manager: &Manager) -> Comman
         "scheduled `{name}`, next at {}\n",
         manager.next(&unit)?
     ))?;
-    if manager.is_user {
-        eprintln!("it only runs while you are logged in, unless you run `loginctl enable-linger`");
-    }
     Ok(exit::OK)
+}
+
+/// Without lingering, a user's timers stop when the user logs out.
+fn enable_lingering() -> Result<(), Failure> {
+    let user = rustix::process::geteuid().as_raw().to_string();
+    let state = run_tool(
+        "loginctl",
+        &["show-user", "--value", "--property=Linger", &user],
+    );
+    if state.is_ok_and(|state| state.trim() == "yes") {
+        return Ok(());
+    }
+    run_tool("loginctl", &["--no-ask-password", "enable-linger", &user]).map_err(|why| {
+        Failure::with_message(
+            exit::REFUSED,
+            format!("the timer would stop when you log out, and lingering can't be enabled: {why}"),
+            format!("run `sudo loginctl enable-linger {user}`, and try again; nothing was changed"),
+        )
+    })?;
+    eprintln!("enabled lingering, so that your timers also run while you are logged out");
+    Ok(())
 }
 
 /// Refuses a secret on the command line: every user can read units.

@@ -8,7 +8,7 @@ use runbook_model::pod::PodFacts;
 use runbook_operations::cluster::job_access::{JobVariables, try_credentials};
 use runbook_operations::cluster::observe::observe_cluster;
 use runbook_operations::cluster::stateful_set::backup_job;
-use runbook_operations::context::{Context, Failure};
+use runbook_operations::context::{Context, Failure, exit};
 use serde_json::{Value, json};
 
 use super::pod::PodSpec;
@@ -77,9 +77,11 @@ fn access_warning(
     if let Some(variables) = variables
         && let Some(key) = required.iter().find(|key| !variables.contains_key(**key))
     {
-        return Ok(Some(format!(
-            "the job's Secret has no entry {key}, which the job needs"
-        )));
+        return Err(Failure::with_message(
+            exit::REFUSED,
+            format!("the job's Secret has no entry {key}, which the job needs"),
+            "add it to the Secret, and try again".to_owned(),
+        ));
     }
 
     match variables {
