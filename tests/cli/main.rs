@@ -33,6 +33,7 @@ mod exit_line;
 mod explain_log;
 mod failure_steps;
 mod file_contents;
+mod file_modes;
 mod first_hour;
 mod fleet;
 mod guides;

@@ -228,6 +228,10 @@ impl Files for LocalFiles {
         (is_public && found.len() <= limit).then(|| self.text(path))?
     }
 
+    fn may_be_snapshot(&self, path: &str) -> bool {
+        runbook_backups::may_be_snapshot(Path::new(path))
+    }
+
     fn matching(&self, pattern: &str) -> Vec<String> {
         let path = Path::new(pattern);
         let (dir, name) = match (path.parent(), path.file_name().and_then(OsStr::to_str)) {

@@ -48,10 +48,12 @@ pub(crate) fn replacement_diff(path: &str, found: &FileFacts, new: &str) -> File
 
 /// Whether a file is text without a key.
 pub(crate) fn is_plain_text(text: &str) -> bool {
-    !text.contains('\0')
-        && !["PRIVATE KEY", "SECRET-KEY", "client-key-data"]
-            .iter()
-            .any(|mark| text.contains(mark))
+    !text.contains('\0') && !has_private_key(text)
+}
+
+pub(crate) fn has_private_key(text: &str) -> bool {
+    let marks = ["PRIVATE KEY", "SECRET-KEY", "client-key-data"];
+    marks.iter().any(|mark| text.contains(mark))
 }
 
 /// The diff that `--diff` shows of an upload. The values of variables are masked even there.

@@ -68,6 +68,11 @@ pub trait Files {
         None
     }
 
+    /// Whether a file may hold etcd's data.
+    fn may_be_snapshot(&self, _path: &str) -> bool {
+        false
+    }
+
     /// The text of a file that a plan can't do without, or why there is none.
     fn required_text(&self, path: &str) -> Result<String, String> {
         self.digest(path)?;

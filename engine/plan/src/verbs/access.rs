@@ -1,4 +1,4 @@
-//! `file` with a mode, an owner or a group.
+//! Modes and owners: `file` with a mode, an owner or a group, and those of files that are written.
 
 use runbook_model::action::{Access, AccessChange, Action};
 use runbook_model::facts::{FileFacts, FileKind, HostFacts, ProbeRequest};
@@ -100,6 +100,52 @@ pub(super) fn wanted(context: &VerbContext<'_>) -> PlanResult<AccessChange> {
         check_names(context, &wanted)?;
     }
     Ok(wanted)
+}
+
+/// The mode and owner of a file that `template` or `upload` writes. What the call doesn't name stays
+/// as it is, so that new content never opens a file to more users, or closes it to its service.
+pub(super) fn of_written_file(
+    context: &VerbContext<'_>,
+    path: &str,
+    is_private: bool,
+) -> PlanResult<Access> {
+    let call = &context.call;
+    let found = context.facts.files.get(path);
+    let Some(found) = found.filter(|found| found.kind == FileKind::File) else {
+        return file::access(call, if is_private { 0o600 } else { 0o644 });
+    };
+
+    let user = &context.facts.user;
+    match with_kept_owner(file::access(call, found.mode)?, found, user) {
+        Some(access) => Ok(access),
+        None => refuse(
+            format!(
+                "{} on `{}` belongs to `{}`, and only root can replace it and keep that owner",
+                quoted(path),
+                call.host,
+                found.owner
+            ),
+            format!("pass `--become`, or write `owner {user}` to take the file over"),
+        ),
+    }
+}
+
+/// None if `user` can't give a new file the owner of the one that it replaces.
+fn with_kept_owner(named: Access, found: &FileFacts, user: &str) -> Option<Access> {
+    let kept = found.access();
+    let has_new_owner = named.owner.is_some() && named.owner != kept.owner;
+    let is_default = [user, &found.owner, &found.group] == ["root"; 3];
+    if has_new_owner || is_default {
+        return Some(named);
+    }
+    if user != "root" && kept.owner.as_ref().is_some_and(|owner| owner != user) {
+        return None;
+    }
+    Some(Access {
+        mode: named.mode,
+        owner: kept.owner,
+        group: named.group.or(kept.group),
+    })
 }
 
 /// A directory that the run creates is only among the directories.
@@ -229,5 +275,32 @@ mod tests {
         assert_eq!(planned.undo, [undo]);
         let same = draft("/k", &owner("root"), Some(&before));
         assert!(matches!(same.change, Change::None { .. }) && same.undo.is_empty());
+    }
+
+    #[test]
+    fn a_replaced_file_keeps_its_owner_and_group() {
+        let found = FileFacts {
+            mode: 0o640,
+            owner: "app".to_owned(),
+            group: "adm".to_owned(),
+            ..FileFacts::default()
+        };
+        let access = |owner: Option<&str>, group: Option<&str>| Access {
+            mode: 0o640,
+            owner: owner.map(str::to_owned),
+            group: group.map(str::to_owned),
+        };
+        let written = |named, user| with_kept_owner(named, &found, user);
+
+        assert_eq!(written(access(None, None), "root"), Some(found.access()));
+        assert_eq!(written(access(None, None), "app"), Some(found.access()));
+        assert_eq!(written(access(None, None), "ops"), None);
+        let other_group = access(Some("app"), Some("web"));
+        assert_eq!(
+            written(access(None, Some("web")), "root"),
+            Some(other_group)
+        );
+        let taken_over = access(Some("ops"), None);
+        assert_eq!(written(taken_over.clone(), "ops"), Some(taken_over));
     }
 }

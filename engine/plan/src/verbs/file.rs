@@ -11,8 +11,8 @@ use runbook_model::room::LARGE_FILE;
 use runbook_model::units;
 
 use super::{
-    ActionDraft, VerbCall, VerbContext, Work, changes, digest_only, refuse, runtime, unchanged,
-    with_content,
+    ActionDraft, VerbCall, VerbContext, Work, access, changes, digest_only, refuse, runtime,
+    unchanged, with_content,
 };
 use crate::error::{PlanErrorKind, PlanResult, quoted};
 use crate::request::FileDigest;
@@ -77,7 +77,9 @@ pub(super) fn template(context: &VerbContext<'_>) -> PlanResult<Work> {
     }
     let content =
         template::file_content(&context.template_host(), context.call.run.checked, &name)?;
-    write_file(context, &dest, content, access(call, 0o644)?)
+    let is_private = content.text().is_some_and(shown_files::has_private_key);
+    let access = access::of_written_file(context, &dest, is_private)?;
+    write_file(context, &dest, content, access)
 }
 
 /// The path whose file system must have space for files in `dir`. For the run's own directory,
@@ -279,9 +281,16 @@ pub(super) fn upload(context: &VerbContext<'_>) -> PlanResult<Work> {
         }
         .into());
     }
+    let digest = source_digest(context, &source)?;
+    // A file that only the run creates could hold anything.
+    let files = call.run.files;
+    let is_private = digest.is_none()
+        || context.view.snapshots.contains_key(&source)
+        || files.may_be_snapshot(&source)
+        || (files.text(&source)).is_some_and(|text| shown_files::has_private_key(&text));
     let file = PlannedUpload {
-        digest: source_digest(context, &source)?,
-        access: access(call, 0o644)?,
+        digest,
+        access: access::of_written_file(context, &dest, is_private)?,
         secret: false,
         may_replace: false,
         source,

@@ -128,6 +128,10 @@ impl Files for AssumedFiles {
         self.text(path).and(self.real.public_text(path, limit))
     }
 
+    fn may_be_snapshot(&self, path: &str) -> bool {
+        self.real.exists(path) && self.real.may_be_snapshot(path)
+    }
+
     fn matching(&self, pattern: &str) -> Vec<String> {
         let archives = self.archives.get(pattern).cloned();
         archives.unwrap_or_else(|| self.real.matching(pattern))
