@@ -344,7 +344,12 @@ fn a_restore_names_the_member_that_a_short_inventory_leaves_behind() {
     assert!(!backup.stderr.contains("even number"), "{}", backup.stderr);
 
     let restore = "exec restore -i short.inv -e snapshot=b.db --yes --override restore-over-live --reason test";
-    let output = cluster.succeeds(&restore.split(' ').collect::<Vec<_>>());
+    let mut words: Vec<_> = restore.split(' ').collect();
+    let refused = cluster.sandbox.runbook(&words);
+    refused.assert_stderr(3, &["old-voters-stopped", "also has `etcd3`"]);
+
+    words.extend(["--override", "attested-dead"]);
+    let output = cluster.succeeds(&words);
     output.assert_stderr(0, &["(3 -> 2 members)", "to do: stop etcd on `etcd3`"]);
     assert!(cluster.pid(3).is_some(), "etcd3 no longer runs");
 }
