@@ -38,7 +38,8 @@ fn passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
         } else {
             return None;
         };
-        let password = password_after_scheme(&text[start..])?;
+        let is_http = text[..at].ends_with("http") || text[..at].ends_with("https");
+        let password = password_after_scheme(&text[start..], is_http)?;
         Some(start + password.start..start + password.end)
     })
 }
@@ -46,7 +47,7 @@ fn passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
 /// Longer than any login. It keeps the search linear in a text with many URLs.
 const LONGEST_LOGIN: usize = 4096;
 
-fn password_after_scheme(rest: &str) -> Option<Range<usize>> {
+fn password_after_scheme(rest: &str, is_http: bool) -> Option<Range<usize>> {
     let mut chars = rest.char_indices();
     let end = chars.find(|(at, c)| *at >= LONGEST_LOGIN || c.is_whitespace() || *c == '"');
     let url = &rest[..end.map_or(rest.len(), |(at, _)| at)];
@@ -57,9 +58,16 @@ fn password_after_scheme(rest: &str) -> Option<Range<usize>> {
 
     // People paste passwords without encoding them, so one may contain `@`, `?` or `#`.
     let before_path = after_user.split('/').next().unwrap_or_default();
-    let length = before_path
-        .rfind('@')
-        .or_else(|| secret_key_length(user, after_user))?;
+    // In HTTP, only a port may follow the host, so a word there begins a password with a slash.
+    let is_word = before_path
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || c == '+')
+        && before_path.contains(|c: char| c.is_ascii_alphabetic());
+    let length = match before_path.rfind('@') {
+        Some(length) => length,
+        None if is_http && is_word => after_user.find('@')?,
+        None => secret_key_length(user, after_user)?,
+    };
     let password = &after_user[..length];
 
     // In `host:8080?to=a@b` and `host:2379,a@b`, a port follows the colon.
@@ -85,6 +93,7 @@ mod tests {
         let key = format!("s3://{}:{}@bucket/a", "A".repeat(20), "k/".repeat(20));
         for (text, masked) in [
             ("https://ann:pw@host/a@b", "https://ann:********@host/a@b"),
+            ("https://ann:S3c/r+t@host/a", "https://ann:********@host/a"),
             ("redis://:p@s#s:w@host:1", "redis://:********@host:1"),
             ("http://a@b.org:123@[::1]", "http://a@b.org:********@[::1]"),
             (
@@ -109,6 +118,8 @@ mod tests {
             "https://host:8080?to=a@b.org",
             "https://host:8080 ann@example.org",
             r#"{"a":"http://host:1","b":"a@b"}"#,
+            "https://host:8080/a@b",
+            "http://$HOST:$PORT/a@b",
             "s3://tenant:bucket/a@b",
             "oci://registry:5000/etcd@sha256:ab",
             "etcd1:/12:00@b.db",
