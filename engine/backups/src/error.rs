@@ -225,6 +225,9 @@ impl BackupError {
     #[allow(clippy::too_many_lines, reason = "a table with one arm for each error")]
     pub fn help(&self) -> String {
         match self {
+            Self::File { source, .. } if source.kind() == io::ErrorKind::InvalidData => {
+                "check the file's content; a text file must be saved as UTF-8"
+            }
             Self::File { .. } => {
                 "check that the directory exists, is writable and has enough free space"
             }

@@ -393,6 +393,9 @@ impl ProblemKind {
                 return Some(format!("set `{name}` for the group or the host"));
             }
             Self::Path { .. } => "use a dedicated directory, such as `/var/lib/etcd`",
+            Self::Clash { what, .. } if what == "member name" => {
+                "give one of them another `etcd_name`; without one, a member has the name in its host's settings"
+            }
             Self::Clash { .. } => "give one of them a different value",
             Self::Differs { .. } => "set it for the whole group",
             Self::TruncatedValue { .. } => "put the value in quotes to keep the `#`",
