@@ -1,17 +1,24 @@
 //! Hosts that are unreachable, or that the inventory lacks. Only a person knows whether they are gone.
 
 use runbook_model::advice::Job;
+use runbook_model::guard::member_text;
 use runbook_model::host::HostName;
 use runbook_model::member_list::voters_elsewhere;
+use runbook_model::old_voters::listening_quorum;
+use runbook_model::view::View;
 
 use crate::Cause;
-use crate::remedy::{Doubt, Override, Remedies, Remedy, names, owned};
+use crate::remedy::{Doubt, Remedies, Remedy, names, owned};
 use crate::situation::{MemberState, Situation};
 
-pub(crate) const ATTESTED_DEAD: Override = (
-    runbook_model::host::ATTESTED_DEAD,
-    "you confirm that the hosts which the run can't reach are off for good; writes that only they have are lost",
-);
+/// What the operator accepts with `attested-dead`, for the voters that a new cluster leaves behind.
+pub(crate) fn risk_of_attesting(view: &View) -> &'static str {
+    if listening_quorum(view).is_some() {
+        "the voters that the inventory lacks still listen, so two clusters take writes unless you stop them"
+    } else {
+        "you confirm that the hosts which the run can't reach are off for good; writes that only they have are lost"
+    }
+}
 
 impl Situation<'_> {
     /// Makes every run that gives up an unreachable host wait for the operator's answer.
@@ -40,10 +47,17 @@ impl Situation<'_> {
     /// recommended, and its plan asks for `attested-dead`.
     pub fn mention_missing_hosts(&self, out: &mut Remedies) {
         let missing = voters_elsewhere(self.view);
-        if missing.is_empty() || self.view.other_cluster.is_some() {
+        if self.view.other_cluster.is_some() {
             return;
         }
-        let doubt = Doubt::NotInInventory(missing.join(", "));
+        let doubt = match listening_quorum(self.view) {
+            Some(voters) => {
+                let names: Vec<_> = voters.iter().map(|one| member_text(one, None)).collect();
+                Doubt::MayStillServe(names.join(", "))
+            }
+            None if missing.is_empty() => return,
+            None => Doubt::NotInInventory(missing.join(", ")),
+        };
         for remedy in out.candidates.iter_mut().filter(|one| one.is_rebuild()) {
             remedy.doubt = Some(doubt.clone());
         }

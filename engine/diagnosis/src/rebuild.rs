@@ -9,13 +9,14 @@ use runbook_model::data::copies::newest_data;
 use runbook_model::data::copy_list::unread_copies;
 use runbook_model::data::salvage::salvaged_copy;
 use runbook_model::data::{CopyState, DISCARD_DATA, DataCopy, Gap, Source, found};
-use runbook_model::host::HostName;
+use runbook_model::host::{ATTESTED_DEAD, HostName};
 use runbook_model::installation::missing::hosts_without_etcd;
+use runbook_model::member_list::voters_elsewhere;
 use runbook_model::pod::PodOrder;
 use runbook_model::snapshot::KnownBackup;
 use runbook_model::view::View;
 
-use crate::dead_hosts::ATTESTED_DEAD;
+use crate::dead_hosts::risk_of_attesting;
 use crate::pod_remedies::has_unread_pvc;
 use crate::remedy::{Override, Remedies, Remedy, Rival};
 
@@ -248,10 +249,11 @@ fn risk_of_running(with_quorum: &'static str, view: &View) -> &'static str {
         with_quorum
     } else if view.specs.keys().all(|host| view.facts(host).is_some())
         && view.quorum().voters <= view.specs.len()
+        && voters_elsewhere(view).is_empty()
     {
         "the members that still run are stopped, although they might yet elect a leader"
     } else {
-        ATTESTED_DEAD.1
+        risk_of_attesting(view)
     }
 }
 
@@ -367,7 +369,7 @@ fn recover(host: &HostName, data: &DataCopy<'_>, view: &View) -> Remedy {
     let if_running = risk_of_running("the cluster that serves now is stopped", view);
     let mut remedy = Remedy::new(recovery_job(host, data, view), effect);
     remedy.may_override.extend([
-        ("attested-dead", if_running),
+        (ATTESTED_DEAD, if_running),
         CORRUPT_SNAPSHOT,
         SEVERAL_CLUSTERS,
         BEHIND_ANOTHER,
@@ -412,7 +414,7 @@ fn restore(backup: &KnownBackup, view: &View) -> Remedy {
     };
     let mut remedy = Remedy::new(job, effect);
     remedy.may_override.extend([
-        ATTESTED_DEAD,
+        (ATTESTED_DEAD, risk_of_attesting(view)),
         ("restore-over-live", if_running),
         CLOCK_SKEW,
         WITHOUT_BUMP,

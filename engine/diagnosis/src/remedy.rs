@@ -71,6 +71,8 @@ pub enum Doubt {
     MayHaveLeft(String),
     /// These members are on none of the inventory's hosts, so nothing is known about them.
     NotInInventory(String),
+    /// The same, but they listen on their peer ports, and are a quorum.
+    MayStillServe(String),
 }
 
 impl Doubt {
@@ -91,6 +93,9 @@ impl Doubt {
             Self::NotInInventory(members) => format!(
                 "add the host of {members} to the inventory (recommended), and then try again; only if it is gone for good, use one of the commands above"
             ),
+            Self::MayStillServe(members) => format!(
+                "add the hosts of {members} to the inventory (recommended), and then try again; they listen on their peer ports and are a quorum, so the cluster may still serve clients"
+            ),
         }
     }
 
@@ -106,6 +111,9 @@ impl Doubt {
             Self::MayComeBack(hosts) => format!("only if {hosts} will never come back"),
             Self::MayHaveLeft(hosts) => format!("if {hosts} should be in the cluster"),
             Self::NotInInventory(members) => format!("only if {members} is gone for good"),
+            Self::MayStillServe(members) => {
+                format!("only after you have stopped {members} for good")
+            }
         }
     }
 
@@ -122,6 +130,9 @@ impl Doubt {
             Self::MayHaveLeft(hosts) => format!("If {hosts} should be in the cluster, choose:"),
             Self::NotInInventory(members) => format!(
                 "The inventory lacks {members}. If it still exists, stop here, and add its host (recommended). If not, choose:"
+            ),
+            Self::MayStillServe(members) => format!(
+                "The inventory lacks {members}, which still listen and are a quorum. Stop here, and add their hosts (recommended). Otherwise, stop etcd there for good, and choose:"
             ),
         }
     }

@@ -6,6 +6,7 @@
 
 use runbook_model::advice::command::Command;
 use runbook_model::advice::{Job, NextSteps, Offer, Suggestion};
+use runbook_model::host::ATTESTED_DEAD;
 
 use super::Obstacle;
 use crate::{Doubt, Finding};
@@ -171,6 +172,13 @@ impl Concessions {
                         &mut self.variables,
                         format!("{name}={value}"),
                         (*effect).to_owned(),
+                    ),
+                    Offer::Override(name) if name == ATTESTED_DEAD => (
+                        &mut self.overrides,
+                        name.clone(),
+                        format!(
+                            "continues despite {subject}; only safe if the members that it can't stop are off for good"
+                        ),
                     ),
                     Offer::Override(name) => (
                         &mut self.overrides,

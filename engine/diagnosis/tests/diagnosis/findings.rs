@@ -61,7 +61,7 @@ fn damage_log(view: &mut View, n: usize, revision: i64) {
     );
 }
 
-fn backup_at(revision: i64) -> KnownBackup {
+pub fn backup_at(revision: i64) -> KnownBackup {
     KnownBackup {
         id: "b".to_owned(),
         revision,

@@ -4,11 +4,11 @@ use runbook_diagnosis::{Cause, Doubt, Remedies, Remedy, diagnose, remedies};
 use runbook_model::cluster::{Member, SilentCause};
 use runbook_model::data::KeyEvidence;
 use runbook_model::data::reading::unproven_pairs;
-use runbook_model::facts::{DiskFacts, HostError, StartEnd, UnitStart};
+use runbook_model::facts::{Connect, DiskFacts, HostError, StartEnd, UnitStart};
 use runbook_model::stored::{StoredData, StoredDatabase, StoredLog};
 use runbook_model::view::View;
 
-use crate::findings::candidates;
+use crate::findings::{backup_at, candidates};
 use crate::support::*;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -276,6 +276,31 @@ fn a_member_that_serves_is_not_rebuilt_because_the_inventory_lacks_its_peers() {
         view.cluster.members.remove(&host(n));
     }
     assert_eq!(remedies(&view, &diagnose(&view), &[]), Remedies::default());
+}
+
+#[test]
+fn a_rebuild_beside_voters_that_listen_says_that_it_splits_the_cluster() {
+    let mut view = after(1, |view| stop_with(view, 1, &[1, 2, 3], "ab"));
+    for n in 2..=3 {
+        let endpoint = spec(n).peer_endpoint().to_string();
+        let tried = &mut facts(&mut view, 1).endpoints;
+        tried.insert(endpoint, Connect::Accepted);
+    }
+    let stored = view.stored.get_mut(&host(1)).unwrap().as_mut().unwrap();
+    (stored.database, stored.log) = (None, None);
+    wipe(&mut view, 1);
+    view.backups.push(backup_at(2));
+
+    let found = advice(&view);
+    let rebuild = &found.candidates[0];
+    assert_eq!(rebuild.job.runbook(), "restore.etcdrb");
+    let listening = Doubt::MayStillServe("`etcd2`, `etcd3`".to_owned());
+    assert_eq!(rebuild.doubt, Some(listening));
+    let mut overrides = rebuild.may_override.iter();
+    let (_, risk) = overrides
+        .find(|(name, _)| *name == "attested-dead")
+        .unwrap();
+    assert!(risk.contains("two clusters take writes"), "{risk}");
 }
 
 #[test]

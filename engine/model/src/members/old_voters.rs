@@ -97,6 +97,16 @@ pub fn left_behind(stopped: &[HostName], view: &View, further: &FurtherAnswers) 
     old_lists(view).into_iter().filter_map(of_list).collect()
 }
 
+/// The voters that the inventory lacks, if enough of them listen to be a quorum without its hosts.
+pub fn listening_quorum(view: &View) -> Option<Vec<Member>> {
+    let hosts: Vec<_> = view.specs.keys().cloned().collect();
+    let lists = left_behind(&hosts, view, &view.further_answers);
+    let list = lists
+        .iter()
+        .find(|list| list.has_quorum_that(Sign::Listens))?;
+    Some(list.showing(Sign::Listens).cloned().collect())
+}
+
 /// The voters of the hosts' old cluster that the inventory lacks.
 pub fn outsiders(view: &View) -> Vec<Member> {
     let mut all = Vec::new();
