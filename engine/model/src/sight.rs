@@ -191,10 +191,14 @@ pub fn has_data<'a>(view: &'a View, host: &HostName) -> Sight<'a> {
         return Sight::Unseen(Blindness::NotPermitted(&found.facts.user));
     }
 
-    // A default that doesn't exist says nothing about an etcd whose settings are unknown.
-    let is_guess = !dir.exists && found.spec.origins.get("etcd_data_dir").is_none();
+    // A default that doesn't exist says nothing about an etcd whose settings are unknown. A script
+    // may also choose a directory below the default.
+    let is_default = found.spec.origins.get("etcd_data_dir").is_none();
     match why_settings_are_unknown(view, &found) {
-        Some(why) if is_guess => Sight::Unseen(why),
+        Some(why) if is_default && !dir.exists => Sight::Unseen(why),
+        Some(why @ Blindness::UnknownSettings(_)) if is_default && !dir.has_member => {
+            Sight::Unseen(why)
+        }
         Some(_) | None => dir.has_member.into(),
     }
 }

@@ -327,8 +327,13 @@ pub(super) fn dialed_peers<'a>(
     host: &HostName,
     hosts: &'a [HostName],
 ) -> Vec<DialedPeer<'a>> {
+    let is_cluster_of_its_own = |peer| {
+        let status = view.cluster.status(peer);
+        status.is_some_and(|status| view.cluster.has_twin(status))
+    };
     let own = view.specs.get(host).into_iter();
     own.flat_map(|spec| peers(spec, hosts, &view.specs))
+        .filter(|(peer, _)| !is_cluster_of_its_own(peer))
         .filter(|(peer, _)| view.specs[*peer].former_addresses.is_empty())
         .filter_map(|(peer, _)| {
             Some(DialedPeer {

@@ -363,7 +363,7 @@ impl ClusterView {
 
     /// Whether the members with the same leader contradict this member's list.
     pub fn has_wrong_list(&self, own: &MemberStatus) -> bool {
-        let Some(list) = own.members.as_deref() else {
+        let Some(list) = own.members.as_deref().filter(|_| !self.has_twin(own)) else {
             return false;
         };
         let statuses = self.serving().map(|(_, status)| status);
@@ -411,7 +411,7 @@ impl ClusterView {
                     && ![0, own.leader].contains(&other.leader);
                 has_other_leader
                     || other.member_id == own.member_id
-                        && is_single(other)
+                        && other.members.is_some()
                         && other.members != own.members
             })
     }

@@ -57,7 +57,7 @@ pub enum Objection {
         why: String,
     },
     #[error(
-        "only its name ties {member} to `{host}`, so a repair can't tell whether the member's own host is gone"
+        "the member {member} has another peer URL than the host `{host}`, so a repair can't tell whether the member's own host is gone"
     )]
     OnlySameName { member: String, host: HostName },
 }

@@ -62,6 +62,26 @@ fn the_default_id_means_the_member_that_has_the_data() {
 }
 
 #[test]
+fn a_package_s_empty_etcd_is_not_the_leader_that_has_its_id() {
+    let mut view = healthy_cluster(4);
+    for n in 1..=3 {
+        status(&mut view, n).members = Some(listed_members(&[1, 2, 3]));
+    }
+    let empty = status(&mut view, 4);
+    (empty.member_id, empty.leader) = (1, 1);
+    empty.members = Some(vec![Member {
+        id: 1,
+        name: "default".to_owned(),
+        peer_urls: vec!["http://localhost:2380".to_owned()],
+        ..Member::default()
+    }]);
+
+    assert_eq!(home(&view, 1), Some((host(1), Tie::Answer)));
+    let installed = view.installed_members(&view.specs);
+    assert_ne!(installed[&host(4)].name, installed[&host(1)].name);
+}
+
+#[test]
 fn no_member_is_lost_while_a_host_without_one_is_off() {
     let mut view = three(|view| wipe(view, 3));
     has_other_address(&mut view, 3);

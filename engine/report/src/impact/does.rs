@@ -191,12 +191,21 @@ pub(super) fn backup_name(backup: &RestoredBackup) -> String {
 
 fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
     let (mut added, mut removed) = (Vec::new(), Vec::new());
+    let (mut new_urls, mut old_urls) = (Vec::new(), Vec::new());
     let actions = work.actions.iter().map(|one| &one.planned.action);
     for resource in actions.flat_map(|action| action.resources()) {
-        if let Resource::Cluster(ClusterChange::AddMember { name, .. }) = resource {
+        if let Resource::Cluster(ClusterChange::AddMember {
+            name, peer_urls, ..
+        }) = resource
+        {
             added.push(name.clone());
-        } else if let Resource::Cluster(ClusterChange::RemoveMember { name, .. }) = resource {
+            new_urls.extend_from_slice(peer_urls);
+        } else if let Resource::Cluster(ClusterChange::RemoveMember {
+            name, peer_urls, ..
+        }) = resource
+        {
             removed.push(name.clone());
+            old_urls.extend_from_slice(peer_urls);
         }
     }
     let (plan, new, old) = (work.plan, and_list(&added), and_list(&removed));
@@ -207,6 +216,12 @@ fn membership(work: &Work<'_>, naming: Naming) -> Option<String> {
         (true, true) => return None,
         (false, true) => format!("adds {new} to {cluster}"),
         (true, false) => format!("removes {old} from {cluster}"),
+        // The same name doesn't show that it is the same host.
+        _ if new == old && !old_urls.iter().any(|url| new_urls.contains(url)) => format!(
+            "replaces {old} at {} in {cluster} with a new member at {}",
+            old_urls.join(","),
+            new_urls.join(",")
+        ),
         _ if new == old => {
             format!("replaces {old} in {cluster} with a new member on the same host")
         }
