@@ -104,3 +104,50 @@ fn a_rejection_that_etcd_does_not_repeat_is_no_split_brain() {
     log.write_all(format!("{line}\n").as_bytes()).unwrap();
     assert_eq!(status(&cluster, &[])["findings"], serde_json::json!([]));
 }
+
+#[runbook_test::needs(server)]
+#[test]
+fn a_cluster_that_takes_no_writes_or_has_lost_some_is_no_success() {
+    let cluster = deployed("etcd_quota_bytes=4MiB\nbackup_store=store\n");
+    let sandbox = &cluster.sandbox;
+    std::fs::create_dir(sandbox.path().join("store")).unwrap();
+    let assert_state = |code, state: &str| {
+        assert_eq!(sandbox.runbook(&STATUS).code, code, "{state}");
+        assert_eq!(status(&cluster, &[])["quorum"]["holds"], true);
+        let fleet = sandbox.runbook(&["status", "--fleet", "1.inv", "--format", "json"]);
+        let report: Json = serde_json::from_str(&fleet.stdout).unwrap();
+        assert_eq!(report["clusters"][0]["state"], state, "{report:#}");
+        assert_eq!(fleet.code, code);
+    };
+    cluster.etcdctl(&["put", "key", "value"]);
+    cluster.succeeds(&["exec", "backup", "-i", "1.inv"]);
+    assert_state(0, "fine");
+
+    // The member starts again without its data.
+    cluster.kill(1);
+    std::fs::remove_dir_all(sandbox.path().join("e1/data")).unwrap();
+    cluster.succeeds(&["exec", "deploy", "-i", "1.inv", "-e", "backup_store=other"]);
+    assert_state(3, "data-in-doubt");
+
+    std::fs::remove_dir_all(sandbox.path().join("store")).unwrap();
+    let pki = |name: &str| sandbox.path().join("pki").join(name);
+    let is_accepted = || {
+        let mut put = pinned_etcd::etcdctl();
+        put.arg(format!(
+            "--endpoints=https://127.0.0.1:{}",
+            cluster.ports[0].0
+        ));
+        for (flag, file) in [
+            ("--cacert", "ca.crt"),
+            ("--cert", "client.crt"),
+            ("--key", "client.key"),
+        ] {
+            put.arg(flag).arg(pki(file));
+        }
+        put.args(["put", "big", &"x".repeat(100_000)]);
+        put.output().unwrap().status.success()
+    };
+    assert!((0..200).any(|_| !is_accepted()));
+    assert!(cluster.etcdctl(&["alarm", "list"]).contains("NOSPACE"));
+    assert_state(3, "writes-blocked");
+}

@@ -15,6 +15,7 @@ mod dead_hosts;
 pub mod distribution;
 pub mod explain;
 mod finding;
+mod health;
 pub mod kubernetes;
 mod ladder;
 mod last_error;
@@ -38,6 +39,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use clues::public_settings;
 pub use finding::{Cause, Finding};
+pub use health::Health;
 pub use ladder::remedies;
 pub use pod::is_starting;
 pub use pod::rollout::pending_rollout;

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use runbook_diagnosis::Cause;
 use runbook_diagnosis::advice::stopped_run;
+use runbook_diagnosis::{Cause, Health};
 use runbook_model::advice::command::EXEC;
 use runbook_model::host::{HostName, MemberSpec, Scheme};
 use runbook_model::units::age;
@@ -74,7 +74,7 @@ impl StatusArgs {
     }
 }
 
-/// Exits with 0 if the cluster has quorum, 3 if not, 4 if too few members could be checked.
+/// Exits with 0 if clients can rely on the cluster, 3 if not, and 4 if that is unknown.
 pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
     if args.yes {
         context.allow_host_certificate();
@@ -167,12 +167,7 @@ pub(super) fn show(
         }
         StatusFormat::Prometheus => print(&samples(examination, context).text())?,
     }
-    Ok(match view.has_working_quorum() {
-        Some(true) => exit::OK,
-        Some(false) if view.cluster.has_separate_clusters() => exit::UNREACHABLE,
-        Some(false) => exit::REFUSED,
-        None => exit::UNREACHABLE,
-    })
+    Ok(exit::of_health(Health::new(view, findings)))
 }
 
 fn json(examination: &Examination, leftovers: &[Leftover], context: &Context) -> serde_json::Value {

@@ -1,5 +1,7 @@
 //! The published exit codes. Each means the same for every command.
 
+use runbook_diagnosis::Health;
+
 pub const OK: u8 = 0;
 /// A bug in runbook.
 pub const INTERNAL: u8 = 1;
@@ -29,6 +31,25 @@ pub const USAGE: u8 = 64;
 /// Stopped by the operator.
 pub const INTERRUPTED: u8 = 130;
 
+/// For a command that reports on a cluster.
+pub const fn of_health(health: Health) -> u8 {
+    match health {
+        Health::NoQuorum | Health::DataInDoubt | Health::WritesBlocked => REFUSED,
+        Health::Unknown => UNREACHABLE,
+        Health::Works => OK,
+    }
+}
+
+/// The code with which the process ends. `code` only says how its last run has ended, and 0 also has to
+/// mean that nothing is left of what was asked for.
+pub const fn of_command(code: u8, has_work_left: bool) -> u8 {
+    if code == OK && has_work_left {
+        REFUSED
+    } else {
+        code
+    }
+}
+
 /// Lower for worse results. Those that leave a cluster half changed come first.
 pub fn rank(code: u8) -> usize {
     let worst_first = [
@@ -55,4 +76,17 @@ pub fn worst(codes: impl IntoIterator<Item = u8>) -> u8 {
         .into_iter()
         .min_by_key(|code| rank(*code))
         .unwrap_or(OK)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn work_that_is_left_spoils_a_success_but_hides_no_failure() {
+        assert_eq!(of_command(OK, false), OK);
+        assert_eq!(of_command(OK, true), REFUSED);
+        assert_eq!(of_command(FAILED, true), FAILED);
+        assert_eq!(of_command(WAITING, true), WAITING);
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use runbook_diagnosis::{Cause, Finding, Remedy, is_starting, warnings};
+use runbook_diagnosis::{Cause, Finding, Health, Remedy, is_starting, warnings};
 use runbook_model::advice::Job;
 use runbook_model::event::RunEnd;
 use runbook_model::final_changes::removals_in;
@@ -124,14 +124,15 @@ impl<'a> Repair<'a> {
                 && examination.view.entry_of(host).is_none()
                 && !self.was_member_with_live_host(host, examination)
         };
-        examination.view.has_working_quorum() == Some(true)
+        Health::new(&examination.view, &examination.findings) == Health::Works
             && self
                 .runs
                 .last()
                 .is_some_and(|run| run.exit_code == exit::OK)
-            && examination.findings.iter().all(|found| {
-                found.cause != Cause::UniqueData && found.host.as_ref().is_some_and(is_outsider)
-            })
+            && examination
+                .findings
+                .iter()
+                .all(|found| found.host.as_ref().is_some_and(is_outsider))
     }
 
     /// The repair isn't finished while it could still add a member again that it has removed.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use runbook_diagnosis::{Cause, Finding, warnings};
+use runbook_diagnosis::{Cause, Finding, Health, warnings};
 use runbook_model::cluster::DEFAULT_QUOTA;
 use runbook_model::guard::{certificates, expiry};
 use runbook_model::units::age;
@@ -19,6 +19,8 @@ use crate::style::Style;
 #[serde(rename_all = "kebab-case")]
 pub enum Concern {
     NoQuorum,
+    DataInDoubt,
+    WritesBlocked,
     /// Too few members could be checked, or the inventory can't be used.
     Unknown,
     NeedsAttention,
@@ -66,10 +68,12 @@ impl StatusRow {
         let used = used.max().map(|percent| format!("{percent}%"));
         let mut row = Self {
             name: name.to_owned(),
-            concern: match view.has_working_quorum() {
-                Some(true) => Concern::Fine,
-                Some(false) => Concern::NoQuorum,
-                None => Concern::Unknown,
+            concern: match Health::new(view, findings) {
+                Health::NoQuorum => Concern::NoQuorum,
+                Health::DataInDoubt => Concern::DataInDoubt,
+                Health::WritesBlocked => Concern::WritesBlocked,
+                Health::Unknown => Concern::Unknown,
+                Health::Works => Concern::Fine,
             },
             columns: [Some(healthy), versions, used, first_end, None],
             notes: Vec::new(),
@@ -109,6 +113,8 @@ impl StatusRow {
     fn row(&self) -> Row {
         let (tone, verdict) = match self.concern {
             Concern::NoQuorum => (Tone::Bad, Some("NO QUORUM".to_owned())),
+            Concern::DataInDoubt => (Tone::Bad, Some("DATA IN DOUBT".to_owned())),
+            Concern::WritesBlocked => (Tone::Bad, Some("WRITES FAIL".to_owned())),
             Concern::Unknown => (Tone::Bad, Some("UNKNOWN".to_owned())),
             Concern::NeedsAttention => (Tone::Warn, None),
             Concern::Fine => (Tone::Good, None),
@@ -134,6 +140,12 @@ pub fn status_table(rows: &[StatusRow], style: Style) -> String {
         (Concern::Fine, "fine", "fine"),
         (Concern::NeedsAttention, "needs attention", "need attention"),
         (Concern::Unknown, "unknown", "unknown"),
+        (Concern::WritesBlocked, "takes no writes", "take no writes"),
+        (
+            Concern::DataInDoubt,
+            "may have wrong data",
+            "may have wrong data",
+        ),
         (Concern::NoQuorum, "has no quorum", "have no quorum"),
     ];
     let counts = words.map(|(concern, one, many)| {

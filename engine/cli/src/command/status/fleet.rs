@@ -1,5 +1,6 @@
 //! `runbook status --fleet`.
 
+use runbook_diagnosis::Health;
 use runbook_model::advice::command::STATUS;
 use runbook_monitor::StatusSamples;
 use runbook_operations::context::{Context, Failure, exit, summary_of};
@@ -19,12 +20,13 @@ use crate::ui::output::{print, print_json, stdout_style};
 /// What is kept of a cluster: whole views would need too much memory.
 struct ClusterStatus {
     row: StatusRow,
+    health: Health,
     id: Option<ClusterIdentity>,
     json: Option<Json>,
     samples: Option<StatusSamples>,
 }
 
-/// Exits with 3 if any cluster has no quorum, else with 4 if any is unknown, else with 0.
+/// Exits with the worst of the clusters' codes.
 pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
     let fleet = Fleet::read(&args.fleet.selection(), &args.cluster.request(), context)?;
     let outcomes = fleet.each(|cluster, context| status_of(cluster, args, context));
@@ -33,6 +35,7 @@ pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
         print_transcript(&outcome);
         let status = outcome.result.unwrap_or_else(|failure| ClusterStatus {
             row: StatusRow::unexamined(&cluster.name, summary_of(&failure)),
+            health: Health::Unknown,
             id: None,
             json: None,
             samples: None,
@@ -44,11 +47,7 @@ pub fn run(args: &StatusArgs, context: &Context) -> CommandResult {
     let distinct = all
         .iter_mut()
         .try_for_each(|(cluster, status)| seen.add(&cluster.name, status.id.take()));
-    let code = match all.first().map(|(_, status)| status.row.concern) {
-        Some(Concern::NoQuorum) => exit::REFUSED,
-        Some(Concern::Unknown) => exit::UNREACHABLE,
-        _ => exit::OK,
-    };
+    let code = exit::worst(all.iter().map(|(_, status)| exit::of_health(status.health)));
     // Even then, the other clusters must not go unwatched.
     show(args.format, all, context)?;
     distinct.map(|()| code)
@@ -81,6 +80,7 @@ fn status_of(
     };
     Ok(ClusterStatus {
         row,
+        health: Health::new(view, &examination.findings),
         id: ClusterIdentity::of(view),
         json,
         samples: (args.format == StatusFormat::Prometheus).then(|| samples(&examination, context)),
